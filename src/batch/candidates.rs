@@ -2,6 +2,7 @@
 //! hosts that each may migrate to, and why the others do not migrate.
 
 use crate::core::batch::{Choice, Left, PlacementRequest, Plan, Target};
+use crate::core::message::Message;
 use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::migration::{Migration, plan};
 use crate::core::names::{DomuName, HostName};
@@ -23,6 +24,14 @@ pub(super) struct Candidates {
     pub staying: Vec<(String, String)>,
     /// Further lines for `--verbose` and `--dry-run`.
     pub notes: Vec<String>,
+    pub delays: Vec<Delay>,
+}
+
+/// A migration that is not possible now, and may become so without a person.
+pub(super) struct Delay {
+    pub domu: DomuName,
+    pub host: HostName,
+    pub why: Message,
 }
 
 impl Candidates {

@@ -9,26 +9,37 @@ use crate::msg;
 use crate::system::{LockError, LockGuard, SleepEnd};
 use std::time::Duration;
 
-/// Takes the lock. `migrate --shutdown --deadline` waits for it until the deadline, all others are
-/// refused while another process holds it.
+/// How long a shutdown waits for another command.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Takes the lock, or refuses. `migrate --shutdown --deadline` waits for another evacuation, but
+/// soon goes on beside any other command, which may hang: each domU has a lock of its own.
 pub(super) fn take<'a>(
     context: Context<'a>,
     request: &BatchRequest<'_>,
-) -> Result<Box<dyn LockGuard + 'a>, Failure> {
+) -> Result<Option<Box<dyn LockGuard + 'a>>, Failure> {
+    if request.is_dry_run() {
+        return Ok(None);
+    }
     let why = match request.is_shutdown() {
         true => format!(", {}", lock_holder::SHUTDOWN),
         false => String::new(),
     };
     let purpose = format!("xen-migrate {} of several domUs{why}", request.verb());
     let waits = request.is_shutdown() && request.selection().deadline.is_some();
+    let until = context.system.clock() + PATIENCE;
     let mut told = false;
     loop {
         match context.system.lock(shutdown_mark::BATCH_LOCK, &purpose) {
-            Ok(lock) => return Ok(lock),
+            Ok(lock) => return Ok(Some(lock)),
+            Err(LockError::Io(_)) if request.is_shutdown() => return Ok(None),
             Err(LockError::Io(why)) => {
                 return Err(Failure::new(Exit::Failed, msg!("Cannot lock: {}", why)));
             }
             Err(LockError::Held(holder)) => {
+                if waits && !holder.shuts_down() && context.system.clock() >= until {
+                    return Ok(None);
+                }
                 if !waits || context.sleep(Duration::from_secs(1)) == SleepEnd::Stopped {
                     let text = msg!("Locked by {}.\nNo changes made.", holder);
                     return Err(Failure::new(Exit::Refused, text));

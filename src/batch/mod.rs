@@ -5,6 +5,7 @@
 //! `xen-migrate reverse DOMU` that a person could type.
 
 mod candidates;
+mod evacuation;
 pub mod json;
 mod lock;
 pub mod outgoing;

@@ -1,6 +1,6 @@
 //! Looks at the domUs that are to leave this host, and at the hosts that they may migrate to.
 
-use crate::batch::candidates::{Candidates, choice, left, request};
+use crate::batch::candidates::{Candidates, Delay, choice, left, request};
 use crate::batch::peer_snapshots::PeerSnapshots;
 use crate::batch::request::BatchRequest;
 use crate::batch::run::Run;
@@ -96,7 +96,8 @@ impl Run<'_> {
             (None, Some(visit)) => {
                 let home = visit.home.as_ref().unwrap_or(&visit.host);
                 let from = Some(&visit.host).filter(|from| !from.same_host(home));
-                ([home].into_iter().chain(from).cloned().collect(), vec![])
+                let hosts = [home].into_iter().chain(from).cloned().collect();
+                (hosts, migrate_options::live(here.toolstack))
             }
             (None, None) => return Err(self.no_entry(domu)),
         };
@@ -207,12 +208,43 @@ impl Run<'_> {
                     steps: vec![],
                 }
             };
-            let choices = hosts.iter().map(to).collect();
+            let mut choices: Vec<Choice> = hosts.iter().map(to).collect();
+            if args.shutdown {
+                overlook_configs(&mut choices);
+                candidates.delays.extend(delays(&source, &choices, &peers));
+            }
             candidates.requests.push(request(&source, choices));
         }
         candidates.targets = peers.targets;
         Ok(candidates)
     }
+}
+
+/// A running domU takes its config along. If no host is in order, one with another config file is
+/// better than being stopped.
+fn overlook_configs(choices: &mut [Choice]) {
+    if choices.iter().any(|choice| choice.objections.is_empty()) {
+        return;
+    }
+    for choice in choices {
+        choice.objections.retain(|o| o.check != Check::Config);
+    }
+}
+
+fn delays(source: &DomuSnapshot, choices: &[Choice], peers: &PeerSnapshots) -> Vec<Delay> {
+    let mut delays = Vec::new();
+    for choice in choices {
+        if let Some(objection) = choice.objections.first()
+            && peers.is_worth_waiting(source, choice)
+        {
+            delays.push(Delay {
+                domu: source.domu.clone(),
+                host: choice.host.clone(),
+                why: objection.seen.clone(),
+            });
+        }
+    }
+    delays
 }
 
 /// Why a domU needs no migration. `all`: it was not named. If it was, its objections are printed

@@ -1,14 +1,14 @@
 //! Looks at the domUs of a plan on all other hosts, with one request to each host.
 
 use crate::core::advice::Advice;
-use crate::core::batch::Target;
+use crate::core::batch::{Choice, Target, obstacle};
 use crate::core::migration::precheck::Objection;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::inventory;
 use crate::msg;
-use crate::peer::{Meant, PeerError, ssh};
+use crate::peer::{Meant, PeerError, PeerFault, ssh};
 
 pub(super) struct PeerSnapshots {
     peers: Vec<AskedPeer>,
@@ -19,6 +19,8 @@ pub(super) struct PeerSnapshots {
 struct AskedPeer {
     host: HostName,
     answer: Result<Vec<DomuSnapshot>, Objection>,
+    /// It did not answer, but may do so later: it is not a matter of keys or versions.
+    may_answer_later: bool,
     /// The index in [`PeerSnapshots::targets`].
     target: usize,
 }
@@ -51,7 +53,9 @@ impl PeerSnapshots {
             targets: vec![],
         };
         for (host, _) in domus {
-            let answer = match answers.next() {
+            let answer = answers.next();
+            let may_answer_later = matches!(&answer, Some(Err(error)) if is_temporary(error));
+            let answer = match answer {
                 Some(answer) => answer.map_err(|error| no_answer(&host, &error)),
                 None => Err(no_key(&host)),
             };
@@ -69,6 +73,7 @@ impl PeerSnapshots {
             all.peers.push(AskedPeer {
                 host,
                 answer,
+                may_answer_later,
                 target,
             });
         }
@@ -87,6 +92,19 @@ impl PeerSnapshots {
         found.cloned().ok_or_else(unreachable)
     }
 
+    /// Whether the objections to a migration to this host may all go away by themselves.
+    pub fn is_worth_waiting(&self, source: &DomuSnapshot, choice: &Choice) -> bool {
+        match self.snapshot(&choice.host, &source.domu) {
+            Ok(target) => choice
+                .objections
+                .iter()
+                .all(|o| obstacle::is_temporary(o, source, &target)),
+            Err(_) => self
+                .peer(&choice.host)
+                .is_some_and(|peer| peer.may_answer_later),
+        }
+    }
+
     /// The index of this host in [`PeerSnapshots::targets`].
     pub fn target(&self, host: &HostName) -> usize {
         self.peer(host).map_or(0, |peer| peer.target)
@@ -95,6 +113,10 @@ impl PeerSnapshots {
     fn peer(&self, host: &HostName) -> Option<&AskedPeer> {
         self.peers.iter().find(|peer| peer.host.same_host(host))
     }
+}
+
+fn is_temporary(error: &PeerError) -> bool {
+    error.may_pass() || error.fault == PeerFault::Unreachable(ssh::Trouble::Slow)
 }
 
 fn ping(host: &HostName) -> Advice {

@@ -126,14 +126,19 @@ impl<'a> BatchProgress<'a> {
         let worker = self.running.remove(at);
         worker.bar.finish_and_clear();
         self.bars.remove(&worker.bar);
+        let mut failure = Vec::new();
         for (to, line) in worker.lines {
             match to {
                 To::Step => self.say(To::Step, &line),
                 To::Warning => self.say(To::Warning, &format!("{domu}: {line}")),
                 To::Out if exit == Exit::Done => self.say(To::Out, &line),
                 _ if exit == Exit::Done => {}
-                _ => self.failed.push((domu.clone(), line)),
+                _ => failure.push((domu.clone(), line)),
             }
+        }
+        // Several attempts often fail in the same way.
+        if !failure.iter().all(|line| self.failed.contains(line)) {
+            self.failed.extend(failure);
         }
         if exit == Exit::Done {
             self.moved += planned.memory;

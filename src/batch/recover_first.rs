@@ -37,7 +37,7 @@ pub(super) struct Recovery {
 
 impl Run<'_> {
     /// Recovers the interrupted migrations of the selected domUs, as `xen-migrate recover` does.
-    pub fn recover_interrupted(&self) -> Recovery {
+    pub fn recover_interrupted(&self, context: Context<'_>) -> Recovery {
         let mut recovery = Recovery::default();
         for row in self.interrupted() {
             let domu = &row.domu;
@@ -50,7 +50,7 @@ impl Run<'_> {
                 recovery.domus.push(domu.clone());
                 continue;
             }
-            let ended = self.recover(row);
+            let ended = self.recover(context, row);
             recovery.was_tried |= ended.is_ok();
             let (seen, advice) = match ended {
                 Ok(Exit::Done) => continue,
@@ -84,8 +84,7 @@ impl Run<'_> {
     /// Recovers a migration as soon as no other process works on it: neither one that migrates the
     /// domU, nor a program that a killed one has started, nor one on the other host. The error is
     /// who still does when the time is over.
-    fn recover(&self, row: &StatusRow) -> Result<Exit, Message> {
-        let context = self.context;
+    fn recover(&self, context: Context<'_>, row: &StatusRow) -> Result<Exit, Message> {
         // A host that shuts down migrates the other domUs meanwhile, and waits after that.
         let patience = match self.request.is_shutdown() {
             true => Duration::ZERO,

@@ -38,8 +38,8 @@ impl Here {
     }
 }
 
-/// All domains but Dom0, those being destroyed, the old copies that a migration leaves, and
-/// `except`.
+/// All domains but Dom0, stub domains, those being destroyed, the old copies that a migration
+/// leaves, and `except`.
 pub(super) fn all(host_state: &HostState, except: &[DomuName]) -> Vec<Here> {
     let rows = &host_state.status_file.rows;
     let table = &host_state.table;
@@ -49,6 +49,7 @@ pub(super) fn all(host_state: &HostState, except: &[DomuName]) -> Vec<Here> {
     let mut found: Vec<Here> = domains
         .filter(|d| d.id != 0 && !d.state.dying && d.name != "(null)")
         .filter_map(|domain| here(domain, rows, &listed))
+        .filter(|here| here.is_selected || !is_stub_domain(&here.name, &host_state.domains))
         .collect();
     for row in rows {
         let is_arriving = matches!(
@@ -61,6 +62,12 @@ pub(super) fn all(host_state: &HostState, except: &[DomuName]) -> Vec<Here> {
     }
     found.retain(|here| !except.iter().any(|domu| domu.as_str() == here.name));
     found
+}
+
+/// `web-dm` runs the device model of the HVM guest `web`, and goes where that goes.
+fn is_stub_domain(name: &str, domains: &[Domain]) -> bool {
+    name.strip_suffix("-dm")
+        .is_some_and(|guest| domains.iter().any(|domain| domain.name == guest))
 }
 
 /// `None` for the old copy of a domU that migrates or has migrated away.

@@ -10,7 +10,7 @@ use crate::migration::recover;
 
 #[derive(Default)]
 pub(super) struct BatchResult {
-    /// These domUs were selected and are not in the first plan.
+    /// These domUs were selected and cannot migrate.
     pub not_tried: Vec<Left>,
     /// The exit code for each domU, in the order in which they ended.
     pub ends: Vec<(DomuName, Exit)>,
@@ -36,14 +36,33 @@ impl BatchResult {
     /// Forgets how a domU has ended, because it is tried again.
     pub fn forget(&mut self, domu: &DomuName) {
         self.ends.retain(|(name, _)| name != domu);
+        self.not_tried.retain(|left| left.domu != *domu);
         self.not_begun.retain(|name| name != domu);
         self.again.retain(|name| name != domu);
     }
 
     /// Forgets that a domU has failed, because it no longer has to migrate.
     pub fn forget_failure(&mut self, domu: &DomuName) {
+        self.not_tried.retain(|left| left.domu != *domu);
         self.ends
             .retain(|(name, exit)| name != domu || *exit == Exit::Done);
+    }
+
+    /// `None`: its migration was not begun.
+    pub fn exit_of(&self, domu: &DomuName) -> Option<Exit> {
+        let (_, exit) = self.ends.iter().find(|(name, _)| name == domu)?;
+        Some(*exit)
+    }
+
+    /// Notes why these domUs cannot migrate now, unless a failed migration has said it.
+    pub fn update_reasons(&mut self, refused: &[Left]) {
+        for left in refused {
+            if let Some(older) = self.not_tried.iter_mut().find(|it| it.domu == left.domu) {
+                *older = left.clone();
+            } else if self.exit_of(&left.domu).is_none() {
+                self.not_tried.push(left.clone());
+            }
+        }
     }
 
     /// Whether a domU has failed for a reason that can pass without a person.

@@ -4,14 +4,46 @@ use crate::batch::run::BatchEnd;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::host::context::Context;
 use crate::host::maintenance;
+use crate::messages::Language;
 use crate::msg;
-use crate::system::console::Redirected;
-use crate::system::{SleepEnd, To};
+use crate::system::{Console, SleepEnd, To};
+use indicatif::ProgressDrawTarget;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_secs(60);
+
+/// A console for repeated attempts: it prints no text twice.
+pub(super) struct PrintOnce<'a> {
+    console: &'a dyn Console,
+    printed: RefCell<BTreeSet<String>>,
+}
+
+impl<'a> PrintOnce<'a> {
+    pub fn new(console: &'a dyn Console) -> PrintOnce<'a> {
+        PrintOnce {
+            console,
+            printed: RefCell::default(),
+        }
+    }
+}
+
+impl Console for PrintOnce<'_> {
+    fn say(&self, to: To, text: &str) {
+        if self.printed.borrow_mut().insert(text.to_string()) {
+            self.console.say(to, text);
+        }
+    }
+
+    fn language(&self) -> &Language {
+        self.console.language()
+    }
+
+    fn draw_target(&self) -> ProgressDrawTarget {
+        self.console.draw_target()
+    }
+}
 
 /// Calls `attempt` until it succeeds, a retry is pointless, or `time` has passed. No lock is held
 /// during the pauses. A line that was printed once is not printed again.
@@ -21,14 +53,9 @@ pub(super) fn retry_for(
     attempt: &dyn Fn(Context<'_>) -> CommandResult<BatchEnd>,
 ) -> CommandResult {
     let until = context.system.clock() + time;
-    let printed: RefCell<BTreeSet<String>> = RefCell::default();
-    let print_once = |to: To, line: &str| {
-        if printed.borrow_mut().insert(line.to_string()) {
-            context.console.say(to, line);
-        }
-    };
+    let console = PrintOnce::new(context.console);
     let context = Context {
-        console: &Redirected::new(context.console, &print_once),
+        console: &console,
         ..context
     };
     loop {
@@ -41,7 +68,7 @@ pub(super) fn retry_for(
             context.err(failure.text.clone());
         }
         let time = humantime::format_duration(time);
-        print_once(
+        console.say(
             To::Warning,
             &format!("Retrying every minute for {time} ..."),
         );

@@ -10,11 +10,12 @@ use crate::core::batch::{Left, Plan};
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::migration::precheck::{Check, Objection};
 use crate::core::names::{DomuName, HostName};
+use crate::core::status_file::PATH as STATE_FILE;
 use crate::host::conflicts::ClusterDomus;
 use crate::host::context::Context;
 use crate::host::inspect::{self, HostState, LookError};
 use crate::host::shutdown_list::{self, Sent};
-use crate::host::shutdown_mark;
+use crate::host::{shutdown_mark, status_file};
 use crate::migration::{migrate as migrate_one, not_cancelled, session};
 use crate::msg;
 use std::collections::BTreeSet;
@@ -45,17 +46,14 @@ pub(super) struct Run<'a> {
     /// This host, as last seen.
     pub here: HostState,
     /// What `migrate --shutdown` has migrated, here or in an earlier run.
-    evacuated: Sent,
+    pub evacuated: Sent,
     /// Every migration that was begun in this run.
     pub tried: BTreeSet<(DomuName, HostName)>,
 }
 
 /// Migrates the domUs of `request`, or refuses to.
 pub(super) fn run(context: Context<'_>, request: &BatchRequest<'_>) -> CommandResult<BatchEnd> {
-    let _lock = match request.is_dry_run() {
-        true => None,
-        false => Some(lock::take(context, request)?),
-    };
+    let _lock = lock::take(context, request)?;
     let mut run = Run::new(context, request, session::host_state(context)?);
     // However many errors there are in one line.
     let faults = run.here.table.faults.iter();
@@ -65,7 +63,11 @@ pub(super) fn run(context: Context<'_>, request: &BatchRequest<'_>) -> CommandRe
     if request.is_shutdown() && !request.is_dry_run() {
         shutdown_mark::mark(context.system, context.console);
     }
-    run.evacuated = Sent::read(context.system)?;
+    run.evacuated = match Sent::read(context.system) {
+        Ok(list) => list,
+        Err(failure) if request.only_evacuated() => return Err(failure),
+        Err(_) => Sent::default(),
+    };
     if request.only_evacuated() {
         // Names the domUs that are away, but not because of the shutdown.
         let rows = run.here.status_file.rows.iter();
@@ -82,9 +84,13 @@ pub(super) fn run(context: Context<'_>, request: &BatchRequest<'_>) -> CommandRe
     }
     not_cancelled(context)?;
 
-    run.begin_evacuated(&plan)?;
+    run.begin_evacuated(&plan);
     let mut progress = BatchProgress::new(context, plan.moves.len(), not_tried);
-    run.migrate(plan, &mut progress)?;
+    if request.is_shutdown() {
+        run.evacuate(&plan, &mut progress)?;
+    } else {
+        run.migrate(&plan, &mut progress)?;
+    }
     run.finish(&recovery, progress)
 }
 
@@ -119,7 +125,7 @@ impl<'a> Run<'a> {
     }
 
     fn recover_and_look_once(&mut self) -> CommandResult<(Recovery, Candidates)> {
-        let recovery = self.recover_interrupted();
+        let recovery = self.recover_interrupted(self.context);
         if recovery.any && !self.request.is_dry_run() {
             self.look_here()?;
         }
@@ -180,82 +186,61 @@ impl<'a> Run<'a> {
     }
 
     /// Notes which domUs `migrate --shutdown` sends away, for `reverse --evacuated`.
-    fn begin_evacuated(&mut self, plan: &Plan) -> Result<(), Failure> {
+    fn begin_evacuated(&mut self, plan: &Plan) {
         let system = self.context.system;
         let domus = plan.moves.iter().map(|m| m.domu.clone());
+        // The domUs migrate without the list, too. `end_evacuated` reports a failure.
         if self.request.is_shutdown() {
             let rows = &self.here.status_file.rows;
-            self.evacuated.begin(system, rows, domus)
+            let _ = self.evacuated.begin(system, rows, domus);
         } else if self.request.only_evacuated() {
-            self.evacuated.come_back(system, domus)
-        } else {
-            Ok(())
+            let _ = self.evacuated.come_back(system, domus);
         }
     }
 
-    /// Runs the plan, and then further plans for what did not migrate.
-    fn migrate(&mut self, mut plan: Plan, progress: &mut BatchProgress<'_>) -> Result<(), Failure> {
-        let (context, request) = (self.context, self.request);
-        for _ in 0..ROUNDS {
-            let moves = plan.moves.iter();
-            let moves = moves.map(|m| (m.domu.clone(), m.to.clone()));
-            self.tried.extend(moves);
-            self.run_plan(&plan, progress);
-            progress.clear();
-            if request.is_shutdown() {
-                shutdown_mark::wait_for_arrivals(context, &self.here.host, context.until);
-            }
-            if context.stopping() {
+    /// Brings that list up to date, and warns if the domUs will not come back at boot.
+    fn end_evacuated(&mut self) {
+        let (context, file) = (self.context, &self.here.status_file);
+        if self.request.only_evacuated()
+            && let Err(failure) =
+                shutdown_list::keep(context.system, |domu| file.row(domu).is_some())
+        {
+            context.warn(msg!("Warning: {}", failure.text));
+        }
+        if !self.request.is_shutdown() {
+            return;
+        }
+        let written = self.evacuated.end(context.system, file);
+        let (why, command) = if status_file::is_only_in_memory(context.system) {
+            (msg!("cannot write {}", STATE_FILE), "xen-migrate rebalance")
+        } else if let Err(failure) = written {
+            (failure.text, "xen-migrate reverse ALL")
+        } else {
+            return;
+        };
+        context.warn(msg!(
+            "Warning: {}\n  After the boot, bring the domUs back with: {}",
+            why,
+            command
+        ));
+    }
+
+    /// Runs the plan, and then plans what did not migrate for hosts that have not refused it yet.
+    fn migrate(&mut self, plan: &Plan, progress: &mut BatchProgress<'_>) -> Result<(), Failure> {
+        self.run_plan(plan, progress);
+        for _ in 1..ROUNDS {
+            if self.context.stopping() || progress.result.again.is_empty() {
                 break;
             }
-            plan = self.plan_again(progress.result.again.clone())?;
+            self.look_here_again()?;
+            let candidates = self.look(&progress.result.again).map_err(failed_look)?;
+            let plan = candidates.plan(&self.tried);
             if plan.moves.is_empty() {
                 break;
             }
-            for m in &plan.moves {
-                context.warn(msg!("{}: trying {}", m.domu, m.to));
-            }
-            if request.is_shutdown() {
-                let domus = plan.moves.iter().map(|m| m.domu.clone());
-                self.evacuated.add(context.system, domus)?;
-            }
-            progress.expect_more(plan.moves.len());
+            self.run_further_plan(&plan, progress);
         }
         Ok(())
-    }
-
-    /// Plans these domUs for hosts that have not refused them yet, and at a shutdown also those
-    /// that have arrived meanwhile.
-    fn plan_again(&mut self, mut domus: Vec<DomuName>) -> CommandResult<Plan> {
-        if domus.is_empty() && !self.request.is_shutdown() {
-            return Ok(Plan::default());
-        }
-        self.look_here_again()?;
-        if self.request.is_shutdown() {
-            if self.recover_interrupted().any {
-                self.look_here_again()?;
-            }
-            domus.extend(self.arrived());
-        }
-        if domus.is_empty() {
-            return Ok(Plan::default());
-        }
-        let candidates = self.look(&domus).map_err(failed_look)?;
-        Ok(candidates.plan(&self.tried))
-    }
-
-    /// The domUs that have come here since the first plan was made.
-    fn arrived(&self) -> Vec<DomuName> {
-        let cluster = ClusterDomus::read(self.context.system);
-        let here = remaining::all(&self.here, &[]);
-        let is_here = |domu: &DomuName| {
-            here.iter()
-                .any(|h| !h.is_arriving && h.name == domu.as_str())
-        };
-        let was_tried = |domu: &DomuName| self.tried.iter().any(|(name, _)| name == domu);
-        let mut domus = self.domus();
-        domus.retain(|domu| is_here(domu) && !was_tried(domu) && !cluster.has(domu));
-        domus
     }
 
     /// Looks where the domUs are now, and prints the summary.
@@ -280,12 +265,7 @@ impl<'a> Run<'a> {
             exit => exit,
         };
         self.summary(&progress, &still_here);
-        let status_file = &self.here.status_file;
-        if request.is_shutdown() {
-            self.evacuated.end(context.system, status_file)?;
-        } else if request.only_evacuated() {
-            shutdown_list::keep(context.system, |domu| status_file.row(domu).is_some())?;
-        }
+        self.end_evacuated();
         if let Some(events) = context.events {
             events(&result.event(exit, &still_here));
         }
@@ -301,7 +281,7 @@ impl<'a> Run<'a> {
     }
 
     /// Looks at this host after migrations were begun.
-    fn look_here_again(&mut self) -> Result<(), Failure> {
+    pub fn look_here_again(&mut self) -> Result<(), Failure> {
         let (system, toolstack) = (self.context.system, self.context.toolstack);
         let here = inspect::host_state(system, toolstack).map_err(failed_look)?;
         self.here = here.for_many(system);
@@ -318,7 +298,7 @@ impl<'a> Run<'a> {
 }
 
 /// Why a look has failed after migrations were begun.
-fn failed_look(error: LookError) -> Failure {
+pub(super) fn failed_look(error: LookError) -> Failure {
     let why = error.after_a_change();
     let advice = Advice::See("xen-migrate status".to_string());
     failed(msg!(

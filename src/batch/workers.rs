@@ -6,15 +6,19 @@ use crate::batch::run::Run;
 use crate::core::batch::{Move, Plan};
 use crate::core::event::Event;
 use crate::core::exit::Exit;
+use crate::core::migration::precheck::Check;
+use crate::msg;
 use crate::system::WorkerEvent;
 
 impl Run<'_> {
     /// Runs the plan until all of it is done or the time of `--deadline` is over. A migration that
     /// fails does not stop the others, but nothing more migrates to a target that is unreachable.
-    pub fn run_plan(&self, plan: &Plan, progress: &mut BatchProgress<'_>) {
+    pub fn run_plan(&mut self, plan: &Plan, progress: &mut BatchProgress<'_>) {
         let (context, request) = (self.context, self.request);
         for planned in &plan.moves {
             progress.result.forget(&planned.domu);
+            self.tried
+                .insert((planned.domu.clone(), planned.to.clone()));
         }
         let mut queues = plan.queues(request.selection().jobs);
         // The indices in `plan.moves`, in the order of the workers.
@@ -49,17 +53,14 @@ impl Run<'_> {
                 }
                 let result = &mut progress.result;
                 result.ends.push((planned.domu.clone(), exit));
-                // A target that shuts down as well can end a migration after it has begun. At a
-                // shutdown there is no later run that could try another host.
-                if matches!(exit, Exit::Unreachable | Exit::Refused)
-                    || exit == Exit::Failed && request.is_shutdown()
-                {
+                if matches!(exit, Exit::Unreachable | Exit::Refused) {
                     result.again.push(planned.domu.clone());
                 }
                 None
             }
         };
         context.system.run_workers(&mut on_event);
+        progress.clear();
         let result = &mut progress.result;
         for planned in &plan.moves {
             let has_ended = result.ends.iter().any(|(domu, _)| *domu == planned.domu);
@@ -68,6 +69,15 @@ impl Run<'_> {
                 result.again.push(planned.domu.clone());
             }
         }
+    }
+
+    /// Announces and runs a plan for domUs that an earlier one has left here.
+    pub fn run_further_plan(&mut self, plan: &Plan, progress: &mut BatchProgress<'_>) {
+        for m in &plan.moves {
+            self.context.warn(msg!("{}: trying {}", m.domu, m.to));
+        }
+        progress.expect_more(plan.moves.len());
+        self.run_plan(plan, progress);
     }
 
     /// The command of a worker: the same that a person could type for this domU.
@@ -87,6 +97,9 @@ impl Run<'_> {
         }
         if let BatchRequest::Migrate(args) = request {
             option("--to", planned.to.to_string());
+            if args.shutdown {
+                option("--ignore", Check::Config.to_string());
+            }
             for check in &args.how.ignore {
                 option("--ignore", check.to_string());
             }

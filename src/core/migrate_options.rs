@@ -92,6 +92,14 @@ const XM: &[KnownOption] = &[
     },
 ];
 
+/// The options where no entry gives any. Without `--live`, `xm` freezes the domU for the whole copy.
+pub fn live(toolstack: Toolstack) -> Vec<String> {
+    match toolstack {
+        Toolstack::Xl => vec![],
+        Toolstack::Xm => vec!["--live".to_string()],
+    }
+}
+
 /// Checks the options of a table entry.
 pub fn check(toolstack: Toolstack, words: &[String]) -> Result<Checked, BadOption> {
     read(toolstack, words, false)

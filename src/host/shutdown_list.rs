@@ -177,11 +177,7 @@ impl Sent {
     fn write(&self, system: &dyn System) -> Result<(), Failure> {
         let written = system.replace(Path::new(PATH), self.text().as_bytes());
         written.map_err(|why| {
-            let text = msg!(
-                "{} could not be written ({}); what went stays on the record",
-                PATH,
-                why
-            );
+            let text = msg!("cannot write {}: {}", PATH, why);
             Failure::new(Exit::Failed, text)
         })
     }

@@ -4,18 +4,34 @@ use crate::core::names::HostName;
 use crate::core::plain_text;
 use crate::core::status_file::{self, COPY, PATH, StatusFile};
 use crate::host::brief_lock::brief_lock;
-use crate::host::hostname;
 use crate::host::inspect::LookError;
+use crate::host::{hostname, shutdown_mark};
 use crate::system::System;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+/// Takes the place of the state file while a host whose `/etc` is full or read-only shuts down. The
+/// boot loses it; DRBD then keeps the domUs from being started here, as on any standby.
+const IN_MEMORY: &str = "/run/xen-migrate/migrate-status.txt";
+
+/// Whether the last change could not be written to `/etc/xen`.
+pub fn is_only_in_memory(system: &dyn System) -> bool {
+    system
+        .read(Path::new(IN_MEMORY))
+        .is_ok_and(|text| !text.is_empty())
+}
+
 /// Reads the state file. If the file in `/etc/xen` is missing, or was copied from another host, its
 /// copy in `/var` counts. If both are missing, the state file is empty.
 pub fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, LookError> {
     let mut strange = None;
-    for path in [PATH, COPY] {
+    let newest = if is_only_in_memory(system) {
+        IN_MEMORY
+    } else {
+        PATH
+    };
+    for path in [newest, COPY] {
         let Some(status_file) = read_file(system, path)? else {
             continue;
         };
@@ -111,10 +127,20 @@ fn locked(
         return Ok(());
     };
     status_file.of = Some(us);
-    let text = status_file.to_text();
-    system
-        .replace(Path::new(PATH), text.as_bytes())
-        .map_err(|why| LookError::Unwritable(why.to_string()))?;
+    write(system, &status_file.to_text()).map_err(|why| LookError::Unwritable(why.to_string()))
+}
+
+fn write(system: &dyn System, text: &str) -> io::Result<()> {
+    if let Err(why) = system.replace(Path::new(PATH), text.as_bytes()) {
+        if shutdown_mark::goes_down(system).is_none() {
+            return Err(why);
+        }
+        system.log(&format!("{PATH}: could not be written: {why}"));
+        return system.replace(Path::new(IN_MEMORY), text.as_bytes());
+    }
+    if is_only_in_memory(system) {
+        system.replace(Path::new(IN_MEMORY), b"")?;
+    }
     // With a full /var, domUs can still migrate away. `check` reports it.
     if let Err(why) = system.replace(Path::new(COPY), text.as_bytes()) {
         system.log(&format!("{COPY}: could not be written: {why}"));

@@ -787,6 +787,7 @@ fn quirk(text: &str) -> Result<Quirk, String> {
         ["held-open", host, resource, "ever"] => Quirk::HeldOpen(s(host), s(resource), 86_400_000),
         ["held-open", host, resource, time] => Quirk::HeldOpen(s(host), s(resource), millis(time)?),
         ["zombie", guest] => Quirk::Zombie(s(guest)),
+        ["disk-full", host, folder] => Quirk::DiskFull(s(host), s(folder)),
         ["no-events", host] => Quirk::NoEvents(s(host)),
         ["drops", percent] => Quirk::Drops(percent.parse().map_err(|_| "not a number")?),
         ["hangs", host, count, rest @ ..] => Quirk::Hangs {

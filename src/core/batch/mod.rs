@@ -2,8 +2,10 @@
 //!
 //! * [`placement`]: to which host each domU migrates, by the free memory of the hosts.
 //! * [`queue`]: in which order, and how many at a time.
+//! * [`obstacle`]: which objections a shutdown waits out.
 //! * this file: the plan, with every objection to each domU that cannot migrate.
 
+pub mod obstacle;
 pub mod placement;
 pub mod queue;
 

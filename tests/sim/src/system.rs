@@ -386,9 +386,17 @@ impl System for SimSystem<'_> {
         let path = path.to_string_lossy();
         let what = format!("write {path}");
         let number = self.lab.begin(&self.host, self.pid, &what);
-        let done = self
-            .lab
-            .with(|f| f.host_mut(&self.host).files.replace(&path, text));
+        let done = self.lab.with(|f| {
+            for quirk in &f.quirks {
+                if let Quirk::DiskFull(host, folder) = quirk
+                    && *host == self.host
+                    && path.starts_with(folder)
+                {
+                    return Err(io::ErrorKind::StorageFull.into());
+                }
+            }
+            f.host_mut(&self.host).files.replace(&path, text)
+        });
         self.lab.finish(number, &self.host, self.pid, &what);
         done
     }

@@ -110,6 +110,8 @@ pub enum Quirk {
     Zombie(String),
     /// DRBD's events on this host are lost (netlink's buffer overran).
     NoEvents(String),
+    /// On this host, no file below this folder can be written.
+    DiskFull(String, String),
     /// This percentage of ssh connections fails, half of them before login, half after the command
     /// has ended.
     Drops(u64),

@@ -1,0 +1,40 @@
+//! Whether what keeps a domU from migrating can end without a person. Only that is worth holding up
+//! a shutdown for.
+
+use crate::core::migration::precheck::{Check, Objection};
+use crate::core::snapshot::{CopyName, DomuSnapshot};
+use crate::core::status_line::is_copying;
+use crate::core::xen::ShutdownReason;
+
+/// Whether this objection to a migration from `source` to `target` may go away by itself.
+pub fn is_temporary(objection: &Objection, source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
+    // A lock or an interrupted migration hides the other objections.
+    if target.shutting_down || target.maintenance.is_some() {
+        return false;
+    }
+    match objection.check {
+        Check::Busy => true,
+        Check::Drbd | Check::DualPrimary | Check::Interrupted => drbd_recovers(source, target),
+        Check::Domu => is_rebooting(source),
+        _ => false,
+    }
+}
+
+/// DRBD is trying to connect, or resyncs. A resource that is StandAlone stays so.
+fn drbd_recovers(source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
+    let mut recovers = false;
+    for seen in source.replicas.iter().chain(&target.replicas) {
+        let replica = &seen.replica;
+        if replica.is_standalone() {
+            return false;
+        }
+        recovers |= replica.is_up() && (!replica.is_connected() || is_copying(replica));
+    }
+    recovers
+}
+
+fn is_rebooting(source: &DomuSnapshot) -> bool {
+    source.copy(CopyName::Plain).is_some_and(|copy| {
+        copy.domain.state.shutdown == Some(ShutdownReason::Reboot) && !copy.unwatched
+    })
+}
