@@ -24,9 +24,33 @@ pub struct Everywhere {
     pub toolstack: Option<Toolstack>,
 }
 
+/// 10,000 years. A longer time means the same, and would overflow the clock.
+const LONGEST_TIME: Duration = Duration::from_secs(10_000 * 365 * 86_400);
+
+/// Of `--reason`, in characters.
+pub const LONGEST_REASON: usize = 1000;
+
+/// The text of `--reason`, which is logged, stored and shown on other hosts.
+pub fn reason(text: &str) -> Result<String, String> {
+    let text = text.trim();
+    if text.is_empty() {
+        return Err("a few words on one line are expected".to_string());
+    }
+    if text.chars().count() > LONGEST_REASON {
+        return Err(format!(
+            "too long, the limit is {LONGEST_REASON} characters"
+        ));
+    }
+    if text.contains(char::is_control) {
+        return Err("line breaks and other control characters are not allowed".to_string());
+    }
+    Ok(text.to_string())
+}
+
 /// For clap.
 pub fn time(word: &str) -> Result<Duration, String> {
     humantime::parse_duration(word)
+        .map(|time| time.min(LONGEST_TIME))
         .map_err(|_| "a time is expected, for example 90s, 4m or 2h".to_string())
 }
 

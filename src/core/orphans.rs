@@ -5,6 +5,7 @@ use crate::core::inventory::{Inventory, domu_of};
 use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_line::leads_away;
 use crate::core::xen::Domain;
 use serde::Serialize;
 
@@ -146,7 +147,8 @@ fn was_sent_to(domu: &DomuName, dead: &HostName, alive: &[&Inventory]) -> bool {
 }
 
 fn is_home(host: &Inventory, domu: &DomuName) -> bool {
-    host.listed.iter().any(|listed| listed.domu == *domu)
+    let entry = host.listed.iter().find(|listed| listed.domu == *domu);
+    leads_away(&host.host, entry.map(|entry| &*entry.hosts))
 }
 
 fn orphan(domu: &DomuName, alive: &[&Inventory]) -> Orphan {

@@ -12,6 +12,7 @@ mod whole_host;
 
 use crate::autostart::claim::Claim;
 use crate::autostart::{service, single};
+use crate::cli::common;
 use crate::cli::common::Verbosity;
 use crate::cli::migrate::DomuWord;
 use crate::cli::xen_migrate::FailoverArgs;
@@ -45,10 +46,13 @@ pub fn run(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
 fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
     let reason = args.reason.trim();
     let usage = |text: Message| Err(Failure::new(Exit::Usage, text));
-    if reason.is_empty() || reason.chars().any(char::is_control) {
+    if reason.is_empty() {
         return usage(msg!(
             "--reason: say in a few words how you know that its host is dead"
         ));
+    }
+    if let Err(why) = common::reason(reason) {
+        return usage(msg!("--reason: {}", why));
     }
     if reason == PLACEHOLDER {
         return usage(msg!(
@@ -336,7 +340,7 @@ fn on_another_host(context: Context<'_>, us: &HostName, domu: &DomuName) -> Opti
 fn is_at_home(here: &DomuSnapshot) -> bool {
     match &here.row {
         Some(row) => row.home_seen_from(&here.host).same_host(&here.host),
-        None => here.listed.is_some(),
+        None => here.is_at_home(),
     }
 }
 

@@ -2,11 +2,12 @@
 //!
 //! The file survives a reboot, and expires at the time in it.
 
+use crate::cli::common::LONGEST_REASON;
 use crate::core::message::Message;
 use crate::core::status_file::Moment;
 use crate::host::shutdown_mark;
 use crate::msg;
-use crate::system::System;
+use crate::system::{System, shortened};
 use std::io;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -23,6 +24,8 @@ pub fn mark(system: &dyn System) -> Option<String> {
         Ok(text) => String::from_utf8_lossy(&text).trim().to_string(),
     };
     let (until, reason) = text.split_once(' ').unwrap_or((&text, ""));
+    // Older versions stored a reason of any length.
+    let reason = shortened(reason, LONGEST_REASON);
     let is_over = end_in(&text).is_some_and(|until| until <= system.now());
     (!text.is_empty() && !is_over).then(|| format!("in maintenance until {until} ({reason})"))
 }

@@ -7,7 +7,7 @@ use crate::core::names::{HostName, ResourceName};
 use crate::host::inspect::{self, DrbdState};
 use crate::host::inventory;
 use crate::peer::ssh::Trouble;
-use crate::peer::{PeerError, PeerFault, Pong, RemoteHost};
+use crate::peer::{PeerError, PeerFault, Pong, RemoteHost, retry};
 use crate::system::System;
 
 /// Whether this host can reach each of these hosts, by its DRBD connections and by ssh.
@@ -66,7 +66,7 @@ pub fn ask(
     let calls: Vec<_> = peers.iter().map(|peer| peer.hear_call(silent)).collect();
     peers
         .iter()
-        .zip(system.run_all(&calls, inventory::AT_ONCE))
+        .zip(retry::run_all(system, &calls, inventory::AT_ONCE))
         .map(|(peer, answer)| peer.heard(answer))
         .collect()
 }
