@@ -16,10 +16,9 @@ pub struct Progress<'a> {
     began: Duration,
     /// When `xl` began to copy the memory, if it runs on this host.
     pub copying_since: Duration,
-    /// Time and bytes of the first report.
-    first: Option<(Duration, u64)>,
-    /// Time and bytes of the last report.
-    last: (Duration, u64),
+    /// Bytes of the last report.
+    sent: Option<u64>,
+    meter: RateMeter,
     bar: ProgressBar,
     bars: MultiProgress,
 }
@@ -34,8 +33,8 @@ impl<'a> Progress<'a> {
             domu: domu.clone(),
             began,
             copying_since: began,
-            first: None,
-            last: (began, 0),
+            sent: None,
+            meter: RateMeter::default(),
             bar: progress_bar::bar(domu.as_str(), 0),
             bars,
         }
@@ -44,25 +43,27 @@ impl<'a> Progress<'a> {
     /// Draws the bar, or reports an event to `--json`. A peer that reports only each tenth may
     /// report less than was known before: the bar never runs backwards.
     pub fn sent(&mut self, bytes: u64, memory: u64) {
-        let now = (self.context.system.clock(), bytes.max(self.last.1));
+        let now = self.context.system.clock();
+        let before = self.sent.unwrap_or(0);
+        let bytes = bytes.max(before);
         // In steps of 5 %, because each writes a file.
         let percent = |bytes: u64| bytes * 20 / memory.max(1) * 5;
-        if percent(now.1) != percent(self.last.1) {
-            last_migration::note_percent(self.context.system, &self.domu, percent(now.1).min(100));
+        if percent(bytes) != percent(before) {
+            last_migration::note_percent(self.context.system, &self.domu, percent(bytes).min(100));
         }
-        if self.first.is_none() {
-            self.first = Some(now);
+        if self.sent.is_none() {
             self.bar = self.bars.add(self.bar.clone());
         }
-        self.last = now;
+        self.sent = Some(bytes);
+        self.meter.note(now, bytes, memory);
         self.bar.set_length(memory);
-        self.bar.set_position(now.1);
+        self.bar.set_position(bytes);
         if let Some(events) = self.context.events {
             events(&Event::Progress {
                 domu: self.domu.clone(),
-                sent_bytes: now.1,
+                sent_bytes: bytes,
                 memory_bytes: memory,
-                seconds: now.0.saturating_sub(self.copying_since).as_secs_f64(),
+                seconds: now.saturating_sub(self.copying_since).as_secs_f64(),
             });
         }
     }
@@ -77,21 +78,46 @@ impl<'a> Progress<'a> {
         self.bar.finish_and_clear();
     }
 
-    /// In MiB/s; `None` if nothing was copied between two reports.
-    pub fn rate(&self) -> Option<String> {
-        let (began, before) = self.first?;
-        let seconds = self.last.0.saturating_sub(began).as_secs_f64();
-        let bytes = self.last.1 - before;
-        (seconds > 0.0 && bytes > 0).then(|| rate(bytes, seconds))
-    }
-
     /// `14 s, 61 MiB/s`.
     pub fn took(&self) -> Message {
         let time = time(self.context.system.clock().saturating_sub(self.began));
-        match self.rate() {
+        match self.meter.rate() {
             Some(rate) => msg!("{}, {} MiB/s", time, rate),
             None => time,
         }
+    }
+}
+
+/// Measures the copy from its first tenth to its last. That leaves out the waits before and after
+/// it, and is all that `reverse` learns from its peer: so both directions show the same rate.
+#[derive(Default)]
+struct RateMeter {
+    first: Option<Reading>,
+    last: Reading,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Reading {
+    time: Duration,
+    bytes: u64,
+}
+
+impl RateMeter {
+    fn note(&mut self, time: Duration, sent: u64, memory: u64) {
+        // Rounded like the percentages of a peer.
+        let tenth = (memory / 100 * 10).max(1);
+        let bytes = (sent / tenth).min(10) * tenth;
+        if bytes > self.last.bytes {
+            self.last = Reading { time, bytes };
+            self.first.get_or_insert(self.last);
+        }
+    }
+
+    /// In MiB/s; `None` if the copy was too fast for two readings.
+    fn rate(&self) -> Option<String> {
+        let first = self.first?;
+        let seconds = self.last.time.saturating_sub(first.time).as_secs_f64();
+        (seconds > 0.0).then(|| rate(self.last.bytes - first.bytes, seconds))
     }
 }
 
@@ -113,6 +139,23 @@ pub fn time(time: Duration) -> Message {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn both_hosts_measure_the_same_rate() {
+        let memory = 40 << 20;
+        let (mut source, mut target) = (RateMeter::default(), RateMeter::default());
+        // The target needs 15 seconds to build the domain, and 10 more after the copy.
+        for second in 0..=35_u64 {
+            let time = Duration::from_secs(second);
+            let tenths = second.saturating_sub(15).min(10);
+            source.note(time, memory / 10 * tenths + 4096 * second, memory);
+            if (16..=25).contains(&second) {
+                target.note(time, memory / 100 * (10 * tenths), memory);
+            }
+        }
+        assert_eq!(source.rate().as_deref(), Some("4.0"));
+        assert_eq!(target.rate(), source.rate());
+    }
 
     #[test]
     fn times_and_rates_are_short() {

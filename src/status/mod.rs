@@ -54,7 +54,10 @@ pub fn run(context: Context<'_>, args: &StatusArgs) -> CommandResult {
             notify::notify(context, program, &problems);
         }
         let exit = ended?;
-        if !args.watch || context.sleep(Duration::from_secs(2)) == SleepEnd::Stopped {
+        if !args.watch
+            || context.sleep(Duration::from_secs(2)) == SleepEnd::Stopped
+            || context.console.is_closed()
+        {
             return Ok(exit);
         }
     }

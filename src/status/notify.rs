@@ -5,6 +5,7 @@ use crate::host::context::Context;
 use crate::msg;
 use crate::status::{Problem, Problems};
 use crate::system::{Call, To};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
@@ -15,8 +16,9 @@ pub(super) fn notify(context: Context<'_>, program: &str, problems: &Problems) {
     let system = context.system;
     let before = system.read(Path::new(TOLD)).unwrap_or_default();
     let before = String::from_utf8_lossy(&before).into_owned();
+    let known: BTreeSet<&str> = before.lines().collect();
     let all: Vec<(String, String)> = problems.0.iter().map(key_and_text).collect();
-    let is_new = |line: &&(String, String)| !before.lines().any(|told| told == line.0);
+    let is_new = |line: &&(String, String)| !known.contains(line.0.as_str());
     let new: Vec<&str> = all.iter().filter(is_new).map(|(_, text)| &**text).collect();
     if !new.is_empty() {
         let call = Call::new(program, [new.join("\n")]).within(Duration::from_secs(60));
@@ -38,20 +40,67 @@ pub(super) fn notify(context: Context<'_>, program: &str, problems: &Problems) {
     }
 }
 
-/// The key of a problem, and its text. The key has no digits, because times and figures change
+/// The key of a problem, and its text. The key has no times and figures, because they change
 /// while the problem stays the same.
 fn key_and_text(problem: &Problem) -> (String, String) {
     let one_line = |text: String| text.replace(|c: char| c.is_control(), " ");
     let what = one_line(problem.what.english());
-    let key = format!(
-        "{}: {}",
-        problem.about,
-        what.replace(|c: char| c.is_ascii_digit(), "")
-    );
+    let key = format!("{}: {}", problem.about, without_figures(&what));
     let advice = problem
         .advice
         .iter()
         .map(|a| one_line(a.to_message().english()));
     let advice: String = advice.map(|line| format!("\n  {line}")).collect();
     (key, format!("{}: {what}{advice}", problem.about))
+}
+
+/// Removes the digits of numbers and times, and keeps those of names such as `xen1`.
+fn without_figures(text: &str) -> String {
+    let mut key = String::new();
+    for word in text.split_inclusive(' ') {
+        if is_figure(word) {
+            key.extend(word.chars().filter(|c| !c.is_ascii_digit()));
+        } else {
+            key.push_str(word);
+        }
+    }
+    key
+}
+
+/// `12,`, `(53%)`, `30s` or `2026-01-01T03:00:00Z`.
+fn is_figure(word: &str) -> bool {
+    let word = word.trim_matches(|c: char| !c.is_alphanumeric());
+    word.starts_with(|c: char| c.is_ascii_digit())
+        && word
+            .chars()
+            .all(|c| !c.is_alphabetic() || "TZs".contains(c))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::message::Message;
+
+    fn key(what: &str) -> String {
+        let problem = Problem {
+            about: "DRBD".to_string(),
+            what: Message::plain(what),
+            advice: vec![],
+        };
+        key_and_text(&problem).0
+    }
+
+    #[test]
+    fn another_name_is_another_problem_and_another_figure_is_not() {
+        assert_ne!(key("my-domu-1 is Primary"), key("my-domu-2 is Primary"));
+        assert_ne!(
+            key("not connected to xen1: r0"),
+            key("not connected to xen2: r0")
+        );
+        assert_ne!(key("101-web is Primary"), key("102-web is Primary"));
+        assert_eq!(
+            key("r0 at 9% (pid 12, since 2026-01-01T03:00:00Z)"),
+            key("r0 at 53% (pid 4711, since 2026-01-02T04:10:00Z)")
+        );
+    }
 }

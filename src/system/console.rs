@@ -78,13 +78,12 @@ pub trait Console {
             cells.collect::<Vec<_>>()
         });
         let rows: Vec<_> = rows.collect();
-        let width = |column: usize| {
-            let cells = rows.iter().filter_map(|row| row.get(column));
-            cells
-                .map(|(text, _)| text.chars().count())
-                .max()
-                .unwrap_or(0)
-        };
+        let mut widths = vec![0; rows.iter().map(Vec::len).max().unwrap_or(0)];
+        for row in &rows {
+            for (width, (text, _)) in widths.iter_mut().zip(row) {
+                *width = text.chars().count().max(*width);
+            }
+        }
         for row in &rows {
             let mut line = String::new();
             let (mut spaces, mut begin) = (0, 0);
@@ -96,11 +95,16 @@ pub trait Console {
                     false => text.clone(),
                 };
                 line += &format!("{:spaces$}{style}{shown}{style:#}", "");
-                spaces = width(column) + 2 - text.chars().count();
-                begin += width(column) + 2;
+                spaces = widths[column] + 2 - text.chars().count();
+                begin += widths[column] + 2;
             }
             self.say(To::Out, &line);
         }
+    }
+
+    /// Nobody reads standard output any more: its pipe is closed, or the terminal has hung up.
+    fn is_closed(&self) -> bool {
+        false
     }
 
     /// A person at a terminal can answer questions.
