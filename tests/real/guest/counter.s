@@ -1,0 +1,84 @@
+# The HVM domU: a boot image for a CD that counts as domu-init does, through the BIOS and so on qemu's emulated disk and serial port.
+# It has no Xen drivers: without its qemu it stands still. Linux would take five times as long to boot here.
+	.code16
+	.set BLOCK, 0x9000
+	.set SERIAL, 0x3f8
+
+	.globl _start
+_start:	ljmp $0, $begin
+begin:	xor %ax, %ax
+	mov %ax, %ds
+	mov %ax, %es
+	mov %ax, %ss
+	mov $0x7c00, %sp
+	cld
+	sti
+
+beat:	incw count
+	call fill_block
+	mov count, %ax
+	call write_block
+	xor %ax, %ax
+	call write_block
+	mov $BLOCK, %si
+	call print
+	# The timer ticks 18 times a second.
+	mov $18, %cx
+1:	hlt
+	loop 1b
+	jmp beat
+
+# "beat N", a newline, and zeros.
+fill_block:
+	mov $BLOCK, %di
+	mov $512, %cx
+	xor %al, %al
+	rep stosb
+	mov $BLOCK, %di
+	mov $prefix, %si
+	mov $5, %cx
+	rep movsb
+	mov count, %ax
+	mov $10, %bx
+1:	xor %dx, %dx
+	div %bx
+	push %dx
+	inc %cx
+	test %ax, %ax
+	jnz 1b
+2:	pop %ax
+	add $'0', %al
+	stosb
+	loop 2b
+	movb $'\n', (%di)
+	ret
+
+# To block %ax of the first disk.
+write_block:
+	mov %ax, number
+	movw $1, blocks
+	mov $request, %si
+	mov $0x4300, %ax
+	mov $0x80, %dl
+	int $0x13
+	mov $failed, %si
+	jc print
+	ret
+
+# The text at %si, up to a zero.
+print:	mov $SERIAL, %dx
+1:	lodsb
+	test %al, %al
+	jz 2f
+	out %al, %dx
+	jmp 1b
+2:	ret
+
+prefix:	.ascii "beat "
+failed:	.asciz "WRITE FAILED\n"
+count:	.word 0
+request: .word 16
+blocks:	.word 1
+	.word BLOCK, 0
+number:	.quad 0
+	.org 2048
