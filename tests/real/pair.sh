@@ -1,6 +1,9 @@
 # shellcheck shell=bash
 # The pair: from nothing to two Dom0s with the program on them, and back to rest before each story.
 
+# Takes back what a story did after root_ssh (guests.sh).
+USUAL_KEYS='if [ -d /root/.ssh.usual ]; then rm -rf /root/.ssh; mv /root/.ssh.usual /root/.ssh; fi'
+
 # Boots what is off and puts everything on it. Ends with 77 where the program does not run there.
 start_pair() { # [--fresh]
 	local host fresh=$1
@@ -8,6 +11,7 @@ start_pair() { # [--fresh]
 	# What is off lost its power in the middle of something, at the end of the last run.
 	alive a || alive b || fresh=--fresh
 	"$here/up" ${fresh:+"$fresh"} 9>&- || return 1
+	together 'a b' 0 "$USUAL_KEYS"
 	for host in a b; do install_program "$host" || return $?; done
 	for host in a b; do make_key "$host" || return 1; done
 	drbd_up || return 1
@@ -95,6 +99,7 @@ at_rest() {
 rest() {
 	local host
 	for host in a b; do
+		if alive "$host" && ! grep -q dom0_mem= "/proc/$(cat "$RUN/$host.pid")/cmdline"; then loses_power "$host"; fi
 		alive "$host" || "$here/up" "$host" 9>&- || return 1
 	done
 	# Both at the same time, with one call each: the pair that a judge leaves is at rest after this. The program is found by its words, for the
@@ -110,7 +115,8 @@ rest() {
 				for d in $left; do timeout 120 xl destroy "$d"; done
 				sleep 1
 			done
-			rm -f /var/log/xen/console/guest-*
+			rm -f /var/log/xen/console/guest-* /srv/*.iso
+			'"$USUAL_KEYS"'
 			sed -i "s/allow-two-primaries.*/allow-two-primaries no;/" /etc/drbd.d/r[01].res
 			for r in r0 r1; do drbdadm secondary $r; drbdadm adjust $r; done
 			# Started by a boot it counts as active until it is stopped, also when it has long ended.

@@ -10,6 +10,9 @@ domus=web
 declare -A disks_of=([web]=r0 [mail]=r1)
 # How often one was started; it dies with the power of its Dom0.
 lives=1
+# The state of its disks in `xl block-list`, and what r0.res says of two Primaries.
+disk_state=4
+by_file=forbidden
 
 # Which of them the words are about from here on.
 about() { # domU
@@ -255,6 +258,7 @@ file_says() { # yes|no
 		quietly "$host" "sed -i 's/allow-two-primaries.*/allow-two-primaries $1;/' /etc/drbd.d/r0.res && drbdadm adjust r0"
 		[ "$rc" = 0 ] || fail "r0.res on dom0-$host: $out"
 	done
+	case $1 in yes) by_file=allowed ;; no) by_file=forbidden ;; esac
 	say "r0.res says allow-two-primaries $1 on both"
 }
 
@@ -288,7 +292,7 @@ expect_one_copy() { # a|b
 	rows=$(sed '/^=$/,$d' <<<"${outs[$idle]}" | of_this_domu)
 	[ -z "$rows" ] || fail "dom0-$idle should have nothing of it: $rows"
 	rows=$(sed '1,/^=$/d' <<<"${outs[$host]}" | awk 'NR > 1 { print $4 }' | sort -u | tr '\n' ' ')
-	[ "$rows" = "4 " ] || fail "not all its disks are connected (states $rows)"
+	[ "$rows" = "$disk_state " ] || fail "not all its disks are connected (states $rows)"
 }
 
 # Every domain there that is no other domU's of the story, as `name id memory vcpus state`.

@@ -332,7 +332,7 @@ impl Run {
             folder: new_folder(name),
             limits: Vec::new(),
         };
-        for file in ["run", "lib.sh", "story.sh", "boot.sh"] {
+        for file in ["run", "lib.sh", "story.sh", "boot.sh", "guests.sh"] {
             run.write(file, &read(file));
         }
         run.write("pair.sh", PAIR);

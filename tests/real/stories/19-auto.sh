@@ -7,13 +7,17 @@ forget='rm -rf /run/xen-drbd-auto /var/log/xen/console/guest-* /var/log/xen/xl-w
 
 # Both at once: one after the other by no, a little and a little more time, each first in turn. Leaves the winner in $runs.
 claim_at_once() { # round yes|no
-	local order='a b' late try idle
+	local order='a b' late try=0 idle end
 	[ $(($1 % 2)) = 1 ] || order='b a'
 	late=$(printf '%s\n' 0 0.2 0.5 1 2 | sed -n "$((($1 - 1) / 2 % 5 + 1))p")
 	together "$order" "$late" 'xen-drbd-auto start'
 	told_together "$order" "xen-drbd-auto start  (the second one $late s later)"
 	for host in a b; do [ "${rcs[$host]}" = 0 ] || fail "exit ${rcs[$host]} on dom0-$host"; done
-	for try in $(seq 1 $((REAL_PATIENCE / 3))); do
+	# With two Primaries allowed, both may first wait a minute.
+	end=$((SECONDS + 60 + REAL_PATIENCE))
+	while :; do
+		[ $SECONDS -lt $end ] || fail "nobody starts it, or it does not settle: ${outs[a]} ${outs[b]}"
+		try=$((try + 1))
 		together 'a b' 0 "$seen"
 		runs=
 		for host in a b; do
@@ -25,7 +29,6 @@ claim_at_once() { # round yes|no
 		# The daemon of the one that came too late may be at its own look.
 		if settled "$runs" "cs:Connected ro:Primary/Secondary ds:UpToDate/UpToDate" "$2" && settled "$idle" "cs:Connected ro:Secondary/Primary ds:UpToDate/UpToDate" "$2" &&
 			grep -q '^web *running *[0-9]' <<<"${outs[$runs]}" && grep -q '^web *running on peer' <<<"${outs[$idle]}"; then break; fi
-		[ "$try" -lt $((REAL_PATIENCE / 3)) ] || fail "it does not settle: ${outs[a]} ${outs[b]}"
 	done
 	! grep -q 'web.log' <<<"${outs[$idle]}" || fail "it was created on dom0-$idle as well: ${outs[$idle]}"
 	say "round $1: it runs on dom0-$runs alone, seen at look $try, and was never created on dom0-$idle"
