@@ -10,6 +10,7 @@ pub mod core;
 pub mod drbd;
 pub mod failover;
 pub mod host;
+pub mod hotplug;
 pub mod messages;
 pub mod migration;
 pub mod pacemaker;

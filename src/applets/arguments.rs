@@ -1,6 +1,7 @@
 //! Reads the command line: the applet and its arguments.
 
 use crate::applets::{NAMES, install};
+use crate::cli::block_drbd::BlockDrbdCli;
 use crate::cli::common::Everywhere;
 use crate::cli::drbd_handler::DrbdHandlerCli;
 use crate::cli::resource_agent::ResourceAgentCli;
@@ -19,6 +20,7 @@ pub(super) enum Applet {
     XenDrbdAuto(XenDrbdAutoCli),
     ResourceAgent(ResourceAgentCli),
     DrbdHandler(DrbdHandlerCli),
+    BlockDrbd(BlockDrbdCli),
 }
 
 /// The text of `--help` or `--version`, or an error in the command line, and the exit code.
@@ -37,9 +39,10 @@ impl Applet {
                 parse("xen-migrate", &args, language).map(Applet::XenMigrate)
             }
             "xen-drbd-auto" => parse(&name, args, language).map(Applet::XenDrbdAuto),
+            "block-drbd" => parse(&name, args, language).map(Applet::BlockDrbd),
             "domu" => parse(&name, args, language).map(Applet::ResourceAgent),
             _ => match args.first().map(String::as_str) {
-                Some(name) if NAMES.contains(&name) || name == "domu" => {
+                Some(name) if NAMES.contains(&name) || matches!(name, "domu" | "block-drbd") => {
                     Applet::read(args, language)
                 }
                 Some("fence-peer" | "after-resync-target") => {
@@ -66,6 +69,7 @@ impl Applet {
             Applet::XenDrbdAuto(cli) => &cli.everywhere,
             Applet::ResourceAgent(cli) => &cli.everywhere,
             Applet::DrbdHandler(cli) => &cli.everywhere,
+            Applet::BlockDrbd(cli) => &cli.everywhere,
         }
     }
 
@@ -79,7 +83,7 @@ impl Applet {
     pub(super) fn speaks_to_a_person(&self) -> bool {
         match self {
             Applet::XenMigrate(_) => !self.is_forced_command(),
-            Applet::ResourceAgent(_) | Applet::DrbdHandler(_) => false,
+            Applet::ResourceAgent(_) | Applet::DrbdHandler(_) | Applet::BlockDrbd(_) => false,
             Applet::XenDrbdAuto(cli) => !matches!(
                 cli.verb,
                 XenDrbdAutoVerb::Daemon { .. }
@@ -176,6 +180,7 @@ fn listing(name: &str) -> String {
          and starts them at boot unless another host may be running them.\n\n  \
          xen-migrate     migrate a domU to its peer, and bring it back\n  \
          xen-drbd-auto   start domUs at boot\n  \
+         block-drbd      attach drbd: disks (Xen's hotplug script)\n  \
          domu            run domUs under Pacemaker (resource agent)\n  \
          migrate2        answer another host (what the migration key may run)\n\n\
          Usage: {name} COMMAND [ARGUMENTS]...\n\

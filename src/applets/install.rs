@@ -7,6 +7,17 @@ use std::os::unix::process::CommandExt;
 /// The systemd unit. `symlinks.sh` gets it from `xen-drbd unit`.
 pub(super) const UNIT: &str = include_str!("../../debian/xen-drbd-auto.service");
 
+/// The commands that `symlinks.sh` carries out. The last three are for the package.
+pub(super) const VERBS: [&str; 7] = [
+    "install",
+    "uninstall",
+    "replace-block-drbd",
+    "restore-block-drbd",
+    "add-block-drbd",
+    "keep-block-drbd",
+    "remove-block-drbd",
+];
+
 /// Replaces this process by `symlinks.sh`, which installs this executable. Returns only if that
 /// fails.
 #[expect(

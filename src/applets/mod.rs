@@ -16,6 +16,7 @@ pub mod xen_migrate;
 use crate::applets::arguments::{Applet, HelpOrError, applet_name};
 use crate::core::exit::Failure;
 use crate::host::context::{Context, Environment};
+use crate::hotplug;
 use crate::messages::Language;
 use crate::msg;
 use crate::pacemaker;
@@ -52,7 +53,9 @@ pub fn main(argv: Vec<OsString>) -> ExitCode {
     }
     if let [called, words @ ..] = argv.as_slice()
         && !is_applet
-        && let Some("install" | "uninstall") = words.first().map(String::as_str)
+        && words
+            .first()
+            .is_some_and(|word| install::VERBS.contains(&word.as_str()))
     {
         let why = install::become_installer(called, words);
         eprintln!("{called}: /bin/sh: {why}");
@@ -94,6 +97,11 @@ fn real_system(applet: &Applet, language: Language) -> RealSystem {
     }
     if matches!(applet, Applet::XenDrbdAuto(_)) {
         real.tag = "xen-drbd-auto".to_string();
+    }
+    if matches!(applet, Applet::BlockDrbd(_)) {
+        real.tag = "block-drbd".to_string();
+        // It has the PATH of whoever once started xl, and Xen's tools are also in bin.
+        real.path.push(":/usr/local/bin:/usr/bin:/bin");
     }
     real
 }
@@ -158,6 +166,7 @@ fn start(
     let (name, ended) = match &applet {
         Applet::XenMigrate(cli) => ("xen-migrate", xen_migrate::run(context, &cli.verb)),
         Applet::XenDrbdAuto(cli) => ("xen-drbd-auto", xen_drbd_auto::run(context, &cli.verb)),
+        Applet::BlockDrbd(cli) => ("block-drbd", hotplug::run(context, &cli.verb)),
         Applet::ResourceAgent(cli) => ("domu", Ok(pacemaker::run(context, &cli.action))),
         Applet::DrbdHandler(cli) => ("xen-drbd", Ok(pacemaker::handler::run(context, cli.event))),
     };

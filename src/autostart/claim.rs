@@ -15,7 +15,7 @@ use crate::core::snapshot::resources_of;
 use crate::core::xen::Domain;
 use crate::drbd::{self, Why};
 use crate::host::autostart_files::{self, PlannedStart};
-use crate::host::inspect::HostState;
+use crate::host::inspect::{DrbdState, HostState};
 use crate::host::{actions, domu_lock, maintenance};
 use crate::msg;
 use crate::system::{Call, LockError, LockGuard, System};
@@ -214,7 +214,7 @@ impl<'a> Claim<'a> {
             }
             ClaimStep::SetFencing => {
                 for (name, proof) in &self.resources {
-                    self.set_fencing(name, *proof)?;
+                    set_fencing(system, &self.host_state.drbd, name, *proof)?;
                 }
             }
             ClaimStep::Promote => {
@@ -248,31 +248,6 @@ impl<'a> Claim<'a> {
             ClaimStep::RestoreOptions => self.restore_options(history)?,
         }
         Ok(None)
-    }
-
-    /// Sets the options of [`fenced`] on this host only. DRBD negotiates `allow-two-primaries` with
-    /// a connected peer, and the promotion needs `fencing` on this host alone.
-    fn set_fencing(&self, name: &ResourceName, proof: Proof) -> Result<(), Message> {
-        let drbd = &self.host_state.drbd;
-        let generation = drbd.generation;
-        let generation = generation.ok_or_else(|| msg!("cannot read the version of DRBD"))?;
-        // With fencing, DRBD would refuse the promotion next to a missing peer.
-        if proof == Proof::DeadPeers || !has_runtime_options(generation) {
-            return Ok(());
-        }
-        let seen = drbd.replica(self.system, name);
-        let seen = seen.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
-        let now = seen.options;
-        let now = now.ok_or_else(|| msg!("cannot read the options of DRBD {}", name))?;
-        let wanted = fenced(&now, proof);
-        if now == wanted {
-            return Ok(());
-        }
-        drbd::set_options(self.system, generation, name, &wanted, &now)?;
-        match drbd.replica(self.system, name).and_then(|r| r.options) == Some(wanted) {
-            true => Ok(()),
-            false => Err(msg!("setting the fencing of DRBD {} had no effect", name)),
-        }
     }
 
     fn promote_one(&self, name: &ResourceName, proof: Proof) -> Result<(), Message> {
@@ -367,5 +342,34 @@ impl<'a> Claim<'a> {
             true => Ok(()),
             false => Err(errors),
         }
+    }
+}
+
+/// Sets the options of [`fenced`] on this host only. DRBD negotiates `allow-two-primaries` with
+/// a connected peer, and the promotion needs `fencing` on this host alone.
+pub(crate) fn set_fencing(
+    system: &dyn System,
+    drbd: &DrbdState,
+    name: &ResourceName,
+    proof: Proof,
+) -> Result<(), Message> {
+    let generation = drbd.generation;
+    let generation = generation.ok_or_else(|| msg!("cannot read the version of DRBD"))?;
+    // With fencing, DRBD would refuse the promotion next to a missing peer.
+    if proof == Proof::DeadPeers || !has_runtime_options(generation) {
+        return Ok(());
+    }
+    let seen = drbd.replica(system, name);
+    let seen = seen.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
+    let now = seen.options;
+    let now = now.ok_or_else(|| msg!("cannot read the options of DRBD {}", name))?;
+    let wanted = fenced(&now, proof);
+    if now == wanted {
+        return Ok(());
+    }
+    drbd::set_options(system, generation, name, &wanted, &now)?;
+    match drbd.replica(system, name).and_then(|r| r.options) == Some(wanted) {
+        true => Ok(()),
+        false => Err(msg!("setting the fencing of DRBD {} had no effect", name)),
     }
 }

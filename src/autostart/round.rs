@@ -315,7 +315,7 @@ pub(super) fn check_domu<'a>(
 }
 
 /// The process that migrates, receives or starts the domU.
-pub(super) fn worker(system: &dyn System, domu: &DomuName) -> Option<Holder> {
+pub(crate) fn worker(system: &dyn System, domu: &DomuName) -> Option<Holder> {
     system
         .lock_holder(&domu_lock::lock_name(domu))
         .or_else(|| system.lock_holder(&domu_lock::receive_lock_name(domu)))

@@ -1,5 +1,6 @@
 //! The command lines: plain data, read by clap.
 
+pub mod block_drbd;
 pub mod common;
 pub mod drbd_handler;
 pub mod migrate;

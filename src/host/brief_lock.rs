@@ -4,7 +4,7 @@ use crate::system::{LockError, LockGuard, System};
 use std::time::Duration;
 
 /// Takes the lock. If another process holds it, retries until `limit` has passed.
-pub(super) fn brief_lock<'a>(
+pub(crate) fn brief_lock<'a>(
     system: &'a dyn System,
     name: &str,
     purpose: &str,

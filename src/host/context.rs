@@ -23,6 +23,8 @@ pub struct Environment {
     pub ocf: BTreeMap<String, String>,
     /// `DRBD_*`, which DRBD sets for a handler.
     pub drbd: BTreeMap<String, String>,
+    /// `XENBUS_PATH`: the disk for which Xen runs a hotplug script.
+    pub xenbus_path: Option<String>,
 }
 
 impl Environment {
@@ -38,6 +40,7 @@ impl Environment {
             ssh_connection: var("SSH_CONNECTION"),
             ocf: begins("OCF_"),
             drbd: begins("DRBD_"),
+            xenbus_path: var("XENBUS_PATH"),
         }
     }
 }

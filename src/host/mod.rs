@@ -3,7 +3,7 @@
 pub mod actions;
 pub mod add_lines;
 pub mod autostart_files;
-mod brief_lock;
+pub(crate) mod brief_lock;
 mod cib;
 pub mod cluster_status;
 pub mod config_copies;

@@ -38,6 +38,12 @@ pub trait System {
     /// Runs a program found through PATH, and waits until it ends or breaks its limit.
     fn run(&self, call: &Call) -> Result<Output, CallError>;
 
+    /// From now on [`System::run`] ends every program at this time of [`System::clock`] at the
+    /// latest. For a process that is killed if it answers too late.
+    fn end_programs_at(&self, deadline: Duration) {
+        let _ = deadline;
+    }
+
     /// Runs programs in parallel, at most `most` at a time. The answers are in the order of the
     /// calls.
     ///

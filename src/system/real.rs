@@ -17,7 +17,7 @@ use std::ffi::OsString;
 use std::io::{self, IsTerminal, Write};
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 /// The host that this program runs on.
@@ -34,6 +34,8 @@ pub struct RealSystem {
     pub(crate) signals: Signals,
     pub(crate) locks: lock::Locks,
     pub(crate) started: Instant,
+    /// See [`System::end_programs_at`].
+    pub(crate) deadline: Mutex<Option<Duration>>,
     /// The first error when standard output was written.
     pub(crate) output_error: OnceLock<String>,
 }
@@ -52,6 +54,7 @@ impl RealSystem {
             signals: Signals::new(),
             locks: lock::Locks::default(),
             started: now(),
+            deadline: Mutex::new(None),
             output_error: OnceLock::new(),
         }
     }
@@ -93,7 +96,20 @@ impl System for RealSystem {
     }
 
     fn run(&self, call: &Call) -> Result<Output, CallError> {
-        process::run(self, call)
+        let Some(deadline) = *self.deadline.lock().unwrap_or_else(PoisonError::into_inner) else {
+            return process::run(self, call);
+        };
+        let left = deadline.saturating_sub(self.clock());
+        if left.is_zero() {
+            let (call, why) = (call.to_string(), "no time is left".to_string());
+            return Err(CallError::NotStarted { call, why });
+        }
+        let limit = call.limit.map_or(left, |limit| limit.min(left));
+        process::run(self, &call.clone().within(limit))
+    }
+
+    fn end_programs_at(&self, deadline: Duration) {
+        *self.deadline.lock().unwrap_or_else(PoisonError::into_inner) = Some(deadline);
     }
 
     fn run_all(&self, calls: &[Call], most: usize) -> Vec<Result<Output, CallError>> {

@@ -72,12 +72,12 @@ pub(crate) fn end_children(parent: u32) {
 pub(crate) struct Process {
     pid: u32,
     /// Up to 15 characters, which may be blanks and brackets.
-    name: String,
+    pub(crate) name: String,
     /// `R`, `S`, `T`, `Z`…
     pub(crate) state: char,
-    parent: u32,
+    pub(crate) parent: u32,
     /// In clock ticks since the boot. Two processes with the same pid differ in it.
-    started: u64,
+    pub(crate) started: u64,
 }
 
 impl Process {
@@ -89,7 +89,7 @@ impl Process {
 
     /// proc(5): `pid (comm) state ppid …`, where `starttime` is the 22nd field. The name ends at
     /// the last bracket.
-    fn parse(line: &str) -> Option<Process> {
+    pub(crate) fn parse(line: &str) -> Option<Process> {
         let (pid, rest) = line.split_once(" (")?;
         let (name, rest) = rest.rsplit_once(") ")?;
         // From the third field on.

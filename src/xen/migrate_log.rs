@@ -71,6 +71,10 @@ pub fn why(stderr: &str) -> Option<String> {
     {
         return Some(format!("the target refused: {}", shortened(reason, 300)));
     }
+    // Our block-drbd gives its own reason.
+    if let Some((_, reason)) = messages(stderr).find_map(|m| m.split_once(" script: disk ")) {
+        return Some(format!("disk {}", shortened(reason, 500)));
+    }
     let find = |text: &str| messages(stderr).find(|message| message.contains(text));
     for line in REASONS.lines() {
         let (meaning, parts) = line.split_once('|').unwrap_or_default();

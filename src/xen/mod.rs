@@ -8,6 +8,7 @@ pub mod error;
 pub mod migrate_log;
 mod monitor;
 pub mod parse;
+pub mod store;
 #[cfg(test)]
 pub mod testing;
 #[cfg(test)]

@@ -14,7 +14,7 @@ const LONGER: [(&str, &str); 0] = [];
 const LAYERS: [&[&str]; 10] = [
     &["applets"],
     &["pacemaker"],
-    &["batch", "failover", "status"],
+    &["batch", "failover", "hotplug", "status"],
     &["migration", "autostart"],
     &["host"],
     &["xen", "drbd", "peer"],

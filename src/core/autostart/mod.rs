@@ -8,5 +8,6 @@
 pub mod claim;
 pub mod decide;
 pub mod history;
+pub mod hotplug;
 
 pub use crate::core::autostart::decide::{Decision, DomuFacts, decide};

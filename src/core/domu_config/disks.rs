@@ -101,8 +101,10 @@ fn base_name(path: &str) -> &str {
 
 fn classify(target: &str, script: Option<&str>, cdrom: bool) -> Result<DrbdUse, String> {
     let used = match script.map(base_name) {
-        // The script removes `drbd:` since drbd-utils 9.1.0.
-        Some(BLOCK_DRBD) => of_resource(target.strip_prefix("drbd:").unwrap_or(target))?,
+        Some(BLOCK_DRBD) => match script_target(target)? {
+            (resource, Some(volume)) => DrbdUse::ResourceVolume(resource, volume),
+            (resource, None) => DrbdUse::Resource(resource),
+        },
         None | Some("" | "block") => of_path(target)?,
         Some(other) if other.to_ascii_lowercase().contains("drbd") => {
             let other = quoted(other);
@@ -123,15 +125,17 @@ fn classify(target: &str, script: Option<&str>, cdrom: bool) -> Result<DrbdUse, 
     }
 }
 
-/// `RES` or `RES/VOL`, as `block-drbd` passes it to `drbdadm`.
-fn of_resource(words: &str) -> Result<DrbdUse, String> {
+/// The resource and the volume in a target of `block-drbd`: `RES` or `RES/VOL`, with or without
+/// `drbd:`.
+pub fn script_target(target: &str) -> Result<(ResourceName, Option<u32>), String> {
+    let words = target.strip_prefix("drbd:").unwrap_or(target);
     match words.split_once('/') {
         Some((name, volume)) => {
             let (resource, volume) = (resource_name(name)?, number(volume));
             let volume = volume.ok_or_else(|| not_understood(words))?;
-            Ok(DrbdUse::ResourceVolume(resource, volume))
+            Ok((resource, Some(volume)))
         }
-        None => Ok(DrbdUse::Resource(resource_name(words)?)),
+        None => Ok((resource_name(words)?, None)),
     }
 }
 

@@ -25,6 +25,7 @@
 
 pub mod daemons;
 pub mod faults;
+pub mod hotplug;
 pub mod invariants;
 pub mod model;
 pub mod presets;
@@ -167,8 +168,16 @@ impl Lab {
         *self.applets.borrow_mut() = Rc::new(applets);
     }
 
+    /// Reads or changes the model. If that destroys a domain, its hotplug scripts run afterwards.
     pub fn with<T>(&self, f: impl FnOnce(&mut Fleet) -> T) -> T {
-        f(&mut self.fleet.borrow_mut())
+        let value = f(&mut self.fleet.borrow_mut());
+        loop {
+            let removed = self.fleet.borrow_mut().next_removed();
+            let Some((host, domain)) = removed else {
+                return value;
+            };
+            self.remove_disks(&host, &domain);
+        }
     }
 
     /// Sets the language of commands that an operator runs. Messages between hosts stay English.
@@ -403,16 +412,25 @@ impl Lab {
     fn only_pass(&self, time: Millis) {
         let until = self.clock() + time;
         while let Some((at, action)) = self.next_timed(until) {
-            let now = self.clock();
-            self.with(|f| f.pass(at.saturating_sub(now)));
+            self.pass_until(at);
             self.perform(&action, None);
             self.with(Fleet::check);
         }
-        let now = self.clock();
-        self.with(|f| {
-            f.pass(until.saturating_sub(now));
-            f.check();
-        });
+        self.pass_until(until);
+        self.with(Fleet::check);
+    }
+
+    /// `block-drbd` in the background gets a turn each second.
+    fn pass_until(&self, until: Millis) {
+        while self.clock() < until {
+            let has_tasks = !self.hosts_with_hotplug_tasks().is_empty();
+            let mut step = until - self.clock();
+            if has_tasks || self.with(|f| f.has_domain_to_reap()) {
+                step = step.min(1000);
+            }
+            self.with(|f| f.pass(step));
+            self.run_hotplug_tasks();
+        }
     }
 
     fn next_timed(&self, until: Millis) -> Option<(Millis, Action)> {
@@ -557,7 +575,7 @@ impl Lab {
             }
             Action::Arm(quirk) => self.with(|f| f.quirks.push(quirk.clone())),
             Action::Disarm(quirk) => self.with(|f| f.quirks.retain(|q| q != quirk)),
-            Action::GuestReboots(guest) => self.with(|f| f.reboot_guest(guest)),
+            Action::GuestReboots(guest) => self.reboot_guest(guest),
             Action::GuestEnds(guest, letter) => self.with(|f| {
                 for host in f.hosts.values_mut() {
                     for domain in host

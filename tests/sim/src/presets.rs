@@ -1,6 +1,7 @@
 //! Ready-made sets of hosts, and functions that build others.
 
 use crate::Lab;
+use crate::hotplug::{OUR_SCRIPT, SCRIPT_PATH};
 use crate::model::{Conf, Host, PeerLink, Replica, Resource, Version, VolumeConf};
 use crate::programs::{Ctx, run};
 use xen_drbd::core::drbd::DrbdVersion;
@@ -147,9 +148,7 @@ impl Lab {
             "include \"drbd.d/global_common.conf\";\ninclude \"drbd.d/*.res\";\n",
         );
         self.put(name, "/etc/xen/drbd-auto/.keep", "");
-        if self.with(|f| f.host(name).utils < Version::new(9, 31)) {
-            self.put(name, "/etc/xen/scripts/block-drbd", "#!/bin/bash\n");
-        }
+        self.put(name, SCRIPT_PATH, OUR_SCRIPT);
         if generation == DrbdVersion::V84 {
             self.put(name, "/sys/module/drbd/parameters/disable_sendpage", "Y\n");
         }
@@ -289,10 +288,22 @@ impl Lab {
                 self.run(host, &["drbdadm", "primary", resource]);
             }
         }
+        let has_our_script = self.with(|f| f.host(host).has_our_script());
+        if has_our_script {
+            self.use_old_script(host);
+        }
         let ran = self.run(
             host,
             &[toolstack, "create", &format!("/etc/xen/{name}.cfg")],
         );
         assert_eq!(ran.code, 0, "{}: {name} does not start: {}", host, ran.err);
+        if has_our_script {
+            self.put(host, SCRIPT_PATH, OUR_SCRIPT);
+        }
+    }
+
+    /// Gives a host the `block-drbd` of drbd-utils, which promotes whenever DRBD lets it.
+    pub fn use_old_script(&self, host: &str) {
+        self.put(host, SCRIPT_PATH, "#!/bin/bash\n");
     }
 }

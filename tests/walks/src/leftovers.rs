@@ -209,7 +209,8 @@ fn with_leftovers(here: Left, there: Left, flight: bool) -> Lab {
             let id = f
                 .make_domain(host, &web.config, name, Some(web.uuid.clone()))
                 .expect("there is room");
-            f.attach_disks(host, id).expect("its disk");
+            f.promote(host, "web", false, true).expect("two Primaries");
+            f.attach_disk(host, id, 0).expect("its disk");
             let domain = f.host_mut(host).domain_by_id(id).expect("just made");
             domain.complete = true;
             domain.beat = web.beat;

@@ -19,6 +19,8 @@ pub struct DomuConfig {
     /// The bridges of `vif`.
     pub bridges: Vec<String>,
     pub disks: Vec<DomDisk>,
+    #[serde(default)]
+    pub bootloader: Option<String>,
 }
 
 pub fn parse(text: &str) -> Result<DomuConfig, String> {
@@ -29,6 +31,7 @@ pub fn parse(text: &str) -> Result<DomuConfig, String> {
         memory: one("memory").and_then(|m| m.parse().ok()).unwrap_or(128),
         vcpus: one("vcpus").and_then(|m| m.parse().ok()).unwrap_or(1),
         uuid: one("uuid"),
+        bootloader: one("bootloader"),
         kind: one("type")
             .or_else(|| one("builder"))
             .unwrap_or_else(|| "pvh".to_string()),

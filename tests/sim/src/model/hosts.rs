@@ -1,5 +1,6 @@
 //! One host: names, installed versions, files, locks, processes, power.
 
+use crate::hotplug::HotplugState;
 use crate::model::{Domain, Fleet, Millis, Pid};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -74,6 +75,8 @@ pub struct Host {
     pub syslog: Vec<String>,
     /// `/var/log/xen/xen-hotplug.log`, with the reason if a block script failed.
     pub hotplug_log: Vec<String>,
+    #[serde(default)]
+    pub hotplug: HotplugState,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -153,6 +156,7 @@ impl Host {
             root_ssh: false,
             syslog: Vec::new(),
             hotplug_log: Vec::new(),
+            hotplug: HotplugState::default(),
         }
     }
 
@@ -246,6 +250,7 @@ impl Fleet {
         let host = self.host_mut(name);
         host.powered = false;
         host.domains.clear();
+        host.hotplug = HotplugState::default();
         host.locks.clear();
         host.processes.clear();
         for resource in &mut self.resources {

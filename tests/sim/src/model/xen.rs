@@ -177,6 +177,8 @@ pub struct AttachError {
     pub script: String,
     /// The path, if it does not exist.
     pub missing: Option<String>,
+    /// What the script has written to `hotplug-error`.
+    pub error: Option<String>,
 }
 
 impl Domain {
@@ -287,35 +289,31 @@ impl Fleet {
         Ok(id)
     }
 
-    /// Attaches a domain's disks as the hotplug scripts and the block backend do (measured with
-    /// DRBD 8.4 and 9).
-    pub fn attach_disks(&mut self, host: &str, id: u32) -> Result<(), AttachError> {
-        let count = self
-            .host_mut(host)
-            .domain_by_id(id)
-            .map_or(0, |d| d.disks.len());
-        for at in 0..count {
-            let Some(disk) = self
-                .host_mut(host)
-                .domain_by_id(id)
-                .and_then(|d| d.disks.get(at).cloned())
-            else {
-                break;
-            };
-            let state = self.attach(host, id, &disk)?;
-            if let Some(domain) = self.host_mut(host).domain_by_id(id) {
-                domain.disks[at].state = state.0;
-                domain.disks[at].open = state.1;
-            }
+    /// Attaches a disk as the scripts of Xen and drbd-utils and the block backend do (measured with
+    /// DRBD 8.4 and 9). xen-drbd's own script has run before.
+    pub fn attach_disk(&mut self, host: &str, id: u32, at: usize) -> Result<(), AttachError> {
+        let Some(domain) = self.host_mut(host).domain_by_id(id) else {
+            return Ok(());
+        };
+        let disk = domain.disks[at].clone();
+        let (state, open) = self.attach(host, id, &disk)?;
+        if let Some(domain) = self.host_mut(host).domain_by_id(id) {
+            (domain.disks[at].state, domain.disks[at].open) = (state, open);
         }
         Ok(())
     }
 
-    fn attach(&mut self, host: &str, id: u32, disk: &DomDisk) -> Result<(u32, bool), AttachError> {
+    pub(crate) fn attach(
+        &mut self,
+        host: &str,
+        id: u32,
+        disk: &DomDisk,
+    ) -> Result<(u32, bool), AttachError> {
         let script = disk.script.clone().unwrap_or_else(|| "block".to_string());
         let fail = |script: &str| AttachError {
             script: script.to_string(),
             missing: None,
+            error: None,
         };
         let found =
             resource_behind(disk, &self.resources).filter(|(r, _)| self.replica(host, r).is_some());
@@ -326,6 +324,10 @@ impl Fleet {
                 Ok((4, false))
             };
         };
+        if script == "block-drbd" && self.host(host).has_our_script() {
+            let open = self.open_device(host, &resource, id);
+            return Ok((if open { 4 } else { 6 }, open));
+        }
         if script == "block-drbd" {
             if let Err(refusal) = self.promote(host, &resource, false, true) {
                 let line = format!(
@@ -340,6 +342,7 @@ impl Fleet {
             return Err(AttachError {
                 script,
                 missing: Some(disk.target.clone()),
+                error: None,
             });
         }
         // The scripts refuse a device that another domain of this host uses.
@@ -388,6 +391,10 @@ impl Fleet {
                 self.close_device(host, &resource, domain.id);
             }
         }
+        if self.host(host).has_our_script() {
+            self.host_mut(host).hotplug.removed.push(domain.clone());
+            return;
+        }
         for disk in &domain.disks {
             let Some((resource, _)) = resource_behind(disk, &self.resources) else {
                 continue;
@@ -434,40 +441,6 @@ impl Fleet {
             .collect();
         names.dedup();
         names
-    }
-
-    /// Reboots a guest wherever it runs: its domain is destroyed, with its hotplug scripts, and
-    /// created again with the next id.
-    pub fn reboot_guest(&mut self, guest: &str) {
-        let reboots = |d: &&Domain| d.guest == guest && d.complete && d.executes();
-        let those: Vec<(String, Domain)> = self
-            .hosts
-            .values()
-            .flat_map(|host| {
-                host.domains
-                    .iter()
-                    .filter(reboots)
-                    .map(|d| (host.name.clone(), d.clone()))
-            })
-            .collect();
-        for (host, before) in those {
-            self.remove_domain(&host, before.id);
-            let Ok(id) = self.make_domain(&host, &before.config, &before.name, Some(before.uuid))
-            else {
-                continue;
-            };
-            if self.attach_disks(&host, id).is_err() {
-                self.remove_domain(&host, id);
-                continue;
-            }
-            if let Some(domain) = self.host_mut(&host).domain_by_id(id) {
-                (domain.complete, domain.paused, domain.beat) = (true, false, before.beat);
-            }
-            self.log(format!(
-                "{host}: {guest} reboots (id {} -> {id})",
-                before.id
-            ));
-        }
     }
 
     /// Destroys the domains whose guests have shut down (`on_poweroff=destroy`).

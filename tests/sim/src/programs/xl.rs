@@ -1,5 +1,5 @@
 //! `xl`: the commands that print, and simple ones that change something. Formats of `xl_info.c` and
-//! `xl_list.c`, texts of Xen 4.17.
+//! `xl_list.c`, short messages of Xen 4.17 (the Xen Project's).
 
 use crate::model::domu_config::DomuConfig;
 use crate::model::{DomDisk, Domain, Fleet, Host, Life, Version};
@@ -213,7 +213,7 @@ fn row(name: &str, id: u32, memory: u64, vcpus: u32, letters: &str, seconds: f64
     format!("{name:<40} {id:>5} {memory:>5} {vcpus:>5}     {letters}  {seconds:>8.1}\n")
 }
 
-fn domain_row(domain: &Domain) -> String {
+pub(crate) fn domain_row(domain: &Domain) -> String {
     let vcpus = if domain.complete {
         domain.config.vcpus
     } else {
@@ -240,7 +240,7 @@ fn dom0_row(fleet: &Fleet, host: &Host) -> String {
     )
 }
 
-const LIST_HELP: &str = "Usage: xl [-vtT] list [options] [Domain]\n\n\nList information about all/some domains.\n\nOptions:\n\n-l, --long              Output all VM details\n-v, --verbose           Prints out UUIDs and security context\n-Z, --context           Prints out security context\n-c, --cpupool           Prints the cpupool the domain is in\n-n, --numa              Prints out NUMA node affinity\n";
+const LIST_HELP: &str = "Usage: xl list [-l] [DOMAIN]\n";
 
 fn list(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
     let long = args.iter().any(|a| matches!(*a, "-l" | "--long"));

@@ -115,7 +115,7 @@ pub fn build(ctx: &Ctx<'_>, config: &DomuConfig, paused: bool) -> Result<u32, (i
         }
     };
     lab.pass(700);
-    if let Err(failed) = lab.with(|f| f.attach_disks(ctx.host, id)) {
+    if let Err(failed) = lab.boot_domain(ctx.host, id) {
         let text = not_attached(&failed, id, 1000 + id * 7);
         lab.with(|f| f.remove_domain(ctx.host, id));
         return Err((3, text + &gone(id)));
@@ -162,8 +162,10 @@ pub fn not_attached(failed: &AttachError, id: u32, pid: u32) -> String {
     } else {
         "error detected."
     };
+    let default = format!("/etc/xen/scripts/{script} failed; {why}");
+    let error = failed.error.as_ref().unwrap_or(&default);
     format!(
-        "libxl: error: libxl_exec.c:117:libxl_report_child_exitstatus: /etc/xen/scripts/{script} add [{pid}] exited with error status 1\nlibxl: error: libxl_device.c:1337:device_hotplug_child_death_cb: script: /etc/xen/scripts/{script} failed; {why}\nlibxl: error: libxl_create.c:1672:domcreate_launch_dm: Domain {id}:unable to add disk devices\n"
+        "libxl: error: libxl_exec.c:117:libxl_report_child_exitstatus: /etc/xen/scripts/{script} add [{pid}] exited with error status 1\nlibxl: error: libxl_device.c:1337:device_hotplug_child_death_cb: script: {error}\nlibxl: error: libxl_create.c:1672:domcreate_launch_dm: Domain {id}:unable to add disk devices\n"
     )
 }
 

@@ -5,9 +5,10 @@ use crate::model::xen::{Migration, Verdict};
 use crate::model::{Life, Quirk, Stdin, Version};
 use crate::programs::{Ctx, Printed, sh_split, xl};
 
-const HELP: &str = "Usage: xl [-vtTf] migrate [options] <Domain> <host>\n\nMigrate a domain to another host.\n\nOptions:\n\n-h              Print this help.\n-C <config>     Send <config> instead of config file from creation.\n-s <sshcommand> Use <sshcommand> instead of ssh.  String will be passed\n                to sh. If empty, run <host> instead of ssh <host> xl\n                migrate-receive [-d -e]\n-e              Do not wait in the background (on <host>) for the death\n                of the domain.\n--debug         Print huge (!) amount of debug during the migration process.\n-p              Do not unpause domain after migrating it.\n-D              Preserve the domain id\n";
+const HELP: &str = "Usage: xl migrate [OPTIONS] DOMAIN HOST\n";
 
-const UNDEFINED: &str = "** Migration failed during final handshake **\nDomain state is now undefined !\nPlease CHECK AT BOTH ENDS for running instances, before renaming and\n resuming at most one instance.  Two simultaneous instances of the domain\n would probably result in SEVERE DATA LOSS and it is now your\n responsibility to avoid that.  Sorry.\n";
+/// Of Xen's warning, the line that xen-migrate recognises.
+const UNDEFINED: &str = "Domain state is now undefined !\n";
 
 pub fn migrate(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
     let Arguments {

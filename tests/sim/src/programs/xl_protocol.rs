@@ -336,7 +336,7 @@ impl<'a> Protocol<'a> {
         self.stage(Stage::Received).map_err(early)?;
         self.at_stage(StreamStage::Complete)?;
         self.lab.pass(500);
-        if let Err(failed) = self.lab.with(|f| f.attach_disks(&self.to, copy)) {
+        if let Err(failed) = self.lab.attach_disks(&self.to, copy) {
             let text = xl_create::not_attached(&failed, copy, 2000 + copy * 7);
             text.lines().for_each(|l| self.target_says(l));
             return Err(self.creation_failed(Some(copy), "libxl: error: libxl_utils.c:505:libxl_read_exactly: file/stream truncated reading ready message from migration receiver stream\n"));

@@ -397,13 +397,15 @@ fn create(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
                 )
             }
         }
-        Err(_) => Printed {
-            out: said,
-            ..fault(
-                "create",
-                "Device 51712 (vbd) could not be connected. Hotplug scripts not working.",
-            )
-        },
+        Err((_, text)) => {
+            let error = text.lines().find_map(|line| line.split_once(" script: "));
+            let error = error.map_or("Hotplug scripts not working.", |(_, error)| error);
+            let text = format!("Device 51712 (vbd) could not be connected. {error}");
+            Printed {
+                out: said,
+                ..fault("create", &text)
+            }
+        }
     }
 }
 

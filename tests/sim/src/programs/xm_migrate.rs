@@ -171,7 +171,7 @@ impl Run<'_> {
         lab.with(|f| f.migrations[self.id].incoming = Some(copy));
         // xend attaches the disks at once, while the guest still runs on the source, and looks at
         // the result only at the end.
-        let attached = lab.with(|f| f.attach_disks(&self.to, copy)).is_ok();
+        let attached = lab.attach_disks(&self.to, copy).is_ok();
         let mut stages = vec![Stage::Incoming];
         stages.extend([25, 50, 75, 100].map(Stage::Memory));
         for stage in stages {

@@ -315,9 +315,7 @@ fn after_go_the_sender_does_not_know() {
         let ran = migrate(&lab);
         assert_eq!(ran.code, 1, "{stage:?} {action:?}");
         assert!(
-            ran.err.contains(
-                "** Migration failed during final handshake **\nDomain state is now undefined !\n"
-            ),
+            ran.err.contains("Domain state is now undefined !\n"),
             "{stage:?} {action:?} {}",
             ran.err
         );

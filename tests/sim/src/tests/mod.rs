@@ -16,6 +16,7 @@ fn recorded_pair(generation: DrbdVersion, toolstack: Toolstack, form: DiskForm) 
     let lab = Lab::new(1);
     for host in ["dom0-a", "dom0-b"] {
         lab.host(host, generation, toolstack);
+        lab.use_old_script(host);
         lab.with(|f| f.host_mut(host).root_ssh = true);
     }
     lab.resource("r0", 0, &["dom0-a", "dom0-b"]);

@@ -365,6 +365,7 @@ fn locks_are_told_by_their_purpose_and_naps_end_with_sigterm() {
 #[test]
 fn held_open_and_failing_removes_leave_a_resource_primary() {
     let lab = pair();
+    lab.use_old_script(A);
     lab.perform(
         &Action::Arm(Quirk::HeldOpen(A.into(), "web".into(), 3000)),
         None,

@@ -1,0 +1,230 @@
+//! The decisions of `block-drbd`, which Xen runs to attach and detach a `drbd:` disk.
+//!
+//! Xen does not say why it attaches a disk. Whatever is not recognised as something else is a new
+//! start, and needs the same proof as a start at boot.
+
+#[cfg(test)]
+#[path = "hotplug_tests.rs"]
+mod tests;
+
+use crate::core::advice::{self, Advice};
+use crate::core::autostart::claim::{self, Proof};
+use crate::core::autostart::{Decision, DomuFacts, decide};
+use crate::core::drbd::{Configured, Connection, Replica, Role};
+use crate::core::lock_holder::Holder;
+use crate::core::message::Message;
+use crate::core::names::DomuName;
+use crate::core::snapshot::{DiskSeen, Promoter};
+use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::xen::ShutdownReason;
+use crate::msg;
+use std::slice;
+
+/// Why a disk is attached.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Occasion {
+    /// Another disk of this guest, or of its stub domain, is on the same resource.
+    InUse,
+    /// The guest arrives by a migration.
+    Arrival,
+    /// The guest reboots, and the resource has been Primary here since it ran.
+    Reboot,
+    /// `xen-drbd-auto` or `failover` has promoted the resource for this start.
+    Claimed,
+    /// `block-attach` to a running domain, or pygrub in Dom0. No guest starts by that.
+    RunningDomain,
+    /// `xl create`, `xl restore` or xendomains.
+    Start,
+}
+
+#[derive(Debug, Clone)]
+pub struct AttachFacts<'a> {
+    pub domu: &'a DomuName,
+    pub occasion: Occasion,
+    pub replica: &'a Replica,
+    pub file: &'a Configured,
+    pub row: Option<&'a StatusRow>,
+    /// Other guests may use this disk too, and another disk keeps this guest from running twice.
+    pub is_shared: bool,
+    pub trust_quorum: bool,
+    /// The process that holds the domU's lock.
+    pub busy: Option<Holder>,
+    /// What could not be read. It stops only a new start.
+    pub errors: &'a [String],
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Attach {
+    /// The resource is Primary here, and may be used.
+    AsItIs,
+    /// Promote it beside the Primary of a peer, and check [`has_primary_peer`] again.
+    BesidePrimary,
+    /// Promote it: no other host has this resource.
+    WithoutPeers,
+    /// Promote it under fencing, and check [`claim::holds`].
+    Claim(Proof),
+    Refuse(Message),
+}
+
+pub fn attach(facts: &AttachFacts<'_>) -> Attach {
+    let replica = facts.replica;
+    let is_primary = replica.role == Role::Primary;
+    let is_only_primary = is_primary && !replica.peer_is_primary();
+    let may_share = facts.is_shared && facts.file.options.two_primaries;
+    match facts.occasion {
+        Occasion::InUse if is_primary => Attach::AsItIs,
+        Occasion::Arrival if has_primary_peer(replica) => Attach::BesidePrimary,
+        Occasion::Arrival => Attach::Refuse(no_primary_peer(replica)),
+        Occasion::Reboot | Occasion::Claimed | Occasion::RunningDomain if is_only_primary => {
+            Attach::AsItIs
+        }
+        _ if may_share && has_primary_peer(replica) => Attach::BesidePrimary,
+        _ if has_no_peers(facts) => Attach::WithoutPeers,
+        _ => start(facts),
+    }
+}
+
+/// DRBD 8 shows a StandAlone peer even if drbd.conf has none.
+fn has_no_peers(facts: &AttachFacts<'_>) -> bool {
+    let mut shown = facts.replica.peers.iter();
+    facts.file.peers.is_empty() && shown.all(|peer| peer.connection == Connection::StandAlone)
+}
+
+fn start(facts: &AttachFacts<'_>) -> Attach {
+    let name = &facts.file.resource;
+    let disk = DiskSeen {
+        vdev: String::new(),
+        target: name.to_string(),
+        resource: Some(name.clone()),
+        promoter: Promoter::Script,
+        writable: true,
+        cdrom: false,
+    };
+    let decision = decide(&DomuFacts {
+        domu: facts.domu,
+        disks: &[disk],
+        copies: vec![],
+        row: if has_ended_elsewhere(facts) {
+            None
+        } else {
+            facts.row
+        },
+        replicas: slice::from_ref(facts.replica),
+        // Primary here is no obstacle, because the device is not in use. It is no proof either.
+        ours: slice::from_ref(name),
+        configured: slice::from_ref(facts.file),
+        trust_quorum: facts.trust_quorum,
+        peers_are_outdated: false,
+        busy: facts.busy.clone(),
+        unseen: facts.errors,
+    });
+    match (&decision, claim::proof(facts.replica, facts.file)) {
+        (Decision::Claim(_), Some(_)) if facts.replica.role == Role::Primary => Attach::AsItIs,
+        (Decision::Claim(_), Some(proof)) => Attach::Claim(proof),
+        _ => Attach::Refuse(refusal(facts, &decision)),
+    }
+}
+
+/// DRBD overrules the state file: the daemon leaves a domU alone that was stopped on another host or
+/// lost in a migration, but a person may start it. With two Primaries allowed, one that is away may
+/// be rebooting there, under a script that checks nothing.
+fn has_ended_elsewhere(facts: &AttachFacts<'_>) -> bool {
+    let was_interrupted = facts.row.is_some_and(|row| row.state.in_flight());
+    facts.replica.role == Role::Secondary
+        && (was_interrupted || !facts.file.options.two_primaries)
+        && claim::proof(facts.replica, facts.file) == Some(Proof::EveryPeer)
+}
+
+/// For the daemon a domU on another host needs no advice. Here a person wants it on this host.
+fn refusal(facts: &AttachFacts<'_>, decision: &Decision) -> Message {
+    let domu = facts.domu;
+    let (_, runs_elsewhere, evidence) = decision.parts();
+    let mut text = match decision {
+        Decision::Migrated(_) => msg!("it is {}", evidence),
+        _ => evidence.clone(),
+    };
+    if !runs_elsewhere {
+        return text;
+    }
+    let is_away = facts.row.is_some_and(|r| r.state == MigrationState::Away);
+    if !is_away {
+        text += advice::lines(&[Advice::See(format!("xen-migrate where {domu}"))]);
+    } else if facts.replica.is_connected() {
+        text += advice::lines(&[Advice::Fix(format!("xen-migrate reverse {domu}"))]);
+    }
+    text
+}
+
+/// Whether a connected peer is Primary. All that it has written is then readable here.
+pub fn has_primary_peer(replica: &Replica) -> bool {
+    let mut peers = replica.peers.iter();
+    peers.any(|peer| peer.connection == Connection::Connected && peer.role == Role::Primary)
+}
+
+/// Whether DRBD is trying to reach a peer.
+pub fn is_connecting(replica: &Replica) -> bool {
+    !replica.peers.is_empty() && !replica.is_connected() && !replica.is_standalone()
+}
+
+pub fn no_primary_peer(replica: &Replica) -> Message {
+    msg!(
+        "{} is not connected to a Primary: {}",
+        replica.resource,
+        replica.in_words()
+    )
+}
+
+/// Whether xl may create a domain again that has ended for this reason.
+pub fn may_restart(reason: Option<ShutdownReason>) -> bool {
+    !matches!(
+        reason,
+        None | Some(ShutdownReason::Poweroff | ShutdownReason::Suspend)
+    )
+}
+
+/// How a domain uses a disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Mode {
+    Read,
+    Write,
+    /// xend's `w!`.
+    SharedWrite,
+}
+
+impl Mode {
+    /// Whether a disk may be attached in this mode while it is in use in the other one.
+    pub fn goes_with(self, other: Mode) -> bool {
+        self == Mode::SharedWrite || (self == Mode::Read && other == Mode::Read)
+    }
+}
+
+/// Whether two domains belong to one guest: its stub domain, or a migration within one host.
+pub fn is_same_guest(one: &str, other: &str) -> bool {
+    fn guest(name: &str) -> &str {
+        let name = name.strip_suffix("-dm").unwrap_or(name);
+        let name = name.strip_suffix("--incoming").unwrap_or(name);
+        name.strip_prefix("migrating-").unwrap_or(name)
+    }
+    guest(one) == guest(other)
+}
+
+/// How Dom0 has mounted a DRBD device, according to `/proc/self/mountinfo`.
+pub fn mounted(mountinfo: &str, minor: u32) -> Option<Mode> {
+    let device = format!("{DRBD_MAJOR}:{minor}");
+    let mut found = None;
+    for line in mountinfo.lines() {
+        let fields: Vec<&str> = line.split(' ').collect();
+        if let [_, _, number, _, _, options, ..] = fields[..]
+            && number == device
+        {
+            if !options.starts_with("ro") {
+                return Some(Mode::Write);
+            }
+            found = Some(Mode::Read);
+        }
+    }
+    found
+}
+
+pub const DRBD_MAJOR: u32 = 147;

@@ -1,0 +1,252 @@
+//! `block-drbd add`: finds out why Xen wants the disk, and attaches it if that is safe.
+
+use crate::autostart::round;
+use crate::core::advice::{self, Advice};
+use crate::core::autostart::hotplug::{self, Attach, AttachFacts, Mode, Occasion};
+use crate::core::domu_config::disks::script_target;
+use crate::core::message::Message;
+use crate::core::names::DomuName;
+use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::xen::Toolstack;
+use crate::host::context::Context;
+use crate::host::{autostart_files, hostname, status_file};
+use crate::hotplug::caller::{self, XlProcess};
+use crate::hotplug::resource::LockedResource;
+use crate::hotplug::{promote, reservation};
+use crate::msg;
+use crate::system::System;
+use crate::xen;
+use crate::xen::store::{self, Backend, ListedBackend};
+use std::time::Duration;
+
+/// Stands in advice for a guest whose name is unknown, as with pygrub, or is no [`DomuName`].
+const UNNAMED: &str = "DOMU";
+
+/// DRBD may have been started or connected just before, as for xendomains at boot.
+const CONNECTING_TIME: Duration = Duration::from_secs(10);
+
+pub(super) fn add(context: Context<'_>, path: &str) -> Result<(), Message> {
+    let (backend, name) = store::read(context.system, path)?;
+    attach(context, &backend, &name).map_err(|why| match backend.domid {
+        0 => msg!("disk {} refused: {}", backend.target, why),
+        _ => msg!("disk {} refused for {}: {}", backend.target, name, why),
+    })
+}
+
+fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Message> {
+    let system = context.system;
+    let until = system.clock() + CONNECTING_TIME;
+    let (mut resource, minor) = LockedResource::of_disk(system, &backend.target)?;
+    let mut decision = NewDisk::look(backend, name, &resource, minor)?.decide()?;
+    // A guest that arrives is paused, and goes on at its source as soon as it is refused.
+    if matches!(decision, Attach::Refuse(_))
+        && hotplug::is_connecting(&resource.replica)
+        && !name.ends_with("--incoming")
+    {
+        while hotplug::is_connecting(&resource.replica) && system.clock() < until {
+            system.sleep_uninterrupted(Duration::from_millis(500));
+            resource.look_again()?;
+        }
+        decision = NewDisk::look(backend, name, &resource, minor)?.decide()?;
+    }
+    match decision {
+        Attach::Refuse(why) => Err(why),
+        Attach::BesidePrimary => promote::beside_primary(&mut resource, backend, minor),
+        Attach::WithoutPeers => {
+            resource.promote(Duration::ZERO)?;
+            store::connect(system, &backend.path, minor)
+        }
+        Attach::Claim(proof) => promote::claim(context, &mut resource, backend, minor, proof),
+        Attach::AsItIs => {
+            store::connect(system, &backend.path, minor)?;
+            // After pygrub, the guest itself still needs its reservation.
+            if backend.domid != 0 {
+                reservation::end(&resource, minor);
+            }
+            Ok(())
+        }
+    }
+}
+
+/// A disk that is to be attached.
+struct NewDisk<'a> {
+    system: &'a dyn System,
+    backend: &'a Backend,
+    /// The name of its domain.
+    name: &'a str,
+    resource: &'a LockedResource<'a>,
+    minor: u32,
+    backends: Vec<ListedBackend>,
+    xl: Option<XlProcess>,
+}
+
+impl<'a> NewDisk<'a> {
+    fn look(
+        backend: &'a Backend,
+        name: &'a str,
+        resource: &'a LockedResource<'a>,
+        minor: u32,
+    ) -> Result<Self, Message> {
+        let system = resource.system;
+        // Nothing uses a Secondary, so a migration need not wait for this list.
+        let mut backends = Vec::new();
+        if resource.is_primary() || backend.mode != Mode::Write {
+            backends = store::list(system)?;
+        }
+        Ok(NewDisk {
+            system,
+            backend,
+            name,
+            resource,
+            minor,
+            backends,
+            xl: XlProcess::parent(system),
+        })
+    }
+
+    fn decide(&self) -> Result<Attach, Message> {
+        let system = self.system;
+        let domu: DomuName = match self.name.parse() {
+            Ok(domu) if self.backend.domid != 0 => domu,
+            _ => UNNAMED.parse()?,
+        };
+        let (mut row, errors) = match status_file::read(system, &hostname::host(system)?) {
+            Ok(file) => (file.row(&domu).cloned(), vec![]),
+            Err(why) => (None, vec![why.after_a_change()]),
+        };
+        let occasion = self.occasion(&domu, row.as_ref())?;
+        let mut busy = round::worker(system, &domu);
+        // xend's source does not wait for the target, and may have demoted its disk already.
+        if self.backend.by_xend && row.as_ref().is_some_and(|row| row.state.comes()) {
+            (row, busy) = (None, None);
+        }
+        let history = autostart_files::try_history(system);
+        Ok(hotplug::attach(&AttachFacts {
+            domu: &domu,
+            occasion,
+            replica: &self.resource.replica,
+            file: &self.resource.file,
+            row: row.as_ref(),
+            is_shared: self.is_shared(),
+            trust_quorum: history.is_ok_and(|history| history.trust_quorum),
+            busy,
+            errors: &errors,
+        }))
+    }
+
+    /// An error if something else on this host uses the device.
+    fn occasion(&self, domu: &DomuName, row: Option<&StatusRow>) -> Result<Occasion, Message> {
+        self.check_not_mounted()?;
+        // With `rename-restart` the old domain keeps its disks, so other users are no obstacle.
+        if self.is_reboot(row) {
+            return Ok(Occasion::Reboot);
+        }
+        if self.check_users()? {
+            return Ok(Occasion::InUse);
+        }
+        if self.resource.claimed_for().as_ref() == Some(domu) && self.is_only_primary() {
+            return Ok(Occasion::Claimed);
+        }
+        if self.is_arrival(row) {
+            return Ok(Occasion::Arrival);
+        }
+        self.check_not_reserved()?;
+        if self.is_only_primary() && self.domain_is_running() {
+            return Ok(Occasion::RunningDomain);
+        }
+        Ok(Occasion::Start)
+    }
+
+    fn is_only_primary(&self) -> bool {
+        self.resource.is_primary() && !self.resource.replica.peer_is_primary()
+    }
+
+    fn is_reboot(&self, row: Option<&StatusRow>) -> bool {
+        if !self.is_only_primary() {
+            return false;
+        }
+        let is_reserved = reservation::is_for_reboot(self.resource, self.minor);
+        if let Some(xl) = self.xl {
+            return is_reserved || xl.has_logged_restart(self.system, self.name);
+        }
+        // Without xl, `remove` could not tell a reboot from the end of a migration.
+        let state = row.map_or(MigrationState::Here, |row| row.state);
+        is_reserved && matches!(state, MigrationState::Here | MigrationState::Visiting)
+    }
+
+    fn is_arrival(&self, row: Option<&StatusRow>) -> bool {
+        if !self.backend.by_xend {
+            return self.name.ends_with("--incoming");
+        }
+        let is_expected = row.is_some_and(|row| row.state.comes());
+        self.backend.domid != 0
+            && self.resource.replica.peer_is_primary()
+            && (is_expected || caller::xend_is_receiving(self.system))
+    }
+
+    fn domain_is_running(&self) -> bool {
+        let id = self.backend.domid;
+        // xend may be waiting for this very call, so it is not asked.
+        if id == 0 || self.backend.by_xend {
+            return id == 0;
+        }
+        let domains = xen::domains(self.system, Toolstack::Xl).unwrap_or_default();
+        domains.iter().any(|d| d.id == id && d.state.executes())
+    }
+
+    fn is_shared(&self) -> bool {
+        let has_own_disk = self.backends.iter().any(|other| {
+            other.backend.domid == self.backend.domid
+                && other.backend.mode == Mode::Write
+                && other.has_block_drbd
+                && !self.is_on_same_resource(&other.backend)
+        });
+        self.backend.mode != Mode::Write && self.backend.domid != 0 && has_own_disk
+    }
+
+    fn is_on_same_resource(&self, other: &Backend) -> bool {
+        let target = script_target(&other.target);
+        target.is_ok_and(|(name, _)| name == *self.resource.name())
+    }
+
+    /// Whether this guest uses the resource already. An error if another one uses the device.
+    fn check_users(&self) -> Result<bool, Message> {
+        let mut is_in_use = false;
+        for user in self.backends.iter().filter(|b| self.resource.is_used_by(b)) {
+            let Some(name) = store::domain_name(self.system, user.backend.domid)? else {
+                continue;
+            };
+            if hotplug::is_same_guest(&name, self.name) {
+                is_in_use = true;
+            } else if user.minor == Some(self.minor)
+                && !self.backend.mode.goes_with(user.backend.mode)
+            {
+                return Err(msg!("{} uses it on this host", name));
+            }
+        }
+        Ok(is_in_use)
+    }
+
+    fn check_not_mounted(&self) -> Result<(), Message> {
+        let mounts = caller::text(self.system, "/proc/self/mountinfo");
+        let mounted = hotplug::mounted(&mounts, self.minor);
+        if mounted.is_none_or(|mode| self.backend.mode.goes_with(mode)) {
+            return Ok(());
+        }
+        let see = Advice::See(format!("findmnt /dev/drbd{}", self.minor));
+        Err(msg!("it is mounted in Dom0{}", advice::lines(&[see])))
+    }
+
+    fn check_not_reserved(&self) -> Result<(), Message> {
+        for other in reservation::read(self.system, self.resource.name()) {
+            if other.minor == self.minor
+                && other.xl != self.xl
+                && other.is_valid(self.system)
+                && !self.backend.mode.goes_with(other.mode)
+            {
+                return Err(msg!("a domU is booting from it on this host"));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,106 @@
+//! Short-lived processes that demote a resource when no other process is left to do it.
+
+use crate::autostart::round;
+use crate::cli::block_drbd::BackgroundTask;
+use crate::core::autostart::hotplug::has_primary_peer;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, ResourceName};
+use crate::core::snapshot::{CopyName, copy_name};
+use crate::core::status_file::MigrationState;
+use crate::host::context::Context;
+use crate::host::{actions, hostname, inspect, status_file};
+use crate::hotplug::reservation::{self, ReservedFor};
+use crate::hotplug::resource::LockedResource;
+use crate::system::{Flow, SleepEnd, System};
+use crate::xen::store;
+use std::time::Duration;
+
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// A task that has failed so often is left to the operator: `status` shows the Primary.
+const ATTEMPTS: u32 = 10;
+
+pub(super) fn run(context: Context<'_>, task: &BackgroundTask) {
+    let system = context.system;
+    let mut failures = 0;
+    while failures < ATTEMPTS && system.sleep(INTERVAL) == SleepEnd::Over {
+        match step(context, task) {
+            Ok(Flow::On) => {}
+            Ok(Flow::Stop) => return,
+            Err(why) => {
+                system.log(&why.english());
+                failures += 1;
+            }
+        }
+    }
+}
+
+/// Looks once, and acts if it is time.
+pub fn step(context: Context<'_>, task: &BackgroundTask) -> Result<Flow, Message> {
+    match task {
+        BackgroundTask::Release { resource } => release(context.system, resource),
+        BackgroundTask::AfterMigration { domu, resources } => {
+            after_migration(context, domu, resources)
+        }
+    }
+}
+
+fn release(system: &dyn System, name: &ResourceName) -> Result<Flow, Message> {
+    let reservations = reservation::read(system, name);
+    if reservations.is_empty() {
+        return Ok(Flow::Stop);
+    }
+    if reservations.iter().any(|r| r.is_valid(system)) {
+        return Ok(Flow::On);
+    }
+    let resource = LockedResource::lock(system, name)?;
+    if reservation::read(system, name) != reservations {
+        return Ok(Flow::On);
+    }
+    // A start that has taken the resource over cleans up by itself.
+    if resource.claimed_for().is_none() {
+        if resource.is_primary() && !store::list(system)?.iter().any(|b| resource.is_used_by(b)) {
+            resource.demote()?;
+            system.log(&format!("{name}: demoted, no domU has attached it"));
+        }
+        if reservations.iter().any(|r| r.purpose == ReservedFor::Claim) {
+            actions::put_options_back(system, name)?;
+        }
+    }
+    reservation::write(&resource, &[])?;
+    Ok(Flow::Stop)
+}
+
+/// For `phy:` disks, which no script demotes. It takes no lock, so that it is not in the way of
+/// `recover`: DRBD itself refuses to demote a disk that is in use.
+fn after_migration(
+    context: Context<'_>,
+    domu: &DomuName,
+    resources: &[ResourceName],
+) -> Result<Flow, Message> {
+    let system = context.system;
+    let status_file = status_file::read(system, &hostname::host(system)?)?;
+    if status_file.row(domu).map(|row| row.state) != Some(MigrationState::Leaving) {
+        return Ok(Flow::Stop);
+    }
+    // `xl migrate` keeps the domU's lock until it ends.
+    if round::worker(system, domu).is_some() {
+        return Ok(Flow::On);
+    }
+    let host_state = inspect::host_state(system, context.toolstack)?;
+    let mut domains = host_state.domains.iter();
+    match domains.find_map(|domain| copy_name(domu, &domain.name)) {
+        // xend goes on without `xm`.
+        Some(CopyName::Migrating) => return Ok(Flow::On),
+        Some(_) => return Ok(Flow::Stop),
+        None => {}
+    }
+    for name in resources {
+        // Without a Primary there, the domU may be rebooting here.
+        if host_state.drbd.shown(name).is_some_and(has_primary_peer) {
+            actions::demote(system, name)?;
+            system.log(&format!("{name}: demoted, {domu} has migrated"));
+        }
+    }
+    Ok(Flow::Stop)
+}

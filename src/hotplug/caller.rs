@@ -1,0 +1,96 @@
+//! The toolstack that has called `block-drbd`, and what it is doing.
+
+use crate::system::System;
+use crate::system::transport::Process;
+use serde::{Deserialize, Serialize};
+use std::path::Path;
+
+/// One `xl` process. It makes all calls for a reboot, or for a start with pygrub.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct XlProcess {
+    pid: u32,
+    /// Tells it from a later process with the same pid.
+    started: u64,
+}
+
+impl XlProcess {
+    /// `None` under xend, where udev runs the scripts, and under libvirt.
+    pub fn parent(system: &dyn System) -> Option<XlProcess> {
+        let this = Process::parse(&text(system, "/proc/self/stat"))?;
+        XlProcess::with_pid(system, this.parent)
+    }
+
+    fn with_pid(system: &dyn System, pid: u32) -> Option<XlProcess> {
+        let process = Process::parse(&text(system, &format!("/proc/{pid}/stat")))?;
+        let started = process.started;
+        (process.name == "xl" && process.state != 'Z').then_some(XlProcess { pid, started })
+    }
+
+    pub fn is_running(self, system: &dyn System) -> bool {
+        XlProcess::with_pid(system, self.pid) == Some(self)
+    }
+
+    /// Whether its log says that it restarts this domain. Nothing else tells of
+    /// `on_poweroff="restart"`, or of a reboot without a `remove`. The log may have been rotated.
+    pub fn has_logged_restart(self, system: &dyn System, name: &str) -> bool {
+        ["", "--incoming"].iter().any(|suffix| {
+            let log = text(system, &format!("/var/log/xen/xl-{name}{suffix}.log"));
+            logs_restart(&log, self.pid)
+        })
+    }
+}
+
+fn logs_restart(log: &str, pid: u32) -> bool {
+    let Some((_, rest)) = log.rsplit_once(&format!("to die [pid {pid}]")) else {
+        return false;
+    };
+    rest.lines()
+        .any(|line| line.starts_with("Action for shutdown reason") && line.ends_with("restart"))
+}
+
+/// Whether another host is connected to xend's relocation server. xend gives an arriving domain no
+/// special name.
+pub(super) fn xend_is_receiving(system: &dyn System) -> bool {
+    let config = text(system, "/etc/xen/xend-config.sxp");
+    let ports = [
+        xend_port(&config, "(xend-relocation-port").unwrap_or(8002),
+        xend_port(&config, "(xend-relocation-ssl-port").unwrap_or(8003),
+    ];
+    let ports = ports.map(|port| format!(":{port:04X}"));
+    for line in text(system, "/proc/net/tcp").lines() {
+        // 01 is ESTABLISHED.
+        if let [_, local, _, "01", ..] = line.split_whitespace().collect::<Vec<_>>()[..]
+            && ports.iter().any(|port| local.ends_with(port))
+        {
+            return true;
+        }
+    }
+    false
+}
+
+fn xend_port(config: &str, key: &str) -> Option<u16> {
+    let rest = config.lines().find_map(|l| l.trim().strip_prefix(key))?;
+    rest.split(')').next()?.trim().parse().ok()
+}
+
+/// Empty if the file cannot be read.
+pub(super) fn text(system: &dyn System, path: &str) -> String {
+    let bytes = system.read(Path::new(path)).unwrap_or_default();
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_last_action_of_this_process_counts() {
+        let waits = "Waiting for domain web (domid 7) to die [pid 12]\n";
+        let restarts = format!("{waits}Action for shutdown reason code 0 is restart\n");
+        let ends = format!("{restarts}{waits}Action for shutdown reason code 3 is destroy\n");
+        assert!(logs_restart(&restarts, 12));
+        assert!(!logs_restart(&restarts, 1));
+        assert!(!logs_restart(waits, 12));
+        assert!(!logs_restart(&ends, 12));
+    }
+}

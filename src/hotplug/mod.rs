@@ -1,0 +1,65 @@
+//! `block-drbd`: Xen's hotplug script for `drbd:` disks (Xen's `docs/misc/block-scripts.txt`).
+//!
+//! Xen runs one process for each disk, all at once, and kills it after 40 seconds. During a
+//! migration the guest is paused meanwhile, so few programs are run, and no other host is asked.
+
+mod add;
+pub mod background;
+mod caller;
+mod promote;
+mod remove;
+mod reservation;
+mod resource;
+
+use crate::cli::block_drbd::BlockDrbdVerb;
+use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::message::Message;
+use crate::core::names::join;
+use crate::host::context::Context;
+use crate::msg;
+use crate::system::{To, shortened};
+use crate::xen::store;
+use std::time::Duration;
+
+/// With [`REPORT_LIMIT`] and the time to kill a program that hangs, less than Xen's 40 seconds.
+const WORK_LIMIT: Duration = Duration::from_secs(27);
+const REPORT_LIMIT: Duration = Duration::from_secs(3);
+
+pub fn run(context: Context<'_>, verb: &BlockDrbdVerb) -> CommandResult<i32> {
+    let work = match verb {
+        BlockDrbdVerb::Add { .. } => add::add,
+        BlockDrbdVerb::Remove { .. } => remove::remove,
+        BlockDrbdVerb::Background(task) => {
+            background::run(context, task);
+            return Ok(0);
+        }
+    };
+    let path = context.environment.xenbus_path.as_deref().unwrap_or("");
+    if store::domid(path).is_none() {
+        let text = msg!("XENBUS_PATH names no disk. Only Xen runs this command.");
+        return Err(Failure::new(Exit::Usage, text));
+    }
+    let system = context.system;
+    let until = system.clock() + WORK_LIMIT;
+    system.end_programs_at(until);
+    let context = Context {
+        until: Some(until),
+        ..context
+    };
+    let Err(why) = work(context, path) else {
+        return Ok(0);
+    };
+    let line = one_line(&why);
+    system.log(&line);
+    system.end_programs_at(system.clock() + REPORT_LIMIT);
+    if store::report_error(system, path, &line).is_err() {
+        context.console.say(To::Err, &line);
+    }
+    Ok(1)
+}
+
+/// xenstore limits the size of a value.
+fn one_line(message: &Message) -> String {
+    let text = message.english();
+    shortened(&join(text.lines().map(str::trim), ". "), 500)
+}

@@ -1,0 +1,69 @@
+//! The two ways to promote a resource and attach a disk of it. A failure undoes the promotion.
+
+use crate::autostart;
+use crate::core::autostart::claim::{Proof, holds};
+use crate::core::autostart::hotplug::{has_primary_peer, no_primary_peer};
+use crate::core::message::Message;
+use crate::host::actions;
+use crate::host::context::Context;
+use crate::hotplug::reservation::{self, Reservation, ReservedFor};
+use crate::hotplug::resource::LockedResource;
+use crate::msg;
+use crate::xen::store::{self, Backend};
+use std::time::Duration;
+
+/// DRBD passes the permission for two Primaries on asynchronously.
+const PERMISSION_TIME: Duration = Duration::from_secs(2);
+
+pub(super) fn beside_primary(
+    resource: &mut LockedResource<'_>,
+    backend: &Backend,
+    minor: u32,
+) -> Result<(), Message> {
+    let was_primary = resource.is_primary();
+    let attached = resource.promote(PERMISSION_TIME).and_then(|()| {
+        // The promotion makes DRBD notice a link that has just been cut.
+        if !has_primary_peer(&resource.replica) {
+            return Err(no_primary_peer(&resource.replica));
+        }
+        store::connect(resource.system, &backend.path, minor)
+    });
+    if let Err(why) = &attached
+        && !was_primary
+        && let Err(rollback) = resource.demote()
+    {
+        return Err(msg!("{}; rollback incomplete: {}", why, rollback));
+    }
+    attached
+}
+
+/// The steps of [`crate::core::autostart::claim`], with the attachment in place of the creation.
+pub(super) fn claim(
+    context: Context<'_>,
+    resource: &mut LockedResource<'_>,
+    backend: &Backend,
+    minor: u32,
+    proof: Proof,
+) -> Result<(), Message> {
+    let system = context.system;
+    let reserved = Reservation::new(system, ReservedFor::Claim, minor, backend.mode);
+    reservation::make(context, resource, reserved)?;
+    let attached = promote_under_fencing(resource, proof)
+        .and_then(|()| store::connect(system, &backend.path, minor));
+    // What is not undone here is undone in the background, when the reservation is over.
+    if context.stopping() || (attached.is_err() && resource.demote().is_err()) {
+        return attached;
+    }
+    match actions::put_options_back(system, resource.name()) {
+        Ok(()) => reservation::end(resource, minor),
+        Err(why) => system.log(&why.english()),
+    }
+    attached
+}
+
+fn promote_under_fencing(resource: &mut LockedResource<'_>, proof: Proof) -> Result<(), Message> {
+    autostart::claim::set_fencing(resource.system, &resource.drbd, resource.name(), proof)?;
+    // Only once: a host that has won may allow two Primaries again.
+    resource.promote(Duration::ZERO)?;
+    holds(&resource.replica, &resource.file, proof)
+}

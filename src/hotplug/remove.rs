@@ -1,0 +1,74 @@
+//! `block-drbd remove`: demotes the resource, unless the guest comes back or others use it.
+
+use crate::core::autostart::hotplug::may_restart;
+use crate::core::message::Message;
+use crate::core::xen::Toolstack;
+use crate::host::context::Context;
+use crate::hotplug::caller::XlProcess;
+use crate::hotplug::reservation::{self, Reservation, ReservedFor};
+use crate::hotplug::resource::LockedResource;
+use crate::xen;
+use crate::xen::store::{self, Backend};
+
+pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
+    let system = context.system;
+    let mut backends = store::list(system)?.into_iter();
+    // Xen also removes a disk that was refused. Its resource is not this domain's to demote.
+    let Some(listed) = backends.find(|b| b.backend.path == path && b.minor.is_some()) else {
+        return Ok(());
+    };
+    let backend = &listed.backend;
+    let (resource, minor) = LockedResource::of_disk(system, &backend.target)?;
+    if !resource.is_primary() {
+        return Ok(());
+    }
+    if let Some(purpose) = needed_again(&resource, backend, minor) {
+        let reserved = Reservation::new(system, purpose, minor, backend.mode);
+        return reservation::make(context, &resource, reserved);
+    }
+    let reservations = reservation::read(system, resource.name());
+    if reservations.iter().any(|other| other.is_valid(system)) {
+        return Ok(());
+    }
+    // Listed again, because a disk may have been attached before the lock was taken.
+    let mut backends = store::list(system)?.into_iter();
+    if backends.any(|other| other.backend.path != path && resource.is_used_by(&other)) {
+        return Ok(());
+    }
+    resource.demote()
+}
+
+/// Why the toolstack may attach the disk again. In doubt it may: that only delays the demotion.
+fn needed_again(
+    resource: &LockedResource<'_>,
+    backend: &Backend,
+    minor: u32,
+) -> Option<ReservedFor> {
+    let system = resource.system;
+    if resource.replica.peer_is_primary() {
+        return None;
+    }
+    if backend.domid == 0 {
+        if reservation::is_for_reboot(resource, minor) {
+            return Some(ReservedFor::Reboot);
+        }
+        return Some(ReservedFor::Bootloader);
+    }
+    // Under xend the domain is gone by now, and so is the reason.
+    if backend.by_xend {
+        return Some(ReservedFor::Reboot);
+    }
+    let Ok(domains) = xen::domains(system, Toolstack::Xl) else {
+        return Some(ReservedFor::Reboot);
+    };
+    let domain = domains.iter().find(|domain| domain.id == backend.domid)?;
+    // A stub domain ends for the reason of its guest.
+    let guest_name = domain.name.strip_suffix("-dm");
+    let guest = domains.iter().find(|d| Some(d.name.as_str()) == guest_name);
+    let xl = XlProcess::parent(system);
+    let restarts = [domain].into_iter().chain(guest).any(|domain| {
+        may_restart(domain.state.shutdown)
+            || xl.is_some_and(|xl| xl.has_logged_restart(system, &domain.name))
+    });
+    restarts.then_some(ReservedFor::Reboot)
+}

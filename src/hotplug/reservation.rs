@@ -1,0 +1,117 @@
+//! Notes in `/run` that a resource is Primary for a disk that is about to be attached.
+//!
+//! As long as it is Primary, no other host starts the guest, and DRBD need not agree to another
+//! promotion. A process in the background demotes it if the disk is not attached after all.
+
+use crate::core::autostart::hotplug::Mode;
+use crate::core::message::Message;
+use crate::core::names::ResourceName;
+use crate::core::status_file::Moment;
+use crate::host::context::Context;
+use crate::hotplug::caller::{self, XlProcess};
+use crate::hotplug::resource::LockedResource;
+use crate::msg;
+use crate::system::System;
+use serde::{Deserialize, Serialize};
+use std::path::Path;
+
+/// How many seconds a reservation lasts if there is no `xl` process to wait for.
+const WITHOUT_XL: u64 = 30;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum ReservedFor {
+    /// The guest has run here until now.
+    Reboot,
+    /// pygrub has read the disk. Whether the guest may start is still to be decided.
+    Bootloader,
+    /// `add` is changing DRBD's options and role, and may be killed meanwhile.
+    Claim,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Reservation {
+    pub purpose: ReservedFor,
+    pub minor: u32,
+    pub mode: Mode,
+    pub xl: Option<XlProcess>,
+    since: Moment,
+}
+
+impl Reservation {
+    /// For the toolstack that has called this process.
+    pub fn new(system: &dyn System, purpose: ReservedFor, minor: u32, mode: Mode) -> Reservation {
+        Reservation {
+            purpose,
+            minor,
+            mode,
+            xl: XlProcess::parent(system),
+            since: Moment::from(system.now()),
+        }
+    }
+
+    pub fn is_valid(&self, system: &dyn System) -> bool {
+        match self.xl {
+            Some(xl) => xl.is_running(system),
+            None => Moment::from(system.now()).0.abs_diff(self.since.0) < WITHOUT_XL,
+        }
+    }
+
+    fn is_for(&self, xl: Option<XlProcess>, minor: u32) -> bool {
+        self.xl == xl && self.minor == minor
+    }
+}
+
+fn path(name: &ResourceName) -> String {
+    format!("/run/xen-migrate/disk-{name}.json")
+}
+
+/// All reservations of a resource, also those that are no longer valid.
+pub(super) fn read(system: &dyn System, name: &ResourceName) -> Vec<Reservation> {
+    serde_json::from_str(&caller::text(system, &path(name))).unwrap_or_default()
+}
+
+pub(super) fn write(resource: &LockedResource<'_>, all: &[Reservation]) -> Result<(), Message> {
+    let path = path(resource.name());
+    let text = serde_json::to_string(all)?;
+    let written = resource.system.replace(Path::new(&path), text.as_bytes());
+    written.map_err(|why| msg!("{}: {}", path, why))
+}
+
+/// Whether the calling toolstack has detached this disk from a guest that reboots.
+pub(super) fn is_for_reboot(resource: &LockedResource<'_>, minor: u32) -> bool {
+    let system = resource.system;
+    let xl = XlProcess::parent(system);
+    read(system, resource.name())
+        .iter()
+        .any(|r| r.is_for(xl, minor) && r.purpose == ReservedFor::Reboot && r.is_valid(system))
+}
+
+pub(super) fn make(
+    context: Context<'_>,
+    resource: &LockedResource<'_>,
+    new: Reservation,
+) -> Result<(), Message> {
+    let mut all = read(context.system, resource.name());
+    all.retain(|old| !old.is_for(new.xl, new.minor));
+    all.push(new);
+    write(resource, &all)?;
+    let mut argv = vec!["block-drbd".to_string()];
+    argv.extend(context.common_options());
+    argv.extend(["release".to_string(), resource.name().to_string()]);
+    Ok(context.system.spawn_daemon(&argv)?)
+}
+
+/// Ends the reservation of the calling toolstack. If that fails, the guest can run all the same.
+pub(super) fn end(resource: &LockedResource<'_>, minor: u32) {
+    let system = resource.system;
+    let mut all = read(system, resource.name());
+    if all.is_empty() {
+        return;
+    }
+    let xl = XlProcess::parent(system);
+    all.retain(|reservation| !reservation.is_for(xl, minor));
+    if let Err(why) = write(resource, &all) {
+        system.log(&why.english());
+    }
+}

@@ -1,0 +1,121 @@
+//! A DRBD resource, locked against other calls of `block-drbd`.
+
+use crate::core::domu_config::{self, DrbdUse};
+use crate::core::drbd::{Configured, Replica, Role};
+use crate::core::message::Message;
+use crate::core::names::{DomuName, ResourceName};
+use crate::drbd::{self, DrbdCommandError, Why};
+use crate::host::brief_lock::brief_lock;
+use crate::host::inspect::{self, DrbdState};
+use crate::host::{autostart_files, domu_lock, hostname};
+use crate::msg;
+use crate::system::{LockGuard, System};
+use crate::xen::store::ListedBackend;
+use std::time::Duration;
+
+const LOCK_LIMIT: Duration = Duration::from_secs(20);
+
+/// qemu or udev may keep a device open for a moment.
+const CLOSING_TIME: Duration = Duration::from_secs(10);
+
+pub(super) struct LockedResource<'a> {
+    pub system: &'a dyn System,
+    pub drbd: DrbdState,
+    pub file: Configured,
+    /// At the last look.
+    pub replica: Replica,
+    _lock: Box<dyn LockGuard + 'a>,
+}
+
+impl<'a> LockedResource<'a> {
+    pub fn lock(system: &'a dyn System, name: &ResourceName) -> Result<Self, Message> {
+        let lock = brief_lock(system, &format!("disk-{name}"), "block-drbd", LOCK_LIMIT)
+            .map_err(|why| msg!("the lock of {}: {}", name, why))?;
+        let drbd = inspect::drbd_state(system, &hostname::host(system)?);
+        if !drbd.unseen.is_empty() {
+            return Err(Message::plain(drbd.unseen.join("; ")));
+        }
+        let Some(seen) = drbd.replica_without_options(name) else {
+            let used = DrbdUse::Resource(name.clone());
+            return Err(match domu_config::left_out(&used, &drbd.files.left_out) {
+                Some(left_out) => Message::plain(left_out.to_string()),
+                None => msg!("DRBD {} is not in drbd.conf", name),
+            });
+        };
+        Ok(LockedResource {
+            system,
+            drbd,
+            file: seen.configured,
+            replica: seen.replica,
+            _lock: lock,
+        })
+    }
+
+    /// The resource and the minor for `RES` or `RES/VOLUME`.
+    pub fn of_disk(system: &'a dyn System, target: &str) -> Result<(Self, u32), Message> {
+        let (name, volume) = domu_config::disks::script_target(target).map_err(Message::plain)?;
+        let resource = LockedResource::lock(system, &name)?;
+        let volumes = resource.file.volumes.iter();
+        let meant = volumes.filter(|v| volume.is_none_or(|number| v.number == number));
+        match meant.map(|volume| volume.minor).collect::<Vec<_>>()[..] {
+            [minor] => Ok((resource, minor)),
+            _ => Err(msg!("{} does not name one volume of DRBD {}", target, name)),
+        }
+    }
+
+    pub fn name(&self) -> &ResourceName {
+        &self.file.resource
+    }
+
+    pub fn is_primary(&self) -> bool {
+        self.replica.role == Role::Primary
+    }
+
+    pub fn is_used_by(&self, listed: &ListedBackend) -> bool {
+        let mut volumes = self.file.volumes.iter();
+        listed.is_online && volumes.any(|volume| Some(volume.minor) == listed.minor)
+    }
+
+    /// The domU that `xen-drbd-auto` or `failover` is starting on this resource.
+    pub fn claimed_for(&self) -> Option<DomuName> {
+        let mut history = autostart_files::try_history(self.system).ok()?;
+        let domu = history.guarded.remove(self.name())?;
+        self.system.lock_holder(&domu_lock::lock_name(&domu))?;
+        Some(domu)
+    }
+
+    /// Promotes the resource and looks at it again.
+    pub fn promote(&mut self, retry_for: Duration) -> Result<(), Message> {
+        self.retry(drbd::promote, retry_for)?;
+        self.look_again()
+    }
+
+    pub fn look_again(&mut self) -> Result<(), Message> {
+        let mut replicas = self.drbd.replicas_now(self.system)?.into_iter();
+        let replica = replicas.find(|replica| replica.resource == *self.name());
+        self.replica = replica.ok_or_else(|| msg!("{} is gone", self.name()))?;
+        Ok(())
+    }
+
+    pub fn demote(&self) -> Result<(), Message> {
+        self.retry(drbd::demote, CLOSING_TIME)
+    }
+
+    fn retry(
+        &self,
+        change: fn(&dyn System, &ResourceName) -> Result<(), DrbdCommandError>,
+        limit: Duration,
+    ) -> Result<(), Message> {
+        let until = self.system.clock() + limit;
+        loop {
+            let Err(error) = change(self.system, self.name()) else {
+                return Ok(());
+            };
+            let may_pass = matches!(error.why, Why::Transient | Why::HeldOpen);
+            if !may_pass || self.system.clock() >= until {
+                return Err(error.into());
+            }
+            self.system.sleep_uninterrupted(Duration::from_millis(200));
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! The block backends in xenstore, through Xen's `xenstore-*` programs.
+
+use crate::core::autostart::hotplug::{DRBD_MAJOR, Mode};
+use crate::core::message::Message;
+use crate::system::{Call, Output, System};
+use std::collections::BTreeMap;
+
+/// Dom0's side of one disk of a domain.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Backend {
+    /// `backend/vbd/DOMID/DEVID`.
+    pub path: String,
+    pub domid: u32,
+    /// As the config has it: `web`, `web/1`, `/dev/drbd1`.
+    pub target: String,
+    pub mode: Mode,
+    /// xend has made it for a `drbd:` disk.
+    pub by_xend: bool,
+}
+
+/// A backend with its state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListedBackend {
+    pub backend: Backend,
+    /// The DRBD device that is attached to it.
+    pub minor: Option<u32>,
+    /// False as soon as the toolstack has begun to remove it.
+    pub is_online: bool,
+    pub has_block_drbd: bool,
+}
+
+/// The domain of a backend; `None` if this is not the path of one.
+pub fn domid(path: &str) -> Option<u32> {
+    let (domid, device) = path.strip_prefix("backend/vbd/")?.split_once('/')?;
+    device.parse::<u32>().ok()?;
+    domid.parse().ok()
+}
+
+fn backend(path: &str, target: &str, mode: &str, kind: &str) -> Option<Backend> {
+    let mode = match mode {
+        "r" => Mode::Read,
+        "w!" => Mode::SharedWrite,
+        _ => Mode::Write,
+    };
+    Some(Backend {
+        path: path.to_string(),
+        domid: domid(path)?,
+        target: target.to_string(),
+        mode,
+        by_xend: kind == "drbd",
+    })
+}
+
+/// One backend and the name of its domain, with one program.
+pub fn read(system: &dyn System, path: &str) -> Result<(Backend, String), Message> {
+    let keys = [
+        format!("{path}/params"),
+        format!("{path}/mode"),
+        format!("{path}/type"),
+        name_key(domid(path).unwrap_or_default()),
+    ];
+    let call = Call::new("xenstore-read", keys);
+    let text = run(system, &call)?;
+    if let [target, mode, kind, name] = text.lines().collect::<Vec<_>>()[..]
+        && let Some(backend) = backend(path, target, mode, kind)
+    {
+        return Ok((backend, name.to_string()));
+    }
+    let why = format!("{call}: the answer was not understood");
+    Err(Message::plain(why))
+}
+
+fn name_key(domid: u32) -> String {
+    format!("/local/domain/{domid}/name")
+}
+
+/// `None` if the domain is gone.
+pub fn domain_name(system: &dyn System, domid: u32) -> Result<Option<String>, Message> {
+    let call = Call::new("xenstore-read", [name_key(domid)]);
+    let output = system.run(&call)?;
+    if output.stderr.contains("couldn't read path") {
+        return Ok(None);
+    }
+    Ok(Some(checked(&call, output)?.trim_end().to_string()))
+}
+
+/// The backends of all domains.
+pub fn list(system: &dyn System) -> Result<Vec<ListedBackend>, Message> {
+    let text = run(system, &Call::new("xenstore-ls", ["-f", "backend/vbd"]))?;
+    Ok(parse_list(&text))
+}
+
+/// Each line is `PATH/KEY = "VALUE"`.
+fn parse_list(text: &str) -> Vec<ListedBackend> {
+    let mut folders: BTreeMap<&str, BTreeMap<&str, &str>> = BTreeMap::new();
+    for line in text.lines() {
+        if let Some((path, value)) = line.split_once(" = ")
+            && let Some((folder, key)) = path.rsplit_once('/')
+        {
+            let keys = folders.entry(folder).or_default();
+            keys.insert(key, value.trim_matches('"'));
+        }
+    }
+    let folders = folders.iter();
+    folders
+        .filter_map(|(path, keys)| listed(path, keys))
+        .collect()
+}
+
+fn listed(path: &str, keys: &BTreeMap<&str, &str>) -> Option<ListedBackend> {
+    let [target, mode, kind, device, online, script] = [
+        "params",
+        "mode",
+        "type",
+        "physical-device",
+        "online",
+        "script",
+    ]
+    .map(|key| keys.get(key).copied().unwrap_or_default());
+    let backend = backend(path, target, mode, kind)?;
+    let minor = device.strip_prefix(&format!("{DRBD_MAJOR:x}:"));
+    Some(ListedBackend {
+        minor: minor.and_then(|minor| u32::from_str_radix(minor, 16).ok()),
+        is_online: online != "0",
+        has_block_drbd: backend.by_xend || script.ends_with("block-drbd"),
+        backend,
+    })
+}
+
+/// Hands a DRBD device to the kernel, which opens it at once, and to qemu.
+pub fn connect(system: &dyn System, path: &str, minor: u32) -> Result<(), Message> {
+    let words = [
+        format!("{path}/physical-device"),
+        format!("{DRBD_MAJOR:x}:{minor:x}"),
+        format!("{path}/physical-device-path"),
+        format!("/dev/drbd{minor}"),
+        format!("{path}/hotplug-status"),
+        "connected".to_string(),
+    ];
+    run(system, &Call::new("xenstore-write", words)).map(drop)
+}
+
+/// Gives the toolstack the line to print. xend learns of a failure only by this.
+pub fn report_error(system: &dyn System, path: &str, line: &str) -> Result<(), Message> {
+    let words = [
+        format!("{path}/hotplug-error"),
+        line.to_string(),
+        format!("{path}/hotplug-status"),
+        "error".to_string(),
+    ];
+    run(system, &Call::new("xenstore-write", words)).map(drop)
+}
+
+fn run(system: &dyn System, call: &Call) -> Result<String, Message> {
+    checked(call, system.run(call)?)
+}
+
+fn checked(call: &Call, output: Output) -> Result<String, Message> {
+    if output.ok() {
+        return Ok(output.stdout);
+    }
+    let (program, error) = (&call.program, output.stderr.trim());
+    Err(Message::plain(format!(
+        "{program}: {}: {error}",
+        output.ended
+    )))
+}
