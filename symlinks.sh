@@ -9,6 +9,8 @@ set -euf
 
 NAMES="xen-migrate xen-drbd-auto migrate2"
 INIT=xen-drbd-auto
+SCRIPT=/etc/xen/scripts/block-drbd
+SCRIPT_MARK="# block-drbd of xen-drbd."
 
 usage() {
 	cat <<END
@@ -17,6 +19,9 @@ Usage: [DESTDIR=DIR] [PREFIX=DIR] $0 install|uninstall [--from BINARY] [--share 
   install    copy the executable, make its links, its unit and init script
   uninstall  remove what is ours
   status     say what is there (in a clone: ./symlinks.sh status)
+
+  replace-block-drbd  use our hotplug script for drbd: disks, and keep the old one
+  restore-block-drbd  put the old one back
 
   --from BINARY  the executable to copy (default: $from)
   --share DIR    man pages and completion (default: $share;
@@ -171,7 +176,7 @@ put() {
 		new=$(mktemp "${path%/*}/.xen-drbd.XXXXXX")
 		"$@" >"$new"
 		case $path in
-		*/bin/xen-drbd) chmod 0755 "$new" ;;
+		*/bin/xen-drbd | "$DESTDIR$spare" | "$script") chmod 0755 "$new" ;;
 		*) chmod 0644 "$new" ;;
 		esac
 		mv -f -- "$new" "$path"
@@ -188,6 +193,83 @@ note() {
 	} | LC_ALL=C sort -u
 }
 
+# Xen's hotplug script. It is no link: the path may be a conffile of drbd-utils, and dpkg would follow a link and overwrite the executable.
+# $1: the executable.
+hotplug_script() {
+	printf '#!/bin/sh\n%s\n' "$SCRIPT_MARK"
+	printf "exec '%s' block-drbd \"\$@\"\n" "$(printf %s "$1" | sed "s/'/'\\\\''/g")"
+}
+
+# With more lines than ours, it is the operator's.
+script_is_ours() {
+	[ -f "$script" ] && [ ! -L "$script" ] && grep -qxF "$SCRIPT_MARK" "$script" && [ "$(wc -l <"$script")" -eq 3 ]
+}
+
+script_runs_this_executable() {
+	script_is_ours && hotplug_script "$executable" | cmp -s - "$script"
+}
+
+put_script() {
+	put "$SCRIPT" hotplug_script "$executable"
+	if is_ours "$DESTDIR$spare" file; then
+		rm -f -- "$DESTDIR$spare"
+		rmdir -- "$DESTDIR${spare%/*}" 2>/dev/null || true
+	fi
+}
+
+add_script() {
+	if script_is_ours || ! is_there "$script"; then
+		put_script
+	else
+		say "left as is $script (to use ours: xen-drbd replace-block-drbd)"
+	fi
+}
+
+replace_script() {
+	case $executable in
+	*/bin/xen-drbd) ;;
+	*) refuse "$executable is not installed: install it, and then run xen-drbd replace-block-drbd" ;;
+	esac
+	look_for_folder "${SCRIPT%/*}"
+	if [ -d "$script" ]; then refuse "$script is a folder: move it away"; fi
+	stop_if_refused
+	if is_there "$script" && ! script_is_ours; then
+		cp -PpT --backup=numbered -- "$script" "$old_script"
+		say "kept       $old_script (to undo: xen-drbd restore-block-drbd)"
+	fi
+	put_script
+}
+
+restore_script() {
+	if is_there "$script" && ! script_is_ours; then
+		say "already so $script is not ours"
+		return
+	fi
+	is_there "$old_script" || refuse "there is no $old_script to put back"
+	stop_if_refused
+	mv -fT -- "$old_script" "$script"
+	say "restored   $script"
+}
+
+# The executable is about to go, and no domU with a drbd: disk could reboot without it.
+keep_script() {
+	script_runs_this_executable || return 0
+	put "$spare" cat "$DESTDIR$executable"
+	put "$SCRIPT" hotplug_script "$spare"
+}
+
+remove_script() {
+	script_runs_this_executable || return 0
+	if is_there "$old_script"; then
+		restore_script
+	elif [ -f "$DESTDIR$executable" ]; then
+		keep_script
+		say "DomUs with drbd: disks need these two files to start and to reboot. If you have none, delete both."
+	else
+		complain "$script runs $executable, which is gone: domUs with drbd: disks cannot start or reboot"
+	fi
+}
+
 install_all() {
 	if ! has_our_mark "$from" || ! unit 2>/dev/null | grep -q ExecStart; then
 		complain "$from is not the executable xen-drbd: build it (cargo build --release), or say --from BINARY"
@@ -198,12 +280,12 @@ install_all() {
 	each look
 	each_page look_at_page
 	if [ -d "$DESTDIR/etc/xen" ]; then look_for_folder "$auto"; fi
+	if [ -d "${script%/*}" ]; then look_for_folder "${SCRIPT%/*}"; fi
 	stop_if_refused
-	trap '[ -z "$new" ] || rm -f -- "$new"' EXIT
-	trap 'exit 1' HUP INT TERM
 	if [ -n "$news" ]; then put "${made#"$DESTDIR"}" note; fi
 	each put
 	each_page put
+	if [ -d "${script%/*}" ]; then add_script; fi
 	if [ -d "$DESTDIR/etc/xen" ]; then
 		mkdir -p -- "$DESTDIR$auto"
 	else
@@ -241,6 +323,7 @@ may_be_ours() {
 uninstall_all() {
 	look_at_note
 	stop_if_refused
+	remove_script
 	each remove
 	# One that is left is the package's, and so are the folder and what starts it at boot.
 	if is_there "$DESTDIR/etc/init.d/$INIT"; then packaged=yes; else packaged=; fi
@@ -305,7 +388,7 @@ share=$here/target/share
 verb=
 while [ $# -gt 0 ]; do
 	case $1 in
-	install | uninstall | status)
+	install | uninstall | status | replace-block-drbd | restore-block-drbd | add-block-drbd | keep-block-drbd | remove-block-drbd)
 		[ -z "$verb" ] || misused "one verb at a time, not $verb and $1"
 		verb=$1
 		;;
@@ -344,11 +427,25 @@ unit=$PREFIX/lib/systemd/system/$INIT.service
 wanted=/etc/systemd/system/multi-user.target.wants/$INIT.service
 auto=/etc/xen/drbd-auto
 made=$DESTDIR$PREFIX/bin/.xen-drbd.made
+script=$DESTDIR$SCRIPT
+old_script=$script.before-xen-drbd
+case $verb in
+*-block-drbd) executable=${from#"$DESTDIR"} ;;
+*) executable=$PREFIX/bin/xen-drbd ;;
+esac
+spare=${executable%/bin/*}/lib/xen-drbd/xen-drbd
 new=
+trap '[ -z "$new" ] || rm -f -- "$new"' EXIT
+trap 'exit 1' HUP INT TERM
 
 case ${verb:-install} in
 install) install_all ;;
 uninstall) uninstall_all ;;
+replace-block-drbd) replace_script ;;
+restore-block-drbd) restore_script ;;
+add-block-drbd) add_script ;;
+keep-block-drbd) keep_script ;;
+remove-block-drbd) remove_script ;;
 status)
 	all=yes
 	each tell

@@ -268,7 +268,7 @@ story_both_ways_of_installing_give_the_same() {
 drbd_utils() {
 	mkdir -p /tmp/drbd/DEBIAN /tmp/drbd/usr/sbin
 	printf 'Package: drbd-utils\nVersion: %s\nArchitecture: all\nMaintainer: x <x@example.org>\nDescription: x\n' "$1" >/tmp/drbd/DEBIAN/control
-	touch /tmp/drbd/usr/sbin/drbdadm
+	command install -m 0755 /dev/null /tmp/drbd/usr/sbin/drbdadm
 	if [ -n "${2:-}" ]; then
 		command install -D -m 0755 "$2" /tmp/drbd/etc/xen/scripts/block-drbd
 		echo /etc/xen/scripts/block-drbd >/tmp/drbd/DEBIAN/conffiles
@@ -279,26 +279,29 @@ drbd_utils() {
 
 story_drbd_disks_have_their_script_with_every_drbd_utils() {
 	script=/etc/xen/scripts/block-drbd
+	rm -f "$(command -v drbdadm)"
 	install now
-	cmp "$script" /usr/share/xen-drbd/block-drbd || fail "there was none"
-	[ -x "$script" ] || fail "it can be run"
-	# An older one brings the same: dpkg asks nothing.
-	drbd_utils 9.22 "$script"
+	# An older one brings its own: dpkg asks nothing.
+	echo '# theirs' >/tmp/theirs
+	drbd_utils 9.22 /tmp/theirs
 	dpkg -i /tmp/drbd-utils-9.22.deb </dev/null || fail "no conflict with drbd-utils 9.22"
-	[ "$(dpkg -S "$script")" = "drbd-utils: $script" ] || fail "it is drbd-utils' own"
+	install next
+	cmp "$script" /tmp/theirs || fail "an upgrade leaves it"
+	xen-drbd replace-block-drbd
+	"$script" --version | grep -q ^block-drbd || fail "it is replaced"
+	dpkg -P xen-drbd-lab xen-drbd
+	cmp "$script" /tmp/theirs || fail "the old one is back"
 	# It takes the script away when it goes, and a newer one brings none.
+	install now
 	dpkg -P drbd-utils
-	[ -x "$script" ] || fail "it is back"
-	rm "$script"
 	drbd_utils 9.31
 	dpkg -i /tmp/drbd-utils-9.31.deb
-	[ -x "$script" ] || fail "there is one with drbd-utils 9.31"
-	# The operator's own stays.
-	echo '# mine' >"$script"
+	"$script" --version | grep -q ^block-drbd || fail "there is one with drbd-utils 9.31"
 	install next
-	[ "$(cat "$script")" = '# mine' ] || fail "an upgrade leaves it"
+	grep -q /usr/bin/xen-drbd "$script" || fail "it runs the new version"
+	[ ! -e /usr/lib/xen-drbd ] || fail "an upgrade leaves no copy"
 	dpkg -P xen-drbd-lab xen-drbd
-	[ -e "$script" ] || fail "a domU that runs needs it when it ends"
+	"$script" --version | grep -q ^block-drbd || fail "a domU that runs needs it to reboot"
 	nothing_was_called
 }
 

@@ -833,3 +833,54 @@ fn the_executable_has_the_header_of_an_init_script() {
             .any(|l| l.trim_end() == "# Provides:          xen-drbd-auto")
     );
 }
+
+fn hotplug_script(dest: &DestDir) -> PathBuf {
+    fs::create_dir(dest.dir.join("etc/xen/scripts")).unwrap();
+    dest.dir.join("etc/xen/scripts/block-drbd")
+}
+
+#[test]
+fn block_drbd_is_added_where_there_is_none_and_outlives_the_executable() {
+    let dest = DestDir::new();
+    let script = hotplug_script(&dest);
+    let spare = dest.dir.join("usr/local/lib/xen-drbd/xen-drbd");
+    dest.run("install", 0);
+    let ours = fs::read_to_string(&script).unwrap();
+    assert!(ours.ends_with("exec '/usr/local/bin/xen-drbd' block-drbd \"$@\"\n"));
+    assert_eq!(script.metadata().unwrap().mode() & 0o777, 0o755);
+    dest.run("restore-block-drbd", 1);
+
+    assert!(dest.run("uninstall", 0).contains("to reboot"));
+    let left = fs::read_to_string(&script).unwrap();
+    assert!(left.contains("'/usr/local/lib/xen-drbd/xen-drbd'"));
+    let output = Command::new(&spare).args(["block-drbd", "-V"]).output();
+    assert!(output.unwrap().status.success());
+
+    dest.run("install", 0);
+    assert_eq!(fs::read_to_string(&script).unwrap(), ours);
+    assert!(!spare.exists());
+}
+
+#[test]
+fn another_block_drbd_is_replaced_only_on_request_and_comes_back() {
+    let dest = DestDir::new();
+    let script = hotplug_script(&dest);
+    fs::write(&script, "theirs").unwrap();
+    assert!(dest.run("install", 0).contains("replace-block-drbd"));
+    assert_eq!(fs::read_to_string(&script).unwrap(), "theirs");
+    for (verb, is_theirs) in [
+        ("replace-block-drbd", false),
+        ("replace-block-drbd", false),
+        ("restore-block-drbd", true),
+        ("restore-block-drbd", true),
+        ("replace-block-drbd", false),
+        ("uninstall", true),
+    ] {
+        let mut command = Command::new(dest.bin("xen-drbd"));
+        command.arg(verb).env("DESTDIR", &dest.dir);
+        let output = command.env_remove("PREFIX").output().unwrap();
+        assert!(output.status.success(), "{verb}: {output:?}");
+        let text = fs::read_to_string(&script).unwrap();
+        assert_eq!(text == "theirs", is_theirs, "{verb}");
+    }
+}
