@@ -162,7 +162,7 @@ impl<'a> NewDisk<'a> {
     }
 
     fn is_reboot(&self, row: Option<&StatusRow>) -> bool {
-        if !self.is_only_primary() {
+        if !self.resource.is_primary() {
             return false;
         }
         let is_reserved = reservation::is_for_reboot(self.resource, self.minor);
@@ -171,7 +171,9 @@ impl<'a> NewDisk<'a> {
         }
         // Without xl, `remove` could not tell a reboot from the end of a migration.
         let state = row.map_or(MigrationState::Here, |row| row.state);
-        is_reserved && matches!(state, MigrationState::Here | MigrationState::Visiting)
+        is_reserved
+            && self.is_only_primary()
+            && matches!(state, MigrationState::Here | MigrationState::Visiting)
     }
 
     fn is_arrival(&self, row: Option<&StatusRow>) -> bool {

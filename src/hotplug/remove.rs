@@ -45,9 +45,6 @@ fn needed_again(
     minor: u32,
 ) -> Option<ReservedFor> {
     let system = resource.system;
-    if resource.replica.peer_is_primary() {
-        return None;
-    }
     if backend.domid == 0 {
         if reservation::is_for_reboot(resource, minor) {
             return Some(ReservedFor::Reboot);
@@ -56,7 +53,8 @@ fn needed_again(
     }
     // Under xend the domain is gone by now, and so is the reason.
     if backend.by_xend {
-        return Some(ReservedFor::Reboot);
+        let has_migrated = resource.replica.peer_is_primary();
+        return (!has_migrated).then_some(ReservedFor::Reboot);
     }
     let Ok(domains) = xen::domains(system, Toolstack::Xl) else {
         return Some(ReservedFor::Reboot);

@@ -72,12 +72,11 @@ pub fn attach(facts: &AttachFacts<'_>) -> Attach {
     let is_only_primary = is_primary && !replica.peer_is_primary();
     let may_share = facts.is_shared && facts.file.options.two_primaries;
     match facts.occasion {
-        Occasion::InUse if is_primary => Attach::AsItIs,
+        // A reboot adds no copy of the guest, even if a peer was left Primary.
+        Occasion::InUse | Occasion::Reboot if is_primary => Attach::AsItIs,
         Occasion::Arrival if has_primary_peer(replica) => Attach::BesidePrimary,
         Occasion::Arrival => Attach::Refuse(no_primary_peer(replica)),
-        Occasion::Reboot | Occasion::Claimed | Occasion::RunningDomain if is_only_primary => {
-            Attach::AsItIs
-        }
+        Occasion::Claimed | Occasion::RunningDomain if is_only_primary => Attach::AsItIs,
         _ if may_share && has_primary_peer(replica) => Attach::BesidePrimary,
         _ if has_no_peers(facts) => Attach::WithoutPeers,
         _ => start(facts),

@@ -49,7 +49,7 @@ fn primary_here_is_no_proof_for_a_new_start() {
     for (occasion, expected) in [
         (Occasion::Arrival, ["refuse", "join", "refuse"]),
         (Occasion::InUse, ["attach", "attach", "attach"]),
-        (Occasion::Reboot, ["attach", "refuse", "attach"]),
+        (Occasion::Reboot, ["attach", "attach", "attach"]),
         (Occasion::Claimed, ["attach", "refuse", "attach"]),
         (Occasion::RunningDomain, ["attach", "refuse", "attach"]),
         (Occasion::Start, ["attach", "refuse", "refuse"]),
