@@ -12,10 +12,12 @@
 //! for each violated property the shortest sequence of events.
 //!
 //! Not modelled: migrations, `force-start`, quorum, more than two hosts, more than one disk, a domU
-//! that ends for good, commands of an operator except the one that status names, toolstacks that
-//! lie, and the moment in which `xl create` runs while `xl list` does not show the domain yet.
+//! that ends for good, commands of an operator except `xl create` and the one that status names,
+//! toolstacks that lie, and the moment in which `xl create` runs while `xl list` does not show the
+//! domain yet.
 
 mod drbd;
+mod hotplug;
 mod program;
 mod rows;
 mod state;
@@ -23,8 +25,8 @@ mod story;
 
 use self::drbd::Rules;
 use self::state::{
-    FLAG_BACK, HEALS, Limits, NEVER_TWO, NO_SPLIT, NOTHING_FAILS, ONE_PRIMARY, STARTED, Setup,
-    SystemState, Walk,
+    COMES_BACK, FLAG_BACK, HEALS, Limits, NEVER_TWO, NO_SPLIT, NOTHING_FAILS, ONE_PRIMARY, STARTED,
+    Setup, SystemState, Walk,
 };
 use stateright::{Checker, Model};
 use std::collections::BTreeMap;
@@ -40,6 +42,7 @@ const MANY_FAILURES: Limits = Limits {
     failures: 1,
     persons: 0,
     reboots: 0,
+    creates: 0,
 };
 /// If two Primaries are always allowed, there are many times more states, so this has fewer
 /// failures.
@@ -51,6 +54,7 @@ const FEWER_FAILURES: Limits = Limits {
     failures: 0,
     persons: 1,
     reboots: 0,
+    creates: 0,
 };
 /// Enough to find the violations in programs that lack a safeguard.
 const FEW_FAILURES: Limits = Limits {
@@ -61,6 +65,7 @@ const FEW_FAILURES: Limits = Limits {
     failures: 0,
     persons: 1,
     reboots: 0,
+    creates: 0,
 };
 const ORPHANS: Limits = Limits {
     orphans: 1,
@@ -123,6 +128,7 @@ fn setup(generation: DrbdVersion, always_two: bool, fencing: &Fencing, most: Lim
         without: vec![],
         children_keep_the_lock: true,
         waits_a_minute: true,
+        has_our_script: true,
         asks_for_healing: true,
     }
 }
@@ -187,9 +193,10 @@ fn in_words(setup: &Setup) -> String {
         failures,
         persons,
         reboots,
+        creates,
     } = setup.most;
     format!(
-        "DRBD {:?}, the file says {two} and fencing={}; power cuts {power}, link cuts {cuts}, kills {}, failures {failures}, persons {persons}, reboots {reboots}",
+        "DRBD {:?}, the file says {two} and fencing={}; power cuts {power}, link cuts {cuts}, kills {}, failures {failures}, persons {persons}, reboots {reboots}, creates {creates}",
         setup.rules.generation,
         file.fencing,
         kills + orphans
@@ -261,6 +268,8 @@ fn both_wait_and_when_the_link_is_back_exactly_one_starts_it() {
     }
 }
 
+/// The script of drbd-utils demotes the disk during a reboot.
+///
 /// If a host looks for the first time while the guest reboots on the other host, it finds the disks
 /// free. If the config file always allows two Primaries, DRBD then lets the guest start again
 /// beside the copy that the first host has started, unless a host waits until the disks have been
@@ -275,6 +284,7 @@ fn a_reboot_on_the_other_host_is_waited_for() {
     for (generation, always_two) in VERSIONS.iter().flat_map(|g| [(*g, false), (*g, true)]) {
         let whole = Setup {
             asks_for_healing: false,
+            has_our_script: false,
             ..setup(generation, always_two, &Fencing::DontCare, reboots)
         };
         let found = walk("the guest reboots", &whole);
@@ -427,5 +437,51 @@ fn a_command_that_outlives_its_program_must_keep_the_lock() {
             },
         );
         assert!(found.broken().contains(&NEVER_TWO), "{:?}", found.broken());
+    }
+}
+
+const REBOOT_AND_CREATE: Limits = Limits {
+    reboots: 1,
+    creates: 1,
+    ..FEW_FAILURES
+};
+
+/// Two Primaries in the config file cost no more than without reboots and `xl create`, even if no
+/// host waits a minute.
+#[test]
+fn with_our_block_drbd_a_reboot_comes_back_and_xl_create_starts_no_second_copy() {
+    let label = "our block-drbd";
+    for (generation, always_two) in VERSIONS.iter().flat_map(|g| [(*g, false), (*g, true)]) {
+        for fencing in &FENCINGS {
+            let setup = Setup {
+                waits_a_minute: false,
+                asks_for_healing: false,
+                ..setup(generation, always_two, fencing, REBOOT_AND_CREATE)
+            };
+            let costs: &[&str] = match (always_two, generation, fencing) {
+                (false, ..) => &[],
+                (true, DrbdVersion::V84, _) => &[ONE_PRIMARY, NO_SPLIT, FLAG_BACK],
+                (true, _, Fencing::DontCare) => &[ONE_PRIMARY],
+                (true, ..) => &[ONE_PRIMARY, FLAG_BACK],
+            };
+            walk(label, &setup).expect(label, 10_000, costs);
+        }
+    }
+}
+
+#[test]
+fn with_the_old_block_drbd_a_reboot_stays_down_or_xl_create_starts_a_second_copy() {
+    let most = Limits {
+        power: 0,
+        ..REBOOT_AND_CREATE
+    };
+    for (always_two, broken) in [(false, COMES_BACK), (true, NEVER_TWO)] {
+        let setup = Setup {
+            has_our_script: false,
+            asks_for_healing: false,
+            ..setup(DrbdVersion::V84, always_two, &Fencing::ResourceOnly, most)
+        };
+        let found = walk("the old block-drbd", &setup);
+        assert!(found.broken().contains(&broken), "{:?}", found.broken());
     }
 }

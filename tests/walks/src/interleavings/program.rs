@@ -22,7 +22,7 @@ use xen_drbd::core::status_file::Moment;
 use xen_drbd::core::xen::{BlockDevice, Domain, DomainState};
 use xen_drbd::drbd::argv;
 
-static WEB: LazyLock<DomuName> = LazyLock::new(|| "web".parse().expect("a name"));
+pub static WEB: LazyLock<DomuName> = LazyLock::new(|| "web".parse().expect("a name"));
 pub static RESOURCE: LazyLock<ResourceName> = LazyLock::new(|| "web".parse().expect("a name"));
 static DISKS: LazyLock<[DiskSeen; 1]> = LazyLock::new(|| {
     [DiskSeen {
@@ -252,7 +252,7 @@ impl SystemState {
     }
 
     /// The resource in the config file: one volume, and the other host.
-    fn file(&self, setup: &Setup, at: usize) -> Configured {
+    pub fn file(&self, setup: &Setup, at: usize) -> Configured {
         Configured {
             resource: RESOURCE.clone(),
             volumes: vec![ConfiguredVolume {

@@ -8,6 +8,7 @@ use stateright::{Model, Property};
 use std::collections::{HashMap, HashSet};
 use std::sync::Mutex;
 use xen_drbd::core::autostart::claim::ClaimStep;
+use xen_drbd::core::autostart::hotplug::Occasion;
 
 #[derive(Debug, Clone)]
 pub struct Setup {
@@ -21,6 +22,8 @@ pub struct Setup {
     /// Whether a host waits until the disks have been free for a minute, if two Primaries are
     /// always allowed.
     pub waits_a_minute: bool,
+    /// Whether `block-drbd` is that of xen-drbd, or the script of drbd-utils.
+    pub has_our_script: bool,
     /// Whether [`HEALS`] is checked in every state.
     pub asks_for_healing: bool,
 }
@@ -42,6 +45,8 @@ pub struct Limits {
     pub persons: u8,
     /// The guest reboots.
     pub reboots: u8,
+    /// An operator runs `xl create`.
+    pub creates: u8,
 }
 
 /// The domU on one host.
@@ -76,6 +81,8 @@ pub struct SystemState {
     pub old_start: bool,
     /// A resync has discarded writes of a guest.
     pub lost_writes: bool,
+    /// A guest did not get its disk back after a reboot.
+    pub stayed_down: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -94,6 +101,7 @@ pub enum Action {
     Write(usize),
     Reboot(usize),
     Rebooted(usize),
+    XlCreate(usize),
     Cut,
     Mend,
     Notice(usize),
@@ -141,6 +149,7 @@ impl SystemState {
             left,
             old_start: false,
             lost_writes: false,
+            stayed_down: false,
         }
     }
 
@@ -211,6 +220,9 @@ impl SystemState {
             }
             if dom0.domu == Domu::Reboots {
                 actions.push(Action::Rebooted(at));
+            }
+            if left.creates > 0 && dom0.domu == Domu::None && self.is_at_rest(at) {
+                actions.push(Action::XlCreate(at));
             }
             if left.power > 0 {
                 actions.push(Action::PowerOff(at));
@@ -323,17 +335,16 @@ impl SystemState {
             Action::Reboot(at) => {
                 log.add(|| format!("web on {} reboots", name(at)));
                 next.left.reboots -= 1;
-                next.dom0s[at].domu = Domu::Reboots;
-                next.pair.ends[at].open = false;
-                let _ = next.command(setup, at, Command::Secondary, log);
+                next.detach(setup, at, log);
             }
             Action::Rebooted(at) => {
-                let promoted = next.command(setup, at, Command::Primary, log).is_ok();
-                next.dom0s[at].domu = Domu::None;
-                if promoted {
-                    next.pair.ends[at].open = true;
-                    next.run_domu(at, log);
-                }
+                next.attach(setup, at, Occasion::Reboot, log);
+                next.stayed_down |= !next.runs(at);
+            }
+            Action::XlCreate(at) => {
+                log.add(|| format!("a person types `xl create` on {}", name(at)));
+                next.left.creates -= 1;
+                next.attach(setup, at, Occasion::Start, log);
             }
             Action::Cut => {
                 log.add(|| "the link is cut; neither end knows".to_string());
@@ -442,6 +453,7 @@ pub const NOTHING_FAILS: Limits = Limits {
     failures: 0,
     persons: 0,
     reboots: 0,
+    creates: 0,
 };
 
 impl Walk {
@@ -463,6 +475,7 @@ impl Walk {
             left: NOTHING_FAILS,
             old_start: false,
             lost_writes: false,
+            stayed_down: false,
             ..state.clone()
         }];
         let well = loop {
@@ -511,6 +524,7 @@ impl Walk {
 
 /// The properties, with the names under which the checker reports violations.
 pub const NEVER_TWO: &str = "web never executes on both";
+pub const COMES_BACK: &str = "a guest that reboots comes back";
 pub const NO_SPLIT: &str = "no split brain";
 pub const NO_TWO_HISTORIES: &str = "never do both ends have writes that the other one lacks";
 pub const NOT_OLD: &str = "web is never started on data older than the other end's";
@@ -546,6 +560,9 @@ impl Model for Walk {
         vec![
             Property::always(NEVER_TWO, |walk: &Walk, w: &SystemState| {
                 walk.first(NEVER_TWO, !(w.runs(0) && w.runs(1)))
+            }),
+            Property::always(COMES_BACK, |walk: &Walk, w: &SystemState| {
+                walk.first(COMES_BACK, !w.stayed_down)
             }),
             Property::always(NO_SPLIT, |walk: &Walk, w: &SystemState| {
                 walk.first(NO_SPLIT, !w.pair.is_split())

@@ -1,0 +1,62 @@
+//! Reboots and a plain `xl create`, with the `block-drbd` of xen-drbd or of drbd-utils. Ours decides
+//! by `core::autostart::hotplug::attach`, and its claim has the steps of `program.rs`.
+
+use super::drbd::Command;
+use super::program::{Phase, Program, RESOURCE, WEB, Why};
+use super::state::{Domu, Setup, SystemState};
+use super::story::{EventLog, name};
+use xen_drbd::core::autostart::claim::ClaimStep;
+use xen_drbd::core::autostart::hotplug::{Attach, AttachFacts, Occasion, attach};
+
+impl SystemState {
+    /// `block-drbd remove` for a guest that reboots.
+    pub fn detach(&mut self, setup: &Setup, at: usize, log: &mut EventLog<'_>) {
+        self.dom0s[at].domu = Domu::Reboots;
+        self.pair.ends[at].open = false;
+        if !setup.has_our_script {
+            let _ = self.command(setup, at, Command::Secondary, log);
+        }
+    }
+
+    /// `block-drbd add`.
+    pub fn attach(&mut self, setup: &Setup, at: usize, occasion: Occasion, log: &mut EventLog<'_>) {
+        self.dom0s[at].domu = Domu::None;
+        if !setup.has_our_script {
+            if self.command(setup, at, Command::Primary, log).is_ok() {
+                self.open_and_run(at, log);
+            }
+            return;
+        }
+        let decision = attach(&AttachFacts {
+            domu: &WEB,
+            occasion,
+            replica: &self.pair.replica(&RESOURCE, at),
+            file: &self.file(setup, at),
+            row: None,
+            is_shared: false,
+            trust_quorum: false,
+            busy: None,
+            errors: &[],
+        });
+        log.add(|| format!("block-drbd on {} decides: {decision:?}", name(at)));
+        match decision {
+            Attach::AsItIs => self.open_and_run(at, log),
+            // The daemon does nothing meanwhile, because it sees the new domain.
+            Attach::Claim(_) => {
+                self.dom0s[at].program = Program::At {
+                    action: ClaimStep::FIRST,
+                    phase: Phase::Begin,
+                    why: Why::Claim { failed: false },
+                    ours: false,
+                };
+            }
+            Attach::BesidePrimary | Attach::WithoutPeers => panic!("{decision:?}"),
+            Attach::Refuse(_) => {}
+        }
+    }
+
+    fn open_and_run(&mut self, at: usize, log: &mut EventLog<'_>) {
+        self.pair.ends[at].open = true;
+        self.run_domu(at, log);
+    }
+}
