@@ -23,6 +23,7 @@
 //! work at the same time. A process is killed by a panic with the payload [`Killed`], which is
 //! caught where the process was started, so none of its code runs afterwards.
 
+mod crash;
 pub mod daemons;
 pub mod faults;
 pub mod hotplug;
@@ -576,6 +577,7 @@ impl Lab {
             Action::Arm(quirk) => self.with(|f| f.quirks.push(quirk.clone())),
             Action::Disarm(quirk) => self.with(|f| f.quirks.retain(|q| q != quirk)),
             Action::GuestReboots(guest) => self.reboot_guest(guest),
+            Action::GuestEnds(guest, 'c') => self.crash_guest(guest),
             Action::GuestEnds(guest, letter) => self.with(|f| {
                 for host in f.hosts.values_mut() {
                     for domain in host

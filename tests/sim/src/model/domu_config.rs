@@ -14,6 +14,8 @@ pub struct DomuConfig {
     pub vcpus: u32,
     /// `uuid`, if the file has one.
     pub uuid: Option<String>,
+    /// Without it a crashed domain is preserved, so that it can be looked at. `xl` would destroy it.
+    pub on_crash: Option<String>,
     /// `type`; `pvh` by default.
     pub kind: String,
     /// The bridges of `vif`.
@@ -31,6 +33,7 @@ pub fn parse(text: &str) -> Result<DomuConfig, String> {
         memory: one("memory").and_then(|m| m.parse().ok()).unwrap_or(128),
         vcpus: one("vcpus").and_then(|m| m.parse().ok()).unwrap_or(1),
         uuid: one("uuid"),
+        on_crash: one("on_crash"),
         bootloader: one("bootloader"),
         kind: one("type")
             .or_else(|| one("builder"))
