@@ -7,9 +7,10 @@ use crate::cli::drbd_handler::DrbdHandlerCli;
 use crate::cli::resource_agent::ResourceAgentCli;
 use crate::cli::xen_drbd_auto::{XenDrbdAutoCli, XenDrbdAutoVerb};
 use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
+use crate::core::file_error::printable;
 use crate::messages::{Language, help};
 use crate::msg;
-use crate::system::To;
+use crate::system::{To, shortened};
 use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use std::path::Path;
@@ -116,11 +117,26 @@ fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<
         .try_get_matches_from(argv)
         .and_then(|matches| C::from_arg_matches(&matches))
         .map_err(|error| {
-            let error = with_tips(without_migrate2(error), &verbs);
+            let error = with_tips(without_migrate2(with_printable_input(error)), &verbs);
             let to = if error.use_stderr() { To::Err } else { To::Out };
             let text = error.render().to_string();
             (to, text.trim_end().to_string(), error.exit_code())
         })
+}
+
+/// clap quotes a wrong argument as it is, however long, and with its control characters.
+fn with_printable_input(mut error: clap::Error) -> clap::Error {
+    for kind in [
+        ContextKind::InvalidValue,
+        ContextKind::InvalidArg,
+        ContextKind::InvalidSubcommand,
+    ] {
+        if let Some(ContextValue::String(input)) = error.get(kind) {
+            let input = shortened(&printable(input), 80);
+            error.insert(kind, ContextValue::String(input));
+        }
+    }
+    error
 }
 
 /// Adds a tip for options of similar tools, and replaces clap's tip to pass an unknown option as a

@@ -5,16 +5,19 @@ pub use crate::system::service::{BROKE_ITS_LIMIT, become_bound, close_inherited_
 use crate::core::message::Message;
 use crate::core::status_file::Moment;
 use crate::messages::Language;
-use crate::system::signals::Signals;
+use crate::system::signals::{Signals, is_readable};
 use crate::system::{
     Access, Call, CallError, Console, Flow, Holder, LockError, LockGuard, LockSignal, Output,
     ProgramEvent, SleepEnd, StreamStage, System, To, WorkerEvent,
 };
 use crate::system::{files, lock, process, progress_bar, relay, service, wait, watch, workers};
 use indicatif::ProgressDrawTarget;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::env;
 use std::ffi::OsString;
 use std::io::{self, IsTerminal, Write};
+use std::iter;
+use std::os::fd::AsFd;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -266,6 +269,13 @@ impl Console for RealSystem {
         io::stdout().is_terminal() && !progress_bar::wants_plain_text()
     }
 
+    fn is_closed(&self) -> bool {
+        // Without any event to wait for, poll(2) reports only errors and hangups.
+        let stdout = io::stdout();
+        let mut fds = [PollFd::new(&stdout, PollFlags::empty())];
+        self.signals.is_hung_up() || poll(&mut fds, Some(&Timespec::default())) == Ok(1)
+    }
+
     fn is_attended(&self) -> bool {
         io::stdin().is_terminal() && io::stderr().is_terminal()
     }
@@ -275,8 +285,20 @@ impl Console for RealSystem {
             return None;
         }
         self.tell(To::Err, question);
+        // A read would go on after Ctrl-C.
+        let stdin = io::stdin();
+        loop {
+            if self.stopping() || self.signals.is_hung_up() {
+                return Some(false);
+            }
+            if is_readable(iter::once(stdin.as_fd()), Duration::ZERO) == Ok(true) {
+                break;
+            }
+            self.signals
+                .wait_for(iter::once(stdin.as_fd()), self.timeouts.tick);
+        }
         let mut answer = String::new();
-        io::stdin().read_line(&mut answer).ok()?;
+        stdin.read_line(&mut answer).ok()?;
         Some(["y", "Y", "yes", "o", "O", "oui"].contains(&answer.trim()))
     }
 

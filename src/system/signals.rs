@@ -24,6 +24,8 @@ pub(crate) struct Signals {
     /// `None`: this process had no file descriptors left. Waits then consist of short ones.
     wakeup: Option<UnixStream>,
     registered: Vec<SigId>,
+    /// The caller had SIGHUP ignored, as `nohup` does.
+    is_nohup: bool,
 }
 
 /// How long a wait can be without the wakeup.
@@ -31,6 +33,7 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 
 impl Signals {
     pub(crate) fn new() -> Signals {
+        let is_nohup = is_ignored(SIGHUP);
         let (stop, reload) = (Arc::default(), Arc::default());
         let pair = UnixStream::pair().and_then(|(wakeup, sender)| {
             wakeup.set_nonblocking(true)?;
@@ -51,6 +54,7 @@ impl Signals {
             reload,
             wakeup,
             registered,
+            is_nohup,
         }
     }
 
@@ -61,6 +65,11 @@ impl Signals {
     /// SIGHUP was received since the last call.
     pub(crate) fn reloading(&self) -> bool {
         self.reload.swap(false, Ordering::SeqCst)
+    }
+
+    /// SIGHUP was received, and would have ended a program that does not catch it.
+    pub(crate) fn is_hung_up(&self) -> bool {
+        !self.is_nohup && self.reload.load(Ordering::SeqCst)
     }
 
     /// Any of the signals was received. This does not reset the flag of SIGHUP.
@@ -106,6 +115,16 @@ impl Drop for Signals {
             low_level::unregister(id);
         }
     }
+}
+
+/// By proc_pid_status(5), because sigaction(2) needs `unsafe`.
+fn is_ignored(signal: i32) -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    status
+        .lines()
+        .find_map(|line| line.strip_prefix("SigIgn:"))
+        .and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
+        .is_some_and(|mask| mask & (1 << (signal - 1)) != 0)
 }
 
 /// Whether one of these can be read or is closed, now or within this time.

@@ -7,11 +7,13 @@
     reason = "the lab is run as a person runs it"
 )]
 
+use rustix::process::{Pid, Signal, kill_process};
 use sim::processes::{Folder, Programs};
 use sim::{Action, Lab, Stage, When};
 use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader, Read, Write};
 use std::path::PathBuf;
-use std::process::Stdio;
+use std::process::{Child, Stdio};
 use tempfile::TempDir;
 
 const A: &str = "dom0-alpha";
@@ -285,6 +287,64 @@ fn an_answer_that_is_lost_is_no_success() {
         code == Some(0) && err.is_empty(),
         "as with `| head`: {code:?} {err}"
     );
+}
+
+/// Far longer than any of these commands needs to notice that it should end.
+fn exit_code_soon(child: &mut Child) -> Option<i32> {
+    for _ in 0..1200 {
+        if let Some(status) = child.try_wait().unwrap() {
+            return status.code();
+        }
+        std::thread::sleep(std::time::Duration::from_millis(100));
+    }
+    child.kill().unwrap();
+    child.wait().unwrap();
+    panic!("it does not end");
+}
+
+#[test]
+fn watching_ends_with_its_reader_or_its_terminal() {
+    let hosts = Hosts::new();
+    for hangs_up in [false, true] {
+        let argv = [
+            "env",
+            "--default-signal=HUP",
+            "xen-migrate",
+            "status",
+            "--watch",
+        ];
+        let mut child = hosts
+            .folder
+            .command(A, &argv)
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        if hangs_up {
+            kill_process(Pid::from_child(&child), Signal::HUP).unwrap();
+        } else {
+            drop(child.stdout.take());
+        }
+        assert_eq!(exit_code_soon(&mut child), Some(0));
+    }
+}
+
+#[test]
+fn ctrl_c_answers_a_question_with_no() {
+    let hosts = Hosts::new();
+    assert_eq!(hosts.run("xen-migrate migrate web").0, 0);
+    let argv = ["script", "-qec", "exec xen-migrate rebalance", "/dev/null"];
+    let mut command = hosts.folder.command(A, &argv);
+    command
+        .env("SHELL", "/bin/sh")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+    let mut screen = BufReader::new(child.stdout.take().unwrap()).lines();
+    assert!(screen.any(|line| line.unwrap().contains("[y/N]")));
+    child.stdin.as_mut().unwrap().write_all(b"\x03").unwrap();
+    assert_eq!(exit_code_soon(&mut child), Some(3));
+    assert_eq!(hosts.runs_on("web"), [B]);
 }
 
 /// The contents of a terminal after some output, and the longest line that was drawn.
