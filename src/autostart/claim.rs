@@ -4,7 +4,9 @@
 //! A failover is a claim as well: a person, or the cluster, vouches for the missing peers.
 
 use crate::autostart::create::{self, CreateFailure, Creation};
+use crate::autostart::peers::Peers;
 use crate::autostart::round;
+use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::autostart::Decision;
 use crate::core::autostart::claim::{ClaimStep, Proof, fenced, has_runtime_options, holds, proof};
 use crate::core::autostart::history::{History, LookResult};
@@ -53,12 +55,16 @@ pub fn create<'a>(
 }
 
 /// What DRBD proves about a resource, if the current options accept this kind of proof.
-fn accepted_proof(host_state: &HostState, history: &History, name: &ResourceName) -> Option<Proof> {
+fn accepted_proof(
+    host_state: &HostState,
+    options: StartOptions,
+    name: &ResourceName,
+) -> Option<Proof> {
     let drbd = &host_state.drbd;
     proof(drbd.shown(name)?, drbd.file(name)?).filter(|proof| match proof {
         Proof::EveryPeer => true,
-        Proof::Quorum => history.trust_quorum,
-        Proof::OutdatedPeers => history.peers_are_outdated,
+        Proof::Quorum => options.trust_quorum,
+        Proof::OutdatedPeers => options.peers_are_outdated,
         Proof::DeadPeers => false,
     })
 }
@@ -96,6 +102,8 @@ impl<'a> Claim<'a> {
         before: &HostState,
         planned: &'a PlannedStart,
         history: &mut History,
+        options: StartOptions,
+        peers: &mut Peers,
     ) -> Result<Claim<'a>, LookResult> {
         let domu = &planned.domu;
         let wait = |why: Message| LookResult::Decided(Decision::Wait(why));
@@ -105,15 +113,21 @@ impl<'a> Claim<'a> {
             LockError::Held(who) => wait(msg!("locked by {}", who)),
             LockError::Io(why) => wait(msg!("its lock: {}", why)),
         })?;
+        // Asking can take long, so it comes before the look that the claim relies on.
+        let objection = peers.objection(system, before, planned);
         let host_state = before.known().look(system);
         let host_state = host_state.map_err(|error| wait(error.into()))?;
         let receiving = system.lock_holder(&domu_lock::receive_lock_name(domu));
-        let evidence = match round::decision(&host_state, planned, history, receiving) {
+        let decision = round::decision_with(&host_state, planned, history, options, receiving);
+        let evidence = match decision {
             Decision::Claim(evidence) => evidence,
             decision => return Err(LookResult::Decided(decision)),
         };
+        if let Some(decision) = objection {
+            return Err(LookResult::Decided(decision));
+        }
         let with_proof = |name: &ResourceName| {
-            let proof = accepted_proof(&host_state, history, name)?;
+            let proof = accepted_proof(&host_state, options, name)?;
             Some((name.clone(), proof))
         };
         let resources = resources_of(&planned.disks).into_iter().map(with_proof);

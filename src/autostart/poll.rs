@@ -239,6 +239,7 @@ pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i
         None => Trigger::Recheck,
     };
     let mut is_first = start.is_some();
+    let mut last_start = None;
     loop {
         let began = system.clock();
         let turn = daemon.turn(context);
@@ -260,7 +261,7 @@ pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i
                 // The service is ready when every domU was checked once. Each turn resets the
                 // watchdog of the service manager.
                 system.notify("READY=1\nWATCHDOG=1\nSTATUS=waiting; xen-drbd-auto status");
-                wait(system, until, &watched, daemon.seen.take());
+                wait(system, until, &watched, daemon.seen.take(), &mut last_start);
                 rest(system, began);
             }
         }
@@ -273,11 +274,13 @@ fn wait(
     until: Duration,
     watched: &[ResourceName],
     seen: Option<Vec<Replica>>,
+    last_start: &mut Option<WaitStart>,
 ) {
     let call = (!watched.is_empty()).then(drbd::argv::events2);
     let mut filter = ChangeFilter {
         watched,
         before: seen,
+        last_start,
         state: Events2State::default(),
     };
     let mut on_line = |line: &str| match filter.is_changed_by(line) {
@@ -301,12 +304,20 @@ fn rest(system: &dyn System, began: Duration) {
     system.sleep(next.saturating_sub(system.clock()));
 }
 
+/// The watched resources at the start of a wait, as the turn and as the first events showed them.
+#[derive(PartialEq)]
+struct WaitStart {
+    by_turn: Option<Vec<Replica>>,
+    by_events: Vec<Replica>,
+}
+
 /// Compares the events of DRBD with an earlier state. The progress of a resync is not a change.
 struct ChangeFilter<'a> {
     /// Sorted.
     watched: &'a [ResourceName],
     /// `None`: the first state that the events describe.
     before: Option<Vec<Replica>>,
+    last_start: &'a mut Option<WaitStart>,
     state: Events2State,
 }
 
@@ -314,19 +325,39 @@ impl ChangeFilter<'_> {
     /// Applies an event, and returns whether a watched resource now differs from its earlier state.
     /// The first events describe the current state, so they also show changes since then.
     fn is_changed_by(&mut self, line: &str) -> bool {
+        let is_start = !self.state.complete();
         self.state.apply(line);
         if !self.state.complete() {
             return false;
         }
         let now = select(self.state.replicas(), self.watched);
+        if is_start {
+            let start = Some(WaitStart {
+                by_turn: self.before.clone(),
+                by_events: now.clone(),
+            });
+            // On DRBD 8 a turn reads /proc/drbd, which describes some states differently, such as
+            // a missing volume. So the same difference counts only once.
+            if start == *self.last_start {
+                self.before = None;
+            }
+            *self.last_start = start;
+        }
         *self.before.get_or_insert_with(|| now.clone()) != now
     }
 }
 
 /// Returns the watched resources, sorted by name. `watched` must be sorted.
+///
+/// The amount of unsent data is left out: it changes with every write, and events do not have it.
 fn select(mut replicas: Vec<Replica>, watched: &[ResourceName]) -> Vec<Replica> {
     replicas.retain(|r| watched.binary_search(&r.resource).is_ok());
     replicas.sort_unstable_by(|a, b| a.resource.cmp(&b.resource));
+    for peer in replicas.iter_mut().flat_map(|replica| &mut replica.peers) {
+        for volume in &mut peer.volumes {
+            volume.unsent = None;
+        }
+    }
     replicas
 }
 
@@ -382,10 +413,69 @@ mod tests {
             let past = events.iter().filter(|(at, _)| *at <= began);
             past.for_each(|(_, line)| seen.apply(line));
             system.sleep(ms(30));
-            wait(&system, ms(100_000), &names(&["r0"]), Some(seen.replicas()));
+            wait(
+                &system,
+                ms(100_000),
+                &names(&["r0"]),
+                Some(seen.replicas()),
+                &mut None,
+            );
             rest(&system, began);
         }
         assert_eq!(turns, [0, 60_000, 61_000, 62_000, 90_000]);
+    }
+
+    /// How many turns a standby with DRBD 8.4 has in 100 quiet seconds. The kernel has one volume.
+    fn turns_on_84(volumes_in_drbd_conf: u32) -> usize {
+        let proc_drbd =
+            " 0: cs:Connected ro:Secondary/Primary ds:UpToDate/UpToDate C r-----\n    ns:0 oos:0\n";
+        let events = [
+            "exists resource name:r0 role:Secondary suspended:no",
+            "exists connection name:r0 peer-node-id:0 conn-name:peer connection:Connected role:Primary",
+            "exists device name:r0 volume:0 minor:0 disk:UpToDate",
+            "exists peer-device name:r0 peer-node-id:0 conn-name:peer volume:0 replication:Established peer-disk:UpToDate",
+        ];
+        let mut xml = String::from("<resource name='r0'><host name='a'>");
+        for n in 0..volumes_in_drbd_conf {
+            xml += &format!("<volume vnr='{n}'><device minor='{n}'/></volume>");
+        }
+        xml += "</host></resource>";
+        let files = drbd::dump_xml::configuration(&xml, "a").unwrap();
+        let minors = drbd::proc_drbd::minors(proc_drbd).unwrap();
+        let watched = names(&["r0"]);
+        let seen = select(
+            drbd::proc_drbd::replicas(&minors, &files.resources),
+            &watched,
+        );
+
+        let events = events.map(|line| (Duration::ZERO, line.to_string()));
+        let system = FakeSystem::new().events(events.to_vec());
+        let until = Duration::from_secs(100);
+        let mut last_start = None;
+        let mut turns = 0;
+        while system.clock() < until {
+            let began = system.clock();
+            turns += 1;
+            wait(
+                &system,
+                until,
+                &watched,
+                Some(seen.clone()),
+                &mut last_start,
+            );
+            rest(&system, began);
+        }
+        turns
+    }
+
+    #[test]
+    fn the_daemon_sleeps_on_drbd_84() {
+        assert_eq!(turns_on_84(1), 1);
+    }
+
+    #[test]
+    fn the_daemon_sleeps_while_a_volume_is_missing() {
+        assert_eq!(turns_on_84(2), 2);
     }
 
     fn names(names: &[&str]) -> Vec<ResourceName> {
@@ -399,6 +489,7 @@ mod tests {
         let mut filter = ChangeFilter {
             watched: &watched,
             before: Some(before),
+            last_start: &mut None,
             state: Events2State::default(),
         };
         DUMP.iter()

@@ -1,6 +1,7 @@
 //! One round: checks all domUs, starts those that are safe, and saves the results.
 
 use crate::autostart::claim::{self, Claim};
+use crate::autostart::peers::Peers;
 use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::autostart::history::{History, HistoryEntry, LookResult};
 use crate::core::autostart::{Decision, DomuFacts, decide};
@@ -200,12 +201,13 @@ impl Round {
     ) {
         let system = context.system;
         let mut claims = Vec::new();
+        let peers = &mut Peers::default();
         for (file, planned) in configs {
             let last = self.history.last(file);
             if !all && last.is_some_and(HistoryEntry::is_final) {
                 continue;
             }
-            match check_config(system, host_state, file, planned, &mut self.history) {
+            match check_config(system, host_state, file, planned, &mut self.history, peers) {
                 Err(result) => self.add_result(context, file, planned.as_ref().ok(), result),
                 Ok(claim) => claims.push(claim),
             }
@@ -273,7 +275,9 @@ fn check_config<'a>(
     file: &str,
     planned: &'a Result<PlannedStart, ConfigError>,
     history: &mut History,
+    peers: &mut Peers,
 ) -> Result<Claim<'a>, LookResult> {
+    let options = saved_options(history);
     let decision = match planned {
         Err(ConfigError::Unseen(why)) => Decision::Wait(why.into()),
         Err(why) => Decision::Fault(why.into()),
@@ -284,7 +288,7 @@ fn check_config<'a>(
                 autostart_files::FOLDER,
                 file
             )),
-            None => return check_domu(system, host_state, planned, history),
+            None => return check_domu(system, host_state, planned, history, options, peers),
         },
     };
     Err(LookResult::Decided(decision))
@@ -296,8 +300,11 @@ pub(super) fn check_domu<'a>(
     host_state: &HostState,
     planned: &'a PlannedStart,
     history: &mut History,
+    options: StartOptions,
+    peers: &mut Peers,
 ) -> Result<Claim<'a>, LookResult> {
-    let decided = decision(host_state, planned, history, worker(system, &planned.domu));
+    let busy = worker(system, &planned.domu);
+    let decided = decision_with(host_state, planned, history, options, busy);
     let two_primaries = resources_of(&planned.disks).into_iter().any(|name| {
         let file = host_state.drbd.file(name);
         file.is_some_and(|file| file.options.two_primaries)
@@ -307,7 +314,7 @@ pub(super) fn check_domu<'a>(
     let decision = match history.delay_claim(file, now, decided, two_primaries) {
         Decision::Claim(_) => match maintenance::closed(system) {
             Some(why) => Decision::Wait(why),
-            None => return Claim::begin(system, host_state, planned, history),
+            None => return Claim::begin(system, host_state, planned, history, options, peers),
         },
         decision => decision,
     };
@@ -321,11 +328,30 @@ pub(crate) fn worker(system: &dyn System, domu: &DomuName) -> Option<Holder> {
         .or_else(|| system.lock_holder(&domu_lock::receive_lock_name(domu)))
 }
 
+/// The options of the last `start` for all domUs, as far as decisions depend on them.
+fn saved_options(history: &History) -> StartOptions {
+    StartOptions {
+        trust_quorum: history.trust_quorum,
+        ..StartOptions::default()
+    }
+}
+
 /// Decides about one domU. `busy` is another process that works on it.
 pub fn decision(
     host_state: &HostState,
     planned: &PlannedStart,
     history: &History,
+    busy: Option<Holder>,
+) -> Decision {
+    decision_with(host_state, planned, history, saved_options(history), busy)
+}
+
+/// The same with the options of a single start.
+pub(super) fn decision_with(
+    host_state: &HostState,
+    planned: &PlannedStart,
+    history: &History,
+    options: StartOptions,
     busy: Option<Holder>,
 ) -> Decision {
     decide(&DomuFacts {
@@ -336,8 +362,8 @@ pub fn decision(
         replicas: &host_state.drbd.replicas,
         ours: &history.guarded_for(&planned.domu),
         configured: &host_state.drbd.files.resources,
-        trust_quorum: history.trust_quorum,
-        peers_are_outdated: history.peers_are_outdated,
+        trust_quorum: options.trust_quorum,
+        peers_are_outdated: options.peers_are_outdated,
         busy,
         unseen: &host_state.drbd.unseen,
     })

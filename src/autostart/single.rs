@@ -2,6 +2,7 @@
 //! daemon waits for it.
 
 use crate::autostart::claim::Claim;
+use crate::autostart::peers::Peers;
 use crate::autostart::{round, service};
 use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::advice::Advice;
@@ -29,11 +30,7 @@ pub fn start(context: Context<'_>, domu: &DomuName, options: StartOptions) -> Co
 
     let mut history = autostart_files::history_to_continue(system, context.console);
     history.version = 1;
-    history.peers_are_outdated = options.peers_are_outdated;
-    // The daemon keeps its own setting.
-    let trust_quorum = std::mem::replace(&mut history.trust_quorum, options.trust_quorum);
-    let result = check_and_start(context, &host_state, planned, &mut history)?;
-    history.trust_quorum = trust_quorum;
+    let result = check_and_start(context, &host_state, planned, &mut history, options)?;
     // The domU may also be waiting for a start by the daemon, which must see that it runs.
     if let (LookResult::Started(_), Some(file)) = (&result, planned.file()) {
         let now = Moment::from(system.now());
@@ -99,10 +96,12 @@ fn check_and_start(
     host_state: &HostState,
     planned: &PlannedStart,
     history: &mut History,
+    options: StartOptions,
 ) -> Result<LookResult, Failure> {
     let system = context.system;
     let file = planned.file().unwrap_or(&planned.path);
-    let claim = match round::check_domu(system, host_state, planned, history) {
+    let peers = &mut Peers::default();
+    let claim = match round::check_domu(system, host_state, planned, history, options, peers) {
         Err(LookResult::Decided(Decision::Wait(why))) if history.rebooting.remove(file) => {
             let text = msg!("Waiting a minute ({}) ...", why);
             context.console.tell(To::Warning, &text);
@@ -110,7 +109,7 @@ fn check_and_start(
                 let why = msg!("cancelled");
                 return Err(not_started(&planned.domu, Exit::Failed, why));
             }
-            Claim::begin(system, host_state, planned, history)
+            Claim::begin(system, host_state, planned, history, options, peers)
         }
         claim => claim,
     };

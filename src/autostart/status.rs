@@ -1,5 +1,6 @@
 //! `status` and `explain`: the decisions and the evidence for them.
 
+use crate::autostart::peers::Peers;
 use crate::autostart::round;
 use crate::core::advice::Advice;
 use crate::core::autostart::Decision;
@@ -93,12 +94,20 @@ fn changed(
         return BTreeMap::new();
     };
     let configs = autostart_files::configs(system, &host_state).unwrap_or_default();
+    let mut peers = Peers::default();
     let configs = configs.into_iter().filter_map(|(file, planned)| {
         let last = history.last(&file);
         let last = last.filter(|last| last.is_final() || !is_watched)?;
         let planned = planned.ok()?;
         let worker = round::worker(system, &planned.domu);
-        let now = round::decision(&host_state, &planned, history, worker);
+        let mut now = round::decision(&host_state, &planned, history, worker);
+        // Only the other hosts can tell whether the config still names the wrong disks.
+        if let (LookResult::Decided(Decision::Fault(_)), Decision::Claim(_)) = (&last.outcome, &now)
+        {
+            now = peers
+                .objection(system, &host_state, &planned)
+                .unwrap_or(now);
+        }
         let is_here = matches!(&now, Decision::Exists(seen) if seen.well);
         let was_started = matches!(last.outcome, LookResult::Started(_) | LookResult::Forced(_));
         let is_same = match last.is_final() {
@@ -269,6 +278,13 @@ impl StatusInput {
                 } else if self.late.is_some() {
                     let text = msg!("daemon: not responding since {}", time(self.late));
                     (1, text, Some("xen-drbd-auto restart".to_string()))
+                } else if history.next_look.is_none() {
+                    let text = msg!(
+                        "daemon: waiting for {} (pid {}), checking now",
+                        history.waits_for(),
+                        pid
+                    );
+                    (0, text, None)
                 } else {
                     let text = msg!(
                         "daemon: waiting for {} (pid {}), next check {}",
@@ -314,7 +330,8 @@ impl StatusInput {
         let domus = domus.filter(|(file, domu)| !is_well(file, domu));
         let domus = join(domus.map(|(file, domu)| domu.name(file)), ", ");
         match domus.is_empty() {
-            true => msg!("daemon: finished"),
+            // Users of the original scripts look for "daemon gone".
+            true => msg!("daemon: finished (daemon gone, nothing left to wait for)"),
             false => msg!("daemon: finished; manual action needed for: {}", domus),
         }
     }

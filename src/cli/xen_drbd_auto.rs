@@ -103,7 +103,8 @@ pub struct StartOptions {
     /// DRBD 9: start with a quorum although a host is missing
     #[arg(long)]
     pub trust_quorum: bool,
-    /// See [`crate::core::autostart::history::History`]; no option for people.
+    /// The disconnected peers answered over ssh that their data is outdated. Only Pacemaker's
+    /// resource agent sets this.
     #[arg(skip)]
     pub peers_are_outdated: bool,
     /// Start N domUs in parallel

@@ -30,10 +30,6 @@ pub struct History {
     /// Whether the last `start` had `--trust-quorum`. The daemon uses the same setting.
     #[serde(default)]
     pub trust_quorum: bool,
-    /// The disconnected peers answered over ssh that their data is outdated. This applies to one
-    /// start only, so it is not saved.
-    #[serde(skip)]
-    pub peers_are_outdated: bool,
     /// How many domUs are created in parallel, from the last `start`. 0 means 1.
     #[serde(default)]
     pub jobs: u8,
@@ -206,13 +202,15 @@ impl LookResult {
 
 impl History {
     /// Adds a result. If it is the same as the last one, only the times of that entry change.
+    /// Each start has an entry of its own.
     pub fn note(&mut self, file: &str, domu: Option<&str>, now: Moment, outcome: LookResult) {
         let known = self.domus.entry(file.to_string()).or_default();
         known.domu = domu.map(String::from);
+        let is_start = matches!(outcome, LookResult::Started(_) | LookResult::Forced(_));
         match known
             .entries
             .last_mut()
-            .filter(|last| last.outcome == outcome)
+            .filter(|last| last.outcome == outcome && !is_start)
         {
             Some(last) => {
                 last.stood = last.stood_at(now);

@@ -7,6 +7,7 @@
 
 pub mod claim;
 pub mod decide;
+pub mod elsewhere;
 pub mod history;
 pub mod hotplug;
 

@@ -1,0 +1,47 @@
+//! Whether the answers of other hosts forbid a start that DRBD allows.
+
+use crate::core::advice::{self, Advice};
+use crate::core::autostart::Decision;
+use crate::core::names::ResourceName;
+use crate::core::snapshot::{DomuSnapshot, resources_of};
+use crate::core::xen::{Domain, ShutdownReason};
+use crate::msg;
+
+/// `ours`: the resources in the domU's config on this host.
+pub fn objection(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option<Decision> {
+    for there in others {
+        let Some(copy) = there.copies.iter().find(|copy| may_run(&copy.domain)) else {
+            continue;
+        };
+        let state = copy.domain.state.to_message();
+        if !has_other_disks(ours, there) {
+            return Some(Decision::Wait(msg!("it is {} on {}", state, there.host)));
+        }
+        // This is final. A daemon that waited would start the domU from the old disks as soon as
+        // it reboots there.
+        let what = msg!("it is {} on {}, with other disks", state, there.host);
+        let advice = Advice::Do(msg!("Make its config the same on both hosts."));
+        return Some(Decision::Fault(msg!(
+            "{}{}",
+            what,
+            advice::lines(&[advice])
+        )));
+    }
+    // Each host locks the domU before it asks, so of two that start it together, at least one sees
+    // the other. If they have a disk in common, DRBD chooses between them.
+    let starting = others
+        .iter()
+        .find(|there| there.holder().is_some() && has_other_disks(ours, there))?;
+    let what = msg!("{} may be starting it, with other disks", starting.host);
+    Some(Decision::Wait(what))
+}
+
+/// The guest runs, or can go on running.
+fn may_run(domain: &Domain) -> bool {
+    !domain.state.dying && domain.state.shutdown != Some(ShutdownReason::Poweroff)
+}
+
+fn has_other_disks(ours: &[&ResourceName], there: &DomuSnapshot) -> bool {
+    let theirs = resources_of(&there.disks);
+    !there.disks.is_empty() && !theirs.iter().any(|name| ours.contains(name))
+}
