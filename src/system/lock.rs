@@ -130,14 +130,38 @@ fn holder_pid(real: &RealSystem, name: &str) -> io::Result<Option<u32>> {
         return Err(invalid("the holder has not written who it is"));
     };
     let lock = file.metadata()?;
-    let is_lock = |file: &fs::Metadata| (file.dev(), file.ino()) == (lock.dev(), lock.ino());
     let mut open = fs::read_dir(format!("/proc/{pid}/fd"))?
         .flatten()
         .filter_map(|fd| fs::metadata(fd.path()).ok());
-    match open.any(|file| is_lock(&file)) {
+    match open.any(|file| is_same_file(&file, &lock)) {
         true => Ok(Some(pid)),
         false => Err(invalid(&format!("pid {pid} is another program"))),
     }
+}
+
+/// Whether a process holds this lock, and does not merely have its file open: proc_pid_fdinfo(5).
+fn holds(pid: u32, lock: &fs::Metadata) -> bool {
+    let Ok(descriptors) = fs::read_dir(format!("/proc/{pid}/fdinfo")) else {
+        return false;
+    };
+    for descriptor in descriptors.flatten() {
+        let info = fs::read_to_string(descriptor.path()).unwrap_or_default();
+        if !info
+            .lines()
+            .any(|line| line.starts_with("lock:") && line.contains(" WRITE "))
+        {
+            continue;
+        }
+        let path = PathBuf::from(format!("/proc/{pid}/fd")).join(descriptor.file_name());
+        if fs::metadata(path).is_ok_and(|file| is_same_file(&file, lock)) {
+            return true;
+        }
+    }
+    false
+}
+
+fn is_same_file(one: &fs::Metadata, other: &fs::Metadata) -> bool {
+    (one.dev(), one.ino()) == (other.dev(), other.ino())
 }
 
 fn invalid(why: &str) -> io::Error {
@@ -146,6 +170,14 @@ fn invalid(why: &str) -> io::Error {
 
 /// See [`System::signal_lock_holder`].
 pub(crate) fn send_signal(real: &RealSystem, name: &str, what: LockSignal) -> io::Result<bool> {
+    // The programs of a killed holder are no longer its children.
+    if what == LockSignal::StopPrograms
+        && let Some(mut file) = open_held(real, name)?
+        && read_holder(&mut file).state == HolderState::Gone
+    {
+        let lock = file.metadata()?;
+        return Ok(transport::end_those(|pid| holds(pid, &lock)));
+    }
     let Some(pid) = holder_pid(real, name)? else {
         return Ok(false);
     };

@@ -67,6 +67,16 @@ pub(crate) fn end_children(parent: u32) {
     }
 }
 
+/// Sends SIGTERM to every process whose pid passes the test. False if there is none.
+pub(crate) fn end_those(is_wanted: impl Fn(u32) -> bool) -> bool {
+    let mut wanted = processes();
+    wanted.retain(|process| is_wanted(process.pid));
+    for process in &wanted {
+        process.send(Signal::TERM);
+    }
+    !wanted.is_empty()
+}
+
 /// One line of `/proc/PID/stat`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Process {
@@ -131,15 +141,19 @@ impl Process {
 /// The children of a process, zombies included. This reads all of `/proc`, because not every kernel
 /// has `/proc/PID/task/PID/children`.
 fn children(parent: u32) -> Vec<Process> {
+    let mut children = processes();
+    children.retain(|process| process.parent == parent);
+    children
+}
+
+fn processes() -> Vec<Process> {
     let Ok(entries) = fs::read_dir("/proc") else {
         return Vec::new();
     };
     let pids = entries
         .flatten()
         .filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    pids.filter_map(Process::read)
-        .filter(|process| process.parent == parent)
-        .collect()
+    pids.filter_map(Process::read).collect()
 }
 
 /// The child named ssh, or else the one that was started first and can be a transport.

@@ -353,3 +353,31 @@ fn a_name_does_not_lead_away() {
         assert!(real.lock_holder(name).is_some(), "{name:?}");
     }
 }
+
+#[test]
+fn the_programs_of_a_killed_holder_are_ended_and_a_reader_of_the_lock_is_not() {
+    let (root, real) = system();
+    let mut killed = another("migrate", root.path(), &[]).spawn().unwrap();
+    let log = root.path().join("run/xen-migrate/web.log");
+    until(&real, "the program runs", || {
+        fs::read_to_string(&log)
+            .ok()
+            .filter(|text| text.ends_with('\n'))
+    });
+    killed.kill().unwrap();
+    killed.wait().unwrap();
+    let lock = fs::File::open(root.path().join("run/xen-migrate/web.lock")).unwrap();
+    let mut reader = std::process::Command::new("sleep")
+        .arg("1000")
+        .stdin(lock)
+        .spawn()
+        .unwrap();
+    assert!(
+        real.signal_lock_holder("web", LockSignal::StopPrograms)
+            .unwrap()
+    );
+    until_free(&real);
+    assert!(reader.try_wait().unwrap().is_none(), "it was ended");
+    reader.kill().unwrap();
+    reader.wait().unwrap();
+}
