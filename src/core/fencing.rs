@@ -153,6 +153,8 @@ pub fn next_step(lost: &LostPeer) -> FenceStep {
         // Both hosts are Primary for a migration, which ends on one of them.
         _ if peer_goes_on && !is_late => Wait,
         _ if peer_goes_on => Answer(Unknown),
+        // The peer may only have left the cluster. Then its DRBD goes on to show UpToDate.
+        _ if is_down && lost.noted.is_none() && lost.waited < GIVEN_UP => Note,
         ClusterView::Quorum(PeerInCluster::Down) => Answer(PeerFenced),
         ClusterView::NoCluster if lost.is_suspended => Answer(PeerDown),
         ClusterView::NoCluster => Answer(Unknown),
@@ -305,7 +307,7 @@ mod tests {
         for (peer, cluster, expected) in [
             (outdated, Quorum(Online), (FenceExit::PeerOutdated, 0)),
             (outdated, Unknown, (FenceExit::PeerOutdated, 0)),
-            (None, Quorum(Down), (FenceExit::PeerFenced, 0)),
+            (None, Quorum(Down), (FenceExit::PeerFenced, 1)),
             (None, Quorum(Online), (FenceExit::PeerDown, 30)),
             (
                 Some(DataState::Good),

@@ -29,6 +29,17 @@ pub(super) fn view(system: &dyn System, host: &HostName) -> ClusterView {
     }
 }
 
+/// The name of a host in the cluster. corosync.conf may have it with a domain and drbd.conf without,
+/// or the other way round.
+pub(super) fn node_name(system: &dyn System, host: &HostName) -> Option<HostName> {
+    let cluster = look(system).ok()??;
+    cluster
+        .hosts
+        .into_iter()
+        .map(|(name, _)| name)
+        .find(|name| name.same_host(host))
+}
+
 /// `None`: Pacemaker is not running, or its output is not understood.
 fn look(system: &dyn System) -> Result<Option<Cluster>, CallError> {
     let output = crm_mon(system)?;

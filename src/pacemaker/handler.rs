@@ -51,21 +51,24 @@ fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<Fe
     let mut noted = None;
     loop {
         let lost = look(context, &us, resource, (began, noted))?;
-        let Some((peer, lost)) = lost else {
+        let Some((peer, mut lost)) = lost else {
             system.log(&format!("{resource}: connected again"));
             return Ok(FenceExit::Unknown);
         };
-        match next_step(&lost) {
-            FenceStep::Answer(exit) => {
-                let text = format!("{resource}: {peer} is lost: {exit:?} ({lost:?})");
-                system.log(&text);
-                return Ok(exit);
-            }
-            FenceStep::Note => match old_data::note(system, &us, &peer, resource) {
-                Ok(()) => noted = Some(system.clock()),
+        if next_step(&lost) == FenceStep::Note {
+            match old_data::note(system, &us, &peer, resource) {
+                Ok(()) => {
+                    noted = Some(system.clock());
+                    lost.noted = Some(Duration::ZERO);
+                }
                 Err(why) => system.log(&format!("{resource}: {}", why.english())),
-            },
-            FenceStep::Wait => {}
+            }
+        }
+        // Without another look, which would keep the guest waiting for ssh to a dead host.
+        if let FenceStep::Answer(exit) = next_step(&lost) {
+            let text = format!("{resource}: {peer} is lost: {exit:?} ({lost:?})");
+            system.log(&text);
+            return Ok(exit);
         }
         if context.sleep(Duration::from_secs(2)) == SleepEnd::Stopped {
             return Ok(FenceExit::Unknown);

@@ -11,6 +11,7 @@ use crate::core::status_file::Moment;
 use crate::host::hostname;
 use crate::host::inspect::drbd_state;
 use crate::msg;
+use crate::pacemaker::cluster;
 use crate::system::{Call, Output, System};
 use std::time::Duration;
 
@@ -72,7 +73,8 @@ pub(super) fn note(
 ) -> Result<(), Message> {
     let name = format!("{PREFIX}{resource}");
     let by = format!("{us} {}", Moment::from(system.now()));
-    let words = ["--node", host.as_str(), "--name", &name, "--update", &by];
+    let node = cluster::node_name(system, host).unwrap_or_else(|| host.clone());
+    let words = ["--node", node.as_str(), "--name", &name, "--update", &by];
     run(system, "crm_attribute", &words).map(drop)
 }
 
@@ -117,6 +119,11 @@ fn remove_disproved(
 }
 
 fn has_caught_up(replica: &Replica) -> bool {
+    // A tiebreaker has no data, whether it is connected or not.
+    let mut replica = replica.clone();
+    replica
+        .peers
+        .retain(|peer| peer.volumes.is_empty() || peer.volumes.iter().any(|volume| !volume.client));
     replica.is_connected() && replica.is_up_to_date() && replica.peers_are_up_to_date()
 }
 
@@ -219,5 +226,23 @@ mod tests {
             let deleted = system.asked().contains(&delete.to_string());
             assert_eq!(deleted, goes);
         }
+    }
+
+    #[test]
+    fn a_tiebreaker_keeps_no_note_alive_but_a_failed_disk_does() {
+        let mut shown = replica(
+            Connection::Connected,
+            Disk::UpToDate,
+            Replication::Established,
+        );
+        let diskless = replica(
+            Connection::Connected,
+            Disk::Diskless,
+            Replication::Established,
+        );
+        shown.peers.extend(diskless.peers);
+        assert!(!has_caught_up(&shown));
+        shown.peers[1].volumes[0].client = true;
+        assert!(has_caught_up(&shown));
     }
 }
