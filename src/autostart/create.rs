@@ -15,6 +15,10 @@ use std::time::Duration;
 /// which may take longer. A backend that cannot open its device closes within a second.
 const OPENING_TIME: Duration = Duration::from_secs(3);
 
+/// How long the disks of a running domU may be closed. pvgrub2 closes them, and they stay so until
+/// the kernel has loaded its driver.
+const CLOSED_TIME: Duration = Duration::from_secs(30);
+
 /// A domU that is ready to be created.
 pub struct Creation<'a> {
     pub call: Call,
@@ -147,7 +151,7 @@ pub fn check(
         }
         let domain = domains.iter().filter(ours).find(|d| d.id == id);
         let blocks = match domain {
-            Some(domain) => match xen::block_devices(system, toolstack, domain.id) {
+            Some(domain) => match xen::vital_block_devices(system, toolstack, domain.id) {
                 Ok(blocks) => blocks,
                 Err(why) => {
                     return Ok(Some(msg!(
@@ -158,13 +162,17 @@ pub fn check(
             },
             None => vec![],
         };
+        let waited = system.clock().saturating_sub(start);
+        let is_running = domain.is_some_and(|domain| domain.state.executes());
         match stands(domain, &blocks) {
             Stands::Well => return Ok(None),
-            Stands::Dead(why) => return Err(why),
-            Stands::NotYet(what) if system.clock().saturating_sub(start) >= OPENING_TIME => {
+            Stands::Dead(why) if !is_running || waited >= CLOSED_TIME => return Err(why),
+            Stands::NotYet(what) if waited >= OPENING_TIME => {
                 return Ok(Some(what));
             }
-            Stands::NotYet(_) => system.sleep_uninterrupted(Duration::from_millis(500)),
+            Stands::Dead(_) | Stands::NotYet(_) => {
+                system.sleep_uninterrupted(Duration::from_millis(500))
+            }
         }
     }
 }

@@ -130,6 +130,12 @@ pub struct BlockDevice {
 }
 
 impl BlockDevice {
+    /// XenbusStateClosing or XenbusStateClosed: the backend could not open the device, or the guest
+    /// has released it.
+    pub fn is_closed(&self) -> bool {
+        matches!(self.state, 5 | 6)
+    }
+
     pub fn in_words(&self) -> Message {
         msg!("{} in state {}", self.vdev, self.state)
     }

@@ -25,7 +25,10 @@ pub(super) fn migrate_to(context: Context<'_>, resource: &Resource) -> CommandRe
     };
     let host_state = after_a_resync(context, resource)?;
     let entry = host_state.table.entry(domu);
-    let options = entry.map_or(vec![], |entry| entry.options.clone());
+    let options = match entry {
+        Some(entry) => entry.options.clone(),
+        None => migrate_options::live(host_state.toolstack),
+    };
     let options = migrate_options::check(host_state.toolstack, &options)
         .map_err(|why| failed(why.to_string()))?;
     let attempt = || {

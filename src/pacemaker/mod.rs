@@ -48,6 +48,8 @@ struct Resource {
     shutdown_timeout: Duration,
     /// The action is the regular `monitor` of a running domU, not a probe.
     is_recurring: bool,
+    /// `validate-all` is to check this host, too, and not only the parameters.
+    checks_host: bool,
     /// The target host of `migrate_to`.
     target: Option<HostName>,
 }
@@ -74,6 +76,7 @@ impl Resource {
             timeout,
             shutdown_timeout: shutdown_timeout.unwrap_or(timeout * 2 / 3),
             is_recurring: interval > 0,
+            checks_host: number("OCF_CHECK_LEVEL").is_some_and(|level| level >= 10),
             target: target.and_then(|target| target.parse().ok()),
         })
     }
@@ -122,7 +125,8 @@ pub fn run(context: Context<'_>, action: &str) -> i32 {
         }
         "migrate_to" => migrate::migrate_to(context, &resource),
         "migrate_from" => migrate::migrate_from(context, &resource),
-        "validate-all" => start::validate(context, &resource),
+        "validate-all" if resource.checks_host => start::validate(context, &resource),
+        "validate-all" => Ok(()),
         _ => return fail(OcfExit::NoSuchAction, &msg!("no such action: {}", action)),
     };
     match ended {

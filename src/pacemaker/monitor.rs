@@ -3,7 +3,7 @@
 use crate::core::exit::{CommandResult, failed};
 use crate::core::names::DomuName;
 use crate::core::snapshot::{CopyName, copy_name};
-use crate::core::xen::{Domain, ShutdownReason};
+use crate::core::xen::{Domain, ShutdownReason, Toolstack};
 use crate::host::context::Context;
 use crate::host::domu_lock;
 use crate::pacemaker::Resource;
@@ -13,17 +13,14 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
-/// The xenbus state of a disk whose device is gone.
-const CLOSED: u32 = 6;
-
 /// A domU that was running is looked for so often, once a second. When a guest reboots, `xl`
 /// destroys its domain and waits two seconds before it creates the next one.
-const REBOOT_LOOKS: u32 = 5;
+pub(super) const REBOOT_LOOKS: u32 = 5;
 
 enum Seen {
     Running,
     NotRunning,
-    /// The domU is rebooting or shutting down. The next look shows which.
+    /// The domU may be booting or shutting down. It has failed if that lasts.
     Changing(String),
     Broken(String),
 }
@@ -64,12 +61,8 @@ pub(super) fn runs_here(context: Context<'_>, domu: &DomuName) -> CommandResult<
 
 fn look(context: Context<'_>, domu: &DomuName) -> CommandResult<Seen> {
     let system = context.system;
-    let domains = |ts| xen::domains(system, ts);
-    let (toolstack, domains) = match xen::first_answer(context.toolstack, domains) {
-        Ok(found) => found,
-        // A host without Xen can be in the cluster only for its quorum vote.
-        Err(_) if has_no_xen(system) => return Ok(Seen::NotRunning),
-        Err(why) => return Err(failed(why)),
+    let Some((toolstack, domains)) = domains(system, context.toolstack)? else {
+        return Ok(Seen::NotRunning);
     };
     let copies: Vec<(CopyName, &Domain)> = domains
         .iter()
@@ -81,6 +74,9 @@ fn look(context: Context<'_>, domu: &DomuName) -> CommandResult<Seen> {
         return Ok(match copies.first() {
             Some((CopyName::Incoming, _)) if receiving.is_some() => Seen::NotRunning,
             Some((_, left)) => Seen::Broken(in_words(left)),
+            None if xen::is_restarting(system, domu.as_str()) => {
+                Seen::Changing(format!("{domu} is rebooting"))
+            }
             None => Seen::NotRunning,
         });
     };
@@ -105,14 +101,43 @@ fn look(context: Context<'_>, domu: &DomuName) -> CommandResult<Seen> {
         system.log(&format!("{domu} is paused"));
         return Ok(Seen::Running);
     }
-    let disks = xen::block_devices(system, toolstack, domain.id).unwrap_or_default();
-    Ok(match disks.iter().find(|disk| disk.state == CLOSED) {
-        Some(disk) => Seen::Broken(format!("disk {} is disconnected", disk.vdev)),
+    let disks = xen::vital_block_devices(system, toolstack, domain.id).unwrap_or_default();
+    Ok(match disks.iter().find(|disk| disk.is_closed()) {
+        // A boot loader closes the disks, too, until the kernel opens them.
+        Some(disk) => Seen::Changing(format!("disk {} is disconnected", disk.vdev)),
         None => Seen::Running,
     })
 }
 
+/// `None` on a host without Xen: it was booted so, or is in the cluster only for its quorum vote.
+pub(super) fn domains(
+    system: &dyn System,
+    wanted: Option<Toolstack>,
+) -> CommandResult<Option<(Toolstack, Vec<Domain>)>> {
+    match xen::first_answer(wanted, |toolstack| xen::domains(system, toolstack)) {
+        Ok(found) => Ok(Some(found)),
+        Err(_) if has_no_xen(system) => Ok(None),
+        Err(why) => Err(failed(why)),
+    }
+}
+
+/// `/proc/xen` alone proves nothing: it is empty while xenfs is not mounted.
 fn has_no_xen(system: &dyn System) -> bool {
     let capabilities = system.read(Path::new("/proc/xen/capabilities"));
     capabilities.is_err_and(|why| why.kind() == ErrorKind::NotFound)
+        && xen::version(system).is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::fake::FakeSystem;
+
+    #[test]
+    fn a_missing_toolstack_is_an_error_only_under_xen() {
+        let system = FakeSystem::new().missing("xm list").missing("xl list");
+        assert!(matches!(domains(&system, None), Ok(None)));
+        let system = system.file("/proc/xen/capabilities", "control_d\n");
+        assert!(domains(&system, None).is_err());
+    }
 }

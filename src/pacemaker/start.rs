@@ -119,7 +119,7 @@ fn missing_peers(drbd: &DrbdState, resources: &[&ResourceName]) -> CommandResult
     Ok(missing)
 }
 
-/// The action `validate-all`: the domU must have a usable config here.
+/// The action `validate-all` at level 10: the domU must have a usable config here.
 pub(super) fn validate(context: Context<'_>, resource: &Resource) -> CommandResult<()> {
     let host_state = inspect::host_state(context.system, context.toolstack).map_err(failed)?;
     let unusable = |why| Err(Failure::new(Exit::Usage, why));

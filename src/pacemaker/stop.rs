@@ -1,16 +1,17 @@
 //! The action `stop`: ends the domU here, and a migration or start of it. It needs neither the
 //! config nor a peer, because Pacemaker fences the host if a stop fails.
 
+use crate::core::drbd::Role;
 use crate::core::exit::{CommandResult, failed};
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::snapshot::{CopyName, copy_name};
 use crate::core::xen::Domain;
 use crate::host::context::Context;
 use crate::host::domu_lock;
-use crate::host::{actions, autostart_files, inspect, status_file};
+use crate::host::{actions, autostart_files, hostname, inspect, status_file};
 use crate::msg;
-use crate::pacemaker::Resource;
-use crate::system::{HolderState, LockGuard, LockSignal, SleepEnd};
+use crate::pacemaker::{Resource, monitor};
+use crate::system::{HolderState, LockGuard, LockSignal, SleepEnd, System};
 use crate::xen;
 use std::time::Duration;
 
@@ -26,25 +27,57 @@ pub(super) fn stop(context: Context<'_>, resource: &Resource) -> CommandResult<(
     let _received = end_and_lock(context, &domu_lock::receive_lock_name(domu))?;
     let _sent = end_and_lock(context, &domu_lock::lock_name(domu))?;
     let disks = disks_of(context, domu);
-    shut_down(context, resource)?;
-    while let Some((_, domain)) = copies(context, domu)?.into_iter().next() {
-        let toolstack = xen::find(system, context.toolstack).map_err(failed)?;
-        let ended = xen::destroy(system, toolstack, domain.id, &domain.name);
-        if system.clock() > until {
-            ended.map_err(failed)?;
-            return Err(failed(domain.in_words()));
-        }
-        system.sleep_uninterrupted(SECOND);
-    }
+    shut_down(context, resource, until)?;
+    destroy(context, domu, until)?;
     for disk in disks {
-        actions::demote(system, &disk).map_err(failed)?;
-        if let Err(why) = actions::put_options_back(system, &disk) {
-            system.log(&format!("{domu}: {}", why.english()));
-        }
+        release(system, &disk)?;
     }
     // The domU is stopped even if the state file cannot be written.
     if let Err(why) = status_file::update(system, |file| file.forget(domu)) {
         system.log(&format!("{domu}: {why}"));
+    }
+    Ok(())
+}
+
+/// Destroys the domains of the domU until none comes back. A guest has none for a part of its reboot.
+fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandResult<()> {
+    let system = context.system;
+    let mut looks_left = monitor::REBOOT_LOOKS;
+    loop {
+        // Asked first: once the restart is over, its domain is in the list.
+        let is_restarting = xen::is_restarting(system, domu.as_str());
+        let is_late = system.clock() > until;
+        if let Some((_, domain)) = copies(context, domu)?.first() {
+            let toolstack = xen::find(system, context.toolstack).map_err(failed)?;
+            let destroyed = xen::destroy(system, toolstack, domain.id, &domain.name);
+            if is_late && destroyed.map_err(failed)?.is_some() {
+                return Err(failed(domain.in_words()));
+            }
+            looks_left = monitor::REBOOT_LOOKS;
+        } else if is_restarting {
+            if is_late {
+                return Err(failed(format!("{domu} is still rebooting")));
+            }
+        } else if looks_left == 0 || is_late {
+            return Ok(());
+        } else {
+            // xend has no log that announces a restart.
+            looks_left -= 1;
+        }
+        system.sleep_uninterrupted(SECOND);
+    }
+}
+
+/// Demotes a resource and restores its options. One that is down needs neither.
+fn release(system: &dyn System, resource: &ResourceName) -> CommandResult<()> {
+    let drbd = inspect::drbd_state(system, &hostname::host(system)?);
+    match drbd.shown(resource).filter(|replica| replica.is_up()) {
+        None if drbd.unseen.is_empty() => return Ok(()),
+        Some(replica) if replica.role == Role::Secondary => {}
+        _ => actions::demote(system, resource).map_err(failed)?,
+    }
+    if let Err(why) = actions::put_options_back(system, resource) {
+        system.log(&format!("{resource}: {}", why.english()));
     }
     Ok(())
 }
@@ -91,16 +124,17 @@ fn disks_of(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName> {
 }
 
 fn copies(context: Context<'_>, domu: &DomuName) -> CommandResult<Vec<(CopyName, Domain)>> {
-    let domains = |ts| xen::domains(context.system, ts);
-    let (_, domains) = xen::first_answer(context.toolstack, domains).map_err(failed)?;
+    let Some((_, domains)) = monitor::domains(context.system, context.toolstack)? else {
+        return Ok(vec![]);
+    };
     let copy = |domain: Domain| Some((copy_name(domu, &domain.name)?, domain));
     Ok(domains.into_iter().filter_map(copy).collect())
 }
 
 /// Asks the guest to shut down, and waits until it has or the time is over.
-fn shut_down(context: Context<'_>, resource: &Resource) -> CommandResult<()> {
+fn shut_down(context: Context<'_>, resource: &Resource, latest: Duration) -> CommandResult<()> {
     let system = context.system;
-    let until = system.clock() + resource.shutdown_timeout;
+    let until = latest.min(system.clock() + resource.shutdown_timeout);
     let mut asked = false;
     loop {
         let copies = copies(context, &resource.domu)?;

@@ -4,6 +4,7 @@
 //! meant, and output that was not understood never means that a domain does not exist.
 
 pub mod argv;
+mod disks;
 pub mod error;
 pub mod migrate_log;
 mod monitor;
@@ -14,9 +15,10 @@ pub mod testing;
 #[cfg(test)]
 pub mod tests;
 
+pub use crate::xen::disks::vital_block_devices;
 pub use crate::xen::error::{ConfigError, XenError};
 pub use crate::xen::migrate_log::{hands_over, is_success, was_turned_away, why};
-pub use crate::xen::monitor::is_unwatched;
+pub use crate::xen::monitor::{is_restarting, is_unwatched};
 pub use crate::xen::parse::Long;
 pub use crate::xen::parse::info::Info;
 
@@ -257,10 +259,14 @@ pub fn destroy(
     }
 }
 
-/// Asks a guest to shut down, if the domain still has this name. A guest without PV drivers ignores
-/// it.
+/// Asks a guest to shut down, if the domain still has this name. With `-F`, `xl` presses the ACPI
+/// power button of a guest without PV drivers.
 pub fn shut_down(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Result<(), XenError> {
-    change(system, ts, id, name, on_domain(ts, "shutdown", id))
+    let call = match ts {
+        Toolstack::Xl => Call::new("xl", ["shutdown", "-F", &id.to_string()]),
+        Toolstack::Xm => on_domain(ts, "shutdown", id),
+    };
+    change(system, ts, id, name, call)
 }
 
 /// Unpauses a domain, if it still has this name. `xl unpause` does not report whether it worked.

@@ -9,13 +9,7 @@ use std::path::Path;
 
 /// Whether the monitor of a domU has ended. False if there is no log, and so no pid.
 pub fn is_unwatched(system: &dyn System, domain: &Domain) -> bool {
-    let text = |path: String| {
-        let bytes = system.read(Path::new(&path)).unwrap_or_default();
-        String::from_utf8_lossy(&bytes).into_owned()
-    };
-    // When a domU arrived by a migration, `xl` opened the log while it was called `web--incoming`.
-    let logs =
-        ["", "--incoming"].map(|end| text(format!("/var/log/xen/xl-{}{end}.log", domain.name)));
+    let logs = logs(system, &domain.name);
     let begins = format!("(domid {}) to die [pid ", domain.id);
     let mut pids = logs.iter().flat_map(|log| log.lines()).filter_map(|line| {
         let (_, rest) = line.split_once(&begins)?;
@@ -24,9 +18,46 @@ pub fn is_unwatched(system: &dyn System, domain: &Domain) -> bool {
     let mut known = false;
     let lives = |pid: u32| {
         known = true;
-        text(format!("/proc/{pid}/comm")).trim_end() == "xl"
+        is_xl(system, pid)
     };
     !pids.any(lives) && known
+}
+
+/// Whether the monitor of a domU is about to create its next domain. For at least two seconds of a
+/// reboot there is none, and for longer while another `xl create` has xl's lock.
+pub fn is_restarting(system: &dyn System, name: &str) -> bool {
+    logs(system, name)
+        .iter()
+        .filter_map(|log| restarting_pid(log))
+        .any(|pid| is_xl(system, pid))
+}
+
+/// The pid of a monitor that has decided on a restart, and does not wait for the new domain yet.
+fn restarting_pid(log: &str) -> Option<u32> {
+    let (_, last_wait) = log.rsplit_once(" to die [pid ")?;
+    let (pid, since) = last_wait.split_once(']')?;
+    let action = since
+        .lines()
+        .find(|line| line.starts_with("Action for shutdown reason"))?;
+    if action.ends_with("restart") {
+        pid.parse().ok()
+    } else {
+        None
+    }
+}
+
+/// When a domU arrived by a migration, `xl` opened the log while it was called `web--incoming`.
+fn logs(system: &dyn System, name: &str) -> [String; 2] {
+    ["", "--incoming"].map(|suffix| text(system, &format!("/var/log/xen/xl-{name}{suffix}.log")))
+}
+
+fn is_xl(system: &dyn System, pid: u32) -> bool {
+    text(system, &format!("/proc/{pid}/comm")).trim_end() == "xl"
+}
+
+fn text(system: &dyn System, path: &str) -> String {
+    let bytes = system.read(Path::new(path)).unwrap_or_default();
+    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 #[cfg(test)]

@@ -201,13 +201,11 @@ pub fn stands(domain: Option<&Domain>, disks: &[BlockDevice]) -> Stands {
     if domain.state.shutdown.is_some() || domain.state.dying {
         return Stands::Dead(msg!("{} at once", domain.state.to_message()));
     }
-    // 5 is XenbusStateClosing and 6 is XenbusStateClosed: the backend could not open the device. 4
-    // is XenbusStateConnected.
-    let in_state = |is: &dyn Fn(u32) -> bool| -> Vec<Message> {
-        let disks = disks.iter().filter(|d| is(d.state));
-        disks.map(BlockDevice::in_words).collect()
-    };
-    let dead = in_state(&|state| matches!(state, 5 | 6));
+    let dead: Vec<Message> = disks
+        .iter()
+        .filter(|disk| disk.is_closed())
+        .map(BlockDevice::in_words)
+        .collect();
     if !dead.is_empty() {
         let dead = Message::join(dead, ", ");
         Stands::Dead(msg!("disks do not respond: {}", dead))

@@ -1,0 +1,91 @@
+//! Tells the DRBD disks among the block devices of a domain.
+
+use crate::core::xen::{BlockDevice, Toolstack};
+use crate::system::System;
+use crate::xen::{XenError, block_devices, long};
+
+/// The block devices of a domain, without closed ones that are not DRBD disks. The state is that of
+/// the guest's side, and a healthy guest may leave a CD drive closed.
+pub fn vital_block_devices(
+    system: &dyn System,
+    toolstack: Toolstack,
+    id: u32,
+) -> Result<Vec<BlockDevice>, XenError> {
+    let mut devices = block_devices(system, toolstack, id)?;
+    if !devices.iter().any(BlockDevice::is_closed) {
+        return Ok(devices);
+    }
+    for disk in long(system, toolstack, id)?.disks {
+        let is_other = disk.cdrom || disk.drbd_use().is_ok_and(|used| !used.is_drbd());
+        if is_other && let Some(number) = device_number(&disk.vdev) {
+            devices.retain(|device| !device.is_closed() || device.vdev != number.to_string());
+        }
+    }
+    Ok(devices)
+}
+
+/// The number by which `block-list` shows `xvda1`, `hdc` or `sdb`: xen-vbd-interface(7).
+fn device_number(vdev: &str) -> Option<u32> {
+    let Some((bus, rest)) = vdev.split_once('d') else {
+        return vdev.parse().ok();
+    };
+    let letters = rest.trim_end_matches(|c: char| c.is_ascii_digit());
+    let partition = match &rest[letters.len()..] {
+        "" => 0,
+        digits => u32::from(digits.parse::<u8>().ok()?),
+    };
+    let disk = match *letters.as_bytes() {
+        [only @ b'a'..=b'z'] => u32::from(only - b'a'),
+        [first @ b'a'..=b'z', second @ b'a'..=b'z'] => {
+            u32::from(first - b'a' + 1) * 26 + u32::from(second - b'a')
+        }
+        _ => return None,
+    };
+    let whole_disk = match (bus, disk, partition) {
+        ("xv", 0..16, 0..16) => (202 << 8) | (disk << 4),
+        ("xv", _, _) => (1 << 28) | (disk << 8),
+        ("s", 0..16, 0..16) => (8 << 8) | (disk << 4),
+        ("h", 0..2, 0..64) => (3 << 8) | (disk << 6),
+        ("h", 2..4, 0..64) => (22 << 8) | ((disk - 2) << 6),
+        _ => return None,
+    };
+    Some(whole_disk | partition)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::fake::FakeSystem;
+
+    #[test]
+    fn names_of_disks_become_numbers() {
+        for (vdev, number) in [
+            ("xvda", Some(51712)),
+            ("xvdd2", Some(51762)),
+            ("xvdaa", Some(268442112)),
+            ("hdb", Some(832)),
+            ("hdc", Some(5632)),
+            ("sda1", Some(2049)),
+            ("768", Some(768)),
+            ("hde", None),
+            ("xvd", None),
+        ] {
+            assert_eq!(device_number(vdev), number, "{vdev}");
+        }
+    }
+
+    #[test]
+    fn a_closed_cd_drive_is_left_out_and_a_closed_drbd_disk_is_not() {
+        let listed = "Vdev BE handle state evt-ch ring-ref BE-path\n\
+                      51712 0 7 6 1 1 /a\n5632 0 7 6 1 1 /b\n";
+        let config = r#"[{"domid": 7, "config": {"c_info": {"type": "hvm", "name": "web"}, "disks": [
+            {"pdev_path": "/dev/drbd1", "vdev": "xvda", "format": "raw", "readwrite": 1},
+            {"pdev_path": "/srv/a.iso", "vdev": "hdc", "format": "raw", "is_cdrom": 1}]}}]"#;
+        let system = FakeSystem::new()
+            .answers("xl block-list 7", 0, listed, "")
+            .answers("xl list -l 7", 0, config, "");
+        let devices = vital_block_devices(&system, Toolstack::Xl, 7).unwrap();
+        let numbers: Vec<&str> = devices.iter().map(|device| device.vdev.as_str()).collect();
+        assert_eq!(numbers, ["51712"]);
+    }
+}
