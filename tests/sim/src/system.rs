@@ -12,8 +12,8 @@ use std::time::{Duration, SystemTime};
 use xen_drbd::core::message::Message;
 use xen_drbd::messages::Language;
 use xen_drbd::system::{
-    Access, Call, CallError, Console, ExitStatus, Flow, Holder, Input, LockError, LockGuard,
-    LockSignal, Output, ProgramEvent, SleepEnd, StreamStage, System, To, WorkerEvent,
+    Access, Call, CallError, Console, ExitStatus, Flow, Holder, HolderState, Input, LockError,
+    LockGuard, LockSignal, Output, ProgramEvent, SleepEnd, StreamStage, System, To, WorkerEvent,
     limit_of_silence,
 };
 
@@ -267,6 +267,14 @@ impl SimSystem<'_> {
     }
 }
 
+fn holder_of(lock: &Lock) -> Holder {
+    let mut holder = Holder::awake(&lock.purpose);
+    if !lock.holders.contains(&lock.taker) {
+        holder.state = HolderState::Gone;
+    }
+    holder
+}
+
 impl System for SimSystem<'_> {
     fn run(&self, call: &Call) -> Result<Output, CallError> {
         let mut nobody = |_: ProgramEvent<'_>| Flow::On;
@@ -407,11 +415,12 @@ impl System for SimSystem<'_> {
         let taken = self.lab.with(|f| {
             let locks = &mut f.host_mut(&self.host).locks;
             if let Some(lock) = locks.get(name) {
-                return Some(lock.purpose.clone());
+                return Some(holder_of(lock));
             }
             locks.insert(
                 name.to_string(),
                 Lock {
+                    taker: self.pid,
                     holders: vec![self.pid],
                     purpose: purpose.to_string(),
                 },
@@ -420,7 +429,7 @@ impl System for SimSystem<'_> {
         });
         self.lab.finish(number, &self.host, self.pid, &what);
         match taken {
-            Some(holder) => Err(LockError::Held(Holder::awake(holder))),
+            Some(holder) => Err(LockError::Held(holder)),
             None => Ok(Box::new(SimLock {
                 fleet: self.lab.shared(),
                 host: self.host.clone(),
@@ -431,12 +440,8 @@ impl System for SimSystem<'_> {
     }
 
     fn lock_holder(&self, name: &str) -> Option<Holder> {
-        self.lab.with(|f| {
-            f.host(&self.host)
-                .locks
-                .get(name)
-                .map(|l| Holder::awake(&l.purpose))
-        })
+        self.lab
+            .with(|f| f.host(&self.host).locks.get(name).map(holder_of))
     }
 
     fn reloading(&self) -> bool {
@@ -503,8 +508,15 @@ impl System for SimSystem<'_> {
 
     fn signal_lock_holder(&self, lock: &str, what: LockSignal) -> io::Result<bool> {
         if what == LockSignal::StopPrograms {
+            let is_held = self.lock_holder(lock).is_some();
             self.end_programs_of(lock);
-            return Ok(true);
+            return Ok(is_held);
+        }
+        if self
+            .lock_holder(lock)
+            .is_some_and(|holder| holder.state == HolderState::Gone)
+        {
+            return Err(io::ErrorKind::NotFound.into());
         }
         let words = format!("summon {lock} {what:?}");
         let number = self.lab.begin(&self.host, self.pid, &words);

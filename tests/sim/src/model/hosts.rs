@@ -89,6 +89,8 @@ pub enum Files {
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Lock {
+    /// The process that took the lock. It may have ended.
+    pub taker: Pid,
     /// The process that took the lock, and children that inherited it.
     pub holders: Vec<Pid>,
     /// Shown to other processes that want the lock.
