@@ -142,8 +142,8 @@ impl<'a> Run<'a> {
         let apart = &mut candidates.apart;
         apart.retain(|left| !cluster.has(&left.domu));
         for domu in clustered.iter().filter(|domu| self.here.has_domain(domu)) {
-            if let Some((_, advice)) = cluster.refusal(domu) {
-                let why = Objection::new(Check::Domu, msg!("Pacemaker runs it"), advice);
+            if let Some((why, advice)) = cluster.objection(domu) {
+                let why = Objection::new(Check::Domu, why, advice);
                 apart.push(left(domu, &self.here.host, why));
             }
         }

@@ -1,9 +1,10 @@
 //! Finds the domUs in the configuration of Pacemaker, the CIB.
 
-use crate::system::System;
+use crate::system::{Call, CallError, System};
 use roxmltree::{Document, Node};
 use std::io::ErrorKind;
 use std::path::Path;
+use std::time::Duration;
 
 /// The second path is that of versions before 1.1.
 const PATHS: [&str; 2] = [
@@ -21,8 +22,23 @@ pub(super) struct PacemakerResource {
     pub words: Vec<String>,
 }
 
-/// The domUs that Pacemaker starts and stops, with any agent. An error names the file.
+/// The domUs that Pacemaker starts and stops, with any agent. Pacemaker itself is asked only if
+/// its file cannot be read. An error names the file.
 pub(super) fn read(system: &dyn System) -> Result<Vec<PacemakerResource>, (&'static str, String)> {
+    let error = match read_file(system) {
+        Ok(resources) => return Ok(resources),
+        Err(error) => error,
+    };
+    let query = Call::new("cibadmin", ["--query"]).within(Duration::from_secs(10));
+    match system.run(&query) {
+        Ok(output) if output.ok() => resources(&output.stdout).or(Err(error)),
+        // The file is left over from a Pacemaker that was removed.
+        Err(CallError::NotFound(_)) => Ok(vec![]),
+        _ => Err(error),
+    }
+}
+
+fn read_file(system: &dyn System) -> Result<Vec<PacemakerResource>, (&'static str, String)> {
     for path in PATHS {
         return match system.read(Path::new(path)) {
             Err(why) if why.kind() == ErrorKind::NotFound => continue,

@@ -1,8 +1,7 @@
 //! Other services that start or stop domUs: xendomains, Pacemaker, libvirt-guests. None of them
 //! checks both the DRBD roles and the state file.
 //!
-//! Only files are read, no program is run, so nothing here can hang. A file that cannot be read
-//! becomes a note.
+//! They are found by their files, so that a host without them runs no program for it.
 
 use crate::core::advice::Advice;
 use crate::core::exit::{Exit, Failure};
@@ -22,6 +21,9 @@ const XENDOMAINS: [&str; 2] = ["/etc/default/xendomains", "/etc/sysconfig/xendom
 
 /// Has a link for each service that systemd starts at boot.
 const ENABLED: &str = "/etc/systemd/system/multi-user.target.wants";
+
+/// libvirt keeps `NAME.xml` here as long as it runs that domain (`LIBXL_STATE_DIR`).
+const LIBVIRT_RUNNING: &str = "/run/libvirt/libxl";
 
 /// What these services do on this host.
 #[derive(Debug, Default)]
@@ -63,11 +65,7 @@ impl Foreign {
         match cib::read(system) {
             Ok(resources) => foreign.resources = resources,
             Err((path, why)) => {
-                let what = msg!(
-                    "cannot read {}, so Pacemaker may start the same domUs: {}",
-                    path,
-                    why
-                );
+                let what = unreadable_cib(path, why);
                 foreign.all.push(fix(what, "crm_resource --list"));
             }
         }
@@ -132,62 +130,115 @@ impl Foreign {
     }
 }
 
-/// The domUs that Pacemaker runs with the agent `ocf:xen-drbd:domu`. Only Pacemaker may start and
-/// move them.
-pub struct ClusterDomus(Vec<PacemakerResource>);
+/// The domUs that Pacemaker runs with the agent `ocf:xen-drbd:domu`, or libvirt. Only their manager
+/// may start and move them.
+#[derive(Default)]
+pub struct ClusterDomus {
+    resources: Vec<PacemakerResource>,
+    /// Why the CIB cannot be read. Then any domU may be Pacemaker's.
+    cib_error: Option<Message>,
+    /// The files in [`LIBVIRT_RUNNING`].
+    libvirt_files: Vec<String>,
+}
 
 impl ClusterDomus {
     pub fn read(system: &dyn System) -> ClusterDomus {
-        let mut domus = cib::read(system).unwrap_or_default();
-        domus.retain(|resource| resource.agent == "ocf:xen-drbd:domu");
-        ClusterDomus(domus)
+        let libvirt_files = system.list(Path::new(LIBVIRT_RUNNING)).unwrap_or_default();
+        ClusterDomus {
+            libvirt_files,
+            ..ClusterDomus::of_pacemaker(system)
+        }
+    }
+
+    fn of_pacemaker(system: &dyn System) -> ClusterDomus {
+        let mut domus = ClusterDomus::default();
+        match cib::read(system) {
+            Ok(resources) => domus.resources = resources,
+            Err((path, why)) => domus.cib_error = Some(unreadable_cib(path, why)),
+        }
+        domus
+            .resources
+            .retain(|resource| resource.agent == "ocf:xen-drbd:domu");
+        domus
     }
 
     /// Those that Pacemaker starts when their host was fenced. While it is down, there are none: then
     /// only the operator can start them.
     pub fn started_after_fencing(system: &dyn System) -> ClusterDomus {
-        let mut domus = ClusterDomus::read(system);
-        if !domus.0.is_empty() && !cluster_status::is_running(system) {
-            domus.0.clear();
+        let domus = ClusterDomus::of_pacemaker(system);
+        let may_have_some = !domus.resources.is_empty() || domus.cib_error.is_some();
+        if may_have_some && cluster_status::is_running(system) {
+            domus
+        } else {
+            ClusterDomus::default()
         }
-        domus
     }
 
     pub fn has(&self, domu: &DomuName) -> bool {
-        self.resource(domu).is_some()
+        self.refusal(domu).is_some()
     }
 
     /// The name of the resource.
     fn resource(&self, domu: &DomuName) -> Option<&str> {
-        let is = |resource: &&PacemakerResource| resource.words.iter().any(|w| w == domu.as_str());
-        self.0.iter().find(is).map(|resource| resource.id.as_str())
+        self.resources
+            .iter()
+            .find(|resource| resource.words.iter().any(|word| word == domu.as_str()))
+            .map(|resource| resource.id.as_str())
     }
 
-    /// Why a domU that Pacemaker runs is not migrated, and how a person moves it.
+    /// Why a domU is not migrated, and how a person moves it.
     pub fn refusal(&self, domu: &DomuName) -> Option<(Message, Advice)> {
-        let id = self.resource(domu)?;
-        let command = format!("crm_resource --resource {id} --move --node HOST");
-        let advice = Advice::Do(msg!("To move it: {}", command));
-        Some((msg!("Pacemaker runs {}.", domu), advice))
+        if let Some(id) = self.resource(domu) {
+            let command = format!("crm_resource --resource {id} --move --node HOST");
+            let advice = Advice::Do(msg!("To move it: {}", command));
+            return Some((msg!("Pacemaker runs {}.", domu), advice));
+        }
+        if self.libvirt_files.contains(&format!("{domu}.xml")) {
+            let advice =
+                msg!("Move it with virsh migrate, or run it from an xl config from now on.");
+            return Some((msg!("libvirt runs {}.", domu), Advice::Do(advice)));
+        }
+        let why = self.cib_error.clone()?;
+        let advice = msg!("Start Pacemaker, or move that file away if there is no cluster.");
+        Some((why, Advice::Do(advice)))
     }
+
+    /// [`ClusterDomus::refusal`], for a line that begins with the name of the domU.
+    pub fn objection(&self, domu: &DomuName) -> Option<(Message, Advice)> {
+        let (why, advice) = self.refusal(domu)?;
+        if self.resource(domu).is_some() {
+            return Some((msg!("Pacemaker runs it"), advice));
+        }
+        Some((why, advice))
+    }
+}
+
+fn unreadable_cib(path: &str, why: String) -> Message {
+    msg!(
+        "cannot read {}, so Pacemaker may start the same domUs: {}",
+        path,
+        why
+    )
 }
 
 /// The name of the resource with which Pacemaker runs a domU. For several domUs: [`ClusterDomus`].
 pub fn cluster_resource(system: &dyn System, domu: &DomuName) -> Option<String> {
-    let domus = ClusterDomus::read(system);
+    let domus = ClusterDomus::of_pacemaker(system);
     domus.resource(domu).map(String::from)
 }
 
-/// Refuses to start or move a domU that Pacemaker runs.
+/// Refuses to start or move a domU that Pacemaker or libvirt runs.
 pub fn refuse_where_clustered(system: &dyn System, domu: &DomuName) -> Result<(), Failure> {
     let cluster = ClusterDomus::read(system);
-    let (Some(id), Some((why, to_move))) = (cluster.resource(domu), cluster.refusal(domu)) else {
+    let Some((why, to_move)) = cluster.refusal(domu) else {
         return Ok(());
     };
-    let start = format!("crm_resource -r {id} --meta -p target-role -v Started");
-    let to_start = Advice::Do(msg!("To start it: {}", start));
-    let failure = Failure::new(Exit::Refused, why);
-    Err(failure.advise(to_start).advise(to_move))
+    let mut failure = Failure::new(Exit::Refused, why);
+    if let Some(id) = cluster.resource(domu) {
+        let start = format!("crm_resource -r {id} --meta -p target-role -v Started");
+        failure = failure.advise(Advice::Do(msg!("To start it: {}", start)));
+    }
+    Err(failure.advise(to_move))
 }
 
 /// Whether systemd starts a service at boot whose name begins with one of these. `None` without
