@@ -355,6 +355,10 @@ fn a_name_does_not_lead_away() {
 }
 
 #[test]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the reader must not be one of our programs"
+)]
 fn the_programs_of_a_killed_holder_are_ended_and_a_reader_of_the_lock_is_not() {
     let (root, real) = system();
     let mut killed = another("migrate", root.path(), &[]).spawn().unwrap();

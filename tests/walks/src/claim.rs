@@ -323,6 +323,8 @@ fn drbd_9_by_quorum() {
 #[test]
 fn the_judge_sees_two_that_run() {
     let lab = pair(DrbdVersion::V84, Toolstack::Xl, DiskForm::Script, true);
+    // Our own block-drbd would refuse the second copy.
+    lab.use_old_script(B);
     lab.run(A, &["xl", "create", "/etc/xen/web.cfg"]);
     lab.run(B, &["xl", "create", "/etc/xen/web.cfg"]);
     assert!(lab.findings().iter().any(|f| f.kind == Kind::TwoRun));
