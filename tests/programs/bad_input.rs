@@ -2,12 +2,9 @@
 //! code and a useful message, and change nothing: no running domU, no file of the operator, no DRBD
 //! role.
 
-#[path = "../scenarios/troubled.rs"]
-mod troubled;
-
+use sim::io_errors::IoErrors;
 use sim::{Action, DiskForm, Lab, Quirk, Ran, When};
 use std::io;
-use troubled::Trouble;
 use xen_drbd::applets;
 use xen_drbd::core::drbd::DrbdVersion;
 use xen_drbd::core::protocol;
@@ -316,8 +313,8 @@ fn a_table_that_is_missing_empty_or_unreadable() {
     assert_eq!(migrate(&lab).code, 0);
 
     let lab = pair();
-    let trouble = Trouble::on(&lab);
-    trouble.unreadable(TABLE, io::ErrorKind::PermissionDenied);
+    let errors = IoErrors::on(&lab);
+    errors.unreadable(TABLE, io::ErrorKind::PermissionDenied);
     refused(
         &lab,
         A,
@@ -1236,8 +1233,8 @@ fn a_record_that_cannot_be_written_stops_it_before_anything_moves() {
     ] {
         for host in [A, B] {
             let lab = pair();
-            let trouble = Trouble::on(&lab);
-            trouble.unwritable(host, STATE_FILE, kind, 0);
+            let errors = IoErrors::on(&lab);
+            errors.unwritable(host, STATE_FILE, kind, 0);
             let ran = migrate(&lab);
             let text = format!("{}{}", ran.err, ran.out);
             assert_eq!(ran.code, 1, "{host} {kind}: {text}");
@@ -1253,7 +1250,7 @@ fn a_record_that_cannot_be_written_stops_it_before_anything_moves() {
             );
             assert!(lab.findings().is_empty());
             // With free space again, `recover` completes the migration, and the next one works.
-            trouble.mend();
+            errors.mend();
             let recover = lab.run(A, &["xen-migrate", "recover", "web"]);
             assert_eq!(
                 recover.code, 0,
@@ -1280,8 +1277,8 @@ fn a_peers_record_that_cannot_be_written_any_more_loses_nothing() {
 fn the_disk_fills_up(host: &str) {
     for after in 1..6 {
         let lab = pair();
-        let trouble = Trouble::on(&lab);
-        trouble.unwritable(host, STATE_FILE, io::ErrorKind::StorageFull, after);
+        let errors = IoErrors::on(&lab);
+        errors.unwritable(host, STATE_FILE, io::ErrorKind::StorageFull, after);
         let ran = migrate(&lab);
         if ran.code == 0 {
             assert!(after > 1, "it is written twice at least");
@@ -1302,7 +1299,7 @@ fn the_disk_fills_up(host: &str) {
         // While the disk is still full, `recover` must not make it worse.
         lab.run(A, &["xen-migrate", "recover", "web"]);
         assert_eq!(lab.runs_on("web").len(), 1, "{host} {after}");
-        trouble.mend();
+        errors.mend();
         let recover = lab.run(A, &["xen-migrate", "recover", "web"]);
         assert_eq!(
             recover.code, 0,
@@ -1336,8 +1333,8 @@ fn the_disk_fills_up(host: &str) {
 #[test]
 fn locks_that_cannot_be_made() {
     let lab = pair();
-    let trouble = Trouble::on(&lab);
-    trouble.no_locks(A, io::ErrorKind::StorageFull);
+    let errors = IoErrors::on(&lab);
+    errors.no_locks(A, io::ErrorKind::StorageFull);
     refused(
         &lab,
         A,
@@ -1391,7 +1388,7 @@ fn tools_that_are_missing_or_broken_at_this_end() {
             |lab, host| {
                 // As drbd-utils 9.22 do without the module: they take their own interface version
                 // for 8.4, and no resource is up.
-                Trouble::on(lab).unreadable("/proc/drbd", io::ErrorKind::NotFound);
+                IoErrors::on(lab).unreadable("/proc/drbd", io::ErrorKind::NotFound);
                 let_fail(lab, host, "drbdsetup", 20, NO_MODULE);
             },
             "DRBD",

@@ -19,11 +19,7 @@
 
 mod verdict;
 
-#[path = "../scenarios/script.rs"]
-#[expect(dead_code, reason = "only the scenarios follow the advice")]
-mod script;
-#[path = "../scenarios/troubled.rs"]
-mod troubled;
+use sim::script;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -107,7 +103,7 @@ fn compare(folder: &Path, said: Option<&str>) -> Result<(), String> {
             played.broken.join("\n"),
             played.printed,
             played.end,
-            played.story
+            played.journal
         ));
     }
     let Some(said) = said else { return Ok(()) };

@@ -2,8 +2,8 @@
 //! of the hosts as they were then, and the problem above it must be gone. Alternatively, the
 //! command itself says what an operator has to know or decide first.
 
-use super::script::{Advised, argv};
-use super::troubled::Trouble;
+use sim::io_errors::IoErrors;
+use sim::script::{Advised, argv};
 use sim::{Kind, Lab, Ran};
 
 /// Commands after which the problem may remain: a part of the problem or of the command, and the
@@ -30,9 +30,9 @@ type Problem = (String, Vec<(String, String)>);
 /// Follows each `Fix:` in turn, until no problem is left.
 pub fn follow(advised: &Advised) -> Result<(), String> {
     let lab = Lab::from_fleet(advised.fleet.clone());
-    let trouble = Trouble::on(&lab);
+    let errors = IoErrors::on(&lab);
     let run = |host: &str, words: &[String]| {
-        trouble.begin();
+        errors.begin();
         lab.run(host, &words.iter().map(String::as_str).collect::<Vec<_>>())
     };
     let (mut last, mut followed) = (advised.ran.clone(), Vec::<Problem>::new());

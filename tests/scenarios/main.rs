@@ -2,11 +2,9 @@
 //! run them.
 
 mod advice;
-mod script;
-mod troubled;
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use script::Played;
+use sim::script::{self, Played};
 use sim::{DiskForm, Lab};
 use similar::TextDiff;
 use std::fs;
@@ -73,7 +71,7 @@ fn scenario(file: &Path) -> Result<(), Failed> {
         return Ok(());
     }
     let log = Path::new(env!("CARGO_TARGET_TMPDIR")).join(file.file_name().unwrap());
-    fs::write(&log, format!("{}\n{}", played.printed, played.story))?;
+    fs::write(&log, format!("{}\n{}", played.printed, played.journal))?;
     Err(format!("{wrong}\nEverything that happened: {}", log.display()).into())
 }
 

@@ -28,11 +28,13 @@ pub mod daemons;
 pub mod faults;
 pub mod hotplug;
 pub mod invariants;
+pub mod io_errors;
 pub mod model;
 pub mod presets;
 pub mod processes;
 pub mod programs;
 pub mod queries;
+pub mod script;
 pub mod system;
 
 #[cfg(test)]

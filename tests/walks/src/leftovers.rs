@@ -1,15 +1,10 @@
 //! Migrations that lose ssh at each stage, and every combination of copies that can be left on two
 //! hosts.
 
-#[path = "../../scenarios/script.rs"]
-#[expect(dead_code, reason = "only the scenarios follow the advice")]
-mod script;
-#[path = "../../scenarios/troubled.rs"]
-mod troubled;
-
+use sim::io_errors::IoErrors;
 use sim::model::xen::Life;
+use sim::script;
 use sim::{DiskForm, Kind, Lab};
-use troubled::Trouble;
 use xen_drbd::core::drbd::DrbdVersion;
 use xen_drbd::core::xen::Toolstack;
 
@@ -78,7 +73,7 @@ fn ssh_is_cut_at_every_step_of_the_protocol() {
                             "{stage} {time:?} {form}:\n{}\n{}\n{}",
                             played.broken.join("\n"),
                             played.printed,
-                            played.story
+                            played.journal
                         ));
                     }
                     Err(why) => panic!("{why}"),
@@ -181,7 +176,7 @@ fn leftovers(counts: impl Fn(Left, Left) -> bool) -> (u32, u32) {
 /// migration.
 fn with_leftovers(here: Left, there: Left, flight: bool) -> Lab {
     let lab = Lab::pair(DrbdVersion::V84, Toolstack::Xl, DiskForm::Script);
-    Trouble::on(&lab);
+    IoErrors::on(&lab);
     let web = lab.with(|f| f.host(A).domains[0].clone());
     assert_eq!(lab.run(A, &["xl", "destroy", "web"]).code, 0);
     for host in [A, B] {

@@ -1,9 +1,7 @@
 //! A [`System`] with errors of files and locks, which the simulator does not have. It also notices
 //! commands that never end.
 
-#![allow(dead_code)] // Each test file uses a part of it.
-
-use sim::Lab;
+use crate::Lab;
 use std::cell::RefCell;
 use std::io;
 use std::path::Path;
@@ -20,7 +18,7 @@ const FOR_EVER: u32 = 20_000;
 
 /// The errors, shared by all processes of all hosts.
 #[derive(Clone, Default)]
-pub struct Trouble(Rc<RefCell<State>>);
+pub struct IoErrors(Rc<RefCell<State>>);
 
 #[derive(Default)]
 struct State {
@@ -28,27 +26,27 @@ struct State {
     /// Host, path, error, and the number of writes that still succeed.
     unwritable: Option<(String, String, io::ErrorKind, u32)>,
     no_locks: Option<(String, io::ErrorKind)>,
-    /// The number of programs since the last [`Trouble::begin`].
+    /// The number of programs since the last [`IoErrors::begin`].
     ran: u32,
 }
 
-impl Trouble {
+impl IoErrors {
     /// Lets all xen-drbd commands use such a system from now on.
-    pub fn on(lab: &Lab) -> Trouble {
-        let trouble = Trouble::default();
-        let shared = trouble.clone();
+    pub fn on(lab: &Lab) -> IoErrors {
+        let errors = IoErrors::default();
+        let shared = errors.clone();
         lab.set_applets(move |system, argv, environment| {
             applets::run(
-                &Troubled {
+                &WithErrors {
                     system,
-                    trouble: shared.clone(),
+                    errors: shared.clone(),
                 },
                 system,
                 argv,
                 environment,
             )
         });
-        trouble
+        errors
     }
 
     /// Reading this file fails on all hosts.
@@ -86,12 +84,12 @@ impl Trouble {
     }
 }
 
-struct Troubled<'a> {
+struct WithErrors<'a> {
     system: &'a dyn System,
-    trouble: Trouble,
+    errors: IoErrors,
 }
 
-impl Troubled<'_> {
+impl WithErrors<'_> {
     fn host(&self) -> String {
         let bytes = self
             .system
@@ -101,16 +99,16 @@ impl Troubled<'_> {
     }
 }
 
-impl System for Troubled<'_> {
+impl System for WithErrors<'_> {
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        match &self.trouble.0.borrow().unreadable {
+        match &self.errors.0.borrow().unreadable {
             Some((bad, kind)) if path == Path::new(bad) => Err((*kind).into()),
             _ => self.system.read(path),
         }
     }
 
     fn replace(&self, path: &Path, text: &[u8]) -> io::Result<()> {
-        if let Some((host, bad, kind, after)) = &mut self.trouble.0.borrow_mut().unwritable
+        if let Some((host, bad, kind, after)) = &mut self.errors.0.borrow_mut().unwritable
             && path == Path::new(bad)
             && *host == self.host()
         {
@@ -123,14 +121,14 @@ impl System for Troubled<'_> {
     }
 
     fn lock(&self, name: &str, purpose: &str) -> Result<Box<dyn LockGuard>, LockError> {
-        match &self.trouble.0.borrow().no_locks {
+        match &self.errors.0.borrow().no_locks {
             Some((host, kind)) if *host == self.host() => Err(LockError::Io((*kind).into())),
             _ => self.system.lock(name, purpose),
         }
     }
 
     fn run(&self, call: &Call) -> Result<Output, CallError> {
-        self.trouble.count(call);
+        self.errors.count(call);
         self.system.run(call)
     }
     fn access(&self, path: &Path) -> io::Result<Access> {
@@ -148,7 +146,7 @@ impl System for Troubled<'_> {
         call: &Call,
         gate: &mut dyn FnMut(StreamStage) -> Flow,
     ) -> Result<Output, CallError> {
-        self.trouble.count(call);
+        self.errors.count(call);
         self.system.relay(call, gate)
     }
     fn now(&self) -> SystemTime {

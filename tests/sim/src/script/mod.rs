@@ -1,0 +1,193 @@
+//! Plays a scenario. `tests/scenarios/README.md` describes its language.
+
+mod actions;
+mod expect;
+mod fleet;
+mod look;
+mod quirks;
+mod times;
+mod words;
+
+pub use words::argv;
+
+use crate::io_errors::IoErrors;
+use crate::{Fleet, Lab, Ran};
+use actions::{Trigger, action, trigger};
+use look::look;
+use std::collections::BTreeSet;
+use times::without_times;
+use words::{command, millis};
+
+const STATE_FILE: &str = "/etc/xen/migrate-status.txt";
+const TABLE: &str = "/etc/xen/migrate-tab.txt";
+
+/// The result of a scenario.
+pub struct Played {
+    /// Each line of the script, with the output of its commands.
+    pub printed: String,
+    /// The state of all hosts at the end.
+    pub end: String,
+    /// The expectations that did not hold.
+    pub broken: Vec<String>,
+    /// The commands that printed a `Fix:`.
+    pub advised: Vec<Advised>,
+    /// The journal of the hosts, for the message of a failed test.
+    pub journal: String,
+}
+
+/// A command that printed a `Fix:`, and the state of the hosts after it.
+pub struct Advised {
+    pub words: Vec<String>,
+    pub ran: Ran,
+    pub fleet: Fleet,
+}
+
+/// Runs a scenario. An error is a mistake in the scenario itself.
+pub fn play(start: &str, script: &str) -> Result<Played, String> {
+    let mut player = Player::new(start)?;
+    for (n, line) in script.lines().enumerate() {
+        let line = line.trim();
+        if !line.is_empty() {
+            player
+                .line(line)
+                .map_err(|why| format!("script:{}: {why}: {line}", n + 1))?;
+        }
+    }
+    let end = look(&player.lab);
+    player.check_findings();
+    Ok(Played {
+        printed: player.printed,
+        end,
+        broken: player.broken,
+        advised: player.advised,
+        journal: player.lab.journal(),
+    })
+}
+
+/// A scenario that is being played.
+pub struct Player {
+    lab: Lab,
+    errors: IoErrors,
+    printed: String,
+    broken: Vec<String>,
+    advised: Vec<Advised>,
+    last: Option<Ran>,
+    /// How many results of planned commands have been printed.
+    results_printed: usize,
+    expected: BTreeSet<String>,
+}
+
+impl Player {
+    /// Sets up the hosts as described in `--- fleet`.
+    pub fn new(fleet: &str) -> Result<Player, String> {
+        let lab = fleet::set_up(fleet)?;
+        Ok(Player {
+            errors: IoErrors::on(&lab),
+            lab,
+            printed: String::new(),
+            broken: Vec::new(),
+            advised: Vec::new(),
+            last: None,
+            results_printed: 0,
+            expected: BTreeSet::new(),
+        })
+    }
+
+    /// Plays one line of a script. An error is a mistake in the line itself.
+    pub fn line(&mut self, line: &str) -> Result<(), String> {
+        if let Some(kind) = line.strip_prefix("expect ") {
+            return self.expect(kind);
+        }
+        self.printed += &format!(
+            "{}{line}\n",
+            if self.printed.is_empty() || line.starts_with('#') {
+                ""
+            } else {
+                "\n"
+            }
+        );
+        if line.starts_with('#') {
+            return Ok(());
+        }
+        if let Some((host, time, argv)) = command(line)? {
+            let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
+            self.errors.begin();
+            let ran = match time {
+                Some(time) => self.lab.run_for(&host, &argv, time),
+                None => self.lab.run(&host, &argv),
+            };
+            if self.lab.take_answer().is_some() {
+                self.broken.push(format!("{line}: it asked nothing"));
+            }
+            self.print_planned();
+            self.print_result(&ran);
+            if time.is_none() && (ran.err.contains("Fix: ") || ran.out.contains("Fix: ")) {
+                self.advised.push(Advised {
+                    words: argv.iter().map(|word| word.to_string()).collect(),
+                    ran: ran.clone(),
+                    fleet: self.lab.fleet(),
+                });
+            }
+            self.last = Some(ran);
+            return Ok(());
+        }
+        let words: Vec<&str> = line.split_whitespace().collect();
+        if line == "look" {
+            self.printed += &look(&self.lab);
+        } else if let ["answer", answer] = words.as_slice() {
+            self.lab.answer(*answer == "y");
+        } else if words
+            .first()
+            .is_some_and(|w| ["table", "file", "clock", "split-brain", "unadjusted"].contains(w))
+        {
+            fleet::apply(&self.lab, &words, line)?;
+        } else if let ["hide" | "unhide", host, path] = words.as_slice() {
+            let hidden = format!("{path}.hidden");
+            let (from, to) = if words[0] == "hide" {
+                (*path, hidden.as_str())
+            } else {
+                (hidden.as_str(), *path)
+            };
+            let text = self.lab.file(host, from).ok_or("no such file")?;
+            self.lab.put(host, to, &text);
+            self.lab.with(|f| f.host_mut(host).files.remove(from));
+        } else if let Some(time) = line.strip_prefix("pass ") {
+            self.lab.pass(millis(time)?);
+        } else if let Some((trigger, what)) = trigger(line)? {
+            match trigger {
+                Trigger::In(time) => self.lab.inject_in(time, what),
+                Trigger::When(when) => self.lab.inject(when, what),
+            }
+        } else {
+            self.lab.perform(&action(line)?, None);
+        }
+        self.print_planned();
+        Ok(())
+    }
+
+    /// Prints the results of planned commands since the last call.
+    fn print_planned(&mut self) {
+        let ran = self.lab.ran();
+        for ran in ran.iter().skip(self.results_printed) {
+            self.printed += &format!("  [meanwhile {}$ {}]\n", ran.host, ran.command);
+            self.print_result(ran);
+        }
+        self.results_printed = ran.len();
+    }
+
+    fn print_result(&mut self, ran: &Ran) {
+        for line in ran.err.lines() {
+            self.printed += format!("  ~ {}", without_times(line)).trim_end();
+            self.printed += "\n";
+        }
+        for line in ran.out.lines() {
+            self.printed += format!("  | {}", without_times(line)).trim_end();
+            self.printed += "\n";
+        }
+        self.printed += &if ran.killed {
+            "  killed\n".to_string()
+        } else {
+            format!("  exit {}\n", ran.code)
+        };
+    }
+}
