@@ -3,6 +3,8 @@
 //! Each enum keeps a word that this version does not know in `Other`, so that the output of a newer
 //! DRBD can be read. An unknown word never counts as permission.
 
+mod options;
+
 use crate::core::advice::Advice;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, join};
@@ -84,6 +86,20 @@ words!(
     /// The fencing policy, weakest first.
     Fencing { DontCare = "dont-care", ResourceOnly = "resource-only", Stonith = "resource-and-stonith" }
 );
+words!(
+    /// When a write is complete. Only with `C` it has reached the disk of the peer by then.
+    Protocol { A = "A", B = "B", C = "C" }
+);
+
+impl Replication {
+    /// Every write goes to the peer, and no resync is running. An online verify only reads.
+    pub fn is_established(&self) -> bool {
+        matches!(
+            self,
+            Replication::Established | Replication::VerifySource | Replication::VerifyTarget
+        )
+    }
+}
 
 impl Fencing {
     /// DRBD refuses to promote while a peer is unreachable.
@@ -151,8 +167,8 @@ pub struct PeerVolume {
     /// DRBD 9: it has no disk on purpose (`peer-client:yes`).
     #[serde(default)]
     pub client: bool,
-    /// How much was written here that the peer does not have, in KiB. Only `/proc/drbd` of 8.x
-    /// shows it.
+    /// How much is out of sync with the peer, in KiB: written here without it, or found different
+    /// by an online verify. `None`: not shown, as by DRBD 9 when there is nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unsent: Option<u64>,
 }
@@ -195,6 +211,20 @@ impl Peer {
                 .name
                 .parse::<HostName>()
                 .is_ok_and(|name| name.same_host(host))
+    }
+
+    /// It has no disk on purpose, like a tiebreaker that only votes for the quorum.
+    pub fn is_client(&self) -> bool {
+        !self.volumes.is_empty() && self.volumes.iter().all(|volume| volume.client)
+    }
+
+    /// The volumes that differ although DRBD shows them as UpToDate, each with the amount in KiB.
+    /// An online verify marks such blocks, and DRBD does not copy them by itself.
+    pub fn differing_volumes(&self) -> impl Iterator<Item = (u32, u64)> {
+        self.volumes
+            .iter()
+            .filter(|volume| volume.disk == Disk::UpToDate && volume.replication.is_established())
+            .filter_map(|volume| Some((volume.number, volume.unsent.filter(|kib| *kib > 0)?)))
     }
 
     /// For messages.
@@ -260,15 +290,16 @@ impl Replica {
         !self.volumes.is_empty() && self.volumes.iter().all(|v| v.disk == Disk::UpToDate)
     }
 
-    /// The disks of all peers are UpToDate, and no resync is running.
+    /// The disks of all peers are UpToDate, and no resync is running. A tiebreaker has no disk.
     pub fn peers_are_up_to_date(&self) -> bool {
-        !self.peers.is_empty()
-            && self.peers.iter().all(|p| {
-                !p.volumes.is_empty()
-                    && p.volumes.iter().all(|v| {
-                        v.disk == Disk::UpToDate && v.replication == Replication::Established
-                    })
-            })
+        let is_current = |volume: &PeerVolume| {
+            volume.client || volume.disk == Disk::UpToDate && volume.replication.is_established()
+        };
+        self.peers.iter().any(|peer| !peer.is_client())
+            && self
+                .peers
+                .iter()
+                .all(|peer| !peer.volumes.is_empty() && peer.volumes.iter().all(is_current))
     }
 
     /// A volume of a connected peer that has not been compared with the one here.
@@ -319,7 +350,8 @@ pub struct Configured {
     pub resource: ResourceName,
     /// On this host.
     pub volumes: Vec<ConfiguredVolume>,
-    /// Those of the file, else DRBD's defaults.
+    /// Those of the file, else DRBD's defaults. Of several connections the weakest `fencing`
+    /// counts, and two Primaries are allowed if one of them allows it.
     pub options: Options,
     /// Every other host of the resource.
     #[serde(default)]
@@ -338,8 +370,26 @@ impl Configured {
     }
 
     pub fn has_host(&self, host: &HostName) -> bool {
-        let mut hosts = self.hosts().filter_map(|name| name.parse().ok());
-        hosts.any(|name: HostName| name.same_host(host))
+        self.peer_on(host).is_some()
+    }
+
+    /// The section of the file that names this host.
+    pub fn peer_on(&self, host: &HostName) -> Option<&ConfiguredPeer> {
+        self.peers.iter().find(|peer| {
+            peer.hosts
+                .iter()
+                .filter_map(|name| name.parse::<HostName>().ok())
+                .any(|name| name.same_host(host))
+        })
+    }
+
+    /// The options of the file for the DRBD 9 connection of this name.
+    pub fn options_of(&self, connection: &str) -> Option<&Options> {
+        let peer = self
+            .peers
+            .iter()
+            .find(|peer| peer.connected && peer.name.as_deref() == Some(connection))?;
+        Some(peer.options.as_ref().unwrap_or(&self.options))
     }
 
     /// The peers of the file that the kernel does not show. One without a name, in the file
@@ -427,7 +477,7 @@ impl fmt::Display for LeftOut {
 }
 
 /// Another host of a resource, as drbd.conf defines it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfiguredPeer {
     /// The name of the connection in drbdadm; `None`: the file names no hosts (`floating`).
     pub name: Option<String>,
@@ -438,6 +488,15 @@ pub struct ConfiguredPeer {
     /// The file connects it with this host. With DRBD 9, two hosts can have the same resource and
     /// no connection to each other.
     pub connected: bool,
+    /// The options of the connection to it, if they are not [`Configured::options`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub options: Option<Options>,
+    /// The protocol of the connection to it, if that is not `C`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protocol: Option<Protocol>,
+    /// It has `disk none` for every volume.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub diskless: bool,
 }
 
 impl ConfiguredPeer {
@@ -447,6 +506,9 @@ impl ConfiguredPeer {
     }
 }
 
+/// DRBD 9: the lower disk of a volume that has none on purpose.
+pub const NO_DISK: &str = "none";
+
 /// A volume as drbd.conf defines it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfiguredVolume {
@@ -454,7 +516,7 @@ pub struct ConfiguredVolume {
     pub minor: u32,
     /// `/dev/drbd1`, or a name chosen in the file.
     pub device: String,
-    /// The lower disk.
+    /// The lower disk, or [`NO_DISK`].
     pub disk: String,
     /// The file has no `volume` section. Then `by-res/RES` is a link and not a directory.
     pub implicit: bool,

@@ -14,6 +14,7 @@ use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::{BlockDevice, Domain, Toolstack};
 use crate::msg;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The version of the protocol between two hosts. Both must have the same.
 pub const PROTOCOL: u32 = 1;
@@ -162,6 +163,10 @@ pub struct ReplicaSeen {
     pub replica: Replica,
     /// The options in force; `None`: they could not be read.
     pub options: Option<Options>,
+    /// The same for each connection, by its name, if DRBD 9 has the resource on more than two
+    /// hosts.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub connections: BTreeMap<String, Options>,
     pub configured: Configured,
 }
 
@@ -295,11 +300,16 @@ impl DomuSnapshot {
         is_needed && is_xl && disks.peek().is_some() && disks.all(|d| there.replica(d).is_some())
     }
 
-    /// The other hosts that drbd.conf has for each of the disks.
+    /// The other hosts that have a copy of each of the disks, by drbd.conf.
     pub fn hosts_with_all_disks(&self) -> Vec<HostName> {
         let of = |seen: &ReplicaSeen| -> Vec<HostName> {
-            let names = seen.configured.peers.iter().flat_map(|peer| &peer.hosts);
-            names.filter_map(|name| name.parse().ok()).collect()
+            seen.configured
+                .peers
+                .iter()
+                .filter(|peer| !peer.diskless)
+                .flat_map(|peer| &peer.hosts)
+                .filter_map(|name| name.parse().ok())
+                .collect()
         };
         let mut disks = self.replicas.iter().map(of);
         let mut hosts = disks.next().unwrap_or_default();
@@ -343,11 +353,6 @@ impl DomuSnapshot {
 }
 
 impl ReplicaSeen {
-    /// The options in force differ from drbd.conf, or could not be read.
-    pub fn is_changed(&self) -> bool {
-        self.options.as_ref() != Some(&self.configured.options)
-    }
-
     /// Every host that drbd.conf names is connected and Secondary, this one included.
     pub fn is_secondary_everywhere(&self) -> bool {
         self.replica.role == Role::Secondary && self.is_secondary_elsewhere()
@@ -359,12 +364,6 @@ impl ReplicaSeen {
         r.is_connected()
             && r.peers.iter().all(|p| p.role == Role::Secondary)
             && self.configured.unshown(r).is_none()
-    }
-
-    /// Dual-primary mode is enabled, and not by drbd.conf.
-    pub fn is_open(&self) -> bool {
-        let is_enabled = self.options.as_ref().is_some_and(|o| o.two_primaries);
-        is_enabled && !self.configured.options.two_primaries
     }
 
     /// The resource in words: `r0 Primary/Secondary Connected UpToDate/UpToDate`.

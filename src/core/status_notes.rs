@@ -560,6 +560,7 @@ mod tests {
                         name: Some("gamma".into()),
                         hosts: vec![],
                         connected: true,
+                        ..ConfiguredPeer::default()
                     }];
                 },
                 "not replicated to gamma, which only drbd.conf knows",

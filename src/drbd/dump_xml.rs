@@ -25,10 +25,12 @@
 //! no `connection`.
 
 use crate::core::domu_config::is_drbd_device;
-use crate::core::drbd::{Configured, ConfiguredPeer, ConfiguredVolume, Fencing, LeftOut, Options};
+use crate::core::drbd::{
+    Configured, ConfiguredPeer, ConfiguredVolume, Fencing, LeftOut, NO_DISK, Options, Protocol,
+};
 use crate::core::inventory::AfterSplitBrain;
 use crate::core::names::ResourceName;
-use crate::drbd::show::weakest;
+use crate::drbd::show::{strength, weakest};
 use roxmltree::{Document, Node};
 use std::collections::BTreeSet;
 
@@ -42,6 +44,8 @@ pub struct Configuration {
     /// Every `after-sb-…` option that is not `disconnect`, the default: DRBD resolves such a split
     /// brain itself.
     pub after_split_brain: Vec<AfterSplitBrain>,
+    /// The resources that DRBD's init script promotes here (8.x, `become-primary-on`).
+    pub promoted_at_boot: Vec<ResourceName>,
     /// Every host in drbd.conf.
     pub hosts: Vec<String>,
     /// At boot `drbd.service` waits for a peer without limit: the default (drbd.conf(5),
@@ -82,6 +86,9 @@ pub fn configuration(text: &str, host: &str) -> Result<Configuration, String> {
                 let configured = ours.configured(host)?;
                 let policies = ours.after_split_brain(&configured.resource);
                 found.after_split_brain.extend(policies);
+                if ours.is_promoted_at_boot() {
+                    found.promoted_at_boot.push(configured.resource.clone());
+                }
                 found.resources.push(configured);
             }
             Ok(())
@@ -158,62 +165,98 @@ impl<'a, 'i> OurResource<'a, 'i> {
             return Err("it is stacked upon another DRBD resource".to_string());
         }
         let word = |name| self.option(&[self.section], "options", name);
+        let options = self.options(&places);
         Ok(Configured {
             resource: name,
             volumes,
-            options: self.options(&places),
-            peers: self.peers(host),
+            peers: self.peers(host, &places, &options),
+            options,
             auto_promote: word("auto-promote").is_none_or(|word| word != "no"),
             quorum: word("quorum").is_some_and(|word| word != "off"),
         })
     }
 
-    /// Of several connections or volumes the weakest `fencing` counts, and two Primaries are
-    /// allowed if one of our connections allows them.
-    fn options(&self, volumes: &[Node<'a, 'i>]) -> Options {
-        let fencing = |place: &Node<'a, 'i>, section, default: &Fencing| {
-            let word = self.option(&[*place], section, "fencing");
-            word.map_or_else(|| default.clone(), Fencing::from)
-        };
-        // `fencing` is a disk option on 8.x. On 9 it is a net option, and drbdadm moves it there
-        // when it reads drbd.conf.
-        let of_disks = volumes.iter();
-        let of_disks = of_disks.map(|place| fencing(place, "disk", &Fencing::DontCare));
-        let of_disks = weakest(of_disks);
-        let connections = match (&self.our_connections[..], &self.connections[..]) {
+    /// The sections that may have the net options of this host.
+    fn net_places(&self) -> &[Node<'a, 'i>] {
+        match (&self.our_connections[..], &self.connections[..]) {
             // 8.x has the net options in the resource.
             ([], []) => std::slice::from_ref(&self.resource),
             // Any of them may be ours.
             ([], all) => all,
             (ours, _) => ours,
-        };
-        let allows_two = |connection: &Node<'a, 'i>| {
-            let word = self.option(&[*connection], "net", "allow-two-primaries");
-            word.is_some_and(|word| word != "no")
-        };
-        let fencings = connections.iter().map(|c| fencing(c, "net", &of_disks));
-        Options {
-            two_primaries: connections.iter().any(allows_two),
-            fencing: weakest(fencings),
         }
+    }
+
+    /// The options of the resource as a whole.
+    fn options(&self, volumes: &[Node<'a, 'i>]) -> Options {
+        let all: Vec<Options> = self
+            .net_places()
+            .iter()
+            .map(|connection| self.options_of(*connection, volumes))
+            .collect();
+        let fencings = all.iter().map(|options| options.fencing.clone());
+        // Connections without names can only be set all together, which must weaken none of them.
+        let fencing = if self.names.is_empty() {
+            fencings.max_by_key(strength).unwrap_or(Fencing::DontCare)
+        } else {
+            weakest(fencings)
+        };
+        Options {
+            two_primaries: all.iter().any(|options| options.two_primaries),
+            fencing,
+        }
+    }
+
+    /// `fencing` is a disk option on 8.x, where the weakest volume counts. On 9 it is a net option,
+    /// and drbdadm moves it there when it reads drbd.conf.
+    fn options_of(&self, connection: Node<'a, 'i>, volumes: &[Node<'a, 'i>]) -> Options {
+        let of_disks = volumes.iter().map(|volume| {
+            self.option(&[*volume], "disk", "fencing")
+                .map_or(Fencing::DontCare, Fencing::from)
+        });
+        Options {
+            two_primaries: self
+                .option(&[connection], "net", "allow-two-primaries")
+                .is_some_and(|word| word != "no"),
+            fencing: self
+                .option(&[connection], "net", "fencing")
+                .map_or_else(|| weakest(of_disks), Fencing::from),
+        }
+    }
+
+    /// `None` for `C`, the default. 8.3 has the protocol outside of all sections.
+    fn protocol_of(&self, connection: Option<Node<'a, 'i>>) -> Option<Protocol> {
+        let word = self
+            .option(connection.as_slice(), "net", "protocol")
+            .or_else(|| self.resource.attribute("protocol"))
+            .or_else(|| self.common?.attribute("protocol"))?;
+        Some(Protocol::from(word.to_ascii_uppercase())).filter(|protocol| *protocol != Protocol::C)
+    }
+
+    fn is_promoted_at_boot(&self) -> bool {
+        self.option(&[], "startup", "become-primary-on")
+            .unwrap_or_default()
+            .split_whitespace()
+            .any(|name| name == "both" || self.names.contains(&name))
     }
 
     /// The other hosts that have the resource. Their names are those that drbdadm gives to the
     /// connections (`create_implicit_net_options`): the name in drbd.conf, else the names of the
     /// host's section joined by `_`.
-    fn peers(&self, host: &str) -> Vec<ConfiguredPeer> {
+    fn peers(&self, host: &str, volumes: &[Node<'a, 'i>], whole: &Options) -> Vec<ConfiguredPeer> {
         let peer = |section| {
             let names = names_of(section);
             // With `floating` sections it is not known which connection leads where.
             if self.names.is_empty() || names.is_empty() {
                 return ConfiguredPeer {
-                    name: None,
-                    hosts: vec![],
                     connected: true,
+                    protocol: self.protocol_of(None),
+                    diskless: is_diskless(section),
+                    ..ConfiguredPeer::default()
                 };
             }
             let mut ours = self.our_connections.iter();
-            let connection = ours.find(|c| joins(**c, &names));
+            let connection = ours.find(|c| joins(**c, &names)).copied();
             let name = connection.and_then(|c| c.attribute("name"));
             // `_remote_host` stands for any other host.
             let hosts = names.iter().filter(|name| !name.starts_with('_'));
@@ -222,6 +265,11 @@ impl<'a, 'i> OurResource<'a, 'i> {
                 hosts: hosts.map(|name| name.to_string()).collect(),
                 // Without connection sections (8.x) all hosts of the resource are connected.
                 connected: self.connections.is_empty() || connection.is_some(),
+                options: connection
+                    .map(|connection| self.options_of(connection, volumes))
+                    .filter(|options| options != whole),
+                protocol: self.protocol_of(connection),
+                diskless: is_diskless(section),
             }
         };
         let others = elements(self.resource, "host").filter(|section| *section != self.section);
@@ -234,7 +282,7 @@ impl<'a, 'i> OurResource<'a, 'i> {
         let same_section = same_section.map(|name| ConfiguredPeer {
             name: Some(name.to_string()),
             hosts: vec![name.to_string()],
-            connected: false,
+            ..ConfiguredPeer::default()
         });
         others.map(peer).chain(same_section).collect()
     }
@@ -325,11 +373,27 @@ fn volume(place: Node<'_, '_>, is_only: bool) -> Option<ConfiguredVolume> {
             name if name.is_empty() => format!("/dev/drbd{minor}"),
             name => name,
         },
-        disk: elements(place, "disk").next().map(text).unwrap_or_default(),
+        disk: lower_disk(place).to_string(),
         // 8.4 and 9 dump a `volume` section even if drbd.conf has none. If volume 0 is the only
         // one, `by-res/RES` can mean nothing else.
         implicit: is_only && number == 0,
     })
+}
+
+/// drbdadm dumps `disk none` as an empty element.
+fn lower_disk<'a>(place: Node<'a, '_>) -> &'a str {
+    let Some(disk) = elements(place, "disk").next() else {
+        return "";
+    };
+    disk.text()
+        .map(str::trim)
+        .filter(|name| !name.is_empty())
+        .unwrap_or(NO_DISK)
+}
+
+fn is_diskless(host: Node<'_, '_>) -> bool {
+    let disks: Vec<&str> = elements(host, "volume").map(lower_disk).collect();
+    !disks.is_empty() && disks.iter().all(|disk| *disk == NO_DISK)
 }
 
 /// Whether a connection has one of these names at an end. A section of two hosts is called

@@ -402,3 +402,50 @@ fn what_is_not_a_dump_is_refused() {
         assert!(configuration(text, "a").is_err(), "{text:?}");
     }
 }
+
+#[test]
+fn each_connection_has_its_own_options_and_protocol() {
+    let file = "drbdadm-9.22-dump-xml-tiebreaker-and-remote-copy.txt";
+    let web = on(file, "alpha").resources.remove(0);
+    assert_eq!(web.options.fencing, Fencing::DontCare);
+    assert_eq!(web.options_of("beta").unwrap().fencing, Fencing::Stonith);
+    assert_eq!(web.options_of("delta").unwrap().fencing, Fencing::DontCare);
+    let peers: Vec<_> = web
+        .peers
+        .iter()
+        .map(|peer| (peer.called(), peer.protocol.clone(), peer.diskless))
+        .collect();
+    assert_eq!(
+        peers,
+        [
+            ("beta", None, false),
+            ("gamma", None, true),
+            ("delta", Some(Protocol::A), false)
+        ]
+    );
+    assert_eq!(on(file, "gamma").resources[0].volumes[0].disk, NO_DISK);
+}
+
+#[test]
+fn in_83_the_protocol_is_an_attribute() {
+    let text = recorded("drbdadm-8.3-dump-xml-dry-run.txt");
+    let protocol = |text: &str| {
+        let found = configuration(text, "alpha").unwrap();
+        found.resources[0].peers[0].protocol.clone()
+    };
+    assert_eq!(protocol(&text), None);
+    let text = text.replace(r#"protocol="C""#, r#"protocol="B""#);
+    assert_eq!(protocol(&text), Some(Protocol::B));
+}
+
+#[test]
+fn become_primary_on_counts_for_the_hosts_that_it_names() {
+    for (hosts, is_promoted) in [("both", true), ("alpha", true), ("beta", false)] {
+        let startup = format!(
+            r#"<section name="startup"><option name="become-primary-on" value="{hosts}"/></section></common>"#
+        );
+        let text = recorded("drbdadm-8.4-dump-xml-plain.txt").replace("</common>", &startup);
+        let found = configuration(&text, "alpha").unwrap();
+        assert_eq!(!found.promoted_at_boot.is_empty(), is_promoted, "{hosts}");
+    }
+}

@@ -30,6 +30,7 @@ use crate::core::drbd::{Configured, DrbdVersion, Options, Replica};
 use crate::core::names::ResourceName;
 use crate::drbd::argv::{CHANGE, QUERY, ROLE};
 use crate::system::{Call, CallError, Output, System};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -148,28 +149,53 @@ pub fn shown(answer: Result<Output, CallError>) -> Shown {
         .unwrap_or_default()
 }
 
-/// `allow-two-primaries` and `fencing` as the kernel has them now. `None`: the resource is not up, or
-/// the answer was not understood. `shown`: the options of all resources, where they were read.
+/// `allow-two-primaries` and `fencing` as the kernel has them now.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RunningOptions {
+    /// Of the resource as a whole.
+    pub options: Options,
+    /// Of each connection, if drbd.conf names several other hosts.
+    pub connections: BTreeMap<String, Options>,
+}
+
+/// `None`: the resource is not up, or the answer was not understood. `shown`: the options of all
+/// resources, where they were read.
 pub fn running_options(
     system: &dyn System,
     generation: DrbdVersion,
     configured: &Configured,
     shown: Option<&Shown>,
-) -> Option<Options> {
+) -> Option<RunningOptions> {
     let name = configured.resource.as_str();
-    let by_file = configured.options.two_primaries;
-    let shown = shown.and_then(|shown| shown.resource(name, by_file));
-    if shown.is_some() {
-        return shown;
+    if let Some(shown) = shown.filter(|shown| shown.has(name)) {
+        return options_in(shown, configured);
     }
     if generation == DrbdVersion::V83 {
         let minors = configured.volumes.iter().map(|volume| volume.minor);
         let show = |minor: u32| query(&[&minor.to_string(), "show"]);
         let texts = minors.map(|minor| answer(system, &show(minor)).ok());
-        return show::of_minors(&texts.collect::<Option<Vec<_>>>()?, by_file);
+        let by_file = configured.options.two_primaries;
+        return Some(RunningOptions {
+            options: show::of_minors(&texts.collect::<Option<Vec<_>>>()?, by_file)?,
+            connections: BTreeMap::new(),
+        });
     }
     let text = answer(system, &query(&["show", name])).ok()?;
-    Shown::of(&text)?.resource(name, by_file)
+    options_in(&Shown::of(&text)?, configured)
+}
+
+fn options_in(shown: &Shown, configured: &Configured) -> Option<RunningOptions> {
+    let name = configured.resource.as_str();
+    let peers = &configured.peers;
+    let connections = if peers.len() > 1 && peers.iter().all(|peer| peer.name.is_some()) {
+        shown.connections(name)
+    } else {
+        BTreeMap::new()
+    };
+    Some(RunningOptions {
+        options: shown.resource(name, configured.options.two_primaries)?,
+        connections,
+    })
 }
 
 /// Makes this host Primary. Succeeds also when it is Primary already.

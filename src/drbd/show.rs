@@ -13,6 +13,7 @@
 //!   value, and `_is_default` may follow a value (user/v83/drbdsetup.c, `show_scmd`, `show_bit`).
 
 use crate::core::drbd::{Fencing, Options};
+use std::collections::BTreeMap;
 
 /// The output of `drbdsetup show` (8.4 and 9), for one resource or for all that are up.
 #[derive(Debug, Clone, Default)]
@@ -30,8 +31,7 @@ impl Shown {
     /// `by_file`: whether drbd.conf allows them. DRBD 8.x drops that option with the connection, and
     /// reads drbd.conf again when it connects.
     pub fn resource(&self, resource: &str, by_file: bool) -> Option<Options> {
-        let mut all = self.0.iter();
-        let resource = all.find(|s| s.words == ["resource", resource])?;
+        let resource = self.section(resource)?;
         let connections: Vec<&Section> = resource.inner("connection").collect();
         if !connections.is_empty() {
             let mut nets = connections.iter().flat_map(|c| c.inner("net"));
@@ -48,6 +48,35 @@ impl Shown {
             fencing: weakest(volumes.map(|volume| fencing_of(volume.inner("disk")))),
         })
     }
+
+    /// DRBD 9: the options of each connection of a resource, by its name. Empty if one of them has
+    /// no name.
+    pub fn connections(&self, resource: &str) -> BTreeMap<String, Options> {
+        self.section(resource)
+            .into_iter()
+            .flat_map(|resource| resource.inner("connection"))
+            .map(named_options)
+            .collect::<Option<_>>()
+            .unwrap_or_default()
+    }
+
+    pub fn has(&self, resource: &str) -> bool {
+        self.section(resource).is_some()
+    }
+
+    fn section(&self, resource: &str) -> Option<&Section> {
+        self.0.iter().find(|s| s.words == ["resource", resource])
+    }
+}
+
+fn named_options(connection: &Section) -> Option<(String, Options)> {
+    let net = connection.inner("net").next()?;
+    let name = net.inner("_name").next()?.words.get(1)?;
+    let options = Options {
+        two_primaries: net.two_primaries(),
+        fencing: net.fencing().unwrap_or(Fencing::DontCare),
+    };
+    Some((name.clone(), options))
 }
 
 /// The options of a resource from the output of `drbdsetup MINOR show` (8.3) for each of its
@@ -251,6 +280,9 @@ mod tests {
             of_resource(text, "db"),
             options(true, Fencing::ResourceOnly)
         );
+        let connections = Shown::of(text).unwrap().connections("db");
+        assert_eq!(connections["b"].fencing, Fencing::Stonith);
+        assert!(!connections["b"].two_primaries && connections["c"].two_primaries);
         let no_net = text.replace("net { fencing resource-and-stonith; _name \"b\"; }", "");
         assert_eq!(of_resource(&no_net, "db"), options(true, Fencing::DontCare));
         let unknown = text.replace("resource-and-stonith", "moat");

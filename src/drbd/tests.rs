@@ -214,7 +214,7 @@ fn files_without_resources_are_no_fault() {
 
 /// The options of r0, whose drbd.conf forbids two Primaries.
 fn options_of(system: FakeSystem, generation: DrbdVersion) -> Option<Options> {
-    running_options(&system, generation, &in_conf("r0", 0), None)
+    running_options(&system, generation, &in_conf("r0", 0), None).map(|running| running.options)
 }
 
 #[test]

@@ -5,6 +5,7 @@ use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::ReplicaSeen;
 use crate::drbd::{self, Configuration, DrbdError, Shown};
 use crate::system::{CallError, Output, System};
+use std::collections::BTreeMap;
 
 #[derive(Debug, Clone, Default)]
 pub struct DrbdState {
@@ -92,10 +93,17 @@ impl DrbdState {
     ) -> Option<ReplicaSeen> {
         let seen = self.replica_without_options(name)?;
         let generation = self.generation.filter(|_| seen.replica.is_up());
-        let options = generation.and_then(|generation| {
+        let running = generation.and_then(|generation| {
             drbd::running_options(system, generation, &seen.configured, shown)
         });
-        Some(ReplicaSeen { options, ..seen })
+        let Some(running) = running else {
+            return Some(seen);
+        };
+        Some(ReplicaSeen {
+            options: Some(running.options),
+            connections: running.connections,
+            ..seen
+        })
     }
 
     /// A resource as it was seen, without the options in force: that takes no program.
@@ -105,6 +113,7 @@ impl DrbdState {
             configured: self.file(name)?.clone(),
             replica: shown.unwrap_or_else(|| Replica::unseen(name)),
             options: None,
+            connections: BTreeMap::new(),
         })
     }
 

@@ -255,6 +255,7 @@ mod tests {
             name: Some(name.to_string()),
             hosts: vec![],
             connected: true,
+            ..ConfiguredPeer::default()
         };
         let volume = ConfiguredVolume {
             number: 0,

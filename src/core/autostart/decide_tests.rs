@@ -65,6 +65,7 @@ fn file(resource: &str) -> Configured {
             name: Some("beta".into()),
             hosts: vec!["beta".into()],
             connected: true,
+            ..ConfiguredPeer::default()
         }],
         auto_promote: false,
         quorum: false,
@@ -327,6 +328,7 @@ fn host(called: Option<&str>, connected: bool) -> ConfiguredPeer {
         name: called.map(String::from),
         hosts: vec![],
         connected,
+        ..ConfiguredPeer::default()
     }
 }
 

@@ -512,6 +512,7 @@ mod tests {
             name: Some("dom0-b".into()),
             hosts: vec![],
             connected: true,
+            ..ConfiguredPeer::default()
         }];
         let split = apart(&here, None).pop().unwrap();
         assert!(discards_on("dom0-a", &split), "{split:#?}");

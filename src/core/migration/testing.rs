@@ -101,6 +101,7 @@ pub fn replica(role: Role, peer_role: Role) -> ReplicaSeen {
             ..Replica::unseen(&resource)
         },
         options: Some(Options::default()),
+        connections: Default::default(),
         configured: Configured {
             resource,
             volumes: vec![volume(0)],

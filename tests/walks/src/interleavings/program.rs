@@ -267,6 +267,7 @@ impl SystemState {
                 name: Some(name(other(at)).to_string()),
                 hosts: vec![],
                 connected: true,
+                ..ConfiguredPeer::default()
             }],
             auto_promote: false,
             quorum: false,
