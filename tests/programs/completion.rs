@@ -71,8 +71,8 @@ impl Root {
         self.dir.join("share").join(name)
     }
 
-    /// The words that a shell prints, sorted. `None` if the shell is not installed.
-    fn shell(&self, argv: &[&str]) -> Option<Vec<String>> {
+    /// The words that a shell prints, sorted.
+    fn shell(&self, argv: &[&str]) -> Vec<String> {
         let mut command = Command::new(argv[0]);
         command
             .args(&argv[1..])
@@ -83,26 +83,20 @@ impl Root {
                 format!("{}:/usr/bin:/bin", self.dir.join("bin").display()),
             )
             .current_dir(&self.dir);
-        match command.output() {
-            Ok(output) => {
-                assert!(
-                    output.stderr.is_empty(),
-                    "{argv:?}: {}",
-                    String::from_utf8_lossy(&output.stderr)
-                );
-                let text = String::from_utf8(output.stdout).expect("text");
-                let mut words: Vec<String> = text.split_whitespace().map(String::from).collect();
-                words.sort();
-                // A shell shows each word once.
-                words.dedup();
-                Some(words)
-            }
-            Err(why) if why.kind() == std::io::ErrorKind::NotFound => {
-                eprintln!("skipped: {} is not installed", argv[0]);
-                None
-            }
-            Err(why) => panic!("{argv:?}: {why}"),
-        }
+        let output = command
+            .output()
+            .unwrap_or_else(|why| panic!("{}: {why}", argv[0]));
+        assert!(
+            output.stderr.is_empty(),
+            "{argv:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        let text = String::from_utf8(output.stdout).expect("text");
+        let mut words: Vec<String> = text.split_whitespace().map(String::from).collect();
+        words.sort();
+        // A shell shows each word once.
+        words.dedup();
+        words
     }
 }
 
@@ -143,14 +137,13 @@ fn bash_completes_names_from_the_table() {
         );
         let mut argv = vec!["bash", "--norc", "-c", &script];
         argv.extend(&words);
-        let Some(found) = root.shell(&argv) else {
-            return;
-        };
+        let found = root.shell(&argv);
         assert_eq!(found.join(" "), offered, "{line:?}");
     }
 }
 
 #[test]
+#[ignore = "needs fish"]
 fn fish_completes_names_from_the_table() {
     let root = Root::new();
     for (line, offered) in TYPED {
@@ -161,15 +154,14 @@ fn fish_completes_names_from_the_table() {
             "source '{}'; complete -C '{line}' | string split -f 1 \\t",
             file.display()
         );
-        let Some(found) = root.shell(&["fish", "--no-config", "-c", &script]) else {
-            return;
-        };
+        let found = root.shell(&["fish", "--no-config", "-c", &script]);
         let found: Vec<String> = found.into_iter().filter(|w| !w.starts_with('-')).collect();
         assert_eq!(found.join(" "), offered, "{line:?}");
     }
 }
 
 #[test]
+#[ignore = "needs zsh"]
 fn zsh_completes_names_from_the_table() {
     let root = Root::new();
     for (line, offered) in TYPED {
@@ -185,9 +177,7 @@ fn zsh_completes_names_from_the_table() {
             program,
             line,
         ];
-        let Some(found) = root.shell(&argv) else {
-            return;
-        };
+        let found = root.shell(&argv);
         assert_eq!(found.join(" "), offered, "{line:?}");
     }
 }

@@ -324,7 +324,7 @@ fn an_empty_folder_of_the_operator_stays() {
 #[test]
 fn a_note_that_somebody_else_has_put_there_is_not_followed() {
     type Plant = fn(&DestDir, &Path) -> bool;
-    let plants: [(&str, Plant); 6] = [
+    let plants: [(&str, Plant); 5] = [
         ("a link to a file of ours", |p, note| {
             symlink(p.dir.join("victim"), note).is_ok()
         }),
@@ -339,34 +339,39 @@ fn a_note_that_somebody_else_has_put_there_is_not_followed() {
             fs::write(note, "/srv/empty\n").unwrap();
             fs::set_permissions(note, fs::Permissions::from_mode(0o666)).is_ok()
         }),
-        // Only root can change the owner of a file.
-        ("a file of another user", |_, note| {
-            fs::write(note, "/srv/empty\n").unwrap();
-            std::os::unix::fs::chown(note, Some(65534), None).is_ok()
-        }),
     ];
     for (what, plant) in plants {
-        let dest = DestDir::new();
-        fs::create_dir_all(dest.dir.join("srv/empty")).unwrap();
-        fs::write(dest.dir.join("victim"), "/srv/empty\n").unwrap();
-        let note = dest.bin(".xen-drbd.made");
-        dest.run("install", 0);
-        fs::remove_file(&note).unwrap();
-        if !plant(&dest, &note) {
-            eprintln!("skipped: {what} cannot be made here");
-            continue;
-        }
-        // Make sure that the script has something to add to the list.
-        fs::remove_dir(dest.dir.join("etc/xen/drbd-auto")).unwrap();
-        let before = dest.all();
-        for verb in ["install", "uninstall"] {
-            let said = dest.run(verb, 1);
-            assert!(
-                said.contains(".xen-drbd.made is") && said.contains("nothing was touched"),
-                "{what}: {said}"
-            );
-            assert_eq!(dest.all(), before, "{what}: {said}");
-        }
+        assert_note_is_refused(what, plant);
+    }
+}
+
+#[test]
+#[ignore = "needs root, to change the owner of a file"]
+fn a_note_of_another_user_is_not_followed() {
+    assert_note_is_refused("a file of another user", |_, note| {
+        fs::write(note, "/srv/empty\n").unwrap();
+        std::os::unix::fs::chown(note, Some(65534), None).is_ok()
+    });
+}
+
+fn assert_note_is_refused(what: &str, plant: fn(&DestDir, &Path) -> bool) {
+    let dest = DestDir::new();
+    fs::create_dir_all(dest.dir.join("srv/empty")).unwrap();
+    fs::write(dest.dir.join("victim"), "/srv/empty\n").unwrap();
+    let note = dest.bin(".xen-drbd.made");
+    dest.run("install", 0);
+    fs::remove_file(&note).unwrap();
+    assert!(plant(&dest, &note), "{what} cannot be made here");
+    // Make sure that the script has something to add to the list.
+    fs::remove_dir(dest.dir.join("etc/xen/drbd-auto")).unwrap();
+    let before = dest.all();
+    for verb in ["install", "uninstall"] {
+        let said = dest.run(verb, 1);
+        assert!(
+            said.contains(".xen-drbd.made is") && said.contains("nothing was touched"),
+            "{what}: {said}"
+        );
+        assert_eq!(dest.all(), before, "{what}: {said}");
     }
 }
 

@@ -153,10 +153,10 @@ fn play_on_a_tmpfs(part: &str, options: &str) {
         "unshare -m sh -c 'mount -t tmpfs none \"{0}\"'",
         etc.display()
     )));
-    if !may.is_ok_and(|output| output.ok()) {
-        eprintln!("SKIPPED: {part}: this needs root and unshare(1) with mounts");
-        return;
-    }
+    assert!(
+        may.is_ok_and(|output| output.ok()),
+        "this needs root and unshare(1) with mounts"
+    );
     let folder = etc.display().to_string();
     let mut command = another(
         part,
@@ -169,6 +169,7 @@ fn play_on_a_tmpfs(part: &str, options: &str) {
 }
 
 #[test]
+#[ignore = "needs root, to mount a tmpfs"]
 fn a_full_disk_leaves_the_old_text() {
     play_on_a_tmpfs("full", "");
 }
@@ -188,6 +189,7 @@ pub(crate) fn on_a_full_disk(real: &RealSystem) {
 }
 
 #[test]
+#[ignore = "needs root, to mount a tmpfs"]
 fn a_read_only_disk_is_named() {
     play_on_a_tmpfs("read-only", "ro");
 }

@@ -26,20 +26,12 @@ pub const LIMIT: Duration = Duration::from_secs(120);
 /// The real programs that scripts and tests use.
 pub const SYSTEM_PATH: &str = "/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin";
 
-/// Whether sshd can be run here. If not, that is printed past cargo's capturing, and with `CI=true`
-/// it is a failure.
-pub fn can_run_sshd(story: &str) -> bool {
-    let missing = missing();
-    if missing.is_empty() {
-        return true;
+/// Whether sshd can be run here. If not, prints what is missing.
+pub fn can_run_sshd(purpose: &str) -> bool {
+    for why in missing() {
+        eprintln!("cannot run {purpose}: {why}");
     }
-    let text = format!("SKIPPED: {story}: {}", missing.join(", "));
-    assert!(
-        std::env::var("CI").as_deref() != Ok("true"),
-        "{text} (and CI=true skips nothing)"
-    );
-    let _ = writeln!(std::io::stderr(), "\n{text}");
-    false
+    missing().is_empty()
 }
 
 fn missing() -> &'static [String] {
@@ -137,6 +129,7 @@ impl Fleet {
     }
 
     pub fn with(names: &[&str], settings: &Settings<'_>) -> Fleet {
+        assert!(can_run_sshd("hosts with a real sshd"));
         // With StrictModes, sshd checks the permissions of all directories above authorized_keys.
         let (base, strict) = safe_base();
         let temp = tempfile::Builder::new()

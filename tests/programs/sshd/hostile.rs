@@ -1,9 +1,7 @@
 //! Requests that the dedicated key must not allow, through a real sshd. Each must be refused and
 //! change nothing.
 
-use super::dom0::{
-    Dom0, Fleet, SINGLE_OPTIONS, SYSTEM_PATH, Settings, can_run_sshd, run, wait_for,
-};
+use super::dom0::{Dom0, Fleet, SINGLE_OPTIONS, SYSTEM_PATH, Settings, run, wait_for};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
@@ -14,10 +12,8 @@ use std::process::{Command, Stdio};
 
 /// Requests that somebody with a stolen key might try, and random ones.
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn hostile_requests_by_the_hundred_are_refused() {
-    if !can_run_sshd("hostile requests") {
-        return;
-    }
     let mut seed = 0x9e37_79b9_7f4a_7c15;
     all_are_refused("restrict", |trap| {
         let mut asked = hostile(trap);
@@ -28,10 +24,8 @@ fn hostile_requests_by_the_hundred_are_refused() {
 
 /// The list of single options protects as well as `restrict`.
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn with_the_articles_options_too() {
-    if !can_run_sshd("hostile requests past the article's options") {
-        return;
-    }
     all_are_refused(SINGLE_OPTIONS, hostile);
 }
 
@@ -84,10 +78,8 @@ fn all_are_refused(options: &str, asked: impl FnOnce(&str) -> Vec<Vec<u8>>) {
 
 /// Well-formed requests that this peer has no right to make.
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn what_a_peer_has_no_right_to_is_refused_with_evidence() {
-    if !can_run_sshd("requests without a right") {
-        return;
-    }
     let fleet = Fleet::pair();
     fleet.exchange_keys();
     let (alpha, beta) = (fleet.alpha(), fleet.beta());
@@ -140,10 +132,8 @@ fn what_a_peer_has_no_right_to_is_refused_with_evidence() {
 
 /// Variables that ssh sends or sshd sets must have no effect.
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn the_environment_is_no_way_in() {
-    if !can_run_sshd("environments") {
-        return;
-    }
     // sshd accepts all variables, and sets some itself.
     let settings = Settings {
         sshd: "SetEnv XEN_DRBD_ROOT=ROOT/evil LANGUAGE=de RUST_BACKTRACE=full\nAcceptEnv *",
@@ -527,10 +517,8 @@ fn mixed(seed: &mut u64, trap: &str) -> Vec<u8> {
 
 /// Checks that [`everything`] notices a change.
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn everything_sees_a_change() {
-    if !can_run_sshd("the eye that sees changes") {
-        return;
-    }
     let fleet = Fleet::new(&["dom0-alpha"]);
     let alpha = fleet.alpha();
     let before = everything(alpha);

@@ -2,6 +2,9 @@
 //! and the real executable on both hosts.
 //!
 //! Only `hostname`, `getent` and a few others are replaced by small scripts.
+//!
+//! Each test is marked `#[ignore = "needs root and OpenSSH"]`, and fails without them. To run them:
+//! `cargo test --test programs sshd -- --ignored`.
 
 #![expect(
     clippy::disallowed_methods,

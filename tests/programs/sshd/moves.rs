@@ -3,7 +3,7 @@
 //! `xl`, `drbdadm` and `drbdsetup` are small scripts (`tests/programs/sshd/programs`) that send
 //! real data through the real ssh.
 
-use super::dom0::{Dom0, Fleet, LIMIT, Ran, can_run_sshd, finish, run, wait_for};
+use super::dom0::{Dom0, Fleet, LIMIT, Ran, finish, run, wait_for};
 use std::fs;
 use std::io::{Read, Write};
 use std::path::PathBuf;
@@ -167,10 +167,8 @@ fn one_line(ran: &Ran, begins: &str) {
 }
 
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn there_and_back_again() {
-    if !can_run_sshd("migrate and reverse") {
-        return;
-    }
     let pair = Pair::new();
     let (alpha, beta) = (pair.alpha(), pair.beta());
 
@@ -238,10 +236,8 @@ fn there_and_back_again() {
 /// A migration logs in once for all questions and steps, and once for the memory. No connection is
 /// left at the end.
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn a_migration_logs_in_twice() {
-    if !can_run_sshd("the logins of a migration") {
-        return;
-    }
     let pair = Pair::new();
     let logins = |dom0: &Dom0| dom0.sshd_log().matches("Accepted publickey").count();
     pair.alpha().xen_migrate(&["migrate", "web"]).code(0);
@@ -253,10 +249,8 @@ fn a_migration_logs_in_twice() {
 
 /// The connection for the questions is killed while the memory is copied.
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn a_lost_connection_is_made_anew() {
-    if !can_run_sshd("a connection that is killed") {
-        return;
-    }
     for place in ["half", "go"] {
         let pair = Pair::new();
         pair.hold(place);
@@ -273,11 +267,8 @@ fn a_lost_connection_is_made_anew() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, needs root and OpenSSH"]
 fn the_line_is_cut_while_the_memory_goes_over() {
-    if !can_run_sshd("a cut line") {
-        return;
-    }
     for whom in ["the client", "the server's child"] {
         let pair = Pair::new();
         pair.hold("half");
@@ -299,10 +290,8 @@ fn the_line_is_cut_while_the_memory_goes_over() {
 }
 
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn the_line_is_cut_after_the_permission() {
-    if !can_run_sshd("a line that is cut after the permission") {
-        return;
-    }
     for whom in ["the client", "the server's child"] {
         let pair = Pair::new();
         pair.hold("go");
@@ -333,11 +322,8 @@ fn the_line_is_cut_after_the_permission() {
 /// The connection that requested the domU is cut, while the one that carries its memory is not. The
 /// domU arrives, and `recover` finds that.
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, needs root and OpenSSH"]
 fn reverse_loses_sight_of_the_other_end() {
-    if !can_run_sshd("a reverse whose line is cut") {
-        return;
-    }
     // The remote program has already sent output, so ssh itself prints no error when it dies.
     for whom in ["the client", "the server's child", "the program there"] {
         let pair = Pair::new();
@@ -392,10 +378,8 @@ fn reverse_loses_sight_of_the_other_end() {
 
 /// xen-migrate is killed while the memory is copied, and `recover` completes the migration.
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn killed_in_the_middle_and_recovered() {
-    if !can_run_sshd("a tool that is killed") {
-        return;
-    }
     let pair = Pair::new();
     pair.hold("half");
     let mut child = pair.start(&["migrate", "web"]);
@@ -418,10 +402,8 @@ fn killed_in_the_middle_and_recovered() {
 
 /// After Ctrl-C the domU runs on its old host, and both hosts are as before.
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn stopped_by_a_person() {
-    if !can_run_sshd("a person who stops it") {
-        return;
-    }
     let pair = Pair::new();
     pair.hold("half");
     let child = pair.start(&["migrate", "web"]);
@@ -444,10 +426,8 @@ fn stopped_by_a_person() {
 /// Sends several MiB in both directions at once through the forced command. They must arrive
 /// unchanged.
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn the_binary_stream_is_carried_as_it_is() {
-    if !can_run_sshd("a binary stream") {
-        return;
-    }
     let pair = Pair::new();
     let (alpha, beta) = (pair.alpha(), pair.beta());
     // An echo in place of xl, which also writes to standard error as xl does.

@@ -1,6 +1,6 @@
 //! `xen-migrate ping`: its answer, and its error messages.
 
-use super::dom0::{Fleet, Ran, SINGLE_OPTIONS, Settings, can_run_sshd, keygen, run};
+use super::dom0::{Fleet, Ran, SINGLE_OPTIONS, Settings, keygen, run};
 use std::fs;
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
@@ -9,10 +9,8 @@ use std::thread;
 use std::time::Duration;
 
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn there_and_back_word_for_word() {
-    if !can_run_sshd("ping") {
-        return;
-    }
     let fleet = Fleet::pair();
     fleet.exchange_keys();
     let (alpha, beta) = (fleet.alpha(), fleet.beta());
@@ -55,10 +53,8 @@ fn there_and_back_word_for_word() {
 }
 
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn an_sshd_that_has_no_room_is_asked_again() {
-    if !can_run_sshd("ping through a busy sshd") {
-        return;
-    }
     let settings = Settings {
         sshd: "MaxStartups 1:100:1",
     };
@@ -76,10 +72,8 @@ fn an_sshd_that_has_no_room_is_asked_again() {
 }
 
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn an_sshd_without_a_common_algorithm_is_told() {
-    if !can_run_sshd("ping an old sshd") {
-        return;
-    }
     let settings = Settings {
         sshd: "KexAlgorithms diffie-hellman-group1-sha1",
     };
@@ -93,10 +87,8 @@ fn an_sshd_without_a_common_algorithm_is_told() {
 }
 
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn nobody_is_let_in_who_is_not_meant() {
-    if !can_run_sshd("ping without the right key") {
-        return;
-    }
     let fleet = Fleet::pair();
     let (alpha, beta) = (fleet.alpha(), fleet.beta());
     let ping = || alpha.xen_migrate(&["ping", "dom0-beta"]);
@@ -165,10 +157,8 @@ fn nobody_is_let_in_who_is_not_meant() {
 }
 
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn a_key_that_ssh_does_not_use() {
-    if !can_run_sshd("ping with a key that ssh does not use") {
-        return;
-    }
     let fleet = Fleet::pair();
     fleet.exchange_keys();
     let alpha = fleet.alpha();
@@ -195,10 +185,8 @@ fn a_key_that_ssh_does_not_use() {
 }
 
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn a_host_that_is_not_the_one_we_know() {
-    if !can_run_sshd("ping with an unknown host key") {
-        return;
-    }
     let fleet = Fleet::pair();
     fleet.exchange_keys();
     let (alpha, beta) = (fleet.alpha(), fleet.beta());
@@ -245,10 +233,8 @@ fn a_host_that_is_not_the_one_we_know() {
 }
 
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn nobody_answers() {
-    if !can_run_sshd("ping without an sshd") {
-        return;
-    }
     let mut fleet = Fleet::pair();
     fleet.exchange_keys();
     fleet.dom0s[1].stop_sshd();
@@ -274,10 +260,8 @@ fn nobody_answers() {
 }
 
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn the_other_end_answers_something_else() {
-    if !can_run_sshd("ping to something else") {
-        return;
-    }
     let fleet = Fleet::pair();
     fleet.exchange_keys();
     let (alpha, beta) = (fleet.alpha(), fleet.beta());
@@ -380,10 +364,8 @@ fn the_other_end_answers_something_else() {
 }
 
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn a_person_with_the_key_is_told_what_it_is_for() {
-    if !can_run_sshd("a login with the dedicated key") {
-        return;
-    }
     let fleet = Fleet::pair();
     fleet.exchange_keys();
     let (alpha, beta) = (fleet.alpha(), fleet.beta());

@@ -1,6 +1,6 @@
 //! `xen-migrate setup`, from no key to a successful ping.
 
-use super::dom0::{Fleet, SYSTEM_PATH, Settings, can_run_sshd, find, keygen, run, wait_for};
+use super::dom0::{Fleet, SYSTEM_PATH, Settings, find, keygen, run, wait_for};
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
@@ -11,10 +11,8 @@ use std::process::{Command, Stdio};
 const PROGRAM: &str = "\"/usr/local/bin/xen-migrate ";
 
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn the_key_is_made_and_the_line_that_is_shown_works() {
-    if !can_run_sshd("setup") {
-        return;
-    }
     let fleet = Fleet::pair();
     let (alpha, beta) = (fleet.alpha(), fleet.beta());
     let ran = alpha
@@ -80,10 +78,8 @@ fn the_key_is_made_and_the_line_that_is_shown_works() {
 }
 
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn a_key_that_cannot_work_is_told_before_anything_is_shown() {
-    if !can_run_sshd("setup with an unusable key") {
-        return;
-    }
     let fleet = Fleet::pair();
     fleet.exchange_keys();
     let alpha = fleet.alpha();
@@ -203,10 +199,8 @@ fn pair_with_home(home: &str) -> Fleet {
 }
 
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn the_peers_key_is_let_in_here_as_well() {
-    if !can_run_sshd("setup --install, both ways") {
-        return;
-    }
     let fleet = pair_with_home("ROOT/root");
     let (alpha, beta) = (fleet.alpha(), fleet.beta());
     let _own = OwnSsh::new(&fleet);
@@ -229,10 +223,8 @@ fn the_peers_key_is_let_in_here_as_well() {
 }
 
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn installed_over_roots_own_ssh() {
-    if !can_run_sshd("setup --install") {
-        return;
-    }
     // On the peer, ~ is below its root directory.
     let fleet = pair_with_home("ROOT/root");
     let (alpha, beta) = (fleet.alpha(), fleet.beta());
@@ -316,11 +308,8 @@ fn before_of(text: &str, words: &str) -> String {
 /// The operator's ssh config determines the address of a peer, and the address from which this host
 /// connects.
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, needs root and OpenSSH"]
 fn the_address_in_the_line_is_that_of_the_operators_way_there() {
-    if !can_run_sshd("setup with an ssh config") {
-        return;
-    }
     let fleet = Fleet::pair();
     let alpha = fleet.alpha();
     let own = alpha.read("/root/.ssh/xen-migrate.config");
@@ -345,10 +334,8 @@ fn the_address_in_the_line_is_that_of_the_operators_way_there() {
 }
 
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn installed_where_there_was_nothing() {
-    if !can_run_sshd("setup --install into an empty home") {
-        return;
-    }
     let fleet = pair_with_home("ROOT/home");
     let (alpha, beta) = (fleet.alpha(), fleet.beta());
     let _own = OwnSsh::new(&fleet);
@@ -377,10 +364,8 @@ fn installed_where_there_was_nothing() {
 }
 
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn root_cannot_get_there_either() {
-    if !can_run_sshd("setup --install without a login") {
-        return;
-    }
     let fleet = pair_with_home("ROOT/root");
     let (alpha, beta) = (fleet.alpha(), fleet.beta());
     let _own = OwnSsh::new(&fleet);
@@ -403,10 +388,8 @@ fn root_cannot_get_there_either() {
 /// Root's own key has a passphrase. ssh asks for it on the terminal, although xen-migrate has
 /// started it.
 #[test]
+#[ignore = "needs root and OpenSSH"]
 fn a_passphrase_can_be_typed() {
-    if !can_run_sshd("setup --install at a terminal") || find("script").is_none() {
-        return;
-    }
     let fleet = pair_with_home("ROOT/root");
     let (alpha, beta) = (fleet.alpha(), fleet.beta());
     let own = OwnSsh::new(&fleet);
