@@ -1,6 +1,7 @@
 //! Simulated hosts that are created with `lab new` (`cargo build --example lab` builds it).
 
 use sim::processes::{Folder, Programs};
+use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -34,4 +35,58 @@ fn the_first_check_finds_hosts_as_the_manual_asks_for_them() {
             assert!(text.ends_with(" checked, all ready.\n"), "{said:?}");
         }
     }
+}
+
+/// Types each command that follows a prompt on the page, and looks for the output shown below it.
+#[test]
+fn the_first_migration_works_as_the_manual_prints_it() {
+    let page = include_str!("../../docs/first-migration.md");
+    let blocks: Vec<&str> = page.split("```").skip(1).step_by(2).collect();
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path().join("fleet");
+    let made = new(&dir, "fresh");
+    assert!(made.status.success(), "{made:?}");
+    let folder = Folder::open(&dir).unwrap();
+    folder.set_pace(0.0).unwrap();
+    let config = blocks.iter().find_map(|block| block.strip_prefix("python"));
+    let path = folder.root("dom0-alpha").join("etc/xen/drbd-auto/web.cfg");
+    fs::write(path, config.expect("the domU's config")).unwrap();
+
+    let mut hosts_of_web = Vec::new();
+    let mut printed = String::new();
+    let sessions = blocks
+        .iter()
+        .filter_map(|block| block.strip_prefix("console\n"));
+    for line in sessions.flat_map(str::lines) {
+        let prompt = line.split_once("# ");
+        let Some((host, typed)) = prompt.filter(|(host, _)| host.starts_with("dom0-")) else {
+            // The duration and the rate differ from run to run.
+            let shown = line.split(" (").next().unwrap();
+            assert!(printed.contains(shown), "{line:?} is not in:\n{printed}");
+            continue;
+        };
+        let output = folder.command(host, &["sh", "-c", typed]).output().unwrap();
+        assert!(output.status.success(), "{line}: {output:?}");
+        printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(
+            !printed.to_lowercase().contains("warning"),
+            "{line}: {printed}"
+        );
+        hosts_of_web.extend(folder.with(|lab| lab.runs_on("web")).unwrap());
+    }
+    hosts_of_web.dedup();
+    assert_eq!(hosts_of_web, ["dom0-alpha", "dom0-beta", "dom0-alpha"]);
+}
+
+#[test]
+fn what_a_person_types_after_ssh_gets_no_shell_of_the_real_machine() {
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path().join("fleet");
+    assert!(new(&dir, "fresh").status.success());
+    let outside = temp.path().join("outside");
+    let touch = format!("touch {}", outside.display());
+    let folder = Folder::open(&dir).unwrap();
+    let mut ssh = folder.command("dom0-alpha", &["ssh", "root@dom0-beta", &touch]);
+    assert_eq!(ssh.output().unwrap().status.code(), Some(127));
+    assert!(!outside.exists());
 }

@@ -16,7 +16,7 @@ const PACE: f64 = 0.3;
 pub struct New {
     /// The directory, which is created
     target: PathBuf,
-    /// article: three hosts, eight domUs; pair: two hosts, one domU
+    /// Which hosts to create
     #[arg(long, value_enum, default_value_t = Preset::Article)]
     preset: Preset,
     /// The version of DRBD
@@ -38,8 +38,12 @@ pub struct New {
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Preset {
+    /// Three hosts, eight domUs
     Article,
+    /// Two hosts, one domU
     Pair,
+    /// The pair before its first migration: no keys, no table, the domU is stopped
+    Fresh,
 }
 
 impl New {
@@ -77,6 +81,7 @@ pub fn make(new: &New, tool: Option<&Path>) -> Result<Folder, Fault> {
     let lab = match new.preset {
         Preset::Article => Lab::article_of(generation, toolstack, form),
         Preset::Pair => Lab::pair(generation, toolstack, form),
+        Preset::Fresh => before_setup(Lab::pair(generation, toolstack, form)),
     };
     write_drbd_conf(&lab, generation);
     if new.pacemaker {
@@ -88,6 +93,31 @@ pub fn make(new: &New, tool: Option<&Path>) -> Result<Folder, Fault> {
     let folder = as_fault(Folder::make(&new.target, lab, &build::programs(tool)?))?;
     as_fault(folder.set_pace(new.pace))?;
     Ok(folder)
+}
+
+/// Takes the pair back to where docs/first-migration.md begins: root can log in on both hosts, and
+/// only the domU's home has its config.
+fn before_setup(lab: Lab) -> Lab {
+    let has_xl = lab.with(|fleet| fleet.host("dom0-alpha").xl.is_some());
+    let toolstack = if has_xl { "xl" } else { "xm" };
+    lab.run("dom0-alpha", &[toolstack, "destroy", "web"]);
+    lab.run("dom0-alpha", &["drbdadm", "secondary", "web"]);
+    lab.with(|fleet| {
+        for host in fleet.hosts.values_mut() {
+            host.root_ssh = true;
+            let key = format!("/root/.ssh/xen-migrate-{}", host.name);
+            for path in [
+                &key,
+                &format!("{key}.pub"),
+                "/root/.ssh/authorized_keys",
+                "/etc/xen/migrate-tab.txt",
+                "/etc/xen/web.cfg",
+            ] {
+                host.files.remove(path);
+            }
+        }
+    });
+    lab
 }
 
 /// Sets what docs/first-migration.md asks for in drbd.conf. DRBD 8.3 cannot allow two Primaries at

@@ -24,7 +24,11 @@ pub(crate) fn run(ctx: &Ctx<'_>, session: &Session, folder: &Folder, args: &[&st
         Ok(connection) => connection,
         Err(printed) => return printed,
     };
-    let Some(mut command) = command(folder, &connection) else {
+    if connection.argv == ["true"] {
+        return finish_answer(&ctx, &connection, Printed::default());
+    }
+    let command = command(folder, &connection).or_else(|| script(folder, &connection, args));
+    let Some(mut command) = command else {
         let name = connection.argv.first().cloned().unwrap_or_default();
         return finish_answer(
             &ctx,
@@ -90,6 +94,24 @@ fn command(folder: &Folder, connection: &Connection) -> Option<Command> {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .process_group(0);
+    Some(command)
+}
+
+/// The script with which `xen-migrate setup --install` adds its key. It writes only below `$HOME`,
+/// so a real shell may run it. What a person types could name any path, and gets no shell.
+fn script(folder: &Folder, connection: &Connection, args: &[&str]) -> Option<Command> {
+    let caller = RealProcess::parent()?;
+    let is_setup = caller.name() == "xen-migrate" && caller.words().iter().any(|w| w == "setup");
+    let is_forced = connection.environment.ssh_connection.is_some();
+    if !is_setup || is_forced {
+        return None;
+    }
+    let mut command = folder.command(&connection.there, &["/bin/sh", "-c", args.last()?]);
+    command
+        .env("HOME", folder.root(&connection.there).join("root"))
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
     Some(command)
 }
 
