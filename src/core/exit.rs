@@ -1,4 +1,4 @@
-//! Every exit code (docs/xen-migrate.md, "Exit codes").
+//! Every exit code (docs/reference.md, "Exit codes").
 
 use crate::core::advice::Advice;
 use crate::core::message::{Message, ToMessage};

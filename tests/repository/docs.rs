@@ -46,17 +46,21 @@ fn readme_names_every_page() {
 
 #[test]
 fn every_verb_has_its_row() {
-    for (page, command) in [
+    let reference = read(Path::new("docs/reference.md"));
+    for (applet, command) in [
         (
-            "docs/xen-migrate.md",
+            "xen-migrate",
             xen_drbd::cli::xen_migrate::XenMigrateCli::command(),
         ),
         (
-            "docs/xen-drbd-auto.md",
+            "xen-drbd-auto",
             xen_drbd::cli::xen_drbd_auto::XenDrbdAutoCli::command(),
         ),
     ] {
-        let text = read(Path::new(page));
+        let text = reference
+            .split("\n## ")
+            .find(|section| section.lines().next() == Some(applet))
+            .expect("a section");
         let first_cells: Vec<&str> = text
             .lines()
             .filter_map(|line| line.strip_prefix("| ")?.split(" | ").next())
@@ -65,7 +69,7 @@ fn every_verb_has_its_row() {
             .get_subcommands()
             .filter(|verb| !verb.is_hide_set())
             .collect();
-        assert!(verbs.len() > 5, "{page}: {verbs:?}");
+        assert!(verbs.len() > 5, "{applet}: {verbs:?}");
         for verb in verbs {
             let named = |cell: &&str| {
                 cell.split('`')
@@ -73,7 +77,7 @@ fn every_verb_has_its_row() {
             };
             assert!(
                 first_cells.iter().any(named),
-                "{page} has no row for {}",
+                "docs/reference.md has no row for {applet} {}",
                 verb.get_name()
             );
         }
@@ -82,7 +86,7 @@ fn every_verb_has_its_row() {
 
 #[test]
 fn every_exit_code_has_its_row() {
-    let text = read(Path::new("docs/xen-migrate.md"));
+    let text = read(Path::new("docs/reference.md"));
     for code in (0..100).filter(|code| Exit::of_code(*code).code() == *code) {
         assert!(
             text.contains(&format!("\n| {code} | ")),
