@@ -22,7 +22,7 @@ const PREFIX: &str = "xen-drbd-old-data-";
 const LIMIT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Note {
+pub(super) struct OldDataNote {
     /// The host that has the old data.
     pub host: HostName,
     pub resource: ResourceName,
@@ -33,19 +33,19 @@ pub(super) struct Note {
 }
 
 /// After an error, the caller must assume that any data is old.
-pub(super) fn notes(system: &dyn System) -> Result<Vec<Note>, Message> {
+pub(super) fn notes(system: &dyn System) -> Result<Vec<OldDataNote>, Message> {
     let text = run(system, "cibadmin", &["--query", "--scope", "nodes"])?.stdout;
     parse(&text).ok_or_else(|| msg!("cannot read the cluster's configuration"))
 }
 
-fn parse(text: &str) -> Option<Vec<Note>> {
+fn parse(text: &str) -> Option<Vec<OldDataNote>> {
     let document = roxmltree::Document::parse(text).ok()?;
     let pairs = document.descendants();
     let pairs = pairs.filter(|node| node.has_tag_name("nvpair"));
     let notes = pairs.filter_map(|pair| {
         let resource = pair.attribute("name")?.strip_prefix(PREFIX)?;
         let host = pair.ancestors().find_map(|node| node.attribute("uname"));
-        Some(Note {
+        Some(OldDataNote {
             host: host?.parse().ok()?,
             resource: resource.parse().ok()?,
             id: pair.attribute("id")?.to_string(),
@@ -56,10 +56,10 @@ fn parse(text: &str) -> Option<Vec<Note>> {
 }
 
 pub(super) fn about<'a>(
-    notes: &'a [Note],
+    notes: &'a [OldDataNote],
     host: &HostName,
     resource: &ResourceName,
-) -> Option<&'a Note> {
+) -> Option<&'a OldDataNote> {
     let mut notes = notes.iter();
     notes.find(|note| note.host.same_host(host) && note.resource == *resource)
 }
@@ -102,7 +102,7 @@ fn remove_disproved(
             continue;
         }
         // `cibadmin` deletes the note only if its value matches, so a newer note stays.
-        let Note {
+        let OldDataNote {
             id,
             by,
             resource,

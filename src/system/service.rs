@@ -26,8 +26,8 @@ pub fn close_inherited_fds_on_exec() {
 /// Starts this program once more, in the background.
 ///
 /// It has its own process group, so Ctrl-C does not reach it, and none of this process's streams,
-/// so nobody who reads them waits for it. It calls setsid(2) itself: here that would need a hook
-/// between fork and exec, which is `unsafe`.
+/// so nobody who reads them waits for it. It stays in this session, because setsid(2) would need a
+/// hook between fork and exec, which is `unsafe`.
 pub(crate) fn spawn_daemon(real: &RealSystem, argv: &[String]) -> io::Result<()> {
     let (call, mut command) = own_command(real, argv)?;
     command

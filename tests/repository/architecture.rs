@@ -93,6 +93,7 @@ fn no_type_name_stands_for_two_things() {
     for (file, text) in sources() {
         for line in tests_cut(&text).lines() {
             let line = line.strip_prefix("pub(crate) ").unwrap_or(line);
+            let line = line.strip_prefix("pub(super) ").unwrap_or(line);
             let line = line.strip_prefix("pub ").unwrap_or(line);
             let Some((kind, rest)) = line.split_once(' ') else {
                 continue;

@@ -395,7 +395,7 @@ fn without_guard_and_second_look_two_run_everywhere() {
 }
 
 /// DRBD 8.3 cannot set `fencing` at run time. With the two lines in drbd.conf from
-/// docs/xen-drbd-auto.md it is not necessary.
+/// docs/reference.md it is not necessary.
 #[test]
 fn drbd_8_3_needs_the_guard_in_its_file() {
     let label = "DRBD 8.3";
