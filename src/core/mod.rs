@@ -41,4 +41,5 @@ pub mod status_file;
 pub mod status_line;
 pub mod status_notes;
 pub mod table_cell;
+pub mod wire;
 pub mod xen;

@@ -1,4 +1,4 @@
-//! Finds the end of the memory stream that one `xl` sends to another.
+//! Finds the rounds and the end of the memory stream that one `xl` sends to another.
 //!
 //! `xl` begins with a header of its own (`xl.h`, `struct save_file_header`: 32 bytes magic, then
 //! byte order, two words of flags and the length of the config that follows). Then comes libxl's
@@ -18,6 +18,12 @@ const LIBXL_END: u32 = 0;
 const LIBXC_CONTEXT: u32 = 1;
 const LIBXL_CHECKPOINT_END: u32 = 4;
 const LIBXC_END: u32 = 0;
+const LIBXC_PAGE_DATA: u32 = 1;
+
+/// A batch of pages begins with their count and the number of the first.
+const BATCH_HEADER: u64 = 16;
+/// The bits above a page's number are its type.
+const PAGE_NUMBER: u64 = (1 << 52) - 1;
 
 /// A place in the stream at which the relay stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,6 +34,16 @@ pub enum Mark {
     Complete,
 }
 
+/// How far the copy of the memory is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CopyRound {
+    /// `number` is 1 for the whole memory, and counts on with each copy of what has changed. It is 0
+    /// before the first page, and in a stream of an unknown format. `bytes`: of this round so far.
+    Pages { number: u32, bytes: u64 },
+    /// All pages are sent, so the domU is suspended.
+    Over,
+}
+
 /// The position in the stream. Only the header that is being read is kept in memory.
 #[derive(Debug)]
 pub struct Stream {
@@ -35,6 +51,9 @@ pub struct Stream {
     header: Vec<u8>,
     /// Bytes left of the body of a record, which are not looked at.
     skip: u64,
+    round: CopyRound,
+    /// The first page of the last batch.
+    page: u64,
 }
 
 /// The header that comes next.
@@ -46,6 +65,8 @@ enum StreamPart {
     LibxcImage,
     LibxcDomain,
     LibxcRecord,
+    /// In a record with a body of so many bytes.
+    PageBatch(u64),
     /// After the last mark.
     Over,
 }
@@ -56,11 +77,20 @@ impl Default for Stream {
             part: StreamPart::SaveFile,
             header: Vec::new(),
             skip: 0,
+            round: CopyRound::Pages {
+                number: 0,
+                bytes: 0,
+            },
+            page: u64::MAX,
         }
     }
 }
 
 impl Stream {
+    pub fn round(&self) -> CopyRound {
+        self.round
+    }
+
     /// How many bytes come before the next header. They need not be fed.
     pub fn body(&self) -> u64 {
         match self.part {
@@ -94,6 +124,7 @@ impl Stream {
                 continue;
             }
             let header = std::mem::take(&mut self.header);
+            self.count_rounds(&header);
             match self.part.follow(&header) {
                 Some((StreamPart::Over, _)) => {
                     self.part = StreamPart::Over;
@@ -108,6 +139,23 @@ impl Stream {
         }
         (at, None)
     }
+
+    /// A round goes through the pages in ascending order.
+    fn count_rounds(&mut self, header: &[u8]) {
+        let CopyRound::Pages { number, bytes } = &mut self.round else {
+            return;
+        };
+        if let (StreamPart::PageBatch(length), Some(first)) = (self.part, header.last_chunk()) {
+            let page = u64::from_le_bytes(*first) & PAGE_NUMBER;
+            if page <= self.page {
+                (*number, *bytes) = (number.saturating_add(1), 0);
+            }
+            *bytes += length;
+            self.page = page;
+        } else if *number > 0 && !header.starts_with(&LIBXC_PAGE_DATA.to_le_bytes()) {
+            self.round = CopyRound::Over;
+        }
+    }
 }
 
 impl StreamPart {
@@ -117,6 +165,7 @@ impl StreamPart {
             StreamPart::SaveFile => 48,
             StreamPart::Libxl | StreamPart::LibxcDomain => 16,
             StreamPart::LibxcImage => 24,
+            StreamPart::PageBatch(_) => BATCH_HEADER as usize,
             StreamPart::LibxlRecord | StreamPart::LibxcRecord | StreamPart::Over => 8,
         }
     }
@@ -152,10 +201,12 @@ impl StreamPart {
                 (known && little_endian).then_some((StreamPart::LibxcDomain, 0))
             }
             StreamPart::LibxcDomain => Some((StreamPart::LibxcRecord, 0)),
-            StreamPart::LibxcRecord => match little(0)? {
-                LIBXC_END => Some((StreamPart::LibxlRecord, padded(little(4)?))),
-                _ => Some((StreamPart::LibxcRecord, padded(little(4)?))),
+            StreamPart::LibxcRecord => match (little(0)?, padded(little(4)?)) {
+                (LIBXC_END, body) => Some((StreamPart::LibxlRecord, body)),
+                (LIBXC_PAGE_DATA, body @ BATCH_HEADER..) => Some((StreamPart::PageBatch(body), 0)),
+                (_, body) => Some((StreamPart::LibxcRecord, body)),
             },
+            StreamPart::PageBatch(body) => Some((StreamPart::LibxcRecord, body - BATCH_HEADER)),
             StreamPart::Over => None,
         }
     }
@@ -169,6 +220,12 @@ fn padded(length: u32) -> u64 {
 /// A stream as Xen 4.17 writes it, with `memory` bytes of zeros, which look like END records.
 #[cfg(test)]
 pub(crate) fn example(memory: usize) -> Vec<u8> {
+    example_of(&[vec![0; memory]])
+}
+
+/// The same with these bodies of page records.
+#[cfg(test)]
+pub(crate) fn example_of(batches: &[Vec<u8>]) -> Vec<u8> {
     let record = |kind: u32, body: &[u8]| {
         let mut bytes = [kind.to_le_bytes(), (body.len() as u32).to_le_bytes()].concat();
         bytes.extend(body);
@@ -185,7 +242,9 @@ pub(crate) fn example(memory: usize) -> Vec<u8> {
     bytes.extend([0xff; 8]);
     bytes.extend(b"XENF\0\0\0\x03\0\0\0\0\0\0\0\0");
     bytes.extend([2, 0, 0, 0, 12, 0, 0, 0, 4, 0, 0, 0, 17, 0, 0, 0]);
-    bytes.extend(record(1, &vec![0; memory]));
+    for batch in batches {
+        bytes.extend(record(LIBXC_PAGE_DATA, batch));
+    }
     bytes.extend(record(9, b"hvm context"));
     bytes.extend(record(LIBXC_END, b""));
     bytes.extend(record(2, b"emulator"));
@@ -237,6 +296,23 @@ mod tests {
         for cut in 0..bytes.len() {
             assert_eq!(marked(&bytes[..cut], 64), None, "cut at {cut}");
         }
+    }
+
+    #[test]
+    fn a_round_begins_where_the_pages_start_over() {
+        let page_table = 1 << 60;
+        let batch = |first: u64| [[1, 0, 0, 0, 0, 0, 0, 0], first.to_le_bytes(), [9; 8]].concat();
+        let bytes = example_of(&[0, 1024 | page_table, 2048, 7, 3000, 3000].map(batch));
+        let mut stream = Stream::default();
+        let mut rounds = Vec::new();
+        for byte in bytes {
+            stream.feed(&[byte]);
+            rounds.push(stream.round());
+        }
+        rounds.dedup();
+        let pages = [(0, 0), (1, 24), (1, 48), (1, 72), (2, 24), (2, 48), (3, 24)];
+        let pages = pages.map(|(number, bytes)| CopyRound::Pages { number, bytes });
+        assert_eq!(rounds, [&pages[..], &[CopyRound::Over]].concat());
     }
 
     #[test]

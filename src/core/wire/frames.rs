@@ -1,0 +1,339 @@
+//! Frames: the pieces in which the memory stream goes over the wire.
+//!
+//! A frame has a header of four little-endian 32-bit words, and a payload:
+//!
+//! 1. the length of the payload;
+//! 2. the length of the content, at most [`LARGEST`]. If the payload is shorter, it is the content
+//!    as one LZ4 block, and otherwise the content itself;
+//! 3. the CRC-32 of all content from the beginning of the stream, so that a frame that is missing
+//!    or repeated is noticed as well;
+//! 4. the CRC-32 of these three words. With a damaged length the target would wait for bytes that
+//!    never come, while the domU is suspended.
+//!
+//! LZ4's own frame format has no check of a block's length, nor of the order of blocks before the
+//! end of the stream. By then `xl` would have started the domU.
+
+use crc32fast::Hasher;
+use lz4_flex::block;
+use std::io::{self, Read};
+use thiserror::Error;
+
+/// The most content of a frame, in bytes. Larger frames compress no better.
+pub const LARGEST: usize = 128 * 1024;
+
+const HEADER: usize = 16;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+pub enum BadFrame {
+    #[error("the memory stream ends in the middle of a frame")]
+    Cut,
+    #[error("a frame of the memory stream is too large")]
+    TooLarge,
+    #[error("a frame of the memory stream is damaged")]
+    Damaged,
+}
+
+struct FrameHeader {
+    payload: usize,
+    content: usize,
+    checksum: u32,
+}
+
+impl FrameHeader {
+    fn bytes(&self) -> [u8; HEADER] {
+        let mut bytes = [0; HEADER];
+        bytes[0..4].copy_from_slice(&(self.payload as u32).to_le_bytes());
+        bytes[4..8].copy_from_slice(&(self.content as u32).to_le_bytes());
+        bytes[8..12].copy_from_slice(&self.checksum.to_le_bytes());
+        let own_checksum = crc32fast::hash(&bytes[..12]);
+        bytes[12..].copy_from_slice(&own_checksum.to_le_bytes());
+        bytes
+    }
+
+    fn parse(bytes: &[u8; HEADER]) -> Result<FrameHeader, BadFrame> {
+        let word = |at: usize| u32::from_le_bytes(std::array::from_fn(|n| bytes[at + n]));
+        let header = FrameHeader {
+            payload: word(0) as usize,
+            content: word(4) as usize,
+            checksum: word(8),
+        };
+        if header.bytes() != *bytes || header.payload == 0 {
+            return Err(BadFrame::Damaged);
+        }
+        if header.content > LARGEST || header.payload > header.content {
+            return Err(BadFrame::TooLarge);
+        }
+        Ok(header)
+    }
+}
+
+pub struct FrameEncoder {
+    checksum: Hasher,
+    frame: Vec<u8>,
+}
+
+impl Default for FrameEncoder {
+    fn default() -> FrameEncoder {
+        FrameEncoder {
+            checksum: Hasher::new(),
+            frame: vec![0; HEADER + block::get_maximum_output_size(LARGEST)],
+        }
+    }
+}
+
+impl FrameEncoder {
+    /// The next frame. `content` has 1 to [`LARGEST`] bytes, and stays as it is if compressing does
+    /// not make it shorter.
+    pub fn encode(&mut self, content: &[u8], compress: bool) -> &[u8] {
+        let (head, body) = self.frame.split_at_mut(HEADER);
+        let mut payload = content.len();
+        if compress && let Ok(length) = block::compress_into(content, body) {
+            payload = payload.min(length);
+        }
+        if payload == content.len() {
+            body[..payload].copy_from_slice(content);
+        }
+        self.checksum.update(content);
+        let header = FrameHeader {
+            payload,
+            content: content.len(),
+            checksum: self.checksum.clone().finalize(),
+        };
+        head.copy_from_slice(&header.bytes());
+        &self.frame[..HEADER + payload]
+    }
+}
+
+/// Needs two buffers of [`LARGEST`] bytes, whatever it reads.
+pub struct FrameDecoder<R> {
+    from: R,
+    checksum: Hasher,
+    payload: Vec<u8>,
+    content: Vec<u8>,
+}
+
+impl<R: Read> FrameDecoder<R> {
+    pub fn new(from: R) -> FrameDecoder<R> {
+        FrameDecoder {
+            from,
+            checksum: Hasher::new(),
+            payload: vec![0; LARGEST],
+            content: vec![0; LARGEST],
+        }
+    }
+
+    /// The checked content of the next frame, or `None` at the end of the stream. It never waits
+    /// for a byte beyond that frame.
+    pub fn decode(&mut self) -> Result<Option<&[u8]>, BadFrame> {
+        let cut = |_: io::Error| BadFrame::Cut;
+        let mut header = [0; HEADER];
+        let (first, rest) = header.split_at_mut(1);
+        if self.from.read_exact(first).is_err() {
+            return Ok(None);
+        }
+        self.from.read_exact(rest).map_err(cut)?;
+        let header = FrameHeader::parse(&header)?;
+
+        let content = &mut self.content[..header.content];
+        if header.payload == header.content {
+            self.from.read_exact(content).map_err(cut)?;
+        } else {
+            let payload = &mut self.payload[..header.payload];
+            self.from.read_exact(payload).map_err(cut)?;
+            if block::decompress_into(payload, content).ok() != Some(header.content) {
+                return Err(BadFrame::Damaged);
+            }
+        }
+        self.checksum.update(content);
+        if self.checksum.clone().finalize() != header.checksum {
+            return Err(BadFrame::Damaged);
+        }
+        Ok(Some(content))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rand::rngs::SmallRng;
+    use rand::{RngExt, SeedableRng};
+
+    /// Runs of zeros, of text and of noise.
+    fn memory(rng: &mut SmallRng, length: usize) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        while bytes.len() < length {
+            let run = rng.random_range(1..=length.div_ceil(3));
+            match rng.random_range(0..3) {
+                0 => bytes.resize(bytes.len() + run, 0),
+                1 => bytes.extend(b"root:x:0:0:".iter().cycle().take(run)),
+                _ => bytes.extend((0..run).map(|_| rng.random::<u8>())),
+            }
+        }
+        bytes.truncate(length);
+        bytes
+    }
+
+    /// The frames of pieces of any size, each compressed or not.
+    fn frames(rng: &mut SmallRng, mut rest: &[u8]) -> Vec<Vec<u8>> {
+        let mut encoder = FrameEncoder::default();
+        let mut frames = Vec::new();
+        while !rest.is_empty() {
+            let most = [1, 40, 700, LARGEST][rng.random_range(0..4)];
+            let (piece, later) = rest.split_at(rng.random_range(1..=most).min(rest.len()));
+            frames.push(encoder.encode(piece, rng.random_bool(0.8)).to_vec());
+            rest = later;
+        }
+        frames
+    }
+
+    /// What xl would get, and how the stream ends.
+    fn decoded(wire: impl Read) -> (Vec<u8>, Result<(), BadFrame>) {
+        let mut decoder = FrameDecoder::new(wire);
+        let mut all = Vec::new();
+        loop {
+            match decoder.decode() {
+                Ok(Some(content)) => all.extend(content),
+                Ok(None) => return (all, Ok(())),
+                Err(bad) => return (all, Err(bad)),
+            }
+        }
+    }
+
+    /// Delivers a few bytes at a time.
+    struct Trickle<'a>(&'a [u8], SmallRng);
+
+    impl Read for Trickle<'_> {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            let most = self.1.random_range(1..50).min(buffer.len());
+            self.0.read(&mut buffer[..most])
+        }
+    }
+
+    #[test]
+    fn what_is_decoded_is_what_was_encoded_however_it_arrives() {
+        for seed in 0..40 {
+            let mut rng = SmallRng::seed_from_u64(seed);
+            let sent = memory(&mut rng, 1 << (seed % 20));
+            let wire = frames(&mut rng, &sent).concat();
+            assert!(decoded(Trickle(&wire, rng)) == (sent, Ok(())), "{seed}");
+        }
+    }
+
+    #[test]
+    fn a_frame_is_delivered_without_reading_past_it() {
+        let mut encoder = FrameEncoder::default();
+        let mut wire = encoder.encode(&[7; 500], true).to_vec();
+        wire.extend(b"later");
+        let mut rest = wire.as_slice();
+        let mut decoder = FrameDecoder::new(&mut rest);
+        assert_eq!(decoder.decode(), Ok(Some(&[7; 500][..])));
+        assert_eq!(rest, b"later");
+    }
+
+    #[test]
+    fn empty_pages_shrink_and_noise_grows_by_the_header_only() {
+        let mut rng = SmallRng::seed_from_u64(1);
+        let noise: Vec<u8> = (0..LARGEST).map(|_| rng.random()).collect();
+        let mut encoder = FrameEncoder::default();
+        assert_eq!(encoder.encode(&noise, true).len(), HEADER + LARGEST);
+        assert!(encoder.encode(&[0; LARGEST], true).len() < LARGEST / 100);
+        assert_eq!(encoder.encode(&[0; LARGEST], false).len(), HEADER + LARGEST);
+    }
+
+    #[test]
+    fn a_stream_that_ends_anywhere_yields_its_whole_frames() {
+        let mut rng = SmallRng::seed_from_u64(2);
+        let sent = memory(&mut rng, 900);
+        let mut encoder = FrameEncoder::default();
+        let (mut wire, mut ends) = (Vec::new(), vec![0]);
+        for piece in sent.chunks(100) {
+            wire.extend(encoder.encode(piece, true));
+            ends.push(wire.len());
+        }
+        for cut in 0..=wire.len() {
+            let whole = ends.partition_point(|end| *end <= cut) - 1;
+            let (content, end) = decoded(&wire[..cut]);
+            assert_eq!(content, sent[..100 * whole], "cut at {cut}");
+            assert_eq!(end.err(), (ends[whole] < cut).then_some(BadFrame::Cut));
+        }
+    }
+
+    #[test]
+    fn no_flipped_bit_reaches_xl() {
+        let mut rng = SmallRng::seed_from_u64(3);
+        let sent = memory(&mut rng, 300);
+        let wire = frames(&mut rng, &sent).concat();
+        for bit in 0..wire.len() * 8 {
+            let mut wire = wire.clone();
+            wire[bit / 8] ^= 1 << (bit % 8);
+            // Another offset into a run of zeros gives the same content.
+            match decoded(wire.as_slice()) {
+                (content, Ok(())) => assert_eq!(content, sent, "bit {bit}"),
+                (content, Err(bad)) => {
+                    assert!(sent.starts_with(&content), "bit {bit}");
+                    assert_eq!(bad, BadFrame::Damaged, "bit {bit}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_missing_or_repeated_frame_is_damage() {
+        let mut encoder = FrameEncoder::default();
+        let frames = [b"a", b"b", b"c"].map(|piece| encoder.encode(piece, true).to_vec());
+        for order in [[0, 2], [0, 0]] {
+            let wire = order.map(|n| frames[n].clone()).concat();
+            let expected = (b"a".to_vec(), Err(BadFrame::Damaged));
+            assert_eq!(decoded(wire.as_slice()), expected);
+        }
+    }
+
+    #[test]
+    fn lengths_are_refused_before_any_payload_is_read() {
+        let most = u32::MAX as usize;
+        for (payload, content, bad) in [
+            (most, most, BadFrame::TooLarge),
+            (10, LARGEST + 1, BadFrame::TooLarge),
+            (LARGEST + 1, LARGEST, BadFrame::TooLarge),
+            (0, 0, BadFrame::Damaged),
+            (0, 10, BadFrame::Damaged),
+        ] {
+            let header = FrameHeader {
+                payload,
+                content,
+                checksum: 0,
+            };
+            assert_eq!(decoded(&header.bytes()[..]), (vec![], Err(bad)));
+        }
+    }
+
+    #[test]
+    fn a_block_that_unpacks_to_another_length_is_damage() {
+        let payload = block::compress(&[0; 2000]);
+        for content in [1999, 2001] {
+            let header = FrameHeader {
+                payload: payload.len(),
+                content,
+                checksum: crc32fast::hash(&vec![0; content]),
+            };
+            let wire = [&header.bytes()[..], &payload].concat();
+            assert_eq!(decoded(wire.as_slice()), (vec![], Err(BadFrame::Damaged)));
+        }
+    }
+
+    #[test]
+    fn a_plain_stream_is_no_frame() {
+        let plain = crate::core::migration::stream::example(100);
+        assert_eq!(decoded(plain.as_slice()), (vec![], Err(BadFrame::Damaged)));
+    }
+
+    /// Other versions must read what this one writes.
+    #[test]
+    fn the_format_stays() {
+        let mut encoder = FrameEncoder::default();
+        let frame = encoder.encode(b"123456789", true);
+        assert_eq!(frame[..12], *b"\x09\0\0\0\x09\0\0\0\x26\x39\xf4\xcb");
+        assert_eq!(frame[12..16], crc32fast::hash(&frame[..12]).to_le_bytes());
+        assert_eq!(frame[16..], *b"123456789");
+    }
+}

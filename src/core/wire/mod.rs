@@ -1,0 +1,64 @@
+//! The memory stream of a migration on its way between two hosts.
+//!
+//! The source cuts it into [`frames`], compressed or not as [`pace`] decides, and the target sends
+//! [`receipts`] for what it has passed on to its `xl`. A peer that does not announce
+//! [`WireAbilities::frames`] gets the stream as `xl` writes it.
+
+pub mod frames;
+pub mod options;
+pub mod pace;
+pub mod receipts;
+pub mod settings;
+
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// What a host can do with a memory stream. Older versions do not say.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WireAbilities {
+    /// It receives frames, and takes [`options::WireOptions`] with a request to send.
+    pub frames: bool,
+    /// Its processor has instructions for AES.
+    pub aes: bool,
+}
+
+/// How many bytes `xl` has written, and how many went to ssh for them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct WireTotals {
+    pub memory: u64,
+    pub wire: u64,
+}
+
+const TOTALS: &str = "xen-migrate: bytes of the stream and on the wire: ";
+
+impl WireTotals {
+    /// Reads them from a line of the log of `xl migrate`, which may begin with a part of another
+    /// program's line.
+    pub fn of_line(line: &str) -> Option<WireTotals> {
+        let (_, numbers) = line.split_once(TOTALS)?;
+        let (memory, wire) = numbers.split_once(' ')?;
+        Some(WireTotals {
+            memory: memory.parse().ok()?,
+            wire: wire.parse().ok()?,
+        })
+    }
+}
+
+impl fmt::Display for WireTotals {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{TOTALS}{} {}", self.memory, self.wire)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn totals_are_found_behind_a_part_of_another_line() {
+        let totals = WireTotals { memory: 9, wire: 4 };
+        let line = format!("xc: info: {totals}");
+        assert_eq!(WireTotals::of_line(&line), Some(totals));
+        assert_eq!(WireTotals::of_line("xc: info: 9 4"), None);
+    }
+}

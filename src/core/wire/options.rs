@@ -1,0 +1,209 @@
+//! `--compress` and `--bwlimit`.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+/// What a person has chosen, on the command line or in the [`settings`](super::settings).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct WireOptions {
+    pub compress: Option<Compression>,
+    pub bwlimit: Option<Rate>,
+}
+
+impl WireOptions {
+    /// These, and for what they leave open the others.
+    pub fn or(self, others: WireOptions) -> WireOptions {
+        WireOptions {
+            compress: self.compress.or(others.compress),
+            bwlimit: self.bwlimit.or(others.bwlimit),
+        }
+    }
+
+    /// `None` also for `--bwlimit 0`.
+    pub fn limit(self) -> Option<Rate> {
+        self.bwlimit.filter(|rate| *rate != Rate::UNLIMITED)
+    }
+
+    /// Sets one by its name. The error says what is expected of the value; `None`: there is no such
+    /// name.
+    pub fn set(&mut self, name: &str, value: &str) -> Option<Result<(), &'static str>> {
+        match name {
+            "compress" => Some(value.parse().map(|mode| self.compress = Some(mode))),
+            "bwlimit" => Some(value.parse().map(|rate| self.bwlimit = Some(rate))),
+            _ => None,
+        }
+    }
+
+    /// Each as `name=value`.
+    pub fn words(self) -> impl Iterator<Item = String> {
+        let compress = self.compress.map(|mode| format!("compress={mode}"));
+        let bwlimit = self.bwlimit.map(|rate| format!("bwlimit={rate}"));
+        compress.into_iter().chain(bwlimit)
+    }
+
+    /// Each as an option of a command line.
+    pub fn arguments(self) -> impl Iterator<Item = String> {
+        self.words().map(|word| format!("--{word}"))
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Compression {
+    /// While that is faster.
+    #[default]
+    Auto,
+    Always,
+    /// The stream stays as `xl` writes it, without frames.
+    Never,
+}
+
+impl FromStr for Compression {
+    type Err = &'static str;
+
+    fn from_str(word: &str) -> Result<Compression, Self::Err> {
+        match word.to_ascii_lowercase().as_str() {
+            "auto" => Ok(Compression::Auto),
+            "always" | "on" | "yes" => Ok(Compression::Always),
+            "never" | "off" | "no" => Ok(Compression::Never),
+            _ => Err("auto, always or never"),
+        }
+    }
+}
+
+impl fmt::Display for Compression {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Compression::Auto => "auto",
+            Compression::Always => "always",
+            Compression::Never => "never",
+        })
+    }
+}
+
+/// A bandwidth in KiB/s.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Rate(u32);
+
+impl Rate {
+    const UNLIMITED: Rate = Rate(0);
+
+    /// Below this, the last of 64 parallel migrations would wait so long that it counts as stalled.
+    const LOWEST: Rate = Rate(100);
+
+    /// An equal share for each of so many.
+    pub fn shared_by(self, count: usize) -> Rate {
+        if self == Rate::UNLIMITED {
+            return self;
+        }
+        let share = self.0 as usize / count.max(1);
+        Rate(Rate::LOWEST.0.max(share as u32))
+    }
+
+    pub fn time_for(self, bytes: usize) -> Duration {
+        let seconds = bytes as f64 / 1024.0 / f64::from(self.0);
+        Duration::try_from_secs_f64(seconds).unwrap_or_default()
+    }
+}
+
+impl FromStr for Rate {
+    type Err = &'static str;
+
+    /// `50M` is 50 MiB/s, as for DRBD's rates. A number needs its unit, because tools disagree on
+    /// what it means without one.
+    fn from_str(text: &str) -> Result<Rate, Self::Err> {
+        const EXPECTED: &str = "a rate such as 50M (MiB/s) or 400Mbit, or 0 for no limit";
+        let at = text.find(char::is_alphabetic).unwrap_or(text.len());
+        let (number, unit) = text.split_at(at);
+        let number: f64 = number.trim().parse().map_err(|_| EXPECTED)?;
+        if number == 0.0 {
+            return Ok(Rate::UNLIMITED);
+        }
+        let unit = bytes_in(unit.strip_suffix("/s").unwrap_or(unit)).ok_or(EXPECTED)?;
+        let rate = Rate((number * unit / 1024.0).round() as u32);
+        if rate.0 < Rate::LOWEST.0 {
+            return Err("a rate of at least 100K, or 0 for no limit");
+        }
+        Ok(rate)
+    }
+}
+
+fn bytes_in(unit: &str) -> Option<f64> {
+    let (prefix, rest) = unit.split_at_checked(1)?;
+    let power = match prefix {
+        "k" | "K" => 1,
+        "m" | "M" => 2,
+        "g" | "G" => 3,
+        _ => return None,
+    };
+    match rest.to_ascii_lowercase().as_str() {
+        "" | "ib" => Some(1024_f64.powi(power)),
+        "bit" => Some(1000_f64.powi(power) / 8.0),
+        // `Mb` means bits to some and bytes to others.
+        _ if rest == "B" => Some(1000_f64.powi(power)),
+        _ => None,
+    }
+}
+
+impl fmt::Display for Rate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            0 => f.write_str("0"),
+            kib if kib.is_multiple_of(1024) => write!(f, "{}M", kib / 1024),
+            kib => write!(f, "{kib}K"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_are_read_as_people_write_them() {
+        for (text, shown) in [
+            ("50M", "50M"),
+            ("50m", "50M"),
+            ("50 MiB/s", "50M"),
+            ("1.5G", "1536M"),
+            ("100k", "100K"),
+            ("50MB/s", "48828K"),
+            ("400Mbit", "48828K"),
+            ("1gbit/s", "122070K"),
+            ("0", "0"),
+            ("0M", "0"),
+            ("99999999999999999999G", "4294967295K"),
+        ] {
+            let rate: Rate = text.parse().unwrap();
+            assert_eq!(rate.to_string(), shown, "{text}");
+            assert_eq!(shown.parse(), Ok(rate));
+        }
+    }
+
+    #[test]
+    fn what_is_ambiguous_or_too_slow_is_refused() {
+        for text in [
+            "", "50", "M", "50Mb", "50mbps", "-5M", "99K", "1,5M", "1e3M", "inf", "NaN", "5é",
+        ] {
+            assert!(text.parse::<Rate>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_share_is_never_no_limit() {
+        let share = |text: &str, count| text.parse::<Rate>().unwrap().shared_by(count).to_string();
+        assert_eq!(share("90M", 3), "30M");
+        assert_eq!(share("100K", 500), "100K");
+        assert_eq!(share("0", 3), "0");
+    }
+
+    #[test]
+    fn an_option_of_0_lifts_the_limit_of_the_settings() {
+        let with = |rate: &str| WireOptions {
+            bwlimit: rate.parse().ok(),
+            compress: None,
+        };
+        assert_eq!(with("0").or(with("5M")).limit(), None);
+        assert_eq!(WireOptions::default().or(with("5M")), with("5M"));
+    }
+}
