@@ -84,7 +84,8 @@ impl Applet {
     pub(super) fn speaks_to_a_person(&self) -> bool {
         match self {
             Applet::XenMigrate(_) => !self.is_forced_command(),
-            Applet::ResourceAgent(_) | Applet::DrbdHandler(_) | Applet::BlockDrbd(_) => false,
+            Applet::ResourceAgent(_) | Applet::DrbdHandler(_) => false,
+            Applet::BlockDrbd(_) => true,
             Applet::XenDrbdAuto(cli) => !matches!(
                 cli.verb,
                 XenDrbdAutoVerb::Daemon { .. }

@@ -21,7 +21,7 @@ pub enum Side {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReceiveChecks {
     /// To be promoted when the memory is complete, so after the domU was suspended on the source.
-    /// Nothing else promotes these.
+    /// No hotplug script promotes these.
     pub promote: Vec<ResourceName>,
     /// Must be Primary, connected and UpToDate before the receiver says "ready". Until then the
     /// domU can still continue on the source.

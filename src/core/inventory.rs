@@ -132,6 +132,9 @@ pub struct Health {
     pub module: Option<String>,
     /// `/etc/xen/scripts/block-drbd` exists.
     pub block_drbd: bool,
+    /// It is xen-drbd's. `None`: it is missing, or the host has a version without one.
+    #[serde(default)]
+    pub block_drbd_is_ours: Option<bool>,
     /// DRBD 8.4's `disable_sendpage`; `None`: the module has no such parameter, or it could not be
     /// read.
     pub disable_sendpage: Option<bool>,

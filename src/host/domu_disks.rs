@@ -5,6 +5,7 @@ use crate::core::drbd::DrbdVersion;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::{DiskSeen, Promoter};
 use crate::core::xen::DomainDisk;
+use crate::host::hotplug_script;
 use crate::host::inspect::HostState;
 use crate::system::System;
 use std::path::Path;
@@ -63,10 +64,13 @@ impl HostState {
         {
             return Err(domu_config::is_directory(resource));
         }
-        match self.drbd.generation.and_then(|g| used.objection(g)) {
-            Some(why) => Err(why.to_string()),
-            None => Ok(self.disk(disk, resource)),
+        let objection = self.drbd.generation.and_then(|g| used.objection(g));
+        if let Some(why) = objection
+            && hotplug_script::is_ours(system) != Some(true)
+        {
+            return Err(why.to_string());
         }
+        Ok(self.disk(disk, resource))
     }
 
     /// The resource behind a disk, `None` for a disk that is not on DRBD.

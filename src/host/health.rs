@@ -6,8 +6,7 @@ use crate::core::names::{HostName, ResourceName};
 use crate::drbd;
 use crate::host::context::Context;
 use crate::host::inspect::{HostState, LookError};
-use crate::host::inventory::BLOCK_DRBD;
-use crate::host::{autostart_files, conflicts};
+use crate::host::{autostart_files, conflicts, hotplug_script};
 use crate::peer::RemoteHost;
 use crate::system::{Call, System};
 use std::path::Path;
@@ -45,6 +44,7 @@ pub(super) fn look(
         true => drbd.files.hosts.clone(),
         false => vec![],
     };
+    let block_drbd_is_ours = hotplug_script::is_ours(system);
     Ok(Health {
         read_only: is_read_only(system, "/etc/xen"),
         full: is_full(system, "/etc/xen"),
@@ -56,7 +56,8 @@ pub(super) fn look(
         xen: host_state.info(system)?.xen.clone(),
         generation: drbd.generation,
         module: drbd::module_version(system),
-        block_drbd: system.read(Path::new(BLOCK_DRBD)).is_ok(),
+        block_drbd: block_drbd_is_ours.is_some(),
+        block_drbd_is_ours,
         disable_sendpage: drbd
             .generation
             .filter(|g| *g == DrbdVersion::V84)

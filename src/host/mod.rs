@@ -17,6 +17,7 @@ mod domu_snapshot;
 mod drbd_state;
 mod health;
 pub mod hostname;
+pub(crate) mod hotplug_script;
 pub mod inspect;
 pub mod inventory;
 pub mod last_migration;

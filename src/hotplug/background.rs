@@ -3,10 +3,10 @@
 use crate::autostart::round;
 use crate::cli::block_drbd::BackgroundTask;
 use crate::core::autostart::hotplug::has_primary_peer;
+use crate::core::drbd::Role;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::snapshot::{CopyName, copy_name};
-use crate::core::status_file::MigrationState;
 use crate::host::context::Context;
 use crate::host::{actions, hostname, inspect, status_file};
 use crate::hotplug::reservation::{self, ReservedFor};
@@ -80,7 +80,8 @@ fn after_migration(
 ) -> Result<Flow, Message> {
     let system = context.system;
     let status_file = status_file::read(system, &hostname::host(system)?)?;
-    if status_file.row(domu).map(|row| row.state) != Some(MigrationState::Leaving) {
+    let row = status_file.row(domu);
+    if !row.is_some_and(|row| row.is_unfinished() && !row.state.comes()) {
         return Ok(Flow::Stop);
     }
     // `xl migrate` keeps the domU's lock until it ends.
@@ -97,7 +98,8 @@ fn after_migration(
     }
     for name in resources {
         // Without a Primary there, the domU may be rebooting here.
-        if host_state.drbd.shown(name).is_some_and(has_primary_peer) {
+        let replica = host_state.drbd.shown(name);
+        if replica.is_some_and(|r| r.role == Role::Primary && has_primary_peer(r)) {
             actions::demote(system, name)?;
             system.log(&format!("{name}: demoted, {domu} has migrated"));
         }

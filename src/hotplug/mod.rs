@@ -13,7 +13,6 @@ mod resource;
 
 use crate::cli::block_drbd::BlockDrbdVerb;
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::message::Message;
 use crate::core::names::join;
 use crate::host::context::Context;
 use crate::msg;
@@ -49,8 +48,9 @@ pub fn run(context: Context<'_>, verb: &BlockDrbdVerb) -> CommandResult<i32> {
     let Err(why) = work(context, path) else {
         return Ok(0);
     };
-    let line = one_line(&why);
-    system.log(&line);
+    system.log(&one_line(&why.english()));
+    // Every xl whose output this program reads runs in the C locale.
+    let line = one_line(&context.console.language().text(&why));
     system.end_programs_at(system.clock() + REPORT_LIMIT);
     if store::report_error(system, path, &line).is_err() {
         context.console.say(To::Err, &line);
@@ -59,7 +59,6 @@ pub fn run(context: Context<'_>, verb: &BlockDrbdVerb) -> CommandResult<i32> {
 }
 
 /// xenstore limits the size of a value.
-fn one_line(message: &Message) -> String {
-    let text = message.english();
+fn one_line(text: &str) -> String {
     shortened(&join(text.lines().map(str::trim), ". "), 500)
 }

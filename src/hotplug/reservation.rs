@@ -8,6 +8,7 @@ use crate::core::message::Message;
 use crate::core::names::ResourceName;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
+use crate::host::hotplug_script;
 use crate::hotplug::caller::{self, XlProcess};
 use crate::hotplug::resource::LockedResource;
 use crate::msg;
@@ -96,10 +97,8 @@ pub(super) fn make(
     all.retain(|old| !old.is_for(new.xl, new.minor));
     all.push(new);
     write(resource, &all)?;
-    let mut argv = vec!["block-drbd".to_string()];
-    argv.extend(context.common_options());
-    argv.extend(["release".to_string(), resource.name().to_string()]);
-    Ok(context.system.spawn_daemon(&argv)?)
+    let task = ["release".to_string(), resource.name().to_string()];
+    Ok(hotplug_script::spawn_task(context, task)?)
 }
 
 /// Ends the reservation of the calling toolstack. If that fails, the guest can run all the same.

@@ -13,7 +13,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::xen::Toolstack;
 use crate::drbd;
 use crate::host::context::Context;
-use crate::host::domu_lock;
+use crate::host::{domu_lock, hotplug_script};
 use crate::migration::progress::{self, Progress};
 use crate::migration::session::{self, Session};
 use crate::msg;
@@ -81,6 +81,7 @@ pub fn run<'a>(
     call.keeps_lock = Some(domu_lock::lock_name(domu));
     call.log = Some(format!("/run/xen-migrate/{domu}.log"));
 
+    hotplug_script::watch_migration(context, here);
     let mut monitor = TransferMonitor::new(context, here, progress);
     let output = watch(context, &call, &mut monitor);
     monitor.progress.end();

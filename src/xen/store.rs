@@ -86,8 +86,13 @@ pub fn domain_name(system: &dyn System, domid: u32) -> Result<Option<String>, Me
 
 /// The backends of all domains.
 pub fn list(system: &dyn System) -> Result<Vec<ListedBackend>, Message> {
-    let text = run(system, &Call::new("xenstore-ls", ["-f", "backend/vbd"]))?;
-    Ok(parse_list(&text))
+    let call = Call::new("xenstore-ls", ["-f", "backend/vbd"]);
+    let output = system.run(&call)?;
+    // The directory goes with the last backend.
+    if output.stderr.contains("(backend/vbd): No such file") {
+        return Ok(vec![]);
+    }
+    Ok(parse_list(&checked(&call, output)?))
 }
 
 /// Each line is `PATH/KEY = "VALUE"`.

@@ -46,16 +46,16 @@ impl DrbdUse {
         !matches!(self, DrbdUse::Plain(_) | DrbdUse::None)
     }
 
-    /// Why the hotplug script fails with this version of DRBD although the resource exists.
+    /// Why the hotplug script of drbd-utils fails with this version of DRBD although the resource exists.
     ///
-    /// `block-drbd` passes the name to `drbdadm role|primary`: 8.3 has no volumes, and 9 refuses
+    /// It passes the name to `drbdadm role|primary`: 8.3 has no volumes, and 9 refuses
     /// them there.
     pub fn objection(&self, generation: DrbdVersion) -> Option<&'static str> {
         match (self, generation) {
             (DrbdUse::ResourceVolume(..), DrbdVersion::V83) => Some("DRBD 8.3 knows no volumes"),
-            (DrbdUse::ResourceVolume(..), DrbdVersion::V9) => {
-                Some("drbdadm 9 takes whole resources only, so block-drbd fails with RES/VOLUME")
-            }
+            (DrbdUse::ResourceVolume(..), DrbdVersion::V9) => Some(
+                "the old block-drbd fails with RES/VOLUME on DRBD 9; run: xen-drbd replace-block-drbd",
+            ),
             _ => None,
         }
     }

@@ -2,13 +2,12 @@
 
 use crate::core::advice::Advice;
 use crate::core::drbd::DrbdVersion;
-use crate::core::health::{Finding, HostFacts, KeyState, Level};
-use crate::core::inventory::{Config, Health, Inventory};
+use crate::core::health::{Finding, HostFacts, KeyState, Level, hotplug};
+use crate::core::inventory::{Health, Inventory};
 use crate::core::locate::HostAnswer;
 use crate::core::message::Message;
 use crate::core::migrate_tab;
 use crate::core::names::{HostName, join};
-use crate::core::snapshot::Promoter;
 use crate::core::status_file;
 use crate::msg;
 
@@ -261,9 +260,6 @@ fn one_host(
     let what = msg!("xen-drbd-auto has crashed, a domU is still waiting");
     let advice = fix("xen-drbd-auto start");
     add(health.daemon_died, Level::Warning, "daemon", what, advice);
-    for (what, command) in inventory.configs.iter().filter_map(started_by_xendomains) {
-        add(true, Level::Warning, "auto", what, fix(&command));
-    }
     let what = msg!("/etc is read-only, so no migration can be recorded");
     let advice = fix("mount -o remount,rw /");
     add(health.read_only, Level::Fault, "read-only", what, advice);
@@ -280,35 +276,9 @@ fn one_host(
         what,
         Advice::Do(advice),
     );
-    let by_script = health.ends.iter().filter(|end| {
-        let mut disks = end.disks.iter();
-        disks.any(|d| d.resource.is_some() && d.promoter == Promoter::Script)
-    });
-    let domus = join(by_script.map(|end| &end.domu), ", ");
-    let is_wrong = !domus.is_empty() && !health.block_drbd;
-    let what = msg!(
-        "/etc/xen/scripts/block-drbd is missing, {} cannot start",
-        domus
-    );
-    let advice = Advice::Do(msg!("Copy it from the other host, or use phy: disks."));
-    add(is_wrong, Level::Fault, "block-drbd", what, advice);
+    hotplug::xendomains(facts, inventory, health, found);
+    hotplug::script(facts, inventory, health, found);
     for what in &inventory.unseen {
         found.push(Finding::fault(host, "seen", Message::plain(what), None));
     }
-}
-
-/// xendomains does not ask a peer before it starts what is in `/etc/xen/auto`.
-fn started_by_xendomains(config: &Config) -> Option<(Message, String)> {
-    let files = || std::iter::once(&config.path).chain(&config.also);
-    let auto = files().find(|file| file.starts_with("/etc/xen/auto/"))?;
-    let command = match files().any(|file| file.starts_with("/etc/xen/drbd-auto/")) {
-        true => format!("rm {auto}"),
-        false => format!("mv {auto} /etc/xen/drbd-auto/"),
-    };
-    let domu = &config.domu;
-    let what = msg!(
-        "xendomains starts {} at boot, even if a peer is running it",
-        domu
-    );
-    (!config.resources.is_empty()).then_some((what, command))
 }

@@ -1,12 +1,14 @@
 //! What `check` finds: everything that would prevent a migration, or make the next failure worse.
 //!
 //! * `host`: the key, the connection to each peer and back, versions, clocks, what starts at boot.
+//! * `hotplug`: the script for `drbd:` disks, and xendomains.
 //! * `disks`: DRBD's options, in drbd.conf and in force.
 //! * `domus`: each domU as if it were to migrate now ([`crate::core::migration::precheck`]).
 
 pub mod disks;
 pub mod domus;
 pub mod host;
+mod hotplug;
 
 use crate::core::advice::Advice;
 use crate::core::file_error::Fault;

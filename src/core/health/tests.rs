@@ -20,6 +20,7 @@ fn health_of(end: DomuSnapshot) -> Health {
         generation: Some(DrbdVersion::V84),
         module: Some("8.4.11".into()),
         block_drbd: true,
+        block_drbd_is_ours: Some(true),
         disable_sendpage: Some(true),
         resources,
         after_split_brain: vec![],
@@ -237,11 +238,13 @@ fn everything_that_can_be_wrong_is_reported() {
             f.there.unseen.push("drbd.conf: broken".into())
         }),
         ("even if a peer is running it", Level::Warning, |f| {
-            auto(f, &["/etc/xen/auto/web"])
+            auto(f, &["/etc/xen/auto/web"]);
+            f.health_here().block_drbd_is_ours = Some(false);
         }),
         ("xendomains starts web at boot", Level::Warning, |f| {
             auto(f, &[]);
             f.here.configs[0].path = "/etc/xen/auto/web".into();
+            f.health_here().block_drbd_is_ours = Some(false);
         }),
         ("was left enabled", Level::Warning, |f| {
             f.health_there().resources[0]

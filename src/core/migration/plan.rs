@@ -40,14 +40,17 @@ pub fn plan(here: &DomuSnapshot, there: Option<&DomuSnapshot>, migration: &Migra
     steps.extend(allow.map(Step::here));
     let mut checks = ReceiveChecks::default();
     if there.is_some() {
-        let promote = resources_with(here, |disk| disk.promoter == Promoter::Nobody);
         if here.toolstack == Toolstack::Xl && !migration.own_transport {
-            // DRBD 9 does not promote a resource that is opened only for reading (drbd.conf(5),
-            // `auto-promote`).
+            // DRBD 9 needs no promotion for a disk that is only read (drbd.conf(5), `auto-promote`).
+            // It would promote the others by itself, but then also demote them at each reboot.
             let is_promoted = |disk: &DiskSeen| disk.promoter != Promoter::Opening || disk.writable;
-            let primary = resources_with(here, is_promoted);
-            checks = ReceiveChecks { promote, primary };
+            let is_phy = |disk: &DiskSeen| disk.promoter != Promoter::Script;
+            checks = ReceiveChecks {
+                promote: resources_with(here, |disk| is_promoted(disk) && is_phy(disk)),
+                primary: resources_with(here, is_promoted),
+            };
         } else {
+            let promote = resources_with(here, |disk| disk.promoter == Promoter::Nobody);
             let promote = promote.into_iter().map(Action::Promote);
             steps.extend(promote.map(Step::there));
         }
@@ -145,7 +148,7 @@ mod tests {
         assert_eq!(
             send(&here),
             Some(Action::Send(ReceiveChecks {
-                promote: vec![],
+                promote: vec!["r0".parse().unwrap()],
                 primary: vec!["r0".parse().unwrap()]
             }))
         );

@@ -478,6 +478,10 @@ impl System for SimSystem<'_> {
     }
 
     fn spawn_daemon(&self, argv: &[String]) -> io::Result<()> {
+        if argv.first().is_some_and(|name| name == "block-drbd") {
+            self.lab.start_hotplug_task(&self.host, argv);
+            return Ok(());
+        }
         let what = format!("begin {}", argv.join(" "));
         let number = self.lab.begin(&self.host, self.pid, &what);
         match argv.first().is_some_and(|name| name == "xen-drbd-auto") {

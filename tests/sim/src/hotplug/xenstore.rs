@@ -62,5 +62,10 @@ pub(super) fn read(keys: &Keys, paths: &[String]) -> Printed {
 pub(super) fn list_backends(keys: &Keys) -> Printed {
     let backends = keys.iter().filter(|(key, _)| key.starts_with("backend/"));
     let lines = backends.map(|(key, value)| format!("{key} = \"{value}\"\n"));
-    Printed::ok(lines.collect::<String>())
+    let text: String = lines.collect();
+    if text.is_empty() {
+        let error = "xenstore-ls: xs_directory (backend/vbd): No such file or directory\n";
+        return Printed::fail(1, error);
+    }
+    Printed::ok(text)
 }

@@ -6,7 +6,8 @@ use crate::programs::{Ctx, Printed, drbd_text};
 use serde_json::Value;
 use xen_drbd::core::drbd::{Connection, DrbdVersion, Fencing};
 
-const USAGE_84: &str = "\nUSAGE: drbdsetup command device arguments options\n\nDevice is usually /dev/drbdX or /dev/drbd/X.\n\nCommands are:\n    primary             secondary           attach              \n    disk-options        detach              connect             \n    net-options         disconnect          resize              \n    resource-options    new-current-uuid    invalidate          \n    invalidate-remote   pause-sync          resume-sync         \n    suspend-io          resume-io           outdate             \n    verify              down                state               \n    role                sh-status           cstate              \n    dstate              show-gi             get-gi              \n    show                status              check-resize        \n    events              events2             wait-connect        \n    wait-sync           new-resource        new-minor           \n    del-minor           del-resource        \n\nTo get more details about a command issue 'drbdsetup help cmd'.\n\n";
+/// Of the usage that LINBIT's drbdsetup prints, the first line.
+const USAGE_84: &str = "\nUSAGE: drbdsetup command device arguments options\n";
 
 pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
     let generation = ctx.lab.with(|f| f.host(ctx.host).drbd);

@@ -1,0 +1,111 @@
+//! What attaches `drbd:` disks on a host, and what xendomains starts there.
+
+use crate::core::health::{Finding, HostFacts};
+use crate::core::inventory::{Config, Health, Inventory};
+use crate::core::message::Message;
+use crate::core::names::{ResourceName, join};
+use crate::core::snapshot::{DomuSnapshot, Promoter};
+use crate::msg;
+
+const REPLACE: &str = "xen-drbd replace-block-drbd";
+
+pub fn script(
+    facts: &HostFacts<'_>,
+    inventory: &Inventory,
+    health: &Health,
+    found: &mut Vec<Finding>,
+) {
+    let host = &inventory.host;
+    let has_script = |end: &&DomuSnapshot| attached_by_script(end).next().is_some();
+    let users: Vec<&DomuSnapshot> = health.ends.iter().filter(has_script).collect();
+    if users.is_empty() {
+        return;
+    }
+    let fix = facts.fix(host, REPLACE.to_string());
+    if !health.block_drbd {
+        let what = msg!(
+            "/etc/xen/scripts/block-drbd is missing, {} cannot start",
+            join(users.iter().map(|end| &end.domu), ", ")
+        );
+        found.push(Finding::fault(host, "block-drbd", what, fix));
+    } else if health.block_drbd_is_ours == Some(false) {
+        for what in risks_of_another_script(&users) {
+            found.push(Finding::warning(host, "block-drbd", what, fix.clone()));
+        }
+    }
+}
+
+fn attached_by_script(end: &DomuSnapshot) -> impl Iterator<Item = &ResourceName> {
+    let disks = end.disks.iter().filter(|d| d.promoter == Promoter::Script);
+    disks.filter_map(|disk| disk.resource.as_ref())
+}
+
+/// The script of drbd-utils promotes whenever DRBD lets it, and demotes at each reboot. So what
+/// can happen depends on drbd.conf.
+fn risks_of_another_script(users: &[&DomuSnapshot]) -> Vec<Message> {
+    let (mut stay_down, mut run_twice) = (Vec::new(), Vec::new());
+    for end in users {
+        let replicas = attached_by_script(end).filter_map(|name| end.replica(name));
+        let options: Vec<_> = replicas.map(|seen| &seen.configured.options).collect();
+        if options.iter().any(|o| o.fencing.guards()) {
+            stay_down.push(&end.domu);
+        }
+        if options
+            .iter()
+            .all(|o| o.two_primaries || !o.fencing.guards())
+        {
+            run_twice.push(&end.domu);
+        }
+    }
+    let mut risks = Vec::new();
+    if !stay_down.is_empty() {
+        risks.push(msg!(
+            "with the old block-drbd, {} cannot reboot while a peer is down",
+            join(stay_down, ", ")
+        ));
+    }
+    if !run_twice.is_empty() {
+        risks.push(msg!(
+            "with the old block-drbd, xl create can start a second copy of {}",
+            join(run_twice, ", ")
+        ));
+    }
+    risks
+}
+
+pub fn xendomains(
+    facts: &HostFacts<'_>,
+    inventory: &Inventory,
+    health: &Health,
+    found: &mut Vec<Finding>,
+) {
+    let host = &inventory.host;
+    for config in inventory.configs.iter().filter(|c| !c.resources.is_empty()) {
+        let Some(command) = move_out_of_auto(config) else {
+            continue;
+        };
+        let domu = &config.domu;
+        let mut ends = health.ends.iter().filter(|end| end.domu == *domu);
+        let has_script = ends.any(|end| attached_by_script(end).next().is_some());
+        let what = if has_script && health.block_drbd_is_ours == Some(true) {
+            msg!("xendomains does not start {} if a peer boots later", domu)
+        } else {
+            msg!(
+                "xendomains starts {} at boot, even if a peer is running it",
+                domu
+            )
+        };
+        let fix = facts.fix(host, command);
+        found.push(Finding::warning(host, "auto", what, fix));
+    }
+}
+
+/// `None` if the config is not in `/etc/xen/auto`.
+fn move_out_of_auto(config: &Config) -> Option<String> {
+    let files = || std::iter::once(&config.path).chain(&config.also);
+    let auto = files().find(|file| file.starts_with("/etc/xen/auto/"))?;
+    if files().any(|file| file.starts_with("/etc/xen/drbd-auto/")) {
+        return Some(format!("rm {auto}"));
+    }
+    Some(format!("mv {auto} /etc/xen/drbd-auto/"))
+}
