@@ -86,16 +86,10 @@ root_ssh() {
 }
 
 # It is booted anew, and DRBD connects.
-comes_up() { # a|b [option of up]
-	"$here/up" "$@" 9>&- || fail "dom0-$1 does not boot"
+comes_up() { # a|b
+	"$here/up" "$1" 9>&- || fail "dom0-$1 does not boot"
 	watch_beats "$1"
 	drbd_up || fail "DRBD does not connect"
-}
-
-# It has no dom0_mem until the next story.
-autoballoons() { # a|b
-	loses_power "$1"
-	comes_up "$1" --autoballoon
 }
 
 # Every login there ends with all its processes, as with KillUserProcesses=yes in logind.conf.

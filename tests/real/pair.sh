@@ -4,13 +4,41 @@
 # Takes back what a story did after root_ssh (guests.sh).
 USUAL_KEYS='if [ -d /root/.ssh.usual ]; then rm -rf /root/.ssh; mv /root/.ssh.usual /root/.ssh; fi'
 
+# Takes back old_script and timed_script (hotplug.sh).
+USUAL_SCRIPT='if [ -e /etc/xen/scripts/block-drbd.timed ]; then mv /etc/xen/scripts/block-drbd.timed /etc/xen/scripts/block-drbd; fi
+	[ -e /etc/xen/scripts/block-drbd.before-xen-drbd ] || xen-drbd replace-block-drbd'
+
+# The option of `up` for a Dom0 in the story that is played next. It has no dom0_mem if the story has the line `# Autoballoons: dom0-b`.
+memory_option() { # a|b
+	if grep -qx "# Autoballoons: dom0-$1" "$file"; then echo --autoballoon; fi
+}
+
+has_wanted_memory() { # a|b
+	local option=--autoballoon
+	if grep -q dom0_mem= "/proc/$(cat "$RUN/$1.pid")/cmdline"; then option=; fi
+	[ "$option" = "$(memory_option "$1")" ]
+}
+
+# Boots the Dom0s that are off, at the same time.
+power_on() { # [--fresh]
+	local host option pid pids=() code=0
+	for host in a b; do
+		! alive "$host" || continue
+		option=$(memory_option "$host")
+		"$here/up" "$@" ${option:+"$option"} "$host" 9>&- &
+		pids+=($!)
+	done
+	for pid in "${pids[@]}"; do wait "$pid" || code=1; done
+	return $code
+}
+
 # Boots what is off and puts everything on it. Ends with 77 where the program does not run there.
 start_pair() { # [--fresh]
 	local host fresh=$1
 	if [ -n "$fresh" ]; then "$here/down" 9>&-; fi
 	# What is off lost its power in the middle of something, at the end of the last run.
 	alive a || alive b || fresh=--fresh
-	"$here/up" ${fresh:+"$fresh"} 9>&- || return 1
+	power_on ${fresh:+"$fresh"} || return 1
 	together 'a b' 0 "$USUAL_KEYS"
 	for host in a b; do install_program "$host" || return $?; done
 	for host in a b; do make_key "$host" || return 1; done
@@ -23,7 +51,7 @@ install_program() { # a|b
 	dom0 "$1" 'if [ -e /usr/bin/xen-drbd ]; then dpkg -P xen-drbd; fi' </dev/null || return 1
 	dom0 "$1" 'mkdir -p /root/checkout/target/release && cat >/root/checkout/target/release/xen-drbd && chmod 755 /root/checkout/target/release/xen-drbd' <"$binary" || return 1
 	dom0 "$1" 'cat >/root/checkout/symlinks.sh' <"$top/symlinks.sh" || return 1
-	on "$1" 'sh /root/checkout/symlinks.sh'
+	on "$1" 'sh /root/checkout/symlinks.sh && xen-drbd replace-block-drbd'
 	[ "$rc" = 0 ] || return 1
 	keys_name "$1" /usr/local
 	on "$1" 'xen-migrate --version'
@@ -99,9 +127,9 @@ at_rest() {
 rest() {
 	local host
 	for host in a b; do
-		if alive "$host" && ! grep -q dom0_mem= "/proc/$(cat "$RUN/$host.pid")/cmdline"; then loses_power "$host"; fi
-		alive "$host" || "$here/up" "$host" 9>&- || return 1
+		if alive "$host" && ! has_wanted_memory "$host"; then loses_power "$host"; fi
 	done
+	power_on || return 1
 	# Both at the same time, with one call each: the pair that a judge leaves is at rest after this. The program is found by its words, for the
 	# kernel may have another name for it.
 	together 'a b' 0 '{
@@ -115,9 +143,10 @@ rest() {
 				for d in $left; do timeout 120 xl destroy "$d"; done
 				sleep 1
 			done
-			rm -f /var/log/xen/console/guest-* /srv/*.iso
+			rm -f /var/log/xen/console/guest-* /srv/*.iso /etc/xen/auto/*
+			'"$USUAL_SCRIPT"'
 			'"$USUAL_KEYS"'
-			sed -i "s/allow-two-primaries.*/allow-two-primaries no;/" /etc/drbd.d/r[01].res
+			sed -i "s/allow-two-primaries.*/allow-two-primaries no;/; /fencing/d" /etc/drbd.d/r[01].res
 			for r in r0 r1; do drbdadm secondary $r; drbdadm adjust $r; done
 			# Started by a boot it counts as active until it is stopped, also when it has long ended.
 			systemctl stop xen-drbd-auto.service

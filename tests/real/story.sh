@@ -540,6 +540,7 @@ figures_of() { # file
 			if (n["migration"]) line = n["migration"] ": " spread("migration")
 			if (n["change"]) line = line (line ? " · " : "beats ") spread("change")
 			if (n["both"]) line = line (line ? " · " : "both ") spread("both")
+			if (n["add-ours"]) line = line " · block-drbd add: ours " spread("add-ours") ", old " spread("add-old")
 			print line
 		}' "$1"
 }

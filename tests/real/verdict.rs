@@ -332,7 +332,14 @@ impl Run {
             folder: new_folder(name),
             limits: Vec::new(),
         };
-        for file in ["run", "lib.sh", "story.sh", "boot.sh", "guests.sh"] {
+        for file in [
+            "run",
+            "lib.sh",
+            "story.sh",
+            "boot.sh",
+            "guests.sh",
+            "hotplug.sh",
+        ] {
             run.write(file, &read(file));
         }
         run.write("pair.sh", PAIR);

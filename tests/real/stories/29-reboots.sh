@@ -1,15 +1,11 @@
-# The domU reboots while its standby still looks: for some seconds it is nowhere, and its standby leaves it alone
+# The domU reboots under the old block-drbd while its standby still looks: for some seconds it is nowhere, and its standby leaves it alone
 # shellcheck shell=bash disable=SC2154
+old_script a
 started_at_home
 quietly b 'rm -f /var/log/xen/xl-web.log*'
-quietly a 'xl domid web'
-before=$out
 on b 'xen-drbd-auto status'
 gives 0 "daemon: waiting"
-quietly a 'xl reboot web'
-[ "$rc" = 0 ] || fail "xl reboot: $out"
-until_on a "id=\$(xl domid web 2>/dev/null) && [ \"\$id\" != $before ]" || fail "it does not come back on dom0-a"
-lives_again a
+reboots_on a
 say "what dom0-b saw of it:"
 on b 'xen-drbd-auto explain web'
 gives 0 "may be rebooting on its peer"
