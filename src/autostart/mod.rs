@@ -3,6 +3,7 @@
 pub mod claim;
 pub mod create;
 pub mod metrics;
+pub mod pause;
 pub mod peers;
 pub mod poll;
 pub mod round;

@@ -7,7 +7,9 @@
 use crate::autostart::round::{self, Trigger};
 use crate::autostart::service;
 use crate::cli::xen_drbd_auto::StartOptions;
-use crate::core::autostart::history::{LONGEST_PAUSE, REBOOTS_WITHIN, SHORTEST_PAUSE};
+use crate::core::autostart::history::{
+    LONGEST_PAUSE, PRIMARY_FOR_GOOD, REBOOTS_WITHIN, SHORTEST_PAUSE,
+};
 use crate::core::drbd::Replica;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::names::{DomuName, ResourceName};
@@ -115,6 +117,9 @@ impl Daemon {
         let mut pause = random_pause(system);
         if round.history.awaits_a_reboot() {
             pause = pause.min(Duration::from_secs(REBOOTS_WITHIN));
+        }
+        if round.history.awaits_a_peers_start() {
+            pause = pause.min(Duration::from_secs(PRIMARY_FOR_GOOD));
         }
         if recover_now {
             pause = Duration::ZERO;

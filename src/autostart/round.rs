@@ -1,6 +1,7 @@
 //! One round: checks all domUs, starts those that are safe, and saves the results.
 
 use crate::autostart::claim::{self, Claim};
+use crate::autostart::pause::StartPause;
 use crate::autostart::peers::Peers;
 use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::autostart::history::{History, HistoryEntry, LookResult};
@@ -190,8 +191,8 @@ impl Round {
         self.save_error = autostart_files::save(system, &self.history).err();
     }
 
-    /// Decides about each domU, and creates those that are safe, as many in parallel as `--jobs`
-    /// allows.
+    /// Decides about each domU in the order of the file names, and creates those that are safe, as
+    /// many in parallel as `--jobs` allows.
     fn check_configs(
         &mut self,
         context: Context<'_>,
@@ -202,27 +203,41 @@ impl Round {
         let system = context.system;
         let mut claims = Vec::new();
         let peers = &mut Peers::default();
+        let pause = &mut StartPause::read(context);
         for (file, planned) in configs {
             let last = self.history.last(file);
             if !all && last.is_some_and(HistoryEntry::is_final) {
                 continue;
+            }
+            // Before the claim, so that no disk is Primary for nothing during the pause.
+            if let Ok(planned) = planned
+                && pause.is_set()
+                && let Decision::Claim(_) = decision(host_state, planned, &self.history, None)
+            {
+                pause.wait(context);
+                if system.stopping() {
+                    break;
+                }
             }
             match check_config(system, host_state, file, planned, &mut self.history, peers) {
                 Err(result) => self.add_result(context, file, planned.as_ref().ok(), result),
                 Ok(claim) => claims.push(claim),
             }
             if claims.len() >= usize::from(self.history.jobs).max(1) {
-                self.create(context, std::mem::take(&mut claims));
+                self.create(context, std::mem::take(&mut claims), pause);
             }
             if system.stopping() {
                 break;
             }
         }
-        self.create(context, claims);
+        self.create(context, claims, pause);
     }
 
-    fn create(&mut self, context: Context<'_>, claims: Vec<Claim<'_>>) {
+    fn create(&mut self, context: Context<'_>, claims: Vec<Claim<'_>>, pause: &mut StartPause) {
         for (planned, result) in claim::create(context.system, claims, &mut self.history) {
+            if matches!(result, LookResult::Started(_)) {
+                pause.note_start(context);
+            }
             let file = planned.file().unwrap_or(&planned.path);
             self.add_result(context, file, Some(planned), result);
         }

@@ -99,8 +99,12 @@ pub enum LookResult {
 }
 
 /// How many seconds a peer must have been Primary before this host assumes that it runs the domU.
-/// Until then it may be in the middle of a claim that is rolled back.
-const PRIMARY_FOR_GOOD: u64 = 600;
+/// Until then it may be in the middle of a claim that is rolled back. Afterwards, free disks mean
+/// that somebody has shut the domU down, and it is not started here.
+pub const PRIMARY_FOR_GOOD: u64 = 60;
+
+/// How many seconds a domU is watched that is in an odd state on another host.
+const ODD_FOR_GOOD: u64 = 600;
 
 /// How many seconds the disks of a domU must be Secondary everywhere after another host had them
 /// Primary. A domU that reboots there does not exist for a moment: its toolstack destroys it, waits
@@ -125,11 +129,14 @@ impl HistoryEntry {
         match &self.outcome {
             LookResult::Decided(Decision::Wait(_) | Decision::Claim(_))
             | LookResult::SteppedBack(_) => false,
+            LookResult::Decided(Decision::Ignored(seen)) if seen.well => {
+                self.stood >= PRIMARY_FOR_GOOD
+            }
             // That host may have just booted after a power failure, and may start the domU in a
             // moment.
             LookResult::Decided(
                 Decision::Ignored(_) | Decision::Migrated(LeftAlone { well: false, .. }),
-            ) => self.stood >= PRIMARY_FOR_GOOD,
+            ) => self.stood >= ODD_FOR_GOOD,
             LookResult::Decided(_) | LookResult::Started(_) | LookResult::Forced(_) => true,
         }
     }
@@ -288,6 +295,15 @@ impl History {
         self.rebooting.iter().any(waits)
     }
 
+    /// Whether a peer has not been Primary for [`PRIMARY_FOR_GOOD`] yet. DRBD sends no event when it
+    /// has.
+    pub fn awaits_a_peers_start(&self) -> bool {
+        let mut waiting = self.waiting().filter_map(|(_, domu)| domu.entries.last());
+        waiting.any(|last| {
+            matches!(&last.outcome, LookResult::Decided(Decision::Ignored(seen)) if seen.well)
+        })
+    }
+
     pub fn last(&self, file: &str) -> Option<&HistoryEntry> {
         self.domus.get(file)?.entries.last()
     }
@@ -409,11 +425,25 @@ mod tests {
     }
 
     #[test]
-    fn setting_the_clock_makes_no_decision_final() {
+    fn a_domu_that_has_run_on_a_peer_for_a_minute_is_left_to_it() {
+        let ignored = LookResult::Decided(Decision::Ignored(LeftAlone {
+            evidence: msg!("r0 is Primary there"),
+            well: true,
+        }));
+        let mut history = History::default();
+        for (now, waits) in [(1000, true), (1059, true), (1060, false)] {
+            history.note("web.cfg", Some("web"), Moment(now), ignored.clone());
+            assert_eq!(history.must_wait(), waits, "{now}");
+            assert_eq!(history.awaits_a_peers_start(), waits, "{now}");
+        }
+    }
+
+    #[test]
+    fn setting_the_clock_does_not_end_the_watch_over_two_primaries() {
         let ignored = || {
             LookResult::Decided(Decision::Ignored(LeftAlone {
-                evidence: msg!("r0 is Primary there"),
-                well: true,
+                evidence: msg!("r0 is Primary here and there"),
+                well: false,
             }))
         };
         let mut history = History::default();

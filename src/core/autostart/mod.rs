@@ -10,5 +10,6 @@ pub mod decide;
 pub mod elsewhere;
 pub mod history;
 pub mod hotplug;
+pub mod pause;
 
 pub use crate::core::autostart::decide::{Decision, DomuFacts, decide};
