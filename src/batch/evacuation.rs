@@ -19,7 +19,8 @@ use std::time::Duration;
 /// Between two looks at the hosts.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// How often a migration to one host may fail although nothing is seen to be in its way.
+/// How often a migration to one host may fail although nothing is seen to be in its way, and
+/// how often a look at this host may fail.
 const ATTEMPTS: u32 = 3;
 
 /// How often each migration has failed.
@@ -84,7 +85,7 @@ impl Run<'_> {
         let mut has_paused = false;
         let mut was_hopeless = false;
         while !context.stopping() {
-            let Some(candidates) = self.look_at_remaining(context)? else {
+            let Some(candidates) = self.look_patiently(context)? else {
                 break;
             };
             // A host that was not tried yet is better than a second attempt.
@@ -120,6 +121,17 @@ impl Run<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// A host that shuts down is busy, and one `xl list` that fails must not strand the rest.
+    fn look_patiently(&mut self, context: Context<'_>) -> CommandResult<Option<Candidates>> {
+        for _ in 1..ATTEMPTS {
+            match self.look_at_remaining(context) {
+                Err(_) if !context.stopping() => context.sleep(PAUSE),
+                result => return result,
+            };
+        }
+        self.look_at_remaining(context)
     }
 
     /// Recovers interrupted migrations, and looks at the domUs that still have to leave, if any.
