@@ -20,6 +20,9 @@ const SECOND: Duration = Duration::from_secs(1);
 /// A process that was asked to end is killed after this time.
 const GENTLY: Duration = Duration::from_secs(20);
 
+/// One `xl list` that fails is no reason to have the host fenced.
+const LIST_ATTEMPTS: u32 = 3;
+
 pub(super) fn stop(context: Context<'_>, resource: &Resource) -> CommandResult<()> {
     let system = context.system;
     let domu = &resource.domu;
@@ -124,7 +127,14 @@ fn disks_of(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName> {
 }
 
 fn copies(context: Context<'_>, domu: &DomuName) -> CommandResult<Vec<(CopyName, Domain)>> {
-    let Some((_, domains)) = monitor::domains(context.system, context.toolstack)? else {
+    let mut answer = monitor::domains(context.system, context.toolstack);
+    for _ in 1..LIST_ATTEMPTS {
+        if answer.is_err() {
+            context.system.sleep_uninterrupted(SECOND);
+            answer = monitor::domains(context.system, context.toolstack);
+        }
+    }
+    let Some((_, domains)) = answer? else {
         return Ok(vec![]);
     };
     let copy = |domain: Domain| Some((copy_name(domu, &domain.name)?, domain));
