@@ -37,10 +37,14 @@ impl Fault {
     /// `text` is the whole file. A long line is shortened around the place. Characters that would
     /// move a terminal's cursor are shown as `?`, because the file may be hostile.
     pub fn render(&self, path: &str, text: impl AsRef<[u8]>) -> String {
-        let mut out = format!("{}:{self}", printable(path));
         let line = (self.line as usize)
             .checked_sub(1)
             .and_then(|n| text.as_ref().split(|b| *b == b'\n').nth(n));
+        self.render_with(path, line)
+    }
+
+    fn render_with(&self, path: &str, line: Option<&[u8]>) -> String {
+        let mut out = format!("{}:{self}", printable(path));
         let Some(line) = line.filter(|line| !line.trim_ascii().is_empty()) else {
             return out;
         };
@@ -73,6 +77,20 @@ impl fmt::Display for Fault {
         }
         Ok(())
     }
+}
+
+/// [`Fault::render`] for each fault, with one pass over the file.
+pub fn render_all(faults: &[Fault], path: &str, text: &str) -> Vec<String> {
+    let lines: Vec<&str> = text.split('\n').collect();
+    faults
+        .iter()
+        .map(|fault| {
+            let line = (fault.line as usize)
+                .checked_sub(1)
+                .and_then(|n| lines.get(n));
+            fault.render_with(path, line.map(|line| line.as_bytes()))
+        })
+        .collect()
 }
 
 pub fn in_order(faults: &mut [Fault]) {

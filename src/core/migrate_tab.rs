@@ -1,18 +1,25 @@
 //! The table, `/etc/xen/migrate-tab.txt`: which domU may migrate to which host. The admin writes
 //! it; this program only reads it.
 //!
-//! Like fstab: `domU  host[,host…]  options…`, with spaces or tabs between the columns. `#` begins
-//! a comment line. All faults are reported at once, each with its place. An entry with a fault is
-//! ignored, the others are used.
+//! Like fstab: `domU  host[,host…]  options…`, with spaces or tabs between the columns. A word that
+//! begins with `#` begins a comment. All faults are reported at once, each with its place. An entry
+//! with a fault is ignored, the others are used.
 
 use crate::core::advice::Advice;
 use crate::core::file_error::{self, Fault};
 use crate::core::names::{DomuName, HostName};
 use crate::core::plain_text;
 use crate::core::similar::did_you_mean;
+use std::collections::BTreeMap;
 
 /// Relative to the root directory.
 pub const PATH: &str = "/etc/xen/migrate-tab.txt";
+
+/// The most entries of the table, and of the state file.
+pub const MOST_ENTRIES: usize = 2000;
+
+/// The most hosts of one entry.
+const MOST_HOSTS: usize = 100;
 
 /// An entry without a fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,13 +108,11 @@ pub fn parse(text: &str) -> Table {
     };
     for (index, line) in text.lines().enumerate() {
         let number = index as u32 + 1;
+        let line = without_comment(line);
         let words = plain_text::words(line);
         let Some(&(_, first)) = words.first() else {
             continue;
         };
-        if first.starts_with('#') {
-            continue;
-        }
         match row(&words, number, line) {
             Ok(entry) => table.entries.push(entry),
             Err(faults) => {
@@ -119,6 +124,26 @@ pub fn parse(text: &str) -> Table {
     refuse_duplicates(&mut table);
     file_error::in_order(&mut table.faults);
     table
+}
+
+/// Whether the table, or the state file, has more than [`MOST_ENTRIES`] entries.
+pub fn is_too_long(text: &str) -> bool {
+    text.lines()
+        .map(str::trim_start)
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        .nth(MOST_ENTRIES)
+        .is_some()
+}
+
+fn without_comment(line: &str) -> &str {
+    let begins_word = |at: &usize| {
+        line[..*at]
+            .chars()
+            .next_back()
+            .is_none_or(char::is_whitespace)
+    };
+    let comment = line.match_indices('#').map(|(at, _)| at).find(begins_word);
+    &line[..comment.unwrap_or(line.len())]
 }
 
 fn row(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntry, Vec<Fault>> {
@@ -139,14 +164,10 @@ fn row(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntry, Vec<F
         if word.chars().any(char::is_control) {
             let what = format!("the option {word:?} contains a control character");
             fault(column, what, "options of `xl migrate` or `xm migrate`");
-        } else if word.starts_with('#') {
-            let expected = "comments on lines of their own, with # first";
-            fault(column, "a comment cannot follow a row".into(), expected);
             break;
-        } else {
-            options.push(word.to_string());
-            columns.push(column);
         }
+        options.push(word.to_string());
+        columns.push(column);
     }
     match domu {
         Ok(domu) if faults.is_empty() => Ok(TableEntry {
@@ -178,13 +199,18 @@ fn hosts<'a>(
     // `a, b` and `a ,b` are one list.
     let goes_on = |pair: &[(u32, &str)]| {
         let (this, next) = (pair[0].1, pair[1].1);
-        next.starts_with(',') || (this.ends_with(',') && !next.starts_with(['-', '#']))
+        next.starts_with(',') || (this.ends_with(',') && !next.starts_with('-'))
     };
     let end = 2 + words[1..].windows(2).take_while(|p| goes_on(p)).count();
     let (last, word) = words[end - 1];
     let length = last - column + word.chars().count() as u32;
     let list = text.chars().skip(column as usize - 1);
     let list: String = list.take(length as usize).collect();
+    if list.split(',').nth(MOST_HOSTS).is_some() {
+        let expected = format!("{MOST_HOSTS} at most");
+        fault(column, "too many hosts".into(), &expected);
+        return (vec![], &[]);
+    }
     let mut hosts: Vec<(u32, HostName)> = Vec::new();
     let mut next = column;
     for word in list.split(',') {
@@ -211,18 +237,19 @@ fn hosts<'a>(
 /// If a domU has two entries, neither is used: it is not known which one is meant.
 fn refuse_duplicates(table: &mut Table) {
     let entries = std::mem::take(&mut table.entries);
+    let mut lines: BTreeMap<&DomuName, Vec<u32>> = BTreeMap::new();
     for entry in &entries {
-        match entries
-            .iter()
-            .find(|other| other.domu == entry.domu && other.line != entry.line)
-        {
+        lines.entry(&entry.domu).or_default().push(entry.line);
+    }
+    for entry in &entries {
+        match lines[&entry.domu].iter().find(|line| **line != entry.line) {
             None => table.entries.push(entry.clone()),
             Some(other) => {
                 table.faulty.push((entry.domu.to_string(), entry.line));
                 table.faults.push(Fault::new(
                     entry.line,
                     1,
-                    format!("{} has another entry on line {}", entry.domu, other.line),
+                    format!("{} has another entry on line {}", entry.domu, other),
                     "one entry for each domU, with its hosts as host1,host2",
                 ));
             }
@@ -273,12 +300,43 @@ mod tests {
         assert_eq!(places("-x alpha\nweb al;pha --live\n"), [(1, 1), (2, 5)]);
         assert_eq!(places("  web   a,,b"), [(1, 11)]);
         assert_eq!(places("web a,-b,a"), [(1, 7), (1, 10)]);
-        assert_eq!(places("web a --live # here"), [(1, 14)]);
+        assert_eq!(places("web # a"), [(1, 4)]);
+        assert_eq!(places("web a#b"), [(1, 5)]);
         assert_eq!(places("web a, --live"), [(1, 7)]);
         assert_eq!(places("web a, b;c"), [(1, 8)]);
         assert_eq!(places("ALL a"), [(1, 1)]);
         assert_eq!(places("web a,192.0.2.2"), [(1, 7)]);
         assert_eq!(places("web a --x\u{7}"), [(1, 7)]);
+    }
+
+    #[test]
+    fn a_comment_may_follow_an_entry() {
+        for line in [
+            "web a,b --live # the shop, --paused",
+            "web a, b\t--live\t#shop",
+            " # no entry\nweb a,b --live #",
+        ] {
+            let table = parse(line);
+            assert_eq!(table.faults, [], "{line}");
+            assert_eq!(table.entries[0].hosts.len(), 2, "{line}");
+            assert_eq!(table.entries[0].options, ["--live"], "{line}");
+        }
+        assert_eq!(parse("web a # b").entries[0].hosts.len(), 1);
+        assert_eq!(parse("web a -C /x#1").entries[0].options, ["-C", "/x#1"]);
+    }
+
+    #[test]
+    fn the_limits_count_entries_and_hosts() {
+        let full = "web a\n# a comment\n\n".repeat(MOST_ENTRIES);
+        assert!(!is_too_long(&full));
+        assert!(is_too_long(&format!("{full}mail a")));
+
+        let entry = |hosts: usize| {
+            let names: Vec<String> = (0..hosts).map(|n| format!("h{n}")).collect();
+            parse(&format!("web {}", names.join(",")))
+        };
+        assert_eq!(entry(MOST_HOSTS).faults, []);
+        assert_eq!(entry(MOST_HOSTS + 1).faults[0].expected, "100 at most");
     }
 
     #[test]

@@ -10,6 +10,7 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -263,6 +264,7 @@ pub fn parse(text: &str) -> Result<StatusFile, Vec<Fault>> {
     let mut count = None;
     let mut faults = Vec::new();
     let mut last = 1;
+    let mut domus = BTreeSet::new();
     for (line, number) in text.lines().zip(1..) {
         if !line.trim().is_empty() {
             last = number;
@@ -288,7 +290,7 @@ pub fn parse(text: &str) -> Result<StatusFile, Vec<Fault>> {
             }
         } else if !line.trim().is_empty() {
             match row(line) {
-                Some(row) if status_file.row(&row.domu).is_some() => {
+                Some(row) if !domus.insert(row.domu.clone()) => {
                     fault("the domU is listed twice", "one row for each domU");
                 }
                 Some(row) => status_file.rows.push(row),

@@ -9,6 +9,7 @@ use crate::core::xen::Toolstack;
 use crate::host::domu_configs::{ConfigText, FOLDERS};
 use crate::host::inspect::HostState;
 use crate::system::System;
+use std::io::ErrorKind;
 use std::path::Path;
 
 /// The config file of a domU, and the disks in it.
@@ -26,7 +27,7 @@ impl HostState {
             return (Some(config), disks);
         }
         let mut broken: Option<ConfigSeen> = None;
-        for path in config_paths(system, &[domu]) {
+        for path in self.paths_to_search(system, domu) {
             match self.config_in(system, &path, domu) {
                 Ok(Some((config, disks))) => return (Some(config), disks),
                 Err(why) if broken.is_none() && stem(&path) == domu.as_str() => {
@@ -40,6 +41,29 @@ impl HostState {
             }
         }
         (broken, Vec::new())
+    }
+
+    /// If all configs were read and none defines the domU, only a file with its name is left to try.
+    /// Otherwise every entry without a config would open all the files again.
+    fn paths_to_search(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
+        let configs = self.all_configs.get();
+        if configs.is_none_or(|configs| configs.iter().any(|config| config.domu == *domu)) {
+            return config_paths(system, &[domu]);
+        }
+        let is_missing = |path: &String| {
+            system
+                .read(Path::new(path))
+                .is_err_and(|why| why.kind() == ErrorKind::NotFound)
+        };
+        let is_named = FOLDERS
+            .iter()
+            .flat_map(|folder| ["", ".cfg", ".conf"].map(|end| format!("{folder}/{domu}{end}")))
+            .any(|path| !is_missing(&path));
+        if is_named {
+            config_paths(system, &[domu])
+        } else {
+            Vec::new()
+        }
     }
 
     /// The file with the name of a domU, if it was not read before.

@@ -1,7 +1,7 @@
 //! Reads the table of this host, `/etc/xen/migrate-tab.txt`.
 
 use crate::core::advice::Advice;
-use crate::core::migrate_tab::{self, Table};
+use crate::core::migrate_tab::{self, MOST_ENTRIES, Table};
 use crate::core::names::HostName;
 use crate::core::plain_text;
 use crate::host::inspect::LookError;
@@ -17,11 +17,26 @@ pub fn meant_host(system: &dyn System, typed: &HostName) -> Option<Advice> {
 /// A missing table is empty. Entries with errors are left out, and listed in `faults`.
 pub fn read(system: &dyn System) -> Result<Table, LookError> {
     match system.read(Path::new(migrate_tab::PATH)) {
-        Ok(bytes) => Ok(migrate_tab::parse(&plain_text::read(&bytes))),
+        Ok(bytes) => {
+            let text = plain_text::read(&bytes);
+            check_length(migrate_tab::PATH, &text)?;
+            Ok(migrate_tab::parse(&text))
+        }
         Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(Table {
             missing: true,
             ..Table::default()
         }),
         Err(why) => Err(LookError::unreadable(migrate_tab::PATH, &why)),
     }
+}
+
+/// Refuses a table, or a state file, with too many entries.
+pub(super) fn check_length(path: &str, text: &str) -> Result<(), LookError> {
+    if migrate_tab::is_too_long(text) {
+        return Err(LookError::Faulty {
+            why: format!("{path}: too many entries, the limit is {MOST_ENTRIES}"),
+            advice: format!("See: wc -l {path}"),
+        });
+    }
+    Ok(())
 }

@@ -1,11 +1,12 @@
 //! Reads the state file of this host, `/etc/xen/migrate-status.txt`, and changes it under a lock.
 
+use crate::core::migrate_tab::MOST_ENTRIES;
 use crate::core::names::HostName;
-use crate::core::plain_text;
 use crate::core::status_file::{self, COPY, PATH, StatusFile};
+use crate::core::{file_error, plain_text};
 use crate::host::brief_lock::brief_lock;
 use crate::host::inspect::LookError;
-use crate::host::{hostname, shutdown_mark};
+use crate::host::{hostname, migrate_tab, shutdown_mark};
 use crate::system::System;
 use std::io;
 use std::path::Path;
@@ -85,8 +86,9 @@ fn read_file(system: &dyn System, path: &str) -> Result<Option<StatusFile>, Look
         Err(why) => return Err(LookError::unreadable(path, &why)),
     };
     let text = plain_text::read(&bytes);
+    migrate_tab::check_length(path, &text)?;
     status_file::parse(&text).map(Some).map_err(|faults| {
-        let faults: Vec<String> = faults.iter().map(|f| f.render(path, &text)).collect();
+        let faults = file_error::render_all(&faults, path, &text);
         let advice = "Correct the file, or move it away and run xen-migrate status --fleet";
         LookError::Faulty {
             why: faults.join("\n"),
@@ -126,6 +128,11 @@ fn locked(
     let Some(mut status_file) = change(&us)? else {
         return Ok(());
     };
+    // A longer file could not be read again.
+    if status_file.rows.len() > MOST_ENTRIES {
+        let why = format!("too many entries, the limit is {MOST_ENTRIES}");
+        return Err(LookError::Unwritable(why));
+    }
     status_file.of = Some(us);
     write(system, &status_file.to_text()).map_err(|why| LookError::Unwritable(why.to_string()))
 }

@@ -7,6 +7,7 @@ use sim::{Action, DiskForm, Lab, Quirk, Ran, When};
 use std::io;
 use xen_drbd::applets;
 use xen_drbd::core::drbd::DrbdVersion;
+use xen_drbd::core::migrate_tab::MOST_ENTRIES;
 use xen_drbd::core::protocol;
 use xen_drbd::core::xen::Toolstack;
 use xen_drbd::host::context::Environment;
@@ -168,6 +169,42 @@ fn the_picture_stands_still_while_time_passes_and_sees_every_change() {
 // The table.
 
 #[test]
+fn a_table_or_state_file_above_the_limit_is_refused_with_the_limit() {
+    let entries = |rest: &str| -> String {
+        (0..=MOST_ENTRIES)
+            .map(|n| format!("guest-{n} {rest}\n"))
+            .collect()
+    };
+    for (path, text) in [
+        (TABLE, entries("dom0-beta")),
+        (STATE_FILE, entries("away dom0-beta 2026-01-01T00:00:00Z")),
+    ] {
+        let lab = pair();
+        lab.put(A, path, &text);
+        let says = [path, "the limit is 2000"];
+        refused(&lab, A, &["xen-migrate", "status"], 2, &says);
+        refused(&lab, A, &["xen-migrate", "migrate", "web"], 2, &says);
+    }
+}
+
+#[test]
+fn a_full_state_file_is_read_and_does_not_grow() {
+    let lab = pair();
+    let text: String = (0..MOST_ENTRIES)
+        .map(|n| format!("guest-{n} away dom0-beta 2026-01-01T00:00:00Z\n"))
+        .collect();
+    lab.put(A, STATE_FILE, &text);
+    let ran = migrate(&lab);
+    assert!(
+        ran.code != 0 && ran.err.contains("limit is 2000"),
+        "{}",
+        ran.err
+    );
+    assert_eq!(lab.file(A, STATE_FILE), Some(text));
+    assert_eq!(lab.runs_on("web"), [A]);
+}
+
+#[test]
 fn faults_of_the_table_are_told_with_line_and_column_all_at_once() {
     for (row, place, says) in [
         ("mail", ":3:5:", "there is no second column"),
@@ -178,7 +215,7 @@ fn faults_of_the_table_are_told_with_line_and_column_all_at_once() {
         ("mail -oProxyCommand=id", ":3:6:", "-oProxyCommand=id"),
         ("mail dom0-beta,,dom0-gamma", ":3:16:", "host name"),
         ("mail dom0-beta,dom0-beta", ":3:16:", "twice"),
-        ("mail dom0-beta --live # to there", ":3:23:", "comment"),
+        ("mail # dom0-beta", ":3:5:", "there is no second column"),
         ("ALL dom0-beta", ":3:1:", "ALL"),
         ("1000 dom0-beta", ":3:1:", "1000"),
         ("mail dom0-beta --live\x1b[2J", ":3:16:", "control"),
