@@ -14,7 +14,7 @@ use crate::core::drbd::DrbdVersion;
 use crate::core::message::Message;
 use crate::core::migration::authorize::permit;
 use crate::core::migration::receive_checks;
-use crate::core::names::{HostName, ResourceName};
+use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::{Coming, REFUSAL};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::StatusRow;
@@ -24,7 +24,7 @@ use crate::host::context::Context;
 use crate::host::inspect::{self, DrbdState};
 use crate::host::{domu_lock, hostname, maintenance, status_file};
 use crate::msg;
-use crate::system::{Call, ExitStatus, Flow, Input, LockError, LockGuard, StreamStage, To};
+use crate::system::{Call, ExitStatus, Flow, Input, LockError, LockGuard, StreamStage, System, To};
 use std::time::Duration;
 
 /// DRBD 9 promotes when the block backend opens the device, which may be some time after `xl` has
@@ -89,7 +89,7 @@ fn admit<'a>(
     })?;
     // An earlier transfer may have written the row until it released the lock.
     let row = expected_row()?;
-    // The mark of an earlier transfer under the same row ([`Receiver::note_never_ran`]).
+    // The mark of an earlier transfer under the same row ([`Leftovers::note_never_ran`]).
     if row.never {
         let never = false;
         status_file::update(system, |file| file.put(StatusRow { never, ..row }))?;
@@ -145,7 +145,13 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, words: &[Stri
     // `xl` also exits with 0 after it was not given permission to run the domU and has destroyed its
     // copy (`xl_migrate.c`, `migrate_receive`).
     if let Some(receiver) = receiver.filter(|receiver| code != 0 || receiver.never_ran) {
-        receiver.clean_up();
+        let leftovers = Leftovers {
+            domu: receiver.coming.domu.clone(),
+            peer: receiver.peer.clone(),
+            promoted: receiver.promoted.clone(),
+            never_ran: receiver.never_ran,
+        };
+        leftovers.clean_up(context);
     }
     code
 }
@@ -260,25 +266,40 @@ impl Receiver<'_> {
             .ok_or_else(|| unknown(name))
     }
 
+    fn log(&self, text: &str) {
+        log(self.context.system, text);
+    }
+}
+
+/// What a migration to this host has done before it failed.
+pub struct Leftovers {
+    pub domu: DomuName,
+    pub peer: HostName,
+    pub promoted: Vec<ResourceName>,
+    /// As [`Receiver::never_ran`].
+    pub never_ran: bool,
+}
+
+impl Leftovers {
     /// After a migration that failed, demotes the disks at once: if the link were cut now, a second
     /// Primary would cause a split brain. If a copy of the domU is left here, `recover` on the
     /// source demotes them.
-    fn clean_up(self) {
+    pub fn clean_up(self, context: Context<'_>) {
         if self.promoted.is_empty() && !self.never_ran {
             return;
         }
-        let (system, domu) = (self.context.system, &self.coming.domu);
-        let here = inspect::host_state(system, self.context.toolstack)
+        let (system, domu) = (context.system, &self.domu);
+        let here = inspect::host_state(system, context.toolstack)
             .and_then(|host_state| host_state.end(system, domu, &self.promoted, false))
             .map_err(Message::from);
         let is_gone = |here: &DomuSnapshot| here.copies.is_empty() && here.unseen.is_empty();
         if self.never_ran && here.as_ref().is_ok_and(is_gone) {
-            self.note_never_ran();
+            self.note_never_ran(system);
         }
         let cause = Cause {
             domu: domu.clone(),
             peer: self.peer.clone(),
-            toolstack: self.context.toolstack,
+            toolstack: context.toolstack,
             drbd: None,
             replicas: vec![],
         };
@@ -288,32 +309,38 @@ impl Receiver<'_> {
             let done = here
                 .and_then(|here| permit(&action, here, &self.peer))
                 .and_then(|()| actions::act(system, &cause, &action));
-            self.log(&match done {
-                Ok(()) => format!("{action}, for {domu} did not stay"),
-                Err(why) => format!("{action}: {}; the sender settles it", why.english()),
-            });
+            log(
+                system,
+                &match done {
+                    Ok(()) => format!("{action}, for {domu} did not stay"),
+                    Err(why) => format!("{action}: {}; the sender settles it", why.english()),
+                },
+            );
         }
     }
 
     /// Marks in the state file that the domU never ran here. The source cannot know that if the
     /// connection was lost, and may resume its own copy only then.
-    fn note_never_ran(&self) {
-        let domu = &self.coming.domu;
-        let noted = status_file::update(self.context.system, |status_file| {
+    fn note_never_ran(&self, system: &dyn System) {
+        let domu = &self.domu;
+        let noted = status_file::update(system, |status_file| {
             let is_its = |row: &&StatusRow| row.state.in_flight() && row.host.same_host(&self.peer);
             if let Some(row) = status_file.row(domu).filter(is_its).cloned() {
                 status_file.put(StatusRow { never: true, ..row });
             }
         });
-        self.log(&match noted {
-            Ok(()) => format!("{domu} has ended here before it was allowed to run"),
-            Err(why) => format!("{domu} never ran here, which could not be noted: {why}"),
-        });
+        log(
+            system,
+            &match noted {
+                Ok(()) => format!("{domu} has ended here before it was allowed to run"),
+                Err(why) => format!("{domu} never ran here, which could not be noted: {why}"),
+            },
+        );
     }
+}
 
-    fn log(&self, text: &str) {
-        self.context.system.log(&format!("migrate2: {text}"));
-    }
+fn log(system: &dyn System, text: &str) {
+    system.log(&format!("migrate2: {text}"));
 }
 
 fn not_up(name: &ResourceName) -> Message {

@@ -31,6 +31,10 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 use thiserror::Error;
 
+/// How long a receiver waits for a sender that has lost its power or its link. TCP alone would take
+/// two hours. A sender that lives gives up after two minutes without progress.
+pub const SENDER_SILENCE: Duration = Duration::from_secs(180);
+
 /// A Dom0, as this program sees and changes it.
 ///
 /// Paths are absolute (`/etc/xen/…`); a system may put a root folder in front of them.
@@ -83,7 +87,8 @@ pub trait System {
     /// The stream waits at each [`StreamStage`] until `gate` has answered. [`Flow::Stop`] closes
     /// both streams of xl, and so does the end of the memory stream: xl then destroys its copy of
     /// the domU. Answers that the sender no longer reads are discarded, because an xl that cannot
-    /// write its report leaves the copy behind (`xl_migrate.c`, `migrate_receive`).
+    /// write its report leaves the copy behind (`xl_migrate.c`, `migrate_receive`). The stream
+    /// also ends when the sender has been silent for [`SENDER_SILENCE`].
     fn relay(
         &self,
         call: &Call,

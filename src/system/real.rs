@@ -330,6 +330,8 @@ pub(crate) struct Timeouts {
     pub(crate) watched_term: Duration,
     /// How long taking a lock is tried before the lock counts as held.
     pub(crate) lock: Duration,
+    /// How long a relay waits for the sender.
+    pub(crate) sender: Duration,
 }
 
 impl Default for Timeouts {
@@ -342,6 +344,7 @@ impl Default for Timeouts {
             resume: Duration::from_secs(20),
             watched_term: Duration::from_secs(10),
             lock: Duration::from_millis(200),
+            sender: super::SENDER_SILENCE,
         }
     }
 }

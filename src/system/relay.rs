@@ -8,7 +8,7 @@ use crate::core::migration::stream::{Mark, Stream};
 use crate::system::process;
 use crate::system::real::{RealSystem, now};
 use crate::system::signals::is_readable;
-use crate::system::{Call, CallError, Flow, Output, StreamStage};
+use crate::system::{Call, CallError, Flow, Output, StreamStage, System};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::pipe::{SpliceFlags, fcntl_setpipe_size, splice};
@@ -17,6 +17,7 @@ use std::io::{self, Read, Write};
 use std::iter;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::process::{ChildStdin, ChildStdout, Stdio};
+use std::time::Duration;
 
 /// The size of the pipe to xl, and how much is moved at once. A pipe has 64 KiB, so without this
 /// either side would wait for the other more often.
@@ -54,20 +55,33 @@ pub(crate) fn relay_between(
         to: answers,
         next: ReceiverAnswer::Banner,
     };
+    let mut last_heard = now();
     let status = loop {
-        let [has_memory, has_answer, has_ended] = wait_for([
+        // While xl takes nothing, as when it receives another domU first, the sender has to wait.
+        let is_senders_turn = memory.as_ref().is_some_and(|it| it.room != Room::Wanted);
+        let patience = real.timeouts.sender.saturating_sub(now() - last_heard);
+        let fds = [
             memory.as_ref().map(MemoryStream::waits_for),
             answers
                 .from
                 .as_ref()
                 .map(|from| (from.as_fd(), PollFlags::IN)),
             exit.as_ref().map(|exit| (exit.as_fd(), PollFlags::IN)),
-        ]);
+        ];
+        let [has_memory, has_answer, has_ended] =
+            wait_for(fds, is_senders_turn.then_some(patience));
         if has_answer && answers.copy(gate) == Flow::Stop {
             memory = None;
         }
         if has_memory && memory.as_mut().is_some_and(|it| it.copy(gate).is_none()) {
             // This closes xl's standard input.
+            memory = None;
+        }
+        if has_memory || has_answer {
+            last_heard = now();
+        } else if is_senders_turn && patience.is_zero() {
+            real.log("migrate2: the sender has gone silent, ending the migration");
+            answers.next = ReceiverAnswer::Discarded;
             memory = None;
         }
         if (has_ended || exit.is_none())
@@ -89,16 +103,20 @@ pub(crate) fn relay_between(
 }
 
 /// Waits for one of these, and tells which are ready or closed.
-fn wait_for<const N: usize>(fds: [Option<(BorrowedFd<'_>, PollFlags)>; N]) -> [bool; N] {
+fn wait_for<const N: usize>(
+    fds: [Option<(BorrowedFd<'_>, PollFlags)>; N],
+    limit: Option<Duration>,
+) -> [bool; N] {
     let polled = fds.iter().flatten();
     let mut polled: Vec<PollFd<'_>> = polled
         .map(|(fd, flags)| PollFd::from_borrowed_fd(*fd, *flags))
         .collect();
     // Without a pidfd nothing tells that xl has ended.
     let timeout = match fds.last() {
-        Some(None) => Timespec::try_from(process::POLL).ok(),
-        _ => None,
+        Some(None) => Some(process::POLL),
+        _ => limit,
     };
+    let timeout = timeout.and_then(|timeout| Timespec::try_from(timeout).ok());
     let is_done = poll(&mut polled, timeout.as_ref()).is_ok();
     let mut polled = polled.iter();
     fds.map(|fd| {

@@ -271,7 +271,11 @@ impl BothHosts<'_> {
             // No copy can go on.
             (Some((copy, is)), None, None, _) => stayed(here, copy, is),
             // The incoming copy has never run, but that on the source may have run on after it was
-            // made: its memory may be older than the disk.
+            // made: its memory may be older than the disk. So it is of no use.
+            (None, None, None, Some((copy, Is::Paused))) if is_expected => {
+                let (called, id) = (CopyName::Incoming, copy.domain.id);
+                first(here, Step::there(Action::Destroy { called, id }))
+            }
             (None, None, None, Some((copy, _))) => {
                 let host = &there.host;
                 let what = msg!("{} is stopped; {} has a part of its memory", domu, host);

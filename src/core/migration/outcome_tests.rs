@@ -132,7 +132,10 @@ fn options_are_restored_beside_a_stopped_copy_unless_both_hosts_are_primary() {
         there.copies.push(copy(CopyName::Incoming, "--p---"));
         (here, there)
     };
-    let (here, there) = both_secondary();
+    let (here, mut there) = both_secondary();
+    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
+    assert_eq!(words(&s.steps), ["There: destroy-incoming=7"]);
+    there.copies = vec![copy(CopyName::Incoming, "---sc-")];
     let s = settle(&here, PeerView::Seen(&there), &migration(), false);
     assert!(matches!(s.ending, Outcome::Nowhere(_)));
     assert_eq!(words(&s.steps), ["There: close=r0", "Here: close=r0"]);
@@ -505,9 +508,11 @@ fn assert_safe(here: &DomuSnapshot, there: &DomuSnapshot, s: &Settlement) {
             }
             (Side::There, Action::Destroy { called, .. }) => {
                 assert_eq!(*called, CopyName::Incoming);
+                // Without a copy on the source nothing shows that this one is complete and recent.
+                let is_of_no_use = here.copies.iter().all(|c| c.domain.state.dying);
+                let source = here.copy(CopyName::Plain);
                 assert!(
-                    here.copy(CopyName::Plain)
-                        .is_some_and(|c| !c.domain.state.dying),
+                    is_of_no_use || source.is_some_and(|c| !c.domain.state.dying),
                     "destroys the last copy: {}",
                     case()
                 );

@@ -38,6 +38,7 @@ fn with_short_timeouts(root: &Path) -> RealSystem {
         watched_term: Duration::from_millis(100),
         kill: Duration::from_secs(60),
         lock: Duration::from_millis(40),
+        ..Timeouts::default()
     };
     real
 }

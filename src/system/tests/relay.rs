@@ -131,6 +131,37 @@ fn what_is_stopped_when_complete_never_gets_its_last_byte() {
 }
 
 #[test]
+fn a_sender_that_goes_silent_is_given_up() {
+    let (root, mut real) = system();
+    real.timeouts.sender = Duration::from_millis(100);
+    let (ours, back, mut sender) = pipes();
+    let stream = stream();
+    let call = in_its_place(&root, receiver(stream.len()));
+    sender.to.write_all(&stream[..1000]).unwrap();
+    let ended = relay_between(&real, &call, ours, back, &mut |_| Flow::On);
+    assert_eq!(ended.unwrap().ended, ExitStatus::Exit(1));
+    let heard = fs::read_to_string(root.path().join("heard")).unwrap();
+    assert_eq!(heard, "stream 1000\n");
+}
+
+#[test]
+fn a_sender_that_waits_for_xl_is_not_given_up() {
+    let (root, mut real) = system();
+    real.timeouts.sender = Duration::from_millis(100);
+    let (_, back, _sender) = pipes();
+    // More than the pipe to xl holds. A file is never silent.
+    let stream = crate::core::migration::stream::example(3_000_000);
+    let path = root.path().join("stream");
+    fs::write(&path, &stream).unwrap();
+    let mut call = in_its_place(&root, receiver(stream.len()));
+    call.args[1].insert_str(0, "sleep 0.4; ");
+    let input = File::open(path).unwrap();
+    relay_between(&real, &call, input, back, &mut |_| Flow::On).unwrap();
+    let heard = fs::read_to_string(root.path().join("heard")).unwrap();
+    assert!(heard.starts_with(&format!("stream {}\n", stream.len())));
+}
+
+#[test]
 fn a_permission_that_never_came_was_never_asked_about() {
     let (root, real) = system();
     let (ours, back, mut sender) = pipes();

@@ -52,12 +52,19 @@ impl Lab {
     }
 
     pub(crate) fn has_daemons(&self) -> bool {
-        !self.daemons.borrow().is_empty()
+        !self.daemons.borrow().is_empty() || self.next_end_of_a_receiver().is_some()
+    }
+
+    pub(crate) fn next_turn_of_a_daemon(&self) -> Option<Millis> {
+        let daemons = self.daemons.borrow();
+        let turn = |daemon: &SimDaemon| if self.is_due(daemon) { 0 } else { daemon.until };
+        daemons.iter().map(turn).min()
     }
 
     /// Runs each daemon that is due. A running daemon is taken out of the list, so it is not run
     /// twice.
     pub(crate) fn run_daemons(&self) {
+        self.end_due_receivers();
         let count = self.daemons.borrow().len();
         for _ in 0..count {
             let Some(mut daemon) = self.daemons.borrow_mut().pop() else {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use xen_drbd::core::drbd::Role;
 
 /// How long both replicas may stay Primary after a migration: demoting takes time.
-const GRACE: Millis = 5_000;
+pub(crate) const GRACE: Millis = 5_000;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {

@@ -27,6 +27,7 @@ mod crash;
 pub mod daemons;
 pub mod faults;
 pub mod hotplug;
+mod idle;
 pub mod invariants;
 pub mod io_errors;
 pub mod model;
@@ -34,6 +35,7 @@ pub mod presets;
 pub mod processes;
 pub mod programs;
 pub mod queries;
+mod receivers;
 pub mod script;
 pub mod system;
 
@@ -81,6 +83,7 @@ pub struct Lab {
     /// The operator's answer to the next question.
     answer: Cell<Option<bool>>,
     daemons: RefCell<Vec<daemons::SimDaemon>>,
+    receivers: RefCell<Vec<receivers::WaitingReceiver>>,
 }
 
 /// What differs if programs are real processes and the model is kept in a folder ([`processes`]).
@@ -160,6 +163,7 @@ impl Lab {
             language: RefCell::default(),
             answer: Cell::default(),
             daemons: RefCell::default(),
+            receivers: RefCell::default(),
         }
     }
 

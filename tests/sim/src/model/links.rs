@@ -1,5 +1,6 @@
 //! The network between hosts.
 
+use crate::invariants::GRACE;
 use crate::model::{Fleet, Millis};
 use serde::{Deserialize, Serialize};
 
@@ -51,6 +52,12 @@ impl Fleet {
         if drbd {
             let clock = self.clock;
             self.begin_silence(a, b, clock);
+            self.check();
+            for (resource, last) in &self.covered {
+                if clock <= last + GRACE {
+                    self.cut_in_dual_primary.insert(resource.clone());
+                }
+            }
         }
     }
 

@@ -69,6 +69,9 @@ pub struct Fleet {
     pub handler_calls: Vec<HandlerCall>,
     /// When a migration last explained why a resource is Primary on two hosts.
     pub covered: BTreeMap<String, Millis>,
+    /// The resources whose link was cut while a migration had them Primary on two hosts.
+    #[serde(default)]
+    pub cut_in_dual_primary: BTreeSet<String>,
 }
 
 /// Abnormal behaviour of a program, guest or device.

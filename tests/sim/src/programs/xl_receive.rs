@@ -64,6 +64,9 @@ pub fn receive(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
                     process.hung = true;
                 }
             });
+            if ctx.relay.is_some() {
+                ctx.lab.wait_for_sender(ctx.host, ctx.caller, id);
+            }
             resume_unwind(Box::new(Killed(ctx.caller)))
         }
     }

@@ -8,7 +8,7 @@ use xen_drbd::core::drbd::{DrbdVersion, Fencing};
 use xen_drbd::core::xen::Toolstack;
 
 /// Sets up the hosts as described in `--- fleet`.
-pub(super) fn set_up(start: &str) -> Result<Lab, String> {
+pub fn set_up(start: &str) -> Result<Lab, String> {
     let mut lab = Lab::new(1);
     for (n, line) in start.lines().enumerate() {
         let words: Vec<&str> = line.split_whitespace().collect();

@@ -4,19 +4,21 @@ mod actions;
 mod expect;
 mod fleet;
 mod look;
+mod perform;
 mod quirks;
 mod times;
 mod words;
 
+pub use fleet::set_up;
+pub use perform::perform;
 pub use words::argv;
 
 use crate::io_errors::IoErrors;
 use crate::{Fleet, Lab, Ran};
-use actions::{Trigger, action, trigger};
 use look::look;
 use std::collections::BTreeSet;
 use times::without_times;
-use words::{command, millis};
+use words::command;
 
 const STATE_FILE: &str = "/etc/xen/migrate-status.txt";
 const TABLE: &str = "/etc/xen/migrate-tab.txt";
@@ -80,7 +82,7 @@ pub struct Player {
 impl Player {
     /// Sets up the hosts as described in `--- fleet`.
     pub fn new(fleet: &str) -> Result<Player, String> {
-        let lab = fleet::set_up(fleet)?;
+        let lab = set_up(fleet)?;
         Ok(Player {
             errors: IoErrors::on(&lab),
             lab,
@@ -109,59 +111,28 @@ impl Player {
         if line.starts_with('#') {
             return Ok(());
         }
-        if let Some((host, time, argv)) = command(line)? {
-            let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
-            self.errors.begin();
-            let ran = match time {
-                Some(time) => self.lab.run_for(&host, &argv, time),
-                None => self.lab.run(&host, &argv),
-            };
-            if self.lab.take_answer().is_some() {
-                self.broken.push(format!("{line}: it asked nothing"));
-            }
-            self.print_planned();
-            self.print_result(&ran);
-            if time.is_none() && (ran.err.contains("Fix: ") || ran.out.contains("Fix: ")) {
-                self.advised.push(Advised {
-                    words: argv.iter().map(|word| word.to_string()).collect(),
-                    ran: ran.clone(),
-                    fleet: self.lab.fleet(),
-                });
-            }
-            self.last = Some(ran);
-            return Ok(());
-        }
-        let words: Vec<&str> = line.split_whitespace().collect();
         if line == "look" {
             self.printed += &look(&self.lab);
-        } else if let ["answer", answer] = words.as_slice() {
-            self.lab.answer(*answer == "y");
-        } else if words
-            .first()
-            .is_some_and(|w| ["table", "file", "clock", "split-brain", "unadjusted"].contains(w))
-        {
-            fleet::apply(&self.lab, &words, line)?;
-        } else if let ["hide" | "unhide", host, path] = words.as_slice() {
-            let hidden = format!("{path}.hidden");
-            let (from, to) = if words[0] == "hide" {
-                (*path, hidden.as_str())
-            } else {
-                (hidden.as_str(), *path)
-            };
-            let text = self.lab.file(host, from).ok_or("no such file")?;
-            self.lab.put(host, to, &text);
-            self.lab.with(|f| f.host_mut(host).files.remove(from));
-        } else if let Some(time) = line.strip_prefix("pass ") {
-            self.lab.pass(millis(time)?);
-        } else if let Some((trigger, what)) = trigger(line)? {
-            match trigger {
-                Trigger::In(time) => self.lab.inject_in(time, what),
-                Trigger::When(when) => self.lab.inject(when, what),
-            }
-        } else {
-            self.lab.perform(&action(line)?, None);
+            return Ok(());
         }
+        self.errors.begin();
+        let ran = perform(&self.lab, line)?;
         self.print_planned();
+        let (Some(ran), Some((_, time, words))) = (ran, command(line)?) else {
+            return Ok(());
+        };
+        if self.lab.take_answer().is_some() {
+            self.broken.push(format!("{line}: it asked nothing"));
+        }
+        self.print_result(&ran);
+        if time.is_none() && (ran.err.contains("Fix: ") || ran.out.contains("Fix: ")) {
+            self.advised.push(Advised {
+                words,
+                ran: ran.clone(),
+                fleet: self.lab.fleet(),
+            });
+        }
+        self.last = Some(ran);
         Ok(())
     }
 

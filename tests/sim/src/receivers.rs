@@ -1,0 +1,104 @@
+//! Receivers whose sender is gone. They give up after [`SENDER_SILENCE`].
+//!
+//! There are no threads, so such a `migrate2` cannot wait where it is. Like a daemon, it does its
+//! last part while other processes sleep.
+
+use crate::model::domu_config::resource_behind;
+use crate::model::{Fleet, Millis, Pid};
+use crate::{Lab, SimSystem, Stage};
+use xen_drbd::core::drbd::Role;
+use xen_drbd::host::context::{Context, Environment};
+use xen_drbd::migration::receive::Leftovers;
+use xen_drbd::system::SENDER_SILENCE;
+
+pub(crate) struct WaitingReceiver {
+    host: String,
+    pid: Pid,
+    /// The index in [`Fleet::migrations`].
+    migration: usize,
+    until: Millis,
+}
+
+impl Lab {
+    pub(crate) fn wait_for_sender(&self, host: &str, pid: Pid, migration: usize) {
+        self.receivers.borrow_mut().push(WaitingReceiver {
+            host: host.to_string(),
+            pid,
+            migration,
+            until: self.clock() + SENDER_SILENCE.as_millis() as Millis,
+        });
+    }
+
+    pub(crate) fn next_end_of_a_receiver(&self) -> Option<Millis> {
+        self.receivers.borrow().iter().map(|it| it.until).min()
+    }
+
+    pub(crate) fn end_due_receivers(&self) {
+        let now = self.clock();
+        let (due, waiting) = self
+            .receivers
+            .take()
+            .into_iter()
+            .partition(|it| it.until <= now);
+        *self.receivers.borrow_mut() = waiting;
+        for receiver in Vec::into_iter(due) {
+            if self.with(|f| f.is_alive(&receiver.host, receiver.pid)) {
+                self.give_up(&receiver);
+            }
+        }
+    }
+
+    /// `xl` reads an end of file and destroys its copy, and `migrate2` cleans up.
+    fn give_up(&self, receiver: &WaitingReceiver) {
+        let (host, pid) = (receiver.host.as_str(), receiver.pid);
+        let leftovers = self.with(|f| {
+            f.log(format!("{host}[{pid}] gives up on its sender"));
+            let leftovers = leftovers(f, receiver);
+            if let Some(copy) = f.migrations[receiver.migration].incoming {
+                f.remove_domain(host, copy);
+            }
+            leftovers
+        });
+        let system = SimSystem::new(self, host, pid);
+        let context = Context {
+            system: &system,
+            console: &system,
+            toolstack: None,
+            root: None,
+            path: None,
+            environment: &Environment::default(),
+            asked_by: None,
+            events: None,
+            until: None,
+        };
+        self.catch_kill(pid, || leftovers.map(|it| it.clean_up(context)));
+        self.with(|f| f.end_process(host, pid));
+    }
+}
+
+/// What `migrate2` knows at that stage.
+fn leftovers(fleet: &Fleet, receiver: &WaitingReceiver) -> Option<Leftovers> {
+    let (host, migration) = (
+        fleet.host(&receiver.host),
+        &fleet.migrations[receiver.migration],
+    );
+    let copy = host
+        .domains
+        .iter()
+        .find(|d| Some(d.id) == migration.incoming)?;
+    let mut promoted = Vec::new();
+    for disk in copy.disks.iter().filter(|disk| disk.script.is_none()) {
+        let (resource, _) = resource_behind(disk, &fleet.resources)?;
+        let replica = fleet.replica(&host.name, &resource)?;
+        if replica.role == Role::Primary && !host.promotes_on_open() {
+            promoted.push(resource.parse().ok()?);
+        }
+    }
+    promoted.dedup();
+    Some(Leftovers {
+        domu: migration.name.parse().ok()?,
+        peer: migration.from.parse().ok()?,
+        promoted,
+        never_ran: migration.stage > Stage::Received,
+    })
+}

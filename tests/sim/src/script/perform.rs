@@ -1,0 +1,44 @@
+//! The lines of `--- script` that make something happen.
+
+use super::actions::{Trigger, action, trigger};
+use super::fleet;
+use super::words::{command, millis};
+use crate::{Lab, Ran};
+
+/// Returns the result if the line is a command. An error is a mistake in the line itself.
+pub fn perform(lab: &Lab, line: &str) -> Result<Option<Ran>, String> {
+    if let Some((host, time, argv)) = command(line)? {
+        let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
+        return Ok(Some(match time {
+            Some(time) => lab.run_for(&host, &argv, time),
+            None => lab.run(&host, &argv),
+        }));
+    }
+    let words: Vec<&str> = line.split_whitespace().collect();
+    match words[..] {
+        ["answer", answer] => lab.answer(answer == "y"),
+        [
+            "table" | "file" | "clock" | "split-brain" | "unadjusted",
+            ..,
+        ] => {
+            fleet::apply(lab, &words, line)?;
+        }
+        ["hide", host, path] => rename(lab, host, path, &format!("{path}.hidden"))?,
+        ["unhide", host, path] => rename(lab, host, &format!("{path}.hidden"), path)?,
+        ["pass", time] => lab.pass(millis(time)?),
+        ["wait", time] => lab.wait(millis(time)?),
+        _ => match trigger(line)? {
+            Some((Trigger::In(time), what)) => lab.inject_in(time, what),
+            Some((Trigger::When(when), what)) => lab.inject(when, what),
+            None => lab.perform(&action(line)?, None),
+        },
+    }
+    Ok(None)
+}
+
+fn rename(lab: &Lab, host: &str, from: &str, to: &str) -> Result<(), String> {
+    let text = lab.file(host, from).ok_or("no such file")?;
+    lab.put(host, to, &text);
+    lab.with(|f| f.host_mut(host).files.remove(from));
+    Ok(())
+}
