@@ -106,7 +106,6 @@ evacuates() { # a|b
 	local units=/run/systemd/system
 	sed 's,/usr/bin/,/usr/local/bin/,; s/DEADLINE=4m/DEADLINE=9m/' "$top/debian/xen-drbd-evacuate.service" |
 		dom0 "$1" "cat >$units/xen-drbd-evacuate.service"
-	dom0 "$1" "mkdir -p $units/session-.scope.d && cat >$units/session-.scope.d/xen-drbd.conf" <"$top/debian/session-.scope.d/xen-drbd.conf"
 	on "$1" 'systemctl daemon-reload && systemctl start xen-drbd-evacuate'
 	gives 0
 }

@@ -198,14 +198,11 @@ impl Mode {
     }
 }
 
-/// Whether two domains belong to one guest: its stub domain, or a migration within one host.
-pub fn is_same_guest(one: &str, other: &str) -> bool {
-    fn guest(name: &str) -> &str {
-        let name = name.strip_suffix("-dm").unwrap_or(name);
-        let name = name.strip_suffix("--incoming").unwrap_or(name);
-        name.strip_prefix("migrating-").unwrap_or(name)
-    }
-    guest(one) == guest(other)
+/// Whether a new domain belongs to the guest that uses a disk: as its stub domain, or in a migration
+/// within one host. A new `web` beside `web--incoming` or `migrating-web` would be a second copy.
+pub fn is_same_guest(user: &str, new: &str) -> bool {
+    let [user, new] = [user, new].map(|name| name.strip_suffix("-dm").unwrap_or(name));
+    user == new || new.strip_suffix("--incoming") == Some(user)
 }
 
 /// How Dom0 has mounted a DRBD device, according to `/proc/self/mountinfo`.

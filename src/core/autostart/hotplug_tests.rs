@@ -64,6 +64,9 @@ fn a_stub_domain_belongs_to_its_guest() {
     assert!(is_same_guest("web", "web-dm"));
     assert!(is_same_guest("web--incoming", "web--incoming-dm"));
     assert!(!is_same_guest("web", "web2"));
+    assert!(is_same_guest("web", "web--incoming"));
+    assert!(!is_same_guest("web--incoming", "web"));
+    assert!(!is_same_guest("migrating-web", "web"));
 }
 
 #[test]
