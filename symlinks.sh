@@ -9,6 +9,8 @@ set -euf
 
 NAMES="xen-migrate xen-drbd-auto migrate2"
 INIT=xen-drbd-auto
+EVACUATE=xen-drbd-evacuate
+UNITS="$INIT.service $EVACUATE.service xen-drbd-return.service xen-drbd-metrics.service xen-drbd-metrics.timer"
 SCRIPT=/etc/xen/scripts/block-drbd
 SCRIPT_MARK="# block-drbd of xen-drbd."
 
@@ -16,7 +18,7 @@ usage() {
 	cat <<END
 Usage: [DESTDIR=DIR] [PREFIX=DIR] $0 install|uninstall [--from BINARY] [--share DIR]
 
-  install    copy the executable, make its links, its unit and init script
+  install    copy the executable, make its links, its units and init scripts (not enabled)
   uninstall  remove what is ours
   status     say what is there (in a clone: ./symlinks.sh status)
 
@@ -80,7 +82,12 @@ each() {
 	"$1" "$PREFIX/bin/xen-drbd" cat "$from"
 	for name in $NAMES; do "$1" "$PREFIX/bin/$name" link xen-drbd; done
 	"$1" "/etc/init.d/$INIT" link "$PREFIX/bin/$INIT"
-	"$1" "$unit" unit
+	for name in $UNITS; do "$1" "$units/$name" unit "$name"; done
+	"$1" "$evacuate" unit "$EVACUATE"
+	# A plain file there is the package's, or the operator's own copy. Ours is a link, which the package can replace without a question.
+	if [ -L "$DESTDIR/etc/init.d/$EVACUATE" ] || [ ! -f "$DESTDIR/etc/init.d/$EVACUATE" ]; then
+		"$1" "/etc/init.d/$EVACUATE" link "$evacuate"
+	fi
 }
 
 # The same for the man pages and the completion. zsh looks elsewhere for what no package has brought.
@@ -96,14 +103,15 @@ each_page() {
 	done
 }
 
-# The executable knows its unit.
+# The executable contains its units and the init script for evacuation. $1: which.
 unit() {
-	"$from" unit | sed "s,/usr/bin/,$PREFIX/bin/,"
+	"$from" unit "$1" | sed "s,/usr/bin/,$PREFIX/bin/,"
 }
 
-# Whether a file is our executable, its unit, or a page made from its command lines.
+# Whether a file is our executable, one of its units or init scripts, or a page made from its command lines.
 has_our_mark() {
-	[ -f "$1" ] && LC_ALL=C grep -qE '^# Provides: +xen-drbd-auto$|/xen-drbd-auto daemon --start$|ade from .*command line.* Do not edit\.$' "$1"
+	[ -f "$1" ] && LC_ALL=C grep -qE -e '^# Provides: +xen-drbd-(auto|evacuate)$' -e '/xen-drbd-auto daemon --start$' \
+		-e '^Documentation=man:xen-(migrate|drbd-auto)\(8\)$' -e 'ade from .*command line.* Do not edit\.$' "$1"
 }
 
 # $1: a path. $2: link, where a link of ours is expected.
@@ -112,7 +120,7 @@ is_ours() {
 		[ ! -L "$1" ] && has_our_mark "$1"
 	elif [ -L "$1" ]; then
 		case $(readlink "$1") in
-		xen-drbd | "$PREFIX/bin/xen-drbd" | "$PREFIX/bin/$INIT" | "$unit") ;;
+		xen-drbd | "$PREFIX/bin/xen-drbd" | "$PREFIX/bin/$INIT" | "$units"/xen-drbd-* | "$evacuate") ;;
 		*) return 1 ;;
 		esac
 	else
@@ -176,7 +184,7 @@ put() {
 		new=$(mktemp "${path%/*}/.xen-drbd.XXXXXX")
 		"$@" >"$new"
 		case $path in
-		*/bin/xen-drbd | "$DESTDIR$spare" | "$script") chmod 0755 "$new" ;;
+		*/bin/xen-drbd | "$DESTDIR$spare" | "$script" | "$DESTDIR$evacuate") chmod 0755 "$new" ;;
 		*) chmod 0644 "$new" ;;
 		esac
 		mv -f -- "$new" "$path"
@@ -271,8 +279,12 @@ remove_script() {
 }
 
 install_all() {
-	if ! has_our_mark "$from" || ! unit 2>/dev/null | grep -q ExecStart; then
+	if ! has_our_mark "$from" || ! unit "$INIT.service" 2>/dev/null | grep -q ExecStart; then
 		complain "$from is not the executable xen-drbd: build it (cargo build --release), or say --from BINARY"
+		exit 1
+	fi
+	if ! unit "$EVACUATE" 2>/dev/null | grep -q "Provides: *$EVACUATE"; then
+		complain "$from is older than this script: build it again (cargo build --release), or run its own installer: $from install"
 		exit 1
 	fi
 	look_at_note
@@ -295,8 +307,11 @@ install_all() {
 	if [ -d "$DESTDIR/etc/systemd/system" ] && [ -n "$(find "$DESTDIR/etc/rc2.d" -name "S??$INIT" 2>/dev/null)" ] && ! is_there "$DESTDIR$wanted"; then
 		put "$wanted" link "$unit"
 	fi
-	say "To start it at boot: systemctl enable $unit"
-	say "Without systemd:     update-rc.d $INIT defaults"
+	say "To start domUs at boot:  systemctl enable $unit"
+	say "  without systemd:       update-rc.d $INIT defaults"
+	say "To evacuate at shutdown: systemctl enable --now $EVACUATE"
+	say "  without systemd:       update-rc.d $EVACUATE defaults && service $EVACUATE start"
+	say "For Prometheus:          systemctl enable --now xen-drbd-metrics.timer"
 }
 
 remove() {
@@ -314,10 +329,17 @@ may_be_ours() {
 	*/..*) return 1 ;;
 	"$auto" | "$PREFIX/share" | "$PREFIX/share"/*) return 0 ;;
 	esac
-	for needed in "$PREFIX/bin" "${unit%/*}" /etc/init.d; do
+	for needed in "$PREFIX/bin" "$units" /etc/init.d; do
 		case $needed/ in "$1"/*) return 0 ;; esac
 	done
 	return 1
+}
+
+# Removes the links that systemctl enable has made.
+disable_units() {
+	for name in $UNITS; do
+		for target in multi-user timers; do remove "/etc/systemd/system/$target.target.wants/$name" link; done
+	done
 }
 
 uninstall_all() {
@@ -327,7 +349,7 @@ uninstall_all() {
 	each remove
 	# One that is left is the package's, and so are the folder and what starts it at boot.
 	if is_there "$DESTDIR/etc/init.d/$INIT"; then packaged=yes; else packaged=; fi
-	if [ -z "$packaged" ] && is_there "$DESTDIR$wanted"; then remove "$wanted" link; fi
+	if [ -z "$packaged" ]; then disable_units; fi
 	if [ -d "$DESTDIR$PREFIX/share" ]; then
 		find "$DESTDIR$PREFIX/share/" -type f \( -name '*xen-*' -o -name 'migrate*' \) | while IFS= read -r page; do
 			if has_our_mark "$page"; then remove "${page#"$DESTDIR"}" page; fi
@@ -346,7 +368,7 @@ uninstall_all() {
 		fi
 	done
 	if is_there "$DESTDIR$auto"; then say "left as is $DESTDIR$auto"; fi
-	say "If it was started at boot without systemd: update-rc.d $INIT remove"
+	say "If it was started at boot without systemd: update-rc.d $INIT remove; update-rc.d $EVACUATE remove"
 }
 
 tell() {
@@ -423,7 +445,9 @@ DESTDIR=$(absolute "${DESTDIR:-}")
 check_path DESTDIR "$DESTDIR"
 DESTDIR=$(tidy "$DESTDIR")
 
-unit=$PREFIX/lib/systemd/system/$INIT.service
+units=$PREFIX/lib/systemd/system
+unit=$units/$INIT.service
+evacuate=$PREFIX/share/xen-drbd/$EVACUATE
 wanted=/etc/systemd/system/multi-user.target.wants/$INIT.service
 auto=/etc/xen/drbd-auto
 made=$DESTDIR$PREFIX/bin/.xen-drbd.made

@@ -54,7 +54,10 @@ impl Applet {
                     let text = concat!("xen-drbd ", env!("CARGO_PKG_VERSION"));
                     Err((To::Out, text.to_string(), 0))
                 }
-                Some("unit") => Err((To::Out, install::UNIT.trim_end().to_string(), 0)),
+                Some("unit") => Err(match install::unit(args.get(1).map(String::as_str)) {
+                    Some(text) => (To::Out, text.trim_end().to_string(), 0),
+                    None => (To::Err, format!("{name}: no such unit"), 2),
+                }),
                 Some(other) => {
                     let (other, list) = (format!("{other:?}"), listing(&name));
                     let text = msg!("{}: there is no applet {}\n{}", name, other, list);

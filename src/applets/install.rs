@@ -4,8 +4,18 @@
 use std::io;
 use std::os::unix::process::CommandExt;
 
-/// The systemd unit. `symlinks.sh` gets it from `xen-drbd unit`.
-pub(super) const UNIT: &str = include_str!("../../debian/xen-drbd-auto.service");
+/// A systemd unit or an init script, which `symlinks.sh` gets from `xen-drbd unit [NAME]`.
+pub(super) fn unit(name: Option<&str>) -> Option<&'static str> {
+    Some(match name.unwrap_or("xen-drbd-auto.service") {
+        "xen-drbd-auto.service" => include_str!("../../debian/xen-drbd-auto.service"),
+        "xen-drbd-evacuate.service" => include_str!("../../debian/xen-drbd-evacuate.service"),
+        "xen-drbd-return.service" => include_str!("../../debian/xen-drbd-return.service"),
+        "xen-drbd-metrics.service" => include_str!("../../debian/xen-drbd-metrics.service"),
+        "xen-drbd-metrics.timer" => include_str!("../../debian/xen-drbd-metrics.timer"),
+        "xen-drbd-evacuate" => include_str!("../../debian/xen-drbd.xen-drbd-evacuate.init"),
+        _ => return None,
+    })
+}
 
 /// The commands that `symlinks.sh` carries out. The last three are for the package.
 pub(super) const VERBS: [&str; 7] = [

@@ -238,17 +238,20 @@ story_what_symlinks_sh_has_put_is_no_conffile() {
 	grep -q 'gives way to the init script' /tmp/said || fail "it is said"
 	[ ! -L /etc/init.d/xen-drbd-auto ] || fail "the link is gone"
 	grep -q 'BEGIN INIT INFO' /etc/init.d/xen-drbd-auto || fail "the init script is there"
+	[ ! -L /etc/init.d/xen-drbd-evacuate ] || fail "the link for evacuation is gone"
+	grep -q =/usr/bin/xen-migrate /etc/init.d/xen-drbd-evacuate || fail "the package's script for evacuation is there"
 	cmp /tmp/xen-drbd /usr/local/bin/xen-drbd || fail "the executable in /usr/local is as it was"
 	/usr/bin/xen-drbd uninstall
 	[ ! -e /usr/local/bin/xen-drbd ] || fail "the one in /usr/local is gone"
 	[ -f /etc/init.d/xen-drbd-auto ] || fail "the package's script stays"
+	[ -f /etc/init.d/xen-drbd-evacuate ] || fail "and the one for evacuation"
 	[ -d /etc/xen/drbd-auto ] || fail "and its folder"
 	nothing_was_called
 }
 
 story_both_ways_of_installing_give_the_same() {
 	install now
-	dpkg -L xen-drbd | grep -E '^/usr/(bin|lib/systemd/system/xen-drbd-auto|share/(man|zsh|fish|bash-completion))' | while read -r file; do
+	dpkg -L xen-drbd | grep -E '^/usr/(bin|lib/systemd/system/xen-drbd-|share/(man|zsh|fish|bash-completion))' | while read -r file; do
 		if [ ! -d "$file" ] || [ -L "$file" ]; then echo "$file"; fi
 	done | sed 's/\.gz$//' | sort >/tmp/packaged
 	mkdir -p /tmp/share /tmp/root/etc/xen
@@ -259,7 +262,7 @@ story_both_ways_of_installing_give_the_same() {
 		if [ -f "$file.gz" ]; then gunzip -c "$file.gz" >"$to"; else cp "$file" "$to"; fi
 	done
 	DESTDIR=/tmp/root PREFIX=/usr sh /packages/symlinks.sh install --from /usr/bin/xen-drbd --share /tmp/share >/dev/null
-	(cd /tmp/root && find usr \( -type f -o -type l \) ! -name .xen-drbd.made | sed 's,^,/,' | sort) >/tmp/linked
+	(cd /tmp/root && find usr \( -type f -o -type l \) ! -name .xen-drbd.made ! -name xen-drbd-evacuate | sed 's,^,/,' | sort) >/tmp/linked
 	diff /tmp/packaged /tmp/linked || fail "the same files"
 	cmp /tmp/root/usr/bin/xen-drbd /usr/bin/xen-drbd || fail "the same executable"
 }

@@ -16,6 +16,14 @@ use xen_drbd::applets::NAMES;
 
 const EXE: &str = env!("CARGO_BIN_EXE_xen-drbd");
 
+const UNITS: [&str; 5] = [
+    "xen-drbd-auto.service",
+    "xen-drbd-evacuate.service",
+    "xen-drbd-return.service",
+    "xen-drbd-metrics.service",
+    "xen-drbd-metrics.timer",
+];
+
 /// An empty file system for a host, with a space in its path.
 struct DestDir {
     _temp: TempDir,
@@ -159,7 +167,7 @@ fn a_second_time_nothing_is_left_to_do() {
     );
     assert_eq!(
         said.matches("already so").count(),
-        3 + NAMES.len(),
+        4 + UNITS.len() + NAMES.len(),
         "{said}"
     );
     assert_eq!(dest.all(), before);
@@ -279,6 +287,55 @@ fn what_was_started_at_boot_by_its_init_script_is_started_by_its_unit() {
     );
     dest.run("uninstall", 0);
     assert!(enabled.symlink_metadata().is_err());
+}
+
+#[test]
+fn all_units_are_installed_and_none_is_enabled() {
+    let dest = DestDir::new();
+    let wants = dest.dir.join("etc/systemd/system/timers.target.wants");
+    fs::create_dir_all(&wants).unwrap();
+    let before = dest.all();
+    dest.run("install", 0);
+    for name in UNITS {
+        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("debian").join(name);
+        let packaged = fs::read_to_string(source).unwrap();
+        assert_eq!(
+            fs::read_to_string(dest.unit().with_file_name(name)).unwrap(),
+            packaged.replace("/usr/bin/", "/usr/local/bin/")
+        );
+    }
+    let script = dest.dir.join("usr/local/share/xen-drbd/xen-drbd-evacuate");
+    let text = fs::read_to_string(&script).unwrap();
+    assert!(text.contains("\nMIGRATE=/usr/local/bin/xen-migrate\n"));
+    assert_eq!(script.metadata().unwrap().mode() & 0o7777, 0o755);
+    assert_eq!(
+        fs::read_link(dest.init().with_file_name("xen-drbd-evacuate")).unwrap(),
+        Path::new("/usr/local/share/xen-drbd/xen-drbd-evacuate")
+    );
+    assert!(!dest.all().iter().any(|path| path.contains(".wants/")));
+
+    // As `systemctl enable` does it.
+    symlink(
+        "/usr/local/lib/systemd/system/xen-drbd-metrics.timer",
+        wants.join("xen-drbd-metrics.timer"),
+    )
+    .unwrap();
+    dest.run("uninstall", 0);
+    assert_eq!(dest.all(), before);
+}
+
+/// The manual of 0.1.0 had admins copy this script by hand.
+#[test]
+fn an_operators_init_script_for_evacuation_stays() {
+    let dest = DestDir::new();
+    let script = dest.init().with_file_name("xen-drbd-evacuate");
+    fs::create_dir_all(script.parent().unwrap()).unwrap();
+    let text = "#!/bin/sh\n# Provides: xen-drbd-evacuate\n";
+    fs::write(&script, text).unwrap();
+    for verb in ["install", "status", "uninstall"] {
+        dest.run(verb, 0);
+        assert_eq!(fs::read_to_string(&script).unwrap(), text);
+    }
 }
 
 /// `cargo install` installs only the executable, which contains the script.

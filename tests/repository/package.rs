@@ -346,8 +346,7 @@ fn a_purge_deletes_only_a_record_that_surely_says_nothing() {
     }
 }
 
-/// docs/empty-a-dom0.md says which path to change after an installation with symlinks.sh. There
-/// must be no other.
+/// symlinks.sh replaces this path with that of its PREFIX, so there must be no other.
 #[test]
 fn the_programs_of_the_units_are_where_the_package_puts_them() {
     for name in UNITS.iter().chain([&INIT]) {
