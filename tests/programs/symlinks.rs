@@ -297,7 +297,9 @@ fn all_units_are_installed_and_none_is_enabled() {
     let before = dest.all();
     dest.run("install", 0);
     for name in UNITS {
-        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("debian").join(name);
+        let source = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("debian")
+            .join(name);
         let packaged = fs::read_to_string(source).unwrap();
         assert_eq!(
             fs::read_to_string(dest.unit().with_file_name(name)).unwrap(),

@@ -2,10 +2,10 @@
 //!
 //! Each folder of `told` is one story, or a chapter of one: `start` and `script` (the language of `tests/scenarios/README.md`) make our commands say on
 //! simulated hosts what they say when `tests/real/run` plays the story of the same name on the real thing. That run leaves what they said there in
-//! `NAME.told` and calls this test with the folder. Without such a folder the scripts are played, and nothing is compared.
+//! `NAME.told` and calls the comparison with the folder. `cargo test` only plays the scripts.
 //!
 //! ```text
-//! REAL_TOLD=~/.cache/xen-drbd-real/logs/20260101-120000 cargo test --test real
+//! REAL_TOLD=~/.cache/xen-drbd-real/logs/20260101-120000 cargo test --test real -- --ignored
 //! ```
 //!
 //! Times, ids, sizes, domains and the progress of the copying differ from run to run and are left out on both sides. A file `differs` names, with
@@ -25,36 +25,38 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 #[test]
+fn the_scripts_keep_their_expectations_on_simulated_hosts() {
+    for folder in folders() {
+        if let Err(why) = compare(&folder, None) {
+            panic!("=== {}\n{why}", folder.display());
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs the logs of tests/real/run in REAL_TOLD"]
 fn simulated_hosts_say_what_the_real_thing_says() {
-    let told = std::env::var_os("REAL_TOLD").map(PathBuf::from);
+    let told = PathBuf::from(std::env::var_os("REAL_TOLD").expect("REAL_TOLD"));
     let (mut wrong, mut compared) = (Vec::new(), 0);
     for folder in folders() {
-        let name = folder
-            .file_name()
-            .map(|n| n.to_string_lossy().into_owned())
-            .unwrap_or_default();
+        let name = folder.file_name().unwrap_or_default().to_string_lossy();
         // A story that did not hold, or was not played, has nothing to compare.
-        let said = told
-            .as_ref()
-            .and_then(|told| fs::read_to_string(told.join(format!("{name}.told"))).ok())
-            .filter(|s| !s.is_empty());
-        compared += usize::from(said.is_some());
-        if let Err(why) = compare(&folder, said.as_deref()) {
+        let said = fs::read_to_string(told.join(format!("{name}.told"))).unwrap_or_default();
+        if said.is_empty() {
+            continue;
+        }
+        compared += 1;
+        if let Err(why) = compare(&folder, Some(&said)) {
             wrong.push(format!("=== {name}\n{why}"));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    match told {
-        Some(told) => {
-            assert!(
-                compared > 0,
-                "there was nothing to compare in {}",
-                told.display()
-            );
-            println!("compared: {compared}");
-        }
-        None => println!("played and not compared: REAL_TOLD names no run of tests/real/run"),
-    }
+    assert!(
+        compared > 0,
+        "there was nothing to compare in {}",
+        told.display()
+    );
+    println!("compared: {compared}");
 }
 
 /// What is compared is seen: a word more, a word less, another exit code.

@@ -238,14 +238,9 @@ fn the_gate_says_what_was_not_played_and_why() {
         put("tests/real/down", "#!/bin/sh\n");
         put("tests/released/check", "#!/bin/sh\n");
         put("tests/pacemaker/run", "#!/bin/sh\n");
-        for tool in [
-            "cargo",
-            "promtool",
-            "shellcheck",
-            "ssh",
-            "ssh-keygen",
-            "sshd",
-        ] {
+        put("tests/package/run", "#!/bin/sh\n");
+        // With a stand-in for apt-get, nothing is installed on this machine.
+        for tool in ["apt-get", "cargo", "promtool", "shellcheck", "python3"] {
             put(&format!("bin/{tool}"), "#!/bin/sh\n");
         }
         let mut command = Command::new("sh");
