@@ -5,16 +5,38 @@ use std::io;
 use std::os::unix::process::CommandExt;
 
 /// A systemd unit or an init script, which `symlinks.sh` gets from `xen-drbd unit [NAME]`.
-pub(super) fn unit(name: Option<&str>) -> Option<&'static str> {
-    Some(match name.unwrap_or("xen-drbd-auto.service") {
+pub(super) fn unit(name: Option<&str>) -> Option<String> {
+    let text = match name.unwrap_or("xen-drbd-auto.service") {
         "xen-drbd-auto.service" => include_str!("../../debian/xen-drbd-auto.service"),
         "xen-drbd-evacuate.service" => include_str!("../../debian/xen-drbd-evacuate.service"),
         "xen-drbd-return.service" => include_str!("../../debian/xen-drbd-return.service"),
         "xen-drbd-metrics.service" => include_str!("../../debian/xen-drbd-metrics.service"),
         "xen-drbd-metrics.timer" => include_str!("../../debian/xen-drbd-metrics.timer"),
-        "xen-drbd-evacuate" => include_str!("../../debian/xen-drbd.xen-drbd-evacuate.init"),
+        "xen-drbd-evacuate" => return evacuation_script(),
         _ => return None,
-    })
+    };
+    Some(text.to_string())
+}
+
+/// The executable is itself the init script of xen-drbd-auto, and insserv takes the first header
+/// that it finds in it. So this second script is stored with its bits inverted.
+fn evacuation_script() -> Option<String> {
+    let stored = const {
+        inverted(*include_bytes!(
+            "../../debian/xen-drbd.xen-drbd-evacuate.init"
+        ))
+    };
+    // Without `black_box`, the optimiser could store the plain text after all.
+    String::from_utf8(inverted(std::hint::black_box(stored)).to_vec()).ok()
+}
+
+const fn inverted<const N: usize>(mut bytes: [u8; N]) -> [u8; N] {
+    let mut index = 0;
+    while index < N {
+        bytes[index] = !bytes[index];
+        index += 1;
+    }
+    bytes
 }
 
 /// The commands that `symlinks.sh` carries out. The last three are for the package.
