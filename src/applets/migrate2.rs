@@ -20,7 +20,9 @@ use crate::host::actions::{self, Cause};
 use crate::host::context::Context;
 use crate::host::domu_lock::receive_lock_name;
 use crate::host::inspect::{self, HostState, Purpose};
-use crate::host::{config_copies, hostname, maintenance, outdate, reachability, status_file};
+use crate::host::{
+    config_copies, details, hostname, maintenance, outdate, reachability, status_file,
+};
 use crate::migration::{self, receive, recover};
 use crate::msg;
 use crate::peer::{Answer, Pong};
@@ -58,7 +60,7 @@ pub fn serve(context: Context<'_>, args: &Migrate2) -> i32 {
         }
     };
     let who = peer.as_ref().map_or("?", HostName::as_str);
-    let shown = request.to_string();
+    let shown = protocol::without_config(&request.to_string());
     let shown: String = shown.chars().take(protocol::LONGEST).collect();
     system.log(&format!("migrate2: {who} asks: {shown}"));
     let is_stream = matches!(request.kind, RequestKind::Receive { .. });
@@ -100,6 +102,9 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
             Answer::Look(Box::new(finish(context, peer, &domu, &resources)?))
         }
         (RequestKind::Looks { domus }, Some(_)) => Answer::Looks(looks(context, &domus)?),
+        (RequestKind::Details(inquiry), Some(peer)) => {
+            Answer::Details(details::answer(system, &inquiry, peer))
+        }
         (RequestKind::Survey(scope), Some(peer)) => {
             Answer::Survey(Box::new(survey::survey(context, &scope, Some(peer))?))
         }

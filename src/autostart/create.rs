@@ -5,7 +5,7 @@ use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::xen::{Domain, Toolstack};
 use crate::host::autostart_files::{self, PlannedStart};
-use crate::host::domu_lock;
+use crate::host::{domu_lock, login_scope};
 use crate::msg;
 use crate::system::{Call, CallError, Output, System};
 use crate::xen::{self, XenError};
@@ -68,6 +68,7 @@ pub fn prepare<'a>(
             other.id
         )));
     }
+    login_scope::leave(system);
     let path = autostart_files::copy_config(system, toolstack, planned)?;
     Ok(Creation {
         call: xen::creation(toolstack, &path, &domu_lock::lock_name(domu))?,

@@ -47,12 +47,17 @@ impl Candidates {
     }
 }
 
-pub(super) fn request(source: &DomuSnapshot, hosts: Vec<Choice>) -> PlacementRequest {
-    let running = source.running();
+/// `ignored`: the checks that the domU's entry ignores.
+pub(super) fn request(
+    source: &DomuSnapshot,
+    hosts: Vec<Choice>,
+    ignored: &[Check],
+) -> PlacementRequest {
+    let is_exempt = ignored.contains(&Check::Memory);
     PlacementRequest {
         domu: source.domu.clone(),
         from: source.host.clone(),
-        memory: precheck::memory_needed(running.map_or(0, |copy| copy.domain.memory)),
+        memory: if is_exempt { 0 } else { source.memory_needed() },
         hosts,
     }
 }

@@ -77,16 +77,16 @@ fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
 
 /// `xen-migrate reverse`.
 pub fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
-    if args.evacuated && !args.dry_run {
+    if args.evacuated && !args.how.dry_run {
         shutdown_mark::stays_up(context.system, context.console);
     }
     let attempt = |context: Context<'_>| {
-        if !args.dry_run {
+        if !args.how.dry_run {
             refuse_while_closed(context)?;
         }
         match args.which.one() {
             Some(domu) if !args.evacuated => {
-                reverse_one::run(context, domu, args.dry_run).map(BatchEnd::of_one)
+                reverse_one::run(context, domu, &args.how).map(BatchEnd::of_one)
             }
             _ => run::run(context, &BatchRequest::Reverse(args)),
         }

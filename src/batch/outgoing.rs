@@ -16,6 +16,7 @@ use crate::core::names::{DomuName, HostName, join};
 use crate::core::snapshot::{DomuSnapshot, resources_of};
 use crate::core::status_file::MigrationState;
 use crate::host::context::Context;
+use crate::host::details::Inquiries;
 use crate::host::inspect::LookError;
 use crate::host::{self, conflicts, hostname};
 use crate::migration::{self, domu_status, migrate, session};
@@ -152,6 +153,14 @@ impl Run<'_> {
         Objection::new(Check::Host, seen, advice)
     }
 
+    /// No more domUs are sent to a host on which one has crashed.
+    fn crash_on(&self, host: &HostName) -> Option<Objection> {
+        let (_, domu) = self.crashes.iter().find(|(target, _)| target == host)?;
+        let seen = msg!("{} crashed when it arrived on {}", domu, host);
+        let see = Advice::See(format!("{} dmesg", self.here.toolstack)).on(host);
+        Some(Objection::new(Check::Cpu, seen, see))
+    }
+
     /// Looks at these domUs here, and at all hosts that they may migrate to.
     pub fn look_at_leaving(
         &self,
@@ -190,14 +199,27 @@ impl Run<'_> {
         if ignored.contains(&Check::Memory) {
             peers.targets.iter_mut().for_each(|t| t.free = None);
         }
+        let mut inquiries = Inquiries::default();
+        for (source, (hosts, _)) in &leaving {
+            for host in hosts {
+                if let Ok(there) = peers.snapshot(host, &source.domu) {
+                    inquiries.add(source, &there, host);
+                }
+            }
+        }
+        let answers = inquiries.ask(context.system, us, None);
         for (source, (hosts, options)) in leaving {
             let to = |host: &HostName| {
                 let target = peers.target(host);
                 let o = match peers.snapshot(host, &source.domu) {
                     _ if host.same_host(us) => precheck::this_very_host(host),
-                    Ok(there) => {
+                    Ok(mut there) => {
+                        let mut source = source.clone();
+                        answers.fill(&mut source, &mut there);
                         let migration = migration::planned(context, &source, None, host, &options);
-                        return choice(&source, &there, &migration, target, ignored);
+                        let mut choice = choice(&source, &there, &migration, target, ignored);
+                        choice.objections.extend(self.crash_on(&there.host));
+                        return choice;
                     }
                     Err(o) => o,
                 };
@@ -213,7 +235,9 @@ impl Run<'_> {
                 overlook_configs(&mut choices);
                 candidates.delays.extend(delays(&source, &choices, &peers));
             }
-            candidates.requests.push(request(&source, choices));
+            candidates
+                .requests
+                .push(request(&source, choices, &options.ignored));
         }
         candidates.targets = peers.targets;
         Ok(candidates)

@@ -64,7 +64,7 @@ impl PeerSnapshots {
             let known = all.targets.iter().position(|t| t.host.same_host(name));
             let target = known.unwrap_or(all.targets.len());
             if known.is_none() {
-                let free = snapshots.iter().map(|domu| domu.free_memory).min();
+                let free = snapshots.iter().map(DomuSnapshot::memory_available).min();
                 all.targets.push(Target {
                     host: name.clone(),
                     free: Some(free.unwrap_or(0)),

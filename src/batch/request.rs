@@ -4,6 +4,7 @@ use crate::batch::candidates::Candidates;
 use crate::batch::remaining::{self, Here};
 use crate::batch::run::Run;
 use crate::cli::migrate::{DomuSelection, Migrate, Reverse};
+use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::exit::Failure;
 use crate::core::names::DomuName;
 use crate::core::status_file::{MigrationState, StatusRow};
@@ -24,11 +25,15 @@ impl BatchRequest<'_> {
         }
     }
 
-    pub fn is_dry_run(&self) -> bool {
+    pub fn flags(&self) -> &MigrateFlags {
         match self {
-            BatchRequest::Migrate(args) => args.how.dry_run,
-            BatchRequest::Reverse(args) => args.dry_run,
+            BatchRequest::Migrate(args) => &args.how,
+            BatchRequest::Reverse(args) => &args.how,
         }
+    }
+
+    pub fn is_dry_run(&self) -> bool {
+        self.flags().dry_run
     }
 
     pub fn verb(&self) -> &'static str {

@@ -5,7 +5,7 @@ use crate::batch::report;
 use crate::core::batch::Left;
 use crate::core::event::{Done, Event};
 use crate::core::exit::Exit;
-use crate::core::names::DomuName;
+use crate::core::names::{DomuName, HostName};
 use crate::migration::recover;
 
 #[derive(Default)]
@@ -19,6 +19,8 @@ pub(super) struct BatchResult {
     /// What another host may accept: refused by one host, or not begun because that host is
     /// unreachable.
     pub again: Vec<DomuName>,
+    /// The domUs that crashed when they arrived, with their targets.
+    pub crashes: Vec<(HostName, DomuName)>,
 }
 
 impl BatchResult {
@@ -70,14 +72,20 @@ impl BatchResult {
         let can_pass = |(domu, exit): &(DomuName, Exit)| {
             !matches!(exit, Exit::Done | Exit::Undecided) && !undecided.contains(domu)
         };
-        !self.not_begun.is_empty() || self.ends.iter().any(can_pass)
+        self.crashes.is_empty() && (!self.not_begun.is_empty() || self.ends.iter().any(can_pass))
     }
 
     /// The exit code of the run.
     pub fn exit(&self) -> Exit {
         let mut ends: Vec<Exit> = self.ends.iter().map(|(_, exit)| *exit).collect();
         ends.extend(self.not_begun.iter().map(|_| Exit::Failed));
-        recover::of_several(&ends)
+        match recover::of_several(&ends) {
+            // One that has crashed has left this host.
+            Exit::Failed if ends.len() > self.crashes.len() && !self.crashes.is_empty() => {
+                Exit::Partly
+            }
+            exit => exit,
+        }
     }
 
     /// The last event of `--json`.

@@ -10,6 +10,7 @@ use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::{DomuSnapshot, copy_name, leads_on};
 use crate::core::status_file::{MigrationState, Moment};
+use crate::host::details::Inquiries;
 use crate::host::inspect::LookError;
 use crate::msg;
 
@@ -20,11 +21,12 @@ impl Run<'_> {
     /// the row there the next host, and so on. Each step asks each host once, for all domUs.
     pub fn look_at_returning(&self, domus: &[DomuName]) -> Result<Candidates, LookError> {
         let (system, here, us) = (self.context.system, &self.here, &self.here.host);
-        let free = here.info(system)?.free_memory_mib.unwrap_or(0);
+        let free = here.memory_available(system)?;
+        let is_limited = !self.request.flags().ignore.contains(&Check::Memory);
         let mut candidates = Candidates {
             targets: vec![Target {
                 host: us.clone(),
-                free: Some(free),
+                free: is_limited.then_some(free),
             }],
             ..Candidates::default()
         };
@@ -54,6 +56,8 @@ impl Run<'_> {
                 }
             }
         }
+        // The host that has each domU, and what it shows.
+        let mut sources: Vec<(HostName, DomuSnapshot)> = Vec::new();
         while !routes.is_empty() {
             let last = |hosts: &[HostName]| hosts[hosts.len() - 1].clone();
             let wanted = routes.iter();
@@ -71,7 +75,7 @@ impl Run<'_> {
                 };
                 let next = there.went_on_to();
                 if !there.copies.is_empty() {
-                    candidates.requests.push(self.request_to_return(&there)?);
+                    sources.push((last, there));
                 } else if let Some(next) = next.filter(|next| leads_on(&hosts, us, next)) {
                     hosts.push(next.clone());
                     longer.push((domu, hosts));
@@ -83,18 +87,36 @@ impl Run<'_> {
             }
             routes = longer;
         }
+        candidates.requests = self.requests_to_return(sources)?;
         Ok(candidates)
     }
 
-    fn request_to_return(&self, source: &DomuSnapshot) -> Result<PlacementRequest, LookError> {
+    fn requests_to_return(
+        &self,
+        sources: Vec<(HostName, DomuSnapshot)>,
+    ) -> Result<Vec<PlacementRequest>, LookError> {
         let (system, us) = (self.context.system, &self.here.host);
-        let resources: Vec<_> = source.resources().cloned().collect();
-        let here = self.here.end(system, &source.domu, &resources, false)?;
+        let mut inquiries = Inquiries::default();
+        let mut migrations = Vec::new();
+        for (peer, source) in sources {
+            let resources: Vec<_> = source.resources().cloned().collect();
+            let here = self.here.end(system, &source.domu, &resources, false)?;
+            inquiries.add(&source, &here, &peer);
+            migrations.push((source, here));
+        }
+        let answers = inquiries.ask(system, us, None);
         let migration = Migration::to(us, Moment::from(system.now()));
-        let mut choice = choice(source, &here, &migration, 0, &[]);
-        let unsent = precheck::would_not_send(source, us);
-        choice.objections.extend(unsent);
-        Ok(request(source, vec![choice]))
+        let mut requests = Vec::new();
+        for (mut source, mut here) in migrations {
+            answers.fill(&mut source, &mut here);
+            let mut choice = choice(&source, &here, &migration, 0, &self.request.flags().ignore);
+            choice
+                .objections
+                .extend(precheck::would_not_send(&source, us));
+            let listed = precheck::ignored_checks(&source, Some(&here), &[]);
+            requests.push(request(&source, vec![choice], &listed));
+        }
+        Ok(requests)
     }
 
     /// Adds the domUs of the table that are neither here nor in the state file, and that run on

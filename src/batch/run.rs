@@ -49,6 +49,8 @@ pub(super) struct Run<'a> {
     pub evacuated: Sent,
     /// Every migration that was begun in this run.
     pub tried: BTreeSet<(DomuName, HostName)>,
+    /// The domUs that crashed when they arrived, with their targets.
+    pub crashes: Vec<(HostName, DomuName)>,
 }
 
 /// Migrates the domUs of `request`, or refuses to.
@@ -102,6 +104,7 @@ impl<'a> Run<'a> {
             here: here.for_many(context.system),
             evacuated: Sent::default(),
             tried: BTreeSet::new(),
+            crashes: Vec::new(),
         }
     }
 

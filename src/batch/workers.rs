@@ -2,17 +2,21 @@
 
 use crate::batch::progress::BatchProgress;
 use crate::batch::request::BatchRequest;
+use crate::batch::result::BatchResult;
 use crate::batch::run::Run;
 use crate::core::batch::{Move, Plan};
 use crate::core::event::Event;
 use crate::core::exit::Exit;
 use crate::core::migration::precheck::Check;
+use crate::host::context::Context;
+use crate::host::domu_lock;
 use crate::msg;
-use crate::system::WorkerEvent;
+use crate::system::{LockSignal, WorkerEvent};
 
 impl Run<'_> {
     /// Runs the plan until all of it is done or the time of `--deadline` is over. A migration that
-    /// fails does not stop the others, but nothing more migrates to a target that is unreachable.
+    /// fails does not stop the others, but nothing more migrates to a target that is unreachable,
+    /// or on which a domU has crashed.
     pub fn run_plan(&mut self, plan: &Plan, progress: &mut BatchProgress<'_>) {
         let (context, request) = (self.context, self.request);
         for planned in &plan.moves {
@@ -36,10 +40,18 @@ impl Run<'_> {
                 Some(self.command_line(planned))
             }
             WorkerEvent::Line { who, to, line } => {
-                if matches!(Event::of_line(line), Some(Event::Handed { .. })) {
-                    queues.ended(begun[who]);
+                let planned = &plan.moves[begun[who]];
+                match Event::of_line(line) {
+                    Some(Event::Handed { .. }) => queues.ended(begun[who]),
+                    Some(Event::Crashed { domu, to }) => {
+                        queues.give_up(planned.target);
+                        let others = begun.iter().map(|index| &plan.moves[*index]);
+                        cancel_others(context, planned, others, &progress.result);
+                        progress.result.crashes.push((to, domu));
+                    }
+                    _ => {}
                 }
-                progress.line(&plan.moves[begun[who]], to, line);
+                progress.line(planned, to, line);
                 None
             }
             WorkerEvent::Ended { who, code } => {
@@ -61,6 +73,7 @@ impl Run<'_> {
         };
         context.system.run_workers(&mut on_event);
         progress.clear();
+        self.crashes.clone_from(&progress.result.crashes);
         let result = &mut progress.result;
         for planned in &plan.moves {
             let has_ended = result.ends.iter().any(|(domu, _)| *domu == planned.domu);
@@ -100,11 +113,28 @@ impl Run<'_> {
             if args.shutdown {
                 option("--ignore", Check::Config.to_string());
             }
-            for check in &args.how.ignore {
-                option("--ignore", check.to_string());
-            }
+        }
+        for check in &request.flags().ignore {
+            option("--ignore", check.to_string());
         }
         words.extend(context.common_options());
         words
+    }
+}
+
+/// Cancels the migrations that are under way to the host on which a domU has crashed. A worker goes
+/// on by itself if it is too late for that.
+fn cancel_others<'p>(
+    context: Context<'_>,
+    crashed: &Move,
+    begun: impl Iterator<Item = &'p Move>,
+    result: &BatchResult,
+) {
+    for other in begun {
+        let is_under_way = other.domu != crashed.domu && result.exit_of(&other.domu).is_none();
+        if is_under_way && other.target == crashed.target {
+            let lock = domu_lock::lock_name(&other.domu);
+            let _ = context.system.signal_lock_holder(&lock, LockSignal::Stop);
+        }
     }
 }

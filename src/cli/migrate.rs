@@ -49,9 +49,8 @@ pub struct Reverse {
     /// Retry every minute for TIME, while a host is down or DRBD resyncs
     #[arg(long, value_name = "TIME", value_parser = time, conflicts_with = "dry_run")]
     pub wait: Option<Duration>,
-    /// Show what would be done
-    #[arg(long, display_order = 0)]
-    pub dry_run: bool,
+    #[command(flatten)]
+    pub how: MigrateFlags,
 }
 
 impl Reverse {

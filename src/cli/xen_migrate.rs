@@ -227,7 +227,7 @@ pub struct MigrateFlags {
     /// Show what would be done
     #[arg(long, display_order = 0)]
     pub dry_run: bool,
-    /// Ignore a failed check: versions, memory, config, bridges, disks
+    /// Ignore a failed check: versions, memory, config, bridges, disks, cpu
     #[arg(long, alias = "despite", value_name = "CHECK")]
     pub ignore: Vec<Ignored>,
 }

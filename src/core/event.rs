@@ -40,6 +40,11 @@ pub enum Event {
     Handed {
         domu: DomuName,
     },
+    /// The guest has crashed as soon as it ran on the target.
+    Crashed {
+        domu: DomuName,
+        to: HostName,
+    },
     /// A line of text.
     Said {
         /// `None`: it is about no domU, or about several.

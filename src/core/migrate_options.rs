@@ -3,9 +3,14 @@
 //! Both programs share letters with other meanings (`-p` is the port in `xm` and "leave it paused"
 //! in `xl`), `xl` up to 4.6 ignores unknown options, and both take a surplus word for the domU. So
 //! every word is checked before anything is done.
+//!
+//! One option is our own, and is not passed on: `--ignore CHECK`.
 
+use crate::core::migration::precheck::Check;
 use crate::core::xen::Toolstack;
 use thiserror::Error;
+
+const IGNORE: &str = "--ignore";
 
 /// Options that the toolstack understands.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +25,8 @@ pub struct Checked {
     pub config: Option<(String, usize)>,
     /// The domU keeps running while its memory is copied: always with `xl`, on request with `xm`.
     pub live: bool,
+    /// `--ignore`, which is not among `words`.
+    pub ignored: Vec<Check>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -112,7 +119,8 @@ pub fn check_from_peer(toolstack: Toolstack, words: &[String]) -> Result<Checked
 
 fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, BadOption> {
     let mut checked = Checked {
-        words: words.to_vec(),
+        words: Vec::new(),
+        ignored: Vec::new(),
         leave_paused: false,
         own_transport: false,
         config: None,
@@ -130,6 +138,15 @@ fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, B
             toolstack,
             why: why.to_string(),
         };
+        if let Some(inline) = ignore_option(word) {
+            let list = inline.or_else(|| rest.next().map(|(_, next)| next.as_str()));
+            for name in list.unwrap_or_default().split(',') {
+                checked
+                    .ignored
+                    .push(name.parse().map_err(|why: String| bad(&why))?);
+            }
+            continue;
+        }
         for (name, inline) in options_in(all, word) {
             let Some(option) = find(all, &name) else {
                 let names = all.iter().flat_map(|option| option.names);
@@ -158,8 +175,24 @@ fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, B
                 _ => {}
             }
         }
+        // The option, and its value if that is the next word.
+        let end = words.len() - rest.len();
+        checked.words.extend_from_slice(&words[place..end]);
     }
     Ok(checked)
+}
+
+/// `None`: this word is not `--ignore`. Else the value after its `=`.
+fn ignore_option(word: &str) -> Option<Option<&str>> {
+    match word.strip_prefix(IGNORE)? {
+        "" => Some(None),
+        rest => rest.strip_prefix('=').map(Some),
+    }
+}
+
+/// The word that asks a peer to ignore a check.
+pub fn ignore_word(check: Check) -> String {
+    format!("{IGNORE}={check}")
 }
 
 fn find(all: &'static [KnownOption], name: &str) -> Option<&'static KnownOption> {
@@ -203,6 +236,16 @@ mod tests {
         match check(toolstack, &words(text)) {
             Ok(checked) => panic!("{text} was accepted: {checked:?}"),
             Err(bad) => bad.to_string(),
+        }
+    }
+
+    #[test]
+    fn ignored_checks_are_not_passed_to_the_toolstack() {
+        let checked = check(Xm, &words("--ignore cpu -p 8002 --ignore=disks,config -l")).unwrap();
+        assert_eq!(checked.words, ["-p", "8002", "-l"]);
+        assert_eq!(checked.ignored, [Check::Cpu, Check::Disks, Check::Config]);
+        for bad in ["--ignore", "--ignore drbd", "--ignore=", "--ignore --live"] {
+            assert!(why(Xl, bad).contains("only these checks"), "{bad}");
         }
     }
 

@@ -6,6 +6,7 @@
 use crate::core::action::{Action, ReceiveChecks};
 use crate::core::inventory::Scope;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::needs::Inquiry;
 use crate::core::snapshot::PROTOCOL;
 use std::fmt;
 use std::str::FromStr;
@@ -29,11 +30,13 @@ pub enum RequestKind {
         resources: Vec<ResourceName>,
     },
     /// The same for several domUs, so that a plan for all of them costs one request for each peer.
-    /// Older versions refuse this verb, and are asked for each domU.
     Looks {
         /// At least one.
         domus: Vec<(DomuName, Vec<ResourceName>)>,
     },
+    /// Reply with what a snapshot leaves out because it is seldom needed. Older versions refuse
+    /// this verb.
+    Details(Inquiry),
     /// Reply with the inventory of this host.
     Survey(Scope),
     /// Reply whether this host can reach these hosts, which do not answer the peer.
@@ -124,6 +127,8 @@ pub enum BadRequest {
         "the request speaks {0}, this xen-migrate speaks xen-migrate/{PROTOCOL}: install the same version on both Dom0s"
     )]
     Version(String),
+    #[error("{NOT_UNDERSTOOD}: it is too long, the limit is {0} bytes")]
+    TooLong(usize),
     #[error("{NOT_UNDERSTOOD}: {0}")]
     Unknown(String),
 }
@@ -149,6 +154,7 @@ impl fmt::Display for Request {
                 let words = domus.iter().map(|(domu, names)| scope_word(domu, names));
                 format!("survey{health}{}", all(&words.collect::<Vec<_>>()))
             }
+            RequestKind::Details(inquiry) => format!("details{}", all(&inquiry_words(inquiry))),
             RequestKind::Hear { hosts } => format!("hear{}", all(hosts)),
             RequestKind::Outdate { resource } => format!("outdate {resource}"),
             RequestKind::Do { domu, actions } => {
@@ -158,10 +164,7 @@ impl fmt::Display for Request {
             RequestKind::Send { domu, options } => format!("send {domu}{}", all(options)),
             RequestKind::Settle { domu } => format!("settle {domu}"),
             RequestKind::Reverse { domu } => format!("reverse {domu}"),
-            RequestKind::Keep { domu, text } => {
-                let digits: String = text.iter().map(|byte| format!("{byte:02x}")).collect();
-                format!("keep {domu} {digits}")
-            }
+            RequestKind::Keep { domu, text } => format!("keep {domu} {}", hex(text)),
             RequestKind::Receive { what, words } => match what {
                 None => return write!(f, "xl{}", all(words)),
                 Some(Coming { domu, host, checks }) => {
@@ -216,12 +219,20 @@ pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
         .map(str::trim)
         .filter(|t| !t.is_empty())
         .ok_or(BadRequest::Missing)?;
-    let shown = || BadRequest::Unknown(format!("{:?}", text.chars().take(120).collect::<String>()));
+    let shown = || {
+        BadRequest::Unknown(format!(
+            "{:?}",
+            without_config(text).chars().take(120).collect::<String>()
+        ))
+    };
     let longest = match text.contains(" keep ") {
         true => LONGEST_WITH_CONFIG,
         false => LONGEST,
     };
-    if text.len() > longest || !text.chars().all(|c| c == ' ' || c.is_ascii_graphic()) {
+    if text.len() > longest {
+        return Err(BadRequest::TooLong(longest));
+    }
+    if !text.chars().all(|c| c == ' ' || c.is_ascii_graphic()) {
         return Err(shown());
     }
     let words: Vec<&str> = text.split(' ').filter(|w| !w.is_empty()).collect();
@@ -262,6 +273,7 @@ fn kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
         // No domU can have this name.
         ("survey", ["@health", words @ ..]) => scope(words, true),
         ("survey", _) => scope(words, false),
+        ("details", [_, ..]) => inquiry(words).map(RequestKind::Details),
         ("hear", [_, ..]) if words.len() <= 16 => {
             parsed(words).map(|hosts| RequestKind::Hear { hosts })
         }
@@ -349,6 +361,78 @@ fn receive(domu: DomuName, mut words: &[&str]) -> Option<RequestKind> {
     })
 }
 
+fn inquiry_words(inquiry: &Inquiry) -> Vec<String> {
+    let flags = [
+        ("cpuid", inquiry.cpuid),
+        ("pools", inquiry.pools),
+        ("root-ssh", inquiry.root_ssh),
+    ];
+    let flags = flags
+        .into_iter()
+        .filter(|(_, is_set)| *is_set)
+        .map(|(word, _)| word.to_string());
+    let domus = inquiry.domus.iter().map(|domu| format!("domu={domu}"));
+    let files = inquiry
+        .files
+        .iter()
+        .map(|path| format!("file={}", hex(path.as_bytes())));
+    flags.chain(domus).chain(files).collect()
+}
+
+fn inquiry(words: &[&str]) -> Option<Inquiry> {
+    let mut inquiry = Inquiry::default();
+    for word in words {
+        match word.split_once('=').unwrap_or((word, "")) {
+            ("cpuid", "") => inquiry.cpuid = true,
+            ("pools", "") => inquiry.pools = true,
+            ("root-ssh", "") => inquiry.root_ssh = true,
+            ("domu", name) => inquiry.domus.extend([name.parse().ok()?]),
+            ("file", digits) => {
+                let path = String::from_utf8(bytes(digits)?).ok()?;
+                inquiry.files.extend([path]);
+            }
+            _ => return None,
+        }
+    }
+    Some(inquiry)
+}
+
+/// An inquiry in parts, each of which fits into a request.
+pub fn parts_of(whole: &Inquiry) -> Vec<Inquiry> {
+    // The rest is for the version, the host's name and the verb.
+    const ROOM: usize = LONGEST - 512;
+    let words = inquiry_words(whole);
+    let mut parts: Vec<Vec<&str>> = Vec::new();
+    let mut length = ROOM;
+    for word in words.iter().filter(|word| word.len() < ROOM) {
+        length += word.len() + 1;
+        match parts.last_mut() {
+            Some(part) if length <= ROOM => part.push(word),
+            _ => {
+                parts.push(vec![word]);
+                length = word.len() + 1;
+            }
+        }
+    }
+    parts.iter().filter_map(|part| inquiry(part)).collect()
+}
+
+/// A request, or a message that quotes one, without the config in it, which may have passwords.
+pub fn without_config(text: &str) -> String {
+    let Some((before, rest)) = text.split_once(" keep ") else {
+        return text.to_string();
+    };
+    let Some((domu, rest)) = rest.split_once(' ') else {
+        return text.to_string();
+    };
+    let after = rest.trim_start_matches(|c: char| c.is_ascii_hexdigit());
+    format!("{before} keep {domu} CONFIG{after}")
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
 /// Two hexadecimal digits for each byte.
 fn bytes(text: &str) -> Option<Vec<u8>> {
     let digits = text.as_bytes().chunks(2);
@@ -402,6 +486,7 @@ mod tests {
             "xen-migrate/1 from=dom0-alpha survey @health web=r0",
             "xen-migrate/1 from=dom0-alpha hear dom0-beta dom0-gamma",
             "xen-migrate/1 from=dom0-alpha outdate r0",
+            "xen-migrate/1 from=dom0-alpha details cpuid pools root-ssh domu=web file=2f61",
             "xen-migrate/1 from=dom0-alpha do web expect=r0,r1 open=r0 open=r1 primary=r0",
             "xen-migrate/1 from=dom0-alpha send web --live",
             "xen-migrate/1 from=dom0-alpha settle web",
@@ -413,6 +498,52 @@ mod tests {
         ] {
             assert_eq!(ok(text).to_string(), text);
         }
+    }
+
+    #[test]
+    fn a_config_is_not_shown_even_if_the_request_is_refused() {
+        let secret = hex(b"vncpasswd = 'dummy123'");
+        let request = format!("xen-migrate/1 from=a keep web {secret}");
+        assert_eq!(
+            without_config(&request),
+            "xen-migrate/1 from=a keep web CONFIG"
+        );
+        assert_eq!(
+            without_config(&format!("ssh b '{request}': lost")),
+            "ssh b 'xen-migrate/1 from=a keep web CONFIG': lost"
+        );
+        for bad in [
+            format!("{request}0"),
+            format!("{request} more"),
+            request.clone() + &secret.repeat(5000),
+        ] {
+            let refusal = parse(Some(&bad)).unwrap_err().to_string();
+            assert!(!refusal.contains(&secret[..8]), "{refusal}");
+        }
+    }
+
+    #[test]
+    fn a_long_inquiry_is_sent_in_parts() {
+        let whole = Inquiry {
+            cpuid: true,
+            files: (0..300).map(|n| format!("/srv/images/{n} é.iso")).collect(),
+            ..Inquiry::default()
+        };
+        let mut sum = Inquiry::default();
+        for part in parts_of(&whole) {
+            let from = Some("dom0-alpha".parse().unwrap());
+            let sent = Request {
+                from,
+                kind: RequestKind::Details(part),
+            }
+            .to_string();
+            let RequestKind::Details(part) = ok(&sent).kind else {
+                panic!("{sent}")
+            };
+            sum.cpuid |= part.cpuid;
+            sum.files.extend(part.files);
+        }
+        assert_eq!(sum, whole);
     }
 
     #[test]

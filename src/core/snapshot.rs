@@ -9,6 +9,7 @@ use crate::core::drbd::{Configured, DrbdVersion, Options, Replica, Role};
 use crate::core::lock_holder::Holder;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
+use crate::core::needs::{Needs, Offers};
 use crate::core::similar::did_you_mean;
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::{BlockDevice, Domain, Toolstack};
@@ -73,9 +74,29 @@ pub struct DomuSnapshot {
     /// `in maintenance until …`: no domU is migrated to this host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<String>,
-    /// There is no migration key, so no domU can be sent from here.
+    /// There is no migration key, so a domU can be sent from here only over root's own ssh.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_key: bool,
+    /// What the running copy needs on another host.
+    #[serde(default, skip_serializing_if = "Needs::is_empty")]
+    pub needs: Needs,
+    /// `None`: an older version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offers: Option<Offers>,
+    /// The checks that its entry in the table ignores.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ignored: Vec<String>,
+    /// The copy that last arrived here has crashed, by the log of its `xl`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crash: Option<Crash>,
+}
+
+/// Tells one crash from another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Crash {
+    pub domid: u32,
+    /// Of the `xl` that monitored the domain.
+    pub pid: u32,
 }
 
 /// The names that a copy of a domU can have.

@@ -5,6 +5,9 @@ use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
+/// Where libxl puts a network card without `bridge=`.
+pub const DEFAULT_BRIDGE: &str = "xenbr0";
+
 /// The program that manages domains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

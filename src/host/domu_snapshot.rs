@@ -2,13 +2,15 @@
 
 use crate::core::domu_config;
 use crate::core::drbd::DrbdVersion;
+use crate::core::migrate_options;
 use crate::core::names::{DomuName, ResourceName, unique};
+use crate::core::needs::Needs;
 use crate::core::snapshot::{CopyName, CopySeen, DomuSnapshot, PROTOCOL, ReplicaSeen, copy_name};
 use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
 use crate::host::domu_lock::{lock_name, receive_lock_name};
 use crate::host::inspect::{HostState, LookError};
-use crate::host::{hostname, inventory, maintenance, shutdown_mark};
+use crate::host::{details, hostname, inventory, maintenance, shutdown_mark};
 use crate::peer::ssh;
 use crate::system::{Call, System};
 use crate::xen::{self, XenError};
@@ -87,10 +89,17 @@ impl HostState {
         if is_there && purpose != Purpose::Arrival || self.is_for_many {
             seen.shared = self.shared(system, domu, &seen.replicas);
         }
+        let mut offers = self.offers.get_or_init(|| details::offers(system)).clone();
         if let Some(info) = self.info.get() {
             let caps = info.virt_caps.as_ref();
             seen.pv_live = caps.map(|caps| caps.iter().any(|c| c == "shadow"));
             seen.free_memory = info.free_memory_mib.unwrap_or(0);
+            offers.balloon = self.balloon(system, info);
+            offers.highest_cpu = info.highest_cpu;
+        }
+        seen.offers = Some(offers);
+        if self.toolstack == Toolstack::Xl {
+            seen.crash = xen::crash_after_arrival(system, domu.as_str());
         }
         Ok(seen)
     }
@@ -186,7 +195,7 @@ impl HostState {
             shared: vec![],
             bridges_used: vec![],
             interfaces: self.interfaces.clone(),
-            no_block_drbd: system.read(Path::new(inventory::BLOCK_DRBD)).is_err(),
+            no_block_drbd: system.access(Path::new(inventory::BLOCK_DRBD)).is_err(),
             shutting_down: shutdown_mark::goes_down(system).is_some(),
             listed: self.table.entry(domu).map(|e| e.hosts.clone()),
             busy: system.lock_holder(&lock_name(domu)),
@@ -194,8 +203,20 @@ impl HostState {
             unseen: self.drbd.unseen.clone(),
             maintenance: maintenance::mark(system),
             has_no_key: !ssh::has_key(system, &self.host),
+            needs: Needs::default(),
+            offers: None,
+            ignored: self.ignored_checks(domu),
+            crash: None,
             row,
         }
+    }
+
+    /// An entry with an error ignores nothing.
+    fn ignored_checks(&self, domu: &DomuName) -> Vec<String> {
+        let entry = self.table.entry(domu);
+        let options = entry.and_then(|it| migrate_options::check(self.toolstack, &it.options).ok());
+        let checks = options.map(|options| options.ignored).unwrap_or_default();
+        checks.iter().map(ToString::to_string).collect()
     }
 
     /// Adds what the toolstack has stored of each copy.
@@ -214,7 +235,9 @@ impl HostState {
                 copy.blocks = blocks.ok();
             }
             copy.unwatched = ts == Toolstack::Xl && xen::is_unwatched(system, &copy.domain);
-            if purpose == Purpose::Arrival {
+            // It is only to tell an HVM guest, which need not connect its block devices.
+            let mut blocks = copy.blocks.iter().flatten();
+            if purpose == Purpose::Arrival && blocks.all(|block| block.state == 4) {
                 continue;
             }
             match self.long(system, id) {
@@ -225,6 +248,10 @@ impl HostState {
                         seen.disks = self.running_disks(&long.disks, &mut seen.unseen);
                     }
                     seen.bridges_used = long.bridges;
+                    seen.needs = long.needs;
+                    // If its kernel was removed here, too, another host is no worse.
+                    let exists = |path: &String| system.access(Path::new(path)).is_ok();
+                    seen.needs.boot_files.retain(exists);
                 }
                 Err(error) if is_plain && copy.domain.state.executes() => {
                     seen.unseen.push(error.to_string());

@@ -3,11 +3,13 @@
 use crate::core::drbd::DrbdVersion;
 use crate::core::inventory::{Config, Health, Scope};
 use crate::core::names::{HostName, ResourceName};
+use crate::core::xen::Toolstack;
 use crate::drbd;
 use crate::host::context::Context;
+use crate::host::details;
 use crate::host::inspect::{HostState, LookError};
 use crate::host::{autostart_files, conflicts, hotplug_script};
-use crate::peer::RemoteHost;
+use crate::peer::{RemoteHost, ssh};
 use crate::system::{Call, System};
 use std::path::Path;
 use std::time::Duration;
@@ -24,7 +26,7 @@ pub(super) fn look(
     asker: Option<&HostName>,
 ) -> Result<Health, LookError> {
     let system = context.system;
-    let HostState { host, drbd, .. } = host_state;
+    let drbd = &host_state.drbd;
     let mut ends = Vec::new();
     for (domu, known) in &scope.domus {
         ends.push(host_state.end(system, domu, known, false)?);
@@ -67,11 +69,22 @@ pub(super) fn look(
         daemon_died: history.version > 0
             && history.wants_a_daemon()
             && system.lock_holder(autostart_files::DAEMON).is_none(),
-        way_back: asker
-            .and_then(|asker| RemoteHost::new(system, host, asker).ping().err())
-            .map(|e| e.reason()),
+        way_back: asker.and_then(|asker| no_way_back(system, host_state, asker)),
         ends,
     })
+}
+
+/// Why this host could not send a domU back to `asker`. Without a migration key xend can, and `xl`
+/// over root's own ssh.
+fn no_way_back(system: &dyn System, host_state: &HostState, asker: &HostName) -> Option<String> {
+    let us = &host_state.host;
+    if !ssh::has_key(system, us)
+        && (host_state.toolstack == Toolstack::Xm || details::can_log_in(system, asker))
+    {
+        return None;
+    }
+    let error = RemoteHost::new(system, us, asker).ping().err()?;
+    Some(error.reason())
 }
 
 fn is_read_only(system: &dyn System, path: &str) -> bool {

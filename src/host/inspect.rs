@@ -10,6 +10,7 @@ use crate::core::exit::{Exit, Failure, failed};
 use crate::core::inventory::Config;
 use crate::core::migrate_tab::Table;
 use crate::core::names::{DomuName, HostName};
+use crate::core::needs::Offers;
 use crate::core::snapshot::copy_name;
 use crate::core::status_file::{PATH, StatusFile};
 use crate::core::xen::{Domain, Toolstack};
@@ -97,6 +98,9 @@ pub struct HostState {
     pub(super) fqdn: Rc<OnceCell<String>>,
     pub(super) all_configs: Rc<OnceCell<Vec<Config>>>,
     pub(super) info: Rc<OnceCell<xen::Info>>,
+    pub(super) offers: OnceCell<Offers>,
+    /// What Domain-0 can give up, in MiB.
+    pub(super) balloon: OnceCell<u64>,
     /// `xl list -l`.
     pub(super) longs: Rc<OnceCell<Vec<xen::Long>>>,
     /// The DRBD options in force, of all resources.
@@ -184,6 +188,8 @@ impl KnownHost {
             configs: self.configs,
             all_configs: Rc::default(),
             fqdn: Rc::default(),
+            offers: OnceCell::new(),
+            balloon: OnceCell::new(),
             longs: Rc::default(),
             options: OnceCell::new(),
             is_for_many: false,
@@ -217,6 +223,19 @@ impl HostState {
         }
         let info = xen::info(system, self.toolstack)?;
         Ok(self.info.get_or_init(|| info))
+    }
+
+    /// The memory that this host can give domUs, in MiB.
+    pub fn memory_available(&self, system: &dyn System) -> Result<u64, LookError> {
+        let info = self.info(system)?;
+        Ok(info.free_memory_mib.unwrap_or(0) + self.balloon(system, info))
+    }
+
+    pub(super) fn balloon(&self, system: &dyn System, info: &xen::Info) -> u64 {
+        *self.balloon.get_or_init(|| {
+            let dom0 = self.domains.iter().find(|domain| domain.id == 0);
+            xen::spare_memory(system, self.toolstack, info, dom0.map_or(0, |it| it.memory))
+        })
     }
 
     /// Reads the state file again, after an action that has changed only that or DRBD's options. An

@@ -2,7 +2,7 @@
 
 use crate::core::event::{Against, Event, PlannedMove, Refused};
 use crate::core::message::ToMessage;
-use crate::core::migration::precheck::{self, Objection};
+use crate::core::migration::precheck::Objection;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
@@ -10,12 +10,11 @@ use crate::host::context::Context;
 /// Reports the plan for one domU.
 pub(crate) fn plan(context: Context<'_>, source: &DomuSnapshot, to: &HostName, o: &[Objection]) {
     let Some(events) = context.events else { return };
-    let memory = source.running().map_or(0, |copy| copy.domain.memory);
     let planned = o.is_empty().then(|| PlannedMove {
         domu: source.domu.clone(),
         from: source.host.clone(),
         to: to.clone(),
-        memory_mib: precheck::memory_needed(memory),
+        memory_mib: source.memory_needed(),
         passed_over: vec![],
     });
     let refused = || refused(&source.domu, &[(to.clone(), o.to_vec())]);

@@ -1,5 +1,6 @@
 //! Migrates one domU to another host and back, and recovers interrupted migrations.
 
+mod crash;
 pub mod domu_status;
 pub mod events;
 pub mod migrate;
@@ -14,17 +15,18 @@ pub(crate) mod verbosity;
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::message::Message;
 use crate::core::migrate_options::Checked;
 use crate::core::migration::outcome::Outcome;
 use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::migration::{Migration, plan};
 use crate::core::names::{DomuName, HostName, join};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::snapshot::{DomuSnapshot, Promoter};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::core::status_notes;
 use crate::host::context::Context;
 use crate::host::inspect::KnownHost;
-use crate::host::{config_copies, hostname, last_migration, shutdown_list};
+use crate::host::{config_copies, details, hostname, last_migration, shutdown_list};
 use crate::migration::progress::Progress;
 use crate::migration::session::{SeenHosts, Session, Settled};
 use crate::migration::transfer::TransferFailure;
@@ -68,12 +70,16 @@ fn session_to<'a>(
 /// Migrates the domU after a look at both hosts.
 fn send_seen(
     mut session: Session<'_>,
-    (here, there): SeenHosts,
+    (mut here, mut there): SeenHosts,
     to: &HostName,
     options: &Checked,
     how: &MigrateFlags,
 ) -> CommandResult {
-    let (context, ignored) = (session.context, &how.ignore[..]);
+    let context = session.context;
+    let ignored = &[&how.ignore[..], &options.ignored].concat();
+    if let (Some(peer), Some(Ok(there))) = (&session.peer, &mut there) {
+        details::complete(context.system, &session.us, peer, &mut here, there);
+    }
     let (us, domu) = (&here.host, &here.domu);
     let mut there = there
         .transpose()
@@ -102,10 +108,13 @@ fn send_seen(
     if let Some(there) = &mut there
         && config_copies::send(context.system, &here, there).is_err()
         && let (None, Some(ours)) = (&there.config, &here.config)
-        && !ignored.contains(&Check::Config)
+        && !precheck::ignored_checks(&here, Some(there), ignored).contains(&Check::Config)
     {
         let missing = precheck::no_config(&here, ours, to);
-        return Err(refusal(context, domu, to, &[missing]));
+        let missing = [missing];
+        let mut failure = refusal(context, domu, to, &missing);
+        failure.text += precheck::ignoring(&missing);
+        return Err(failure);
     }
     let plan = plan::plan(&here, there.as_ref(), &migration);
     not_cancelled(context)?;
@@ -116,6 +125,13 @@ fn send_seen(
     let mut progress = Progress::new(context, domu);
     let sent = transfer::run(&session, &here, &migration, options, &plan, &mut progress);
     let outcome = settle(&mut session, &migration, &sent)?;
+    let took = progress.took();
+    if let (Some(before), Some(after)) = (&there, &session.last_there) {
+        let look = || session.look_there()?.ok();
+        if crash::watch(context, &here, before, after, look) {
+            return after_crash(&mut session, &migration, &here, before);
+        }
+    }
     let arrived = matches!(outcome.0.ending, Outcome::Arrived(_));
     match &sent {
         // The domU has arrived, and only the end of the connection was lost.
@@ -127,7 +143,7 @@ fn send_seen(
         Ok(_) => {}
     }
     let place = match arrived {
-        true => msg!("{} is now running on {} ({}).", domu, to, progress.took()),
+        true => msg!("{} is now running on {} ({}).", domu, to, took),
         false => msg!("{} is still running on {}.", domu, us),
     };
     let exit = session.report(&migration, &outcome, Some(place));
@@ -141,6 +157,23 @@ fn send_seen(
         Outcome::Stayed(_) => exit.max(Exit::Failed),
         _ => exit,
     })
+}
+
+/// Reports a crash on the target, and what `on_crash` has made of the domU.
+fn after_crash(
+    session: &mut Session<'_>,
+    migration: &Migration,
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+) -> CommandResult {
+    let context = session.context;
+    crash::announce(context, target);
+    crash::report(context, target, source);
+    context.system.sleep_uninterrupted(crash::RESTART_TIME);
+    let outcome = session.settle(migration, false)?;
+    let place = msg!("{} has booted again on {}.", source.domu, migration.to);
+    let exit = session.report(migration, &outcome, Some(place));
+    Ok(exit.max(Exit::Failed))
 }
 
 /// Fails after SIGINT or SIGTERM. Only called before the first change.
@@ -199,7 +232,8 @@ pub(crate) fn planned(
     let is_asking =
         |row: &StatusRow| row.state == MigrationState::Returning && row.host.same_host(&here.host);
     let returns = there.and_then(|there| there.row.as_ref());
-    let returns = returns.is_some_and(is_asking);
+    let returns = returns.is_some_and(is_asking)
+        || (there.is_none() && context.asked_by.is_some_and(|asker| asker.same_host(to)));
     Migration {
         leave_paused: options.leave_paused,
         own_transport: options.own_transport,
@@ -213,7 +247,7 @@ pub(crate) fn planned(
 }
 
 /// Prints ignored checks and reports the plan to `--json`. Fails if any other check fails.
-fn check(
+pub(crate) fn check(
     context: Context<'_>,
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
@@ -221,36 +255,73 @@ fn check(
     ignored: &[Check],
 ) -> Result<(), Failure> {
     let to = &migration.to;
-    let mut found = precheck::objections(here, there, migration, &[]);
-    for o in found.extract_if(.., |o| o.is_ignored(ignored)) {
+    let ignored = precheck::ignored_checks(here, there, ignored);
+    let mut found = precheck::all_objections(here, there, migration);
+    for o in found.extract_if(.., |o| o.is_ignored(&ignored)) {
         context.warn(msg!("Warning: ignoring {}: {}", o.check, o.seen));
     }
     events::plan(context, here, to, &found);
     if !found.is_empty() {
-        return Err(refusal(context, &here.domu, to, &found));
+        let mut failure = refusal(context, &here.domu, to, &found);
+        // `reverse` of an older version has no `--ignore`.
+        let is_older_home =
+            context.asked_by.is_some() && there.is_some_and(|there| there.offers.is_none());
+        if !is_older_home {
+            failure.text += precheck::ignoring(&found);
+        }
+        return Err(failure);
     }
-    let us = &here.host;
-    match there {
-        None => {
-            let setup = Advice::Fix(format!("xen-migrate setup {to}")).on(us);
-            context.warn(msg!(
-                "Warning: no migration key; {} was not checked.\n  {}",
-                to,
-                context.advice(&setup, us)
-            ));
-        }
-        Some(there) if there.has_no_key && context.asked_by.is_none() => {
-            let setup = Advice::Fix(format!("xen-migrate setup {us}")).on(to);
-            context.warn(msg!(
-                "Warning: {} has no migration key, so {} cannot come back.\n  {}",
-                to,
-                here.domu,
-                setup
-            ));
-        }
-        Some(_) => {}
+    for warning in warnings(context, here, there, to) {
+        context.warn(warning);
     }
     Ok(())
+}
+
+/// What a person should know of a migration that is not refused.
+fn warnings(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+    to: &HostName,
+) -> Vec<Message> {
+    let (us, is_asked) = (&here.host, context.asked_by.is_some());
+    let Some(there) = there else {
+        // The host that asks for the domU has checked both.
+        if is_asked {
+            return vec![];
+        }
+        let setup = Advice::Fix(format!("xen-migrate setup {to}"));
+        return vec![msg!(
+            "Warning: no migration key; {} was not checked.\n  {}",
+            to,
+            setup
+        )];
+    };
+    let mut warnings: Vec<Message> = precheck::cautions(here, there)
+        .into_iter()
+        .map(|what| msg!("Warning: {}", what))
+        .collect();
+    if !is_asked && has_no_way_back(here, there) {
+        let setup = Advice::Fix(format!("xen-migrate setup {us}")).on(to);
+        warnings.push(msg!(
+            "Warning: {} has no migration key, so {} cannot come back.\n  {}",
+            to,
+            here.domu,
+            setup
+        ));
+    }
+    warnings
+}
+
+/// Without a migration key a host can still send a domU over root's own ssh, or with xend, but not
+/// one whose disks only `migrate2` would promote.
+fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
+    let needs_migrate2 = here
+        .disks
+        .iter()
+        .any(|disk| disk.resource.is_some() && disk.promoter == Promoter::Nobody);
+    let has_no_root_ssh = there.details().is_some_and(|it| it.root_ssh == Some(false));
+    there.has_no_key && (needs_migrate2 || has_no_root_ssh)
 }
 
 /// `--dry-run`: prints the steps. `here` is the source, also when `reverse` calls this on the
@@ -268,7 +339,7 @@ pub(crate) fn dry_run(
     for step in plan::plan(here, there, migration) {
         context.out(session::line(&step, us, to));
     }
-    let passed = precheck::passed(there, ignored);
+    let passed = precheck::passed(there, &precheck::ignored_checks(here, there, ignored));
     let count = passed.len();
     context.step(msg!("Passed: {}", join(passed, ", ")));
     context.out(msg!("{} checks passed. No changes made (dry run).", count));
@@ -283,10 +354,6 @@ fn refusal(context: Context<'_>, domu: &DomuName, to: &HostName, found: &[Object
     for o in found {
         let advice = o.advice.read_on(reader);
         text += msg!("\n  {}: {}\n    {}", o.check.title(), o.seen, advice);
-    }
-    // On the target this is printed by `reverse`, which has no option `--ignore`.
-    if !reader.same_host(to) {
-        text += precheck::ignoring(found);
     }
     Failure::new(Exit::Refused, text)
 }

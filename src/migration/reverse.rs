@@ -1,35 +1,36 @@
 //! `xen-migrate reverse DOMU`: asks the host that has the domU to send it back.
 
+use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::message::Message;
 use crate::core::migration::by_hand::go_on;
 use crate::core::migration::outcome::third_primary;
-use crate::core::migration::precheck;
+use crate::core::migration::precheck::{self, Check};
+use crate::core::migration::{Migration, arrival, plan};
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::core::{migrate_options, migrate_tab, status_notes};
 use crate::host::context::Context;
-use crate::host::inspect::HostState;
-use crate::host::{conflicts, hostname};
+use crate::host::inspect::{HostState, Purpose};
+use crate::host::{conflicts, details, hostname, login_scope};
 use crate::migration::progress::Progress;
 use crate::migration::session::{self, Session};
-use crate::migration::{self, domu_status, events, migrate};
+use crate::migration::{self, crash, domu_status, events, migrate};
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost, ssh};
 use crate::system::To;
 use crate::system::console::Redirected;
 use std::cell::RefCell;
 
-pub fn run(context: Context<'_>, domu: &DomuName, dry_run: bool) -> CommandResult {
+pub fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> CommandResult {
     conflicts::refuse_where_clustered(context.system, domu)?;
     let us = &hostname::host(context.system)?;
     let mut session = Session::start(context, us, domu, &format!("xen-migrate reverse {domu}"))?;
     let host_state = session::host_state(context)?;
     migrate::tell_faults(context, &host_state.table, domu);
-    let options = options(context, &host_state, domu);
     let here = session.look_in(&host_state)?;
     if let Some(exit) = at_home(context, &here)? {
         return Ok(exit);
@@ -46,13 +47,21 @@ pub fn run(context: Context<'_>, domu: &DomuName, dry_run: bool) -> CommandResul
     if let Some(objection) = precheck::would_not_send(there, us) {
         return Err(Failure::new(Exit::Refused, objection.seen).advise(objection.advice));
     }
-    if dry_run {
+    let ignored = precheck::ignored_checks(&here, Some(there), &how.ignore);
+    let options = options(context, &host_state, there, &ignored);
+    // Without a migration key the peer cannot look at this host, so both are checked from here.
+    if how.dry_run || there.has_no_key {
         let options = migrate_options::check_from_peer(there.toolstack, &options)
             .map_err(|bad| Failure::new(Exit::Usage, bad.to_string()))?;
-        // With the free memory of this host, which is the target.
-        let here = host_state.end(context.system, domu, &[], false)?;
-        let migration = migration::planned(context, there, Some(&here), us, &options);
-        return migration::dry_run(context, there, Some(&here), &migration, &[]);
+        let (source, target) = both_hosts(context, &host_state, &found)?;
+        let migration = migration::planned(context, &source, Some(&target), us, &options);
+        let (target, ignored) = (Some(&target), &options.ignored);
+        if how.dry_run {
+            return migration::dry_run(context, &source, target, &migration, ignored);
+        }
+        migration::check(context, &source, target, &migration, ignored)?;
+    } else {
+        events::plan(context, there, us, &[]);
     }
     migration::not_cancelled(context)?;
     let exit = fetch(&mut session, &here, &found, &options)?;
@@ -68,18 +77,63 @@ pub fn run(context: Context<'_>, domu: &DomuName, dry_run: bool) -> CommandResul
     Ok(exit)
 }
 
-/// The options of the domU's entry, which are for the migration to the peer. If one of them may not
-/// be passed to a peer, none is used.
-fn options(context: Context<'_>, host_state: &HostState, domu: &DomuName) -> Vec<String> {
+/// The source and the target of the migration to this host.
+fn both_hosts(
+    context: Context<'_>,
+    host_state: &HostState,
+    found: &Found<'_>,
+) -> CommandResult<(DomuSnapshot, DomuSnapshot)> {
+    let (system, mut source) = (context.system, found.there.clone());
+    let resources: Vec<_> = source.resources().cloned().collect();
+    let mut target = host_state.snapshot_for(system, &source.domu, &resources, Purpose::General)?;
+    // The lock is that of this process.
+    target.busy = None;
+    details::complete(
+        system,
+        &host_state.host,
+        &found.peer,
+        &mut source,
+        &mut target,
+    );
+    Ok((source, target))
+}
+
+/// The options of the domU's entry, which are for the migration to the peer, and the checks to
+/// ignore. If an option may not be passed to a peer, none of the entry is used.
+fn options(
+    context: Context<'_>,
+    host_state: &HostState,
+    there: &DomuSnapshot,
+    ignored: &[Check],
+) -> Vec<String> {
+    let (domu, toolstack) = (&there.domu, host_state.toolstack);
     let entry = host_state.table.entry(domu);
-    let options = entry.map(|e| e.options.clone()).unwrap_or_default();
-    match migrate_options::check_from_peer(host_state.toolstack, &options) {
-        Ok(_) => options,
-        Err(bad) => {
+    let checked = entry.map(|entry| migrate_options::check_from_peer(toolstack, &entry.options));
+    let mut words = match checked {
+        Some(Ok(checked)) => checked.words,
+        Some(Err(bad)) => {
             context.step(msg!("options of the entry are ignored: {}", bad));
-            vec![]
+            migrate_options::live(toolstack)
         }
+        None => migrate_options::live(toolstack),
+    };
+    if there.offers.is_some() {
+        words.extend(ignored.iter().copied().map(migrate_options::ignore_word));
+        return words;
     }
+    // An older version does not compare CPUs.
+    if let Some(check) = ignored.iter().find(|check| **check != Check::Cpu) {
+        let command = format!(
+            "xen-migrate migrate {domu} {} --ignore {check}",
+            host_state.host
+        );
+        context.warn(msg!(
+            "Warning: the xen-migrate of {} is too old for reverse --ignore.\n  {}",
+            there.host,
+            Advice::If(msg!("it refuses"), command).on(&there.host)
+        ));
+    }
+    words
 }
 
 /// Where the domU may be: on the host that the state file names, or on those of its entry.
@@ -123,16 +177,28 @@ fn fetch(
     let (context, host) = (session.context, &found.peer.host);
     let (us, domu, before) = (&here.host, &here.domu, here.row.as_ref());
     context.step(msg!("{}: {} -> {}", domu, host, us));
-    events::plan(context, &found.there, us, &[]);
     events::begin(context, &found.there, us);
-    let now = Moment::from(context.system.now());
-    let returning = StatusRow::new(domu, MigrationState::Returning, host, now);
-    session
-        .execute(host, &[Step::here(Action::WriteStatus(returning))])
-        .map_err(|why| failed(msg!("{}\nNo changes made.", why)))?;
+    if let Err(why) = session.execute(host, &preparations(context, here, found)) {
+        return Err(if found.there.has_no_key {
+            failed(why).advise(Advice::recover(domu))
+        } else {
+            failed(msg!("{}\nNo changes made.", why))
+        });
+    }
 
     let reply = ask_to_send(session, &found.peer, options);
+    if found.there.has_no_key {
+        finish_alone(session, &found.peer)?;
+    }
     let after = session.look_here()?;
+    if has_crashed(session, &found.there, here, &after) {
+        crash::announce(context, here);
+        // A peer that has seen the crash has reported it.
+        if matches!(reply.answer, Ok(0)) {
+            crash::report(context, here, here);
+            return Err(failed(msg!("{}: {}", us, after.copies_in_words())));
+        }
+    }
     let is_over = match &reply.answer {
         Ok(code) => *code == 0,
         Err(error) => error.fault == PeerFault::Lost,
@@ -194,6 +260,54 @@ fn fetch(
         true => Advice::See(format!("xen-migrate reverse {domu} --dry-run")),
         false => Advice::recover(domu),
     }))
+}
+
+/// The steps on this host before the peer is asked. A peer without a migration key cannot set DRBD's
+/// options here, and without fencing this host could be promoted after the link was cut.
+fn preparations(context: Context<'_>, here: &DomuSnapshot, found: &Found<'_>) -> Vec<Step> {
+    let now = Moment::from(context.system.now());
+    let mut row = StatusRow::new(&here.domu, MigrationState::Returning, &found.peer.host, now);
+    if found.there.has_no_key {
+        row.open = plan::opening(here);
+        row.home = here.row.as_ref().and_then(|before| before.home.clone());
+    }
+    let allow = row.open.clone().into_iter().map(Action::AllowTwoPrimaries);
+    let actions = [Action::WriteStatus(row)].into_iter().chain(allow);
+    actions.map(Step::here).collect()
+}
+
+/// Does what a peer without a migration key could not do here at the end of the migration. If the
+/// peer has not finished its own side, that is left to `recover`.
+fn finish_alone(session: &mut Session<'_>, peer: &RemoteHost<'_>) -> Result<(), Failure> {
+    let (system, here) = (session.context.system, session.look_here()?);
+    if let Some(copy) = here.running() {
+        login_scope::take_out(system, &here.domu, &copy.domain);
+    }
+    let there = peer.look(&here.domu, &[]);
+    let has_finished = there.is_ok_and(|there| !there.in_flight() && there.worker().is_none());
+    if let Some(row) = &here.row
+        && has_finished
+    {
+        let migration = Migration::of_row(row, Moment::from(system.now()));
+        session.connect_peer(&peer.host);
+        session.settle(&migration, false)?;
+    }
+    Ok(())
+}
+
+/// Whether the domU has crashed here. A peer that can tell has watched it already.
+fn has_crashed(
+    session: &mut Session<'_>,
+    source: &DomuSnapshot,
+    before: &DomuSnapshot,
+    after: &DomuSnapshot,
+) -> bool {
+    if !source.has_no_key {
+        return arrival::has_crashed(before, after);
+    }
+    crash::watch(session.context, source, before, after, || {
+        session.look_here().ok()
+    })
 }
 
 /// How the peer has ended a migration to this host.

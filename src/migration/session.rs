@@ -69,6 +69,8 @@ pub struct Session<'a> {
     /// The domU's replicas on this host, as last seen, with the options that the peer has changed
     /// since.
     replicas: RefCell<Vec<ReplicaSeen>>,
+    /// The peer, as [`Session::settle`] saw it last.
+    pub last_there: Option<DomuSnapshot>,
     /// Something may have been changed. From then on no message may say "No changes made."
     pub changed: Cell<bool>,
     /// The last look at the peer failed to reach it.
@@ -100,6 +102,7 @@ impl<'a> Session<'a> {
             known: None,
             drbd: None,
             replicas: RefCell::default(),
+            last_there: None,
             changed: Cell::new(false),
             peer_unreachable: Cell::new(false),
             is_announced: Cell::new(false),
@@ -322,6 +325,7 @@ impl<'a> Session<'a> {
                 Some(seen) => seen,
                 None => (self.look_here()?, self.look_there()),
             };
+            self.last_there = there.clone().and_then(Result::ok);
             let waited = system.clock().saturating_sub(start);
             let is_nameless = matches!(&there, Some(Ok(there)) if there.nameless > 0);
             if waited < NAMELESS_LIMIT && (is_nameless || here.nameless > 0) {

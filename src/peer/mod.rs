@@ -15,6 +15,7 @@ use crate::core::fencing::{DataState, data_state};
 use crate::core::inventory::{Inventory, Reachability, Scope};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::needs::{Details, Inquiry};
 use crate::core::protocol;
 use crate::core::protocol::{LONGEST, REFUSAL, Request, RequestKind, without_place};
 use crate::core::snapshot::{DomuSnapshot, PROTOCOL};
@@ -38,6 +39,7 @@ pub enum Answer {
     /// To `looks`: one for each domU, in the order of the request.
     Looks(Vec<DomuSnapshot>),
     Survey(Box<Inventory>),
+    Details(Details),
     /// To `hear`, in the order of the request.
     Heard(Vec<(HostName, Reachability)>),
     /// To `outdate`: the state of the data afterwards.
@@ -342,6 +344,18 @@ impl<'a> RemoteHost<'a> {
         }
     }
 
+    /// What the peer does not answer stays unknown.
+    pub fn details(&self, inquiry: &Inquiry) -> Details {
+        let mut details = Details::default();
+        for part in protocol::parts_of(inquiry) {
+            match self.ask(RequestKind::Details(part), 60) {
+                Ok(Answer::Details(answer)) => details.merge(answer),
+                _ => break,
+            }
+        }
+        details
+    }
+
     /// Asks for an [`Inventory`].
     pub fn survey_call(&self, scope: &Scope) -> Call {
         // A Dom0 with a thousand domUs answers within half a minute. With the health of the domUs
@@ -607,7 +621,8 @@ impl<'a> RemoteHost<'a> {
         PeerError {
             host: self.host.clone(),
             fault,
-            said,
+            // ssh's command line and the refusal of an older version quote the request.
+            said: protocol::without_config(&said),
             advice: None,
         }
     }

@@ -13,8 +13,10 @@ use crate::core::message::Message;
 use crate::core::migrate_options;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::scope_word;
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, Moment};
 use crate::host::context::Context;
+use crate::host::details::Inquiries;
 use crate::host::inspect::HostState;
 use crate::host::{config_copies, inventory, status_file};
 use crate::migration::{domu_status, session};
@@ -23,6 +25,7 @@ use crate::peer::ssh;
 use crate::status::{fleet, print_json};
 use crate::system::To;
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -50,12 +53,13 @@ pub fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
         domus: domus.iter().map(|w| (w.domu.clone(), vec![])).collect(),
         health: true,
     };
-    let here = inventory::survey_of(context, host_state.clone(), &scope, None)?;
+    let mut here = inventory::survey_of(context, host_state.clone(), &scope, None)?;
     let began = Moment::from(context.system.now()).0;
     let mut asked = ask_peers(context, &host_state, &here, &domus, args, everything);
     if args.sync {
         sync(context, &here, &mut asked);
     }
+    add_details(context, &mut here, &mut asked);
     let checked = domus.len();
     let named: Vec<DomuName> = domus.iter().map(|w| w.domu.clone()).collect();
     let table = domu_status::faults(context, &host_state, (!everything).then_some(&named));
@@ -99,6 +103,41 @@ pub fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
 fn concerns(host_state: &HostState, domu: &Wanted, host: &HostName) -> bool {
     let mut hosts = domu.partners.iter().chain(at(host_state, &domu.domu));
     hosts.any(|h| h.same_host(host))
+}
+
+/// Asks each host what its snapshots leave out, for the migrations between it and this host.
+fn add_details(context: Context<'_>, here: &mut Inventory, asked: &mut [HostAnswer]) {
+    let us = here.host.clone();
+    let mut inquiries = Inquiries::default();
+    for_each_migration(here, asked, |source, target, peer| {
+        inquiries.add(source, target, peer)
+    });
+    let answers = inquiries.ask(context.system, &us, None);
+    for_each_migration(here, asked, |source, target, _| {
+        answers.fill(source, target)
+    });
+}
+
+/// Calls `visit` with the source, the target and the peer of each migration that could begin now.
+fn for_each_migration(
+    here: &mut Inventory,
+    asked: &mut [HostAnswer],
+    mut visit: impl FnMut(&mut DomuSnapshot, &mut DomuSnapshot, &HostName),
+) {
+    let ours = here.health.iter_mut().flat_map(|health| &mut health.ends);
+    let mut ours: BTreeMap<DomuName, &mut DomuSnapshot> = ours
+        .map(|snapshot| (snapshot.domu.clone(), snapshot))
+        .collect();
+    for peer in asked {
+        let health = peer.answer.iter_mut().filter_map(|it| it.health.as_mut());
+        for there in health.flat_map(|health| &mut health.ends) {
+            match ours.get_mut(&there.domu) {
+                Some(here) if here.running().is_some() => visit(here, there, &peer.host),
+                Some(here) if there.running().is_some() => visit(there, here, &peer.host),
+                _ => {}
+            }
+        }
+    }
 }
 
 /// Sends the configs of domUs to the peers that have the disks, but no config.

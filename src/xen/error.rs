@@ -56,16 +56,39 @@ impl ConfigError {
     }
 
     /// Adds the cause if it is a character that an editor has left in the file (CRLF, a byte order
-    /// mark), which the toolstack does not name.
+    /// mark), which the toolstack does not name. Takes out passwords that the toolstack has quoted.
     pub fn explained(self, path: &str, bytes: &[u8]) -> ConfigError {
-        match (self, plain_text::oddity(bytes)) {
-            (ConfigError::Refused(mut said), Some(fault)) => {
-                said.insert(0, format!("{path}:{fault}"));
-                ConfigError::Refused(said)
+        let ConfigError::Refused(mut said) = self else {
+            return self;
+        };
+        for secret in secrets(&plain_text::read(bytes)) {
+            for line in &mut said {
+                let (file, text) = line.split_at(if line.starts_with(path) {
+                    path.len()
+                } else {
+                    0
+                });
+                *line = format!("{file}{}", text.replace(&secret, "***"));
             }
-            (error, _) => error,
         }
+        if let Some(fault) = plain_text::oddity(bytes) {
+            said.insert(0, format!("{path}:{fault}"));
+        }
+        ConfigError::Refused(said)
     }
+}
+
+/// The values of `vncpasswd`, `spicepasswd` and their like in a config, which may be broken.
+fn secrets(config: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    for rest in config.split("passw").skip(1) {
+        let line = rest.lines().next().unwrap_or_default();
+        let after_key = line.trim_start_matches(|c: char| c.is_ascii_alphanumeric());
+        let mut words = after_key.split(['=', ' ', '\t', '"', '\'', ',']);
+        // A shorter word could as well be the number of a line.
+        found.extend(words.find(|word| word.len() > 2).map(String::from));
+    }
+    found
 }
 
 /// Of messages about one file.
@@ -163,6 +186,18 @@ mod tests {
             stderr: stderr.into(),
         };
         judge(ts, &Call::new(ts.program(), ["list", "nosuch"]), &output)
+    }
+
+    #[test]
+    fn a_password_in_a_broken_line_is_not_repeated() {
+        let path = "/etc/xen/web.cfg";
+        let said = "/etc/xen/web.cfg:2: config parsing error near `\"dummy123\"': syntax error\n";
+        let error = ConfigError::refused(path, said)
+            .explained(path, b"name='web'\nvncpasswd \"dummy123\"\n");
+        assert_eq!(
+            error.to_string(),
+            "/etc/xen/web.cfg:2: config parsing error near `\"***\"': syntax error"
+        );
     }
 
     #[test]

@@ -33,34 +33,124 @@ pub fn was_turned_away(stderr: &str) -> bool {
     stderr.contains("banner") && hung_up.iter().any(|text| stderr.contains(text))
 }
 
-/// What the messages of xl, xm and ssh mean where they do not say it themselves, and after each `|` a
-/// part of such a message. The first part that is found counts, so a cause comes before its
-/// consequences.
-const REASONS: &str = "\
-connection lost after the target was told to start|Domain state is now undefined
-is (xend-relocation-server yes) in its xend-config.sxp?|can't connect: Connection refused
-|can't connect:|Unable to connect to xend|Host key verification failed|Could not resolve hostname
-|Permission denied (|No route to host|Network is unreachable|Connection refused
-|Connection timed out|Operation timed out|Unable to negotiate with
-|Connection closed by|Connection reset by
-use xm, or stop xend|xend is running, which may cause
-a forced command refused on the target, or its shell prints something|unexpected data instead of
-not enough free memory on the target|Failed to populate p
-there is not enough free memory|can't allocate low memory|failed to free memory for the domain\
-|Cannot allocate memory|Not enough |I need
-DRBD did not let the disk become Primary (the reason is in /var/log/xen/xen-hotplug.log)\
-|block-drbd failed|block-drbd add
-drbd-utils since 9.31 has none|block-drbd: No such file
-|already exists |Domain with name \"
-the reason is in /var/log/xen|failed; error detected
-|could not be connected|failed to stat
-a PV guest needs shadow paging for a live migration|Failed to enable logdirty
-the guest did not suspend|did not respond to suspend request|failed to suspend at sender
-|No config file stored|is an invalid domain identifier
-the other host did not start xl|reading banner from migration receiver stream
-the target could not start its copy|Target reports startup failure
-the connection to the target ended while memory was copied|truncated reading ipc msg header
-xl does not know that option|' not supported.";
+/// Some messages of xl, xm or ssh.
+struct Reason {
+    /// Empty where they say it themselves.
+    meaning: &'static str,
+    /// A part of each message.
+    parts: &'static [&'static str],
+}
+
+/// The first part that is found counts, so a cause comes before its consequences.
+const REASONS: &[Reason] = &[
+    Reason {
+        meaning: "connection lost after the target was told to start",
+        parts: &["Domain state is now undefined"],
+    },
+    Reason {
+        meaning: "is (xend-relocation-server yes) in its xend-config.sxp?",
+        parts: &["can't connect: Connection refused"],
+    },
+    Reason {
+        meaning: "",
+        parts: &[
+            "can't connect:",
+            "Unable to connect to xend",
+            "Host key verification failed",
+            "Could not resolve hostname",
+            "Permission denied (",
+            "No route to host",
+            "Network is unreachable",
+            "Connection refused",
+            "Connection timed out",
+            "Operation timed out",
+            "Unable to negotiate with",
+            "Connection closed by",
+            "Connection reset by",
+        ],
+    },
+    Reason {
+        meaning: "use xm, or stop xend",
+        parts: &["xend is running, which may cause"],
+    },
+    Reason {
+        meaning: "a forced command refused on the target, or its shell prints something",
+        parts: &["unexpected data instead of"],
+    },
+    Reason {
+        meaning: "the target could not allocate the domU's memory",
+        parts: &["Failed to populate p"],
+    },
+    Reason {
+        meaning: "there is not enough free memory",
+        parts: &[
+            "can't allocate low memory",
+            "failed to free memory for the domain",
+            "Cannot allocate memory",
+            "Not enough ",
+            "I need",
+        ],
+    },
+    Reason {
+        meaning: "DRBD did not let the disk become Primary (the reason is in /var/log/xen/xen-hotplug.log)",
+        parts: &["block-drbd failed", "block-drbd add"],
+    },
+    Reason {
+        meaning: "drbd-utils since 9.31 has none",
+        parts: &["block-drbd: No such file"],
+    },
+    Reason {
+        meaning: "",
+        parts: &["already exists ", "Domain with name \""],
+    },
+    Reason {
+        meaning: "the reason is in /var/log/xen",
+        parts: &["failed; error detected"],
+    },
+    Reason {
+        meaning: "",
+        parts: &["could not be connected", "failed to stat"],
+    },
+    Reason {
+        meaning: "qemu did not start; the reason is in /var/log/xen/qemu-dm-*.log there",
+        parts: &["device model: spawn failed"],
+    },
+    Reason {
+        meaning: "the CPU of the target lacks what the domU booted with",
+        parts: &["Failed to set CPUID policy"],
+    },
+    Reason {
+        meaning: "Xen cannot migrate a domU with a PCI device, or a PV domU without shadow paging",
+        parts: &["Failed to enable logdirty"],
+    },
+    Reason {
+        meaning: "the guest did not suspend",
+        parts: &[
+            "did not respond to suspend request",
+            "failed to suspend at sender",
+        ],
+    },
+    Reason {
+        meaning: "",
+        parts: &["No config file stored", "is an invalid domain identifier"],
+    },
+    Reason {
+        meaning: "the other host did not start xl",
+        parts: &["reading banner from migration receiver stream"],
+    },
+    Reason {
+        meaning: "the target could not start its copy",
+        parts: &["Target reports startup failure"],
+    },
+    Reason {
+        meaning: "the connection to the target ended while memory was copied",
+        parts: &["truncated reading ipc msg header"],
+    },
+    Reason {
+        meaning: "xl does not know that option",
+        parts: &["' not supported."],
+    },
+];
 
 /// The reason of a failure: its meaning, and the message in brackets. `None` if no message looks
 /// like a reason.
@@ -76,14 +166,13 @@ pub fn why(stderr: &str) -> Option<String> {
         return Some(format!("disk {}", shortened(reason, 500)));
     }
     let find = |text: &str| messages(stderr).find(|message| message.contains(text));
-    for line in REASONS.lines() {
-        let (meaning, parts) = line.split_once('|').unwrap_or_default();
-        if let Some(message) = parts.split('|').find_map(find) {
+    for Reason { meaning, parts } in REASONS {
+        if let Some(message) = parts.iter().find_map(|part| find(part)) {
             let message = shortened(message, 300);
-            return Some(match meaning.is_empty() {
-                true => message,
-                false => format!("{meaning} ({message})"),
-            });
+            if meaning.is_empty() {
+                return Some(message);
+            }
+            return Some(format!("{meaning} ({message})"));
         }
     }
     let error = messages(stderr).find(|message| message.starts_with("Error: "));

@@ -4,6 +4,7 @@
 //! meant, and output that was not understood never means that a domain does not exist.
 
 pub mod argv;
+mod balloon;
 mod disks;
 pub mod error;
 pub mod migrate_log;
@@ -15,10 +16,11 @@ pub mod testing;
 #[cfg(test)]
 pub mod tests;
 
+pub use crate::xen::balloon::spare_memory;
 pub use crate::xen::disks::vital_block_devices;
 pub use crate::xen::error::{ConfigError, XenError};
 pub use crate::xen::migrate_log::{hands_over, is_success, was_turned_away, why};
-pub use crate::xen::monitor::{is_restarting, is_unwatched};
+pub use crate::xen::monitor::{crash_after_arrival, is_restarting, is_unwatched, monitor_pids};
 pub use crate::xen::parse::Long;
 pub use crate::xen::parse::info::Info;
 
@@ -167,6 +169,13 @@ pub fn block_devices(
         return Err(error::judge(ts, &call, &output));
     }
     parse::block::block_list(ts, &output.stdout).map_err(|misread| not_understood(&call, misread))
+}
+
+/// The qemu of a domain, if it has one in Dom0.
+pub fn qemu_pid(system: &dyn System, id: u32) -> Option<u32> {
+    let key = format!("/local/domain/{id}/image/device-model-pid");
+    let output = system.run(&Call::new("xenstore-read", [key])).ok()?;
+    output.stdout.trim().parse().ok()
 }
 
 /// The domU that a config file defines.

@@ -3,24 +3,49 @@
 //! Up to Xen 4.19 it ends when the domU is suspended, so a domU that was resumed after a failed
 //! migration has none (`xl_vmcontrol.c`, `handle_domain_death`). Its log has its pid.
 
+use crate::core::snapshot::Crash;
 use crate::core::xen::Domain;
 use crate::system::System;
 use std::path::Path;
 
 /// Whether the monitor of a domU has ended. False if there is no log, and so no pid.
 pub fn is_unwatched(system: &dyn System, domain: &Domain) -> bool {
-    let logs = logs(system, &domain.name);
+    let pids = logged_pids(system, domain);
+    !pids.is_empty() && !pids.into_iter().any(|pid| is_xl(system, pid))
+}
+
+/// The monitor of a domain, if it has one.
+pub fn monitor_pids(system: &dyn System, domain: &Domain) -> Vec<u32> {
+    let mut pids = logged_pids(system, domain);
+    pids.retain(|pid| is_xl(system, *pid));
+    pids
+}
+
+fn logged_pids(system: &dyn System, domain: &Domain) -> Vec<u32> {
     let begins = format!("(domid {}) to die [pid ", domain.id);
-    let mut pids = logs.iter().flat_map(|log| log.lines()).filter_map(|line| {
-        let (_, rest) = line.split_once(&begins)?;
-        rest.strip_suffix(']')?.parse::<u32>().ok()
-    });
-    let mut known = false;
-    let lives = |pid: u32| {
-        known = true;
-        is_xl(system, pid)
-    };
-    !pids.any(lives) && known
+    let pid = |line: &str| line.split_once(&begins)?.1.strip_suffix(']')?.parse().ok();
+    logs(system, &domain.name)
+        .iter()
+        .flat_map(|log| log.lines())
+        .filter_map(pid)
+        .collect()
+}
+
+/// Whether the domain that last arrived under this name has ended with a crash, or by its
+/// watchdog. Each arrival begins a new log.
+pub fn crash_after_arrival(system: &dyn System, name: &str) -> Option<Crash> {
+    let log = text(system, &format!("/var/log/xen/xl-{name}--incoming.log"));
+    let (_, rest) = log.split_once("(domid ")?;
+    let (domid, rest) = rest.split_once(") to die [pid ")?;
+    let (pid, rest) = rest.split_once(']')?;
+    let (_, reason) = rest.split_once(&format!("Domain {domid} has shut down, reason code "))?;
+    if !reason.starts_with("3 ") && !reason.starts_with("4 ") {
+        return None;
+    }
+    Some(Crash {
+        domid: domid.parse().ok()?,
+        pid: pid.parse().ok()?,
+    })
 }
 
 /// Whether the monitor of a domU is about to create its next domain. For at least two seconds of a

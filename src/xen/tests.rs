@@ -167,6 +167,7 @@ fn an_old_xl_tells_the_uuid_in_a_list_of_its_own() {
         kind: Some("pv".into()),
         disks: vec![],
         bridges: vec![],
+        needs: Default::default(),
     };
     assert_eq!(
         uuid(&*system, Xl, "4.4.1", &long(1)).as_deref(),

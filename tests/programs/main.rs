@@ -1,6 +1,7 @@
 //! `xen-migrate` and `xen-drbd-auto` as users and programs see them: on simulated hosts, as real
 //! processes, and through a real sshd.
 
+mod article;
 mod bad_input;
 mod batch;
 mod boot_folder;

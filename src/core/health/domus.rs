@@ -113,6 +113,9 @@ fn to_partners(
             let fix = Advice::Fix("xen-migrate check --sync".to_string());
             found.push(Finding::warning(&about, "config", what, fix));
         }
+        for what in precheck::cautions(here, there) {
+            found.push(Finding::warning(&about, "guest", what, None));
+        }
         let is_free = partner.against.iter().all(|o| o.check == Check::Busy);
         if is_free && there.maintenance.is_none() && !is_ignored && lost.is_none() {
             let what = match here.running() {
@@ -180,7 +183,7 @@ impl<'a> PartnerCheck<'a> {
             against.retain(|o| {
                 matches!(
                     o.check,
-                    Check::Domu | Check::Interrupted | Check::Busy | Check::Disks
+                    Check::Domu | Check::Interrupted | Check::Busy | Check::Disks | Check::Devices
                 )
             });
         }
@@ -255,6 +258,9 @@ fn finding(about: &str, objection: &Objection) -> Finding {
         Check::Config => "config",
         Check::Bridges => "bridges",
         Check::Disks => "disks",
+        Check::Cpu => "cpu",
+        Check::Devices => "devices",
+        Check::Files => "files",
     };
     let (what, advice) = (objection.seen.clone(), objection.advice.clone());
     match objection.check {
@@ -271,7 +277,7 @@ fn all_at_once(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     let mut requests: Vec<PlacementRequest> = Vec::new();
     for wanted in &facts.domus {
         let here = facts.snapshot_here(wanted);
-        let Some((here, copy)) = here.and_then(|here| Some((here, here.running()?))) else {
+        let Some(here) = here.filter(|here| here.running().is_some()) else {
             continue;
         };
         let mut hosts = Vec::new();
@@ -291,7 +297,7 @@ fn all_at_once(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
             let target = known.unwrap_or_else(|| {
                 targets.push(Target {
                     host: there.host.clone(),
-                    free: Some(there.free_memory),
+                    free: Some(there.memory_available()),
                 });
                 targets.len() - 1
             });
@@ -307,7 +313,7 @@ fn all_at_once(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
             requests.push(PlacementRequest {
                 domu: wanted.domu.clone(),
                 from: here.host.clone(),
-                memory: precheck::memory_needed(copy.domain.memory),
+                memory: here.memory_needed(),
                 hosts,
             });
         }

@@ -9,7 +9,7 @@ use crate::core::migration::cleanup;
 use crate::core::names::HostName;
 use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::core::status_file::MigrationState;
-use crate::core::xen::BlockDevice;
+use crate::core::xen::{BlockDevice, ShutdownReason};
 use crate::msg;
 
 /// The steps on this host after the domU has come from `peer`. Empty: the source decides.
@@ -41,6 +41,18 @@ pub fn steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
         steps.push(Action::Arrived);
     }
     steps
+}
+
+/// Whether the domU has crashed on the target between these two looks at it. By `on_crash` it may
+/// be gone or started again, and then only the log tells.
+pub fn has_crashed(before: &DomuSnapshot, after: &DomuSnapshot) -> bool {
+    let reason = after
+        .copy(CopyName::Plain)
+        .and_then(|copy| copy.domain.state.shutdown);
+    matches!(
+        reason,
+        Some(ShutdownReason::Crash | ShutdownReason::Watchdog)
+    ) || (after.crash.is_some() && after.crash != before.crash)
 }
 
 /// What is wrong with a domU that has arrived on `there`.

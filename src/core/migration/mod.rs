@@ -162,11 +162,11 @@ fn promoted_early(here: &DomuSnapshot, there: &DomuSnapshot, resource: &Resource
         let mut disks = there.disks.iter();
         disks.any(|d| d.resource.as_ref() == Some(resource) && d.promoter == Promoter::Nobody)
     };
-    here.toolstack == Toolstack::Xm || (older(&here.xen, "4.6") && by_migrate2())
+    here.toolstack == Toolstack::Xm || (is_older_xen(&here.xen, "4.6") && by_migrate2())
 }
 
 /// Whether version `a` is older than `b`, by the first two numbers.
-fn older(a: &str, b: &str) -> bool {
+pub fn is_older_xen(a: &str, b: &str) -> bool {
     let numbers = |v: &str| {
         v.split(['.', '-', '+'])
             .map_while(|n| n.parse::<u32>().ok())

@@ -173,6 +173,10 @@ pub fn end(host: &str) -> DomuSnapshot {
         unseen: vec![],
         maintenance: None,
         has_no_key: false,
+        needs: Default::default(),
+        offers: None,
+        ignored: vec![],
+        crash: None,
     }
 }
 

@@ -11,6 +11,9 @@ pub struct Info {
     pub free_memory_mib: Option<u64>,
     /// Since 4.13 it has `shadow`, without which a PV guest cannot be migrated live.
     pub virt_caps: Option<Vec<String>>,
+    /// That of the hypervisor.
+    pub command_line: Option<String>,
+    pub highest_cpu: Option<u32>,
 }
 
 /// Reads `xl info` (`%-22s : %s`) or `xm info` (`%-23s: %s`).
@@ -37,5 +40,7 @@ pub fn info(text: &str) -> Result<Info, Misread> {
             None => None,
         },
         virt_caps: caps.map(Iterator::collect),
+        command_line: value("xen_commandline").map(String::from),
+        highest_cpu: value("max_cpu_id").and_then(|id| id.parse().ok()),
     })
 }

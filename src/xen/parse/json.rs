@@ -1,7 +1,8 @@
 //! Reads `xl list -l` and `xl create -n`, which print JSON since Xen 4.2.
 
 use crate::core::domu_config::DomuConfig;
-use crate::core::xen::DomainDisk;
+use crate::core::xen::{DEFAULT_BRIDGE, DomainDisk};
+use crate::xen::parse::needs::needs;
 use crate::xen::parse::{Long, Misread, add_bridge, misread, script_name};
 use serde_json::Value;
 
@@ -50,14 +51,17 @@ fn domain(value: &Value) -> Option<Long> {
     for nic in entries(&config["nics"])? {
         let text = |key: &str| nic[key].as_str().unwrap_or_default();
         let backend = backend_domain(nic).unwrap_or_default();
-        add_bridge(&mut bridges, text("bridge"), text("script"), &backend);
+        let bridge = nic["bridge"].as_str().unwrap_or(DEFAULT_BRIDGE);
+        add_bridge(&mut bridges, bridge, text("script"), &backend);
     }
+    let (kind, disks) = (kind(create, build), disks(config)?);
     Some(Long {
         name: name(config)?,
         id,
         uuid: create["uuid"].as_str().map(str::to_ascii_lowercase),
-        kind: kind(create, build),
-        disks: disks(config)?,
+        needs: needs(config, kind.as_deref(), &disks),
+        kind,
+        disks,
         bridges,
     })
 }

@@ -4,22 +4,27 @@
 //! stopped and could be started a second time.
 
 pub mod block;
+pub mod cpuid;
 pub mod info;
 pub mod json;
 pub mod list;
+mod needs;
 pub mod sxp;
 #[cfg(test)]
 pub mod tests;
 pub mod xm_config;
 
+use crate::core::needs::Needs;
 use crate::core::xen::DomainDisk;
 use crate::system::shortened;
 
 /// What was not understood, for a message.
 pub type Misread = String;
 
+/// Ends before a password, which a domU's config may have.
 pub(crate) fn misread(part: &str) -> Misread {
-    format!("{:?}", shortened(part, 200))
+    let harmless = part.split_inclusive("passw").next().unwrap_or_default();
+    format!("{:?}", shortened(harmless, 200))
 }
 
 /// The stored configuration of a domain.
@@ -37,6 +42,7 @@ pub struct Long {
     pub disks: Vec<DomainDisk>,
     /// The bridges of Dom0 that its network cards need.
     pub bridges: Vec<String>,
+    pub needs: Needs,
 }
 
 /// The file name of a hotplug script; `None` for `block`, which the toolstacks run for a plain

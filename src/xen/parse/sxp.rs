@@ -2,7 +2,9 @@
 //! `sxp.py`).
 
 use crate::core::domu_config::DomuConfig;
+use crate::core::needs::Needs;
 use crate::core::xen::DomainDisk;
+use crate::xen::parse::needs::disk_files;
 use crate::xen::parse::{Long, Misread, add_bridge, misread, script_name};
 use serde_json::Value;
 
@@ -50,14 +52,50 @@ fn domain(sexp: &Value) -> Option<Long> {
         Some("linux") => Some("pv"),
         kind => kind,
     };
+    let disks: Vec<DomainDisk> = devices(sexp).filter_map(disk).collect::<Option<_>>()?;
     Some(Long {
         name: value(sexp, "name")?.to_string(),
         id,
         uuid: value(sexp, "uuid").map(str::to_ascii_lowercase),
         kind: kind.map(String::from),
-        disks: devices(sexp).filter_map(disk).collect::<Option<_>>()?,
+        needs: needs(sexp, &disks),
+        disks,
         bridges,
     })
+}
+
+fn needs(domain: &Value, disks: &[DomainDisk]) -> Needs {
+    let bootloader = value(domain, "bootloader").filter(|path| !path.is_empty());
+    let linux = children(domain, "image")
+        .filter_map(|image| image.get(1))
+        .find(|image| head(image) == Some("linux"));
+    // With a boot loader, kernel and ramdisk are files that it has extracted for one boot.
+    let boot_files = match (bootloader, linux) {
+        (None, Some(linux)) => vec![value(linux, "kernel"), value(linux, "ramdisk")],
+        _ => vec![bootloader],
+    };
+    let pci = devices(domain)
+        .filter(|device| head(device) == Some("pci"))
+        .flat_map(|device| children(device, "dev"))
+        .map(pci_address);
+    Needs {
+        files: disk_files(disks),
+        boot_files: boot_files
+            .into_iter()
+            .flatten()
+            .filter(|path| path.starts_with('/'))
+            .map(String::from)
+            .collect(),
+        pci: pci.collect(),
+        ..Needs::default()
+    }
+}
+
+/// `(dev (bus 0x03) (slot 0x00) (func 0x0) …)`.
+fn pci_address(device: &Value) -> String {
+    let [bus, slot, function] = ["bus", "slot", "func"]
+        .map(|key| value(device, key).unwrap_or("0").trim_start_matches("0x"));
+    format!("{bus}:{slot}.{function}")
 }
 
 /// `(vbd (uname drbd:web) (dev xvda:disk) (mode w) …)`. `None`: it is no disk. `Some(None)`: it is not

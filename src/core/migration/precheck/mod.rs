@@ -1,15 +1,18 @@
 //! The checks before a migration. All of them are made, so that all failed ones are printed at
 //! once.
 
+mod guest;
 mod replicas;
 mod source;
 mod target;
+
+pub use guest::cautions;
 
 use crate::core::advice::Advice;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migrate_tab;
 use crate::core::migration::Migration;
-use crate::core::names::{DomuName, HostName, join};
+use crate::core::names::{DomuName, HostName, join, unique};
 use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
 use crate::msg;
 use std::fmt;
@@ -34,11 +37,15 @@ pub enum Check {
     Config,
     Bridges,
     Disks,
+    Cpu,
+    /// Nothing ties the domU to the hardware of its host.
+    Devices,
+    Files,
 }
 
 impl Check {
     /// With what `--json` calls expected, and whether the target has to be looked at.
-    const ALL: [(Check, &str, bool); 14] = [
+    const ALL: [(Check, &str, bool); 17] = [
         (
             Check::Domu,
             "a running domU with an entry in migrate-tab.txt",
@@ -73,16 +80,20 @@ impl Check {
             true,
         ),
         (Check::Disks, "every disk on DRBD", false),
+        (Check::Cpu, "a CPU with all that the domU booted with", true),
+        (Check::Devices, "no tie to the hardware of its host", false),
+        (Check::Files, "every image and device on the target", true),
     ];
 
     /// The checks that `--ignore` accepts. Without them the migration may fail, or the domU may
     /// lack something on the target, but there can be no split brain.
-    pub const IGNORABLE: [Check; 5] = [
+    pub const IGNORABLE: [Check; 6] = [
         Check::Versions,
         Check::Memory,
         Check::Config,
         Check::Bridges,
         Check::Disks,
+        Check::Cpu,
     ];
 
     /// For `--json`.
@@ -133,6 +144,8 @@ pub struct Objection {
     pub advice: Advice,
     /// The target could not be looked at.
     pub unreachable: bool,
+    /// The migration would fail, so `--ignore` does not apply.
+    is_certain: bool,
 }
 
 impl Objection {
@@ -142,6 +155,7 @@ impl Objection {
             seen: seen.to_message(),
             advice,
             unreachable: false,
+            is_certain: false,
         }
     }
 
@@ -152,10 +166,35 @@ impl Objection {
         }
     }
 
+    fn certain(self) -> Objection {
+        Objection {
+            is_certain: true,
+            ..self
+        }
+    }
+
+    fn can_be_ignored(&self) -> bool {
+        Check::IGNORABLE.contains(&self.check) && !self.is_certain
+    }
+
     /// `--ignore` ignores it.
     pub fn is_ignored(&self, ignored: &[Check]) -> bool {
-        ignored.contains(&self.check) && Check::IGNORABLE.contains(&self.check)
+        ignored.contains(&self.check) && self.can_be_ignored()
     }
+}
+
+/// The checks that `--ignore` names, on the command line or in the domU's entry on either host.
+pub fn ignored_checks(
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+    typed: &[Check],
+) -> Vec<Check> {
+    let listed = [Some(here), there]
+        .into_iter()
+        .flatten()
+        .flat_map(|snapshot| &snapshot.ignored)
+        .filter_map(|word| word.parse().ok());
+    unique(typed.iter().copied().chain(listed))
 }
 
 /// The checks that fail for a migration from `here` to `there`. Without a migration key `there` is
@@ -166,6 +205,18 @@ pub fn objections(
     migration: &Migration,
     ignored: &[Check],
 ) -> Vec<Objection> {
+    let ignored = ignored_checks(here, there, ignored);
+    let mut found = all_objections(here, there, migration);
+    found.retain(|o| !o.is_ignored(&ignored));
+    found
+}
+
+/// The same with those that are ignored.
+pub fn all_objections(
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+    migration: &Migration,
+) -> Vec<Objection> {
     let mut checks = Checks {
         here,
         there,
@@ -174,9 +225,12 @@ pub fn objections(
     };
     checks.source();
     checks.replicas();
-    match there {
-        Some(there) => checks.target(there),
-        None => checks.without_the_key(),
+    checks.can_migrate();
+    if let Some(there) = there {
+        checks.target(there);
+    }
+    if there.is_none() || here.has_no_key {
+        checks.without_the_key();
     }
     let mut found = checks.found;
     // One failed check can be the cause of the others. Then only that one is printed.
@@ -187,7 +241,6 @@ pub fn objections(
     } else if let Some(unfinished) = found.iter().position(|o| o.check == Check::Interrupted) {
         found = vec![found.swap_remove(unfinished)];
     }
-    found.retain(|o| !o.is_ignored(ignored));
     found
 }
 
@@ -216,11 +269,10 @@ pub fn passed(there: Option<&DomuSnapshot>, ignored: &[Check]) -> Vec<Check> {
 
 /// The options that ignore these checks; empty if one of them cannot be ignored.
 pub fn ignoring(objections: &[Objection]) -> Message {
-    let mut checks: Vec<Check> = objections.iter().map(|o| o.check).collect();
-    checks.dedup();
-    if checks.iter().any(|check| !Check::IGNORABLE.contains(check)) {
+    if !objections.iter().all(Objection::can_be_ignored) {
         return Message::default();
     }
+    let checks = unique(objections.iter().map(|o| o.check));
     let options = checks.iter().map(|check| format!("--ignore {check}"));
     msg!("\nTo migrate anyway, add: {}", join(options, " "))
 }
@@ -248,11 +300,13 @@ pub fn would_not_send(there: &DomuSnapshot, us: &HostName) -> Option<Objection> 
     }
     let (host, domu) = (&there.host, &there.domu);
     let add = format!("echo '{domu}  {us}  --live' >>{}", migrate_tab::PATH);
-    Some(Objection::new(
-        Check::Host,
-        msg!("{} has no entry for {} with {}", host, domu, us),
-        Advice::Fix(add).on(host),
-    ))
+    let advice = match there.listed {
+        // A second entry would make both invalid.
+        Some(_) => Advice::Do(msg!("Add {} to its entry on {}.", us, host)),
+        None => Advice::Fix(add).on(host),
+    };
+    let seen = msg!("{} has no entry for {} with {}", host, domu, us);
+    Some(Objection::new(Check::Host, seen, advice))
 }
 
 /// After a cut link the receiver may wait for ever, until `recover` ends it.
@@ -266,15 +320,6 @@ fn try_later() -> Advice {
 
 fn fix_that() -> Advice {
     Advice::Do(msg!("Fix that, then try again."))
-}
-
-/// Page tables, video memory and xenstore of a domU, in MiB. Measured with a PVH domU of 128 MiB:
-/// less than 4 MiB.
-const MEMORY_OVERHEAD: u64 = 8;
-
-/// The memory that a domU needs on the target, in MiB.
-pub fn memory_needed(memory: u64) -> u64 {
-    memory + MEMORY_OVERHEAD
 }
 
 #[cfg(test)]

@@ -1,14 +1,13 @@
-//! Checks of the target: it is the right host, has no copy of the domU, and has everything that the
-//! domU needs.
+//! Checks of the target: it is the right host, has no copy of the domU, and has the same config.
 
 use crate::core::advice::Advice;
 use crate::core::migrate_tab;
-use crate::core::migration::older;
 use crate::core::migration::precheck::{
-    Check, Checks, does_not_end, fix_that, memory_needed, no_config, try_later,
+    Check, Checks, does_not_end, fix_that, no_config, try_later,
 };
 use crate::core::snapshot::{CopyName, DomuSnapshot, PROTOCOL, Promoter};
 use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::xen::Toolstack;
 use crate::msg;
 
 impl Checks<'_> {
@@ -16,7 +15,7 @@ impl Checks<'_> {
         self.disks(there);
         self.host(there);
         self.other_copies(there);
-        self.resources(there);
+        self.fits(there);
         self.configs(there);
     }
 
@@ -58,6 +57,16 @@ impl Checks<'_> {
         if is_other || there.host == here.host {
             let getent = Advice::See(format!("getent hosts {to}")).on(&here.host);
             self.object(Check::Host, msg!("{} leads to {}", to, there.host), getent);
+        }
+        let root_ssh = here.details().and_then(|details| details.root_ssh);
+        if root_ssh == Some(false) && !self.migration.own_transport {
+            let seen = msg!(
+                "{} has neither a migration key nor root's ssh to {}",
+                here.host,
+                to
+            );
+            let setup = Advice::Fix(format!("xen-migrate setup {to}")).on(&here.host);
+            self.object(Check::Host, seen, setup);
         }
         if there.shutting_down {
             let evacuated = "xen-migrate reverse ALL --evacuated".to_string();
@@ -127,44 +136,6 @@ impl Checks<'_> {
         }
     }
 
-    fn resources(&mut self, there: &DomuSnapshot) {
-        let (here, domu, to) = (self.here, &self.here.domu, &there.host);
-        if let Some(copy) = here.copy(CopyName::Plain) {
-            let (needed, free) = (memory_needed(copy.domain.memory), there.free_memory);
-            if free < needed {
-                let seen = msg!(
-                    "{} has {} MiB free, {} needs {} MiB",
-                    to,
-                    free,
-                    domu,
-                    needed
-                );
-                let advice = Advice::Do(msg!("Free memory on {}.", to));
-                self.object(Check::Memory, seen, advice);
-            }
-            if copy.kind.as_deref() == Some("pv") && here.pv_live == Some(false) {
-                let seen = msg!("this Xen cannot migrate PV domUs (no shadow paging)");
-                let set = msg!("Set type=\"pvh\" in the config of {}.", domu);
-                self.object(Check::Versions, seen, Advice::Do(set));
-            }
-        }
-        if older(&there.xen, &here.xen) {
-            let seen = msg!("{} has an older Xen ({}, here {})", to, there.xen, here.xen);
-            let upgrade = Advice::Do(msg!("Upgrade Xen on {}.", to));
-            self.object(Check::Versions, seen, upgrade);
-        }
-        for bridge in &here.bridges_used {
-            if !there.interfaces.contains(bridge) {
-                let create = Advice::Do(msg!("Create {} on {}.", bridge, to));
-                self.object(
-                    Check::Bridges,
-                    msg!("{} has no bridge {}", to, bridge),
-                    create,
-                );
-            }
-        }
-    }
-
     fn configs(&mut self, there: &DomuSnapshot) {
         let here = self.here;
         for end in [here, there] {
@@ -181,6 +152,8 @@ impl Checks<'_> {
         match &there.config {
             // `migrate` copies the config to the target.
             None if here.copies_config_to(there) => {}
+            // xend needs none to receive or to reboot a domU, see [`super::cautions`].
+            None if here.toolstack == Toolstack::Xm => {}
             None => self.found.push(no_config(here, ours, &there.host)),
             // A copy that xen-migrate has made may be old; it is replaced.
             Some(theirs) if ours.is_copy() || theirs.is_copy() => {}

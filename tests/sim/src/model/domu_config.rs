@@ -18,11 +18,21 @@ pub struct DomuConfig {
     pub on_crash: Option<String>,
     /// `type`; `pvh` by default.
     pub kind: String,
-    /// The bridges of `vif`.
+    /// The bridges of `vif`; empty for a card without one.
     pub bridges: Vec<String>,
     pub disks: Vec<DomDisk>,
     #[serde(default)]
     pub bootloader: Option<String>,
+    #[serde(default)]
+    pub kernel: Option<String>,
+    #[serde(default)]
+    pub pool: Option<String>,
+    /// `cpus`, if that is one number.
+    #[serde(default)]
+    pub pinned_to: Option<u32>,
+    /// `03:00.0`.
+    #[serde(default)]
+    pub pci: Vec<String>,
 }
 
 pub fn parse(text: &str) -> Result<DomuConfig, String> {
@@ -35,19 +45,20 @@ pub fn parse(text: &str) -> Result<DomuConfig, String> {
         uuid: one("uuid"),
         on_crash: one("on_crash"),
         bootloader: one("bootloader"),
+        kernel: one("kernel"),
+        pool: one("pool"),
+        pinned_to: one("cpus").and_then(|cpu| cpu.parse().ok()),
+        pci: values.get("pci").cloned().unwrap_or_default(),
         kind: one("type")
             .or_else(|| one("builder"))
             .unwrap_or_else(|| "pvh".to_string()),
         ..DomuConfig::default()
     };
     for vif in values.get("vif").into_iter().flatten() {
-        if let Some(bridge) = vif
+        let bridge = vif
             .split(',')
-            .filter_map(|p| p.trim().strip_prefix("bridge="))
-            .next()
-        {
-            file.bridges.push(bridge.to_string());
-        }
+            .find_map(|p| p.trim().strip_prefix("bridge="));
+        file.bridges.push(bridge.unwrap_or_default().to_string());
     }
     for disk in values.get("disk").into_iter().flatten() {
         file.disks.push(parse_disk(disk)?);

@@ -1,6 +1,11 @@
 //! One host: names, installed versions, files, locks, processes, power.
 
+mod cpu;
+
+pub use cpu::Cpu;
+
 use crate::hotplug::HotplugState;
+
 use crate::model::{Domain, Fleet, Millis, Pid};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -59,6 +64,11 @@ pub struct Host {
     pub memory: u64,
     /// Dom0's part of it.
     pub dom0_memory: u64,
+    /// Xen was booted without `dom0_mem`, so `xl` takes memory from Dom0.
+    #[serde(default)]
+    pub autoballoon: bool,
+    #[serde(default)]
+    pub cpu: Cpu,
     pub bridges: Vec<String>,
     /// The domains except Dom0, ordered by id.
     pub domains: Vec<Domain>,
@@ -148,6 +158,8 @@ impl Host {
             drbd_at_boot: true,
             memory: 16384,
             dom0_memory: 2048,
+            autoballoon: false,
+            cpu: Cpu::default(),
             bridges: vec!["xenbr0".to_string()],
             domains: Vec::new(),
             next_domid: 1,
@@ -171,6 +183,14 @@ impl Host {
     pub fn free_memory(&self) -> u64 {
         let used: u64 = self.domains.iter().map(|d| d.memory).sum();
         self.memory.saturating_sub(self.dom0_memory + used)
+    }
+
+    /// With autoballoon, shrinks Dom0 until so many MiB are free.
+    pub fn make_room(&mut self, needed: u64) {
+        let missing = needed.saturating_sub(self.free_memory());
+        if self.autoballoon && self.dom0_memory >= missing + 128 {
+            self.dom0_memory -= missing;
+        }
     }
 
     pub fn domain(&self, name: &str) -> Option<&Domain> {

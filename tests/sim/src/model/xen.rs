@@ -1,6 +1,7 @@
 //! Domains, their disks, and migrations.
 
 use crate::model::domu_config::{DomuConfig, resource_behind};
+use crate::model::hosts::Cpu;
 use crate::model::{Fleet, Millis, Pid, Quirk};
 use serde::{Deserialize, Serialize};
 use xen_drbd::core::drbd::Role;
@@ -30,6 +31,9 @@ pub struct Domain {
     pub ran: Millis,
     /// When it was created.
     pub since: Millis,
+    /// The CPU that its guest booted on.
+    #[serde(default)]
+    pub cpu: Cpu,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -268,6 +272,8 @@ impl Fleet {
             Some(uuid) => uuid,
             None => self.fresh_uuid(),
         };
+        let cpu = self.host(host).cpu;
+        self.host_mut(host).make_room(config.memory);
         if self.host(host).free_memory() < config.memory {
             return Err(CreateError::NoMemory);
         }
@@ -285,6 +291,7 @@ impl Fleet {
             beat: 0,
             ran: 0,
             since: clock,
+            cpu,
         });
         Ok(id)
     }

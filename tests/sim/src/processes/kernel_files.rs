@@ -6,7 +6,9 @@ use crate::programs::{virtual_file, virtual_folder};
 use std::path::Path;
 use std::{fs, io};
 
-const FILES: [&str; 7] = [
+const FILES: [&str; 9] = [
+    "/proc/cpuinfo",
+    "/proc/meminfo",
     "/proc/drbd",
     "/sys/module/drbd/version",
     "/proc/sys/kernel/hostname",

@@ -57,7 +57,7 @@ use std::process::Command;
 use std::time::SystemTime;
 
 /// The programs that are simulated on every host.
-pub const SIMULATED: [&str; 10] = [
+pub const SIMULATED: [&str; 11] = [
     "drbdadm",
     "drbdsetup",
     "ssh",
@@ -65,6 +65,7 @@ pub const SIMULATED: [&str; 10] = [
     "hostname",
     "uname",
     "getent",
+    "xen-cpuid",
     "ip",
     "logger",
     "brctl",

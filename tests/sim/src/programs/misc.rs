@@ -38,6 +38,7 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         }
         ("uname", ["-r"]) => Printed::ok("6.1.0-56-amd64\n"),
         ("getent", [database, name]) => getent(ctx, database, name),
+        ("xen-cpuid", ["-p", domain @ ..]) => xen_cpuid(ctx, domain.first().copied()),
         ("ip", args) => ip(ctx, args),
         ("ssh-keygen", args) => keygen(ctx, args),
         ("brctl" | "bridge", _) => Printed::ok(""),
@@ -73,6 +74,20 @@ fn pacemaker(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
     let hosts = hosts.iter().filter(|host| read(host, VIEW).is_some());
     hosts.for_each(|host| ctx.lab.write(host, NODES, &changed));
     Some(Printed::ok(""))
+}
+
+/// The policies of the host, or that of one domain.
+fn xen_cpuid(ctx: &Ctx<'_>, id: Option<&str>) -> Printed {
+    ctx.lab.with(|f| {
+        let host = f.host(ctx.host);
+        let Some(id) = id else {
+            return Printed::ok(host.cpu.policy("PV Max") + &host.cpu.policy("HVM Max"));
+        };
+        match host.domains.iter().find(|d| d.id.to_string() == id) {
+            Some(domain) => Printed::ok(domain.cpu.policy(&format!("Domain {id}"))),
+            None => Printed::fail(1, "xen-cpuid: No such process\n"),
+        }
+    })
 }
 
 fn cat(ctx: &Ctx<'_>, path: &str) -> Printed {
@@ -231,6 +246,12 @@ pub fn virtual_file(lab: &Lab, host: &str, path: &str) -> Option<String> {
             "/sys/hypervisor/version/major" => Some(format!("{}\n", here.xl.or(here.xm)?.major)),
             "/sys/hypervisor/version/minor" => Some(format!("{}\n", here.xl.or(here.xm)?.minor)),
             "/sys/hypervisor/version/extra" => Some(".7\n".to_string()),
+            "/proc/cpuinfo" => Some(here.cpu.cpuinfo()),
+            // Dom0 itself uses 320 MiB.
+            "/proc/meminfo" => Some(format!(
+                "MemAvailable: {} kB\n",
+                here.dom0_memory.saturating_sub(320) * 1024
+            )),
             "/proc/uptime" => Some(format!(
                 "{:.2} 0.00\n",
                 (f.clock - here.booted_at) as f64 / 1000.0

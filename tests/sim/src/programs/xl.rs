@@ -32,6 +32,7 @@ pub fn run(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
             None => Printed::fail(1, format!("Can't get domain name of domain id '{id}', maybe this domain does not exist.\n")),
         }),
         "block-list" => one(args, 1, "block-list").unwrap_or_else(|name| block_list(ctx, version, name)),
+        "cpupool-list" => Printed::ok("Name               CPUs   Sched     Active   Domain count\nPool-0               4   credit2       y          1\n"),
         "uptime" => Printed::ok(ctx.lab.with(|f| uptime(f, ctx.host))),
         "create" => xl_create::create(ctx, args),
         "destroy" => on_domain(ctx, version, args, "destroy", |f, host, id| {
@@ -339,18 +340,50 @@ fn domain_json(domain: &Domain, version: Version) -> Value {
     } else {
         &domain.name
     };
-    json!({
+    let mut json = json!({
         "domid": domain.id,
         "config": {
             "c_info": { "type": domain.config.kind, "name": name, "domid": 4_294_967_295_u32, "uuid": domain.uuid, "run_hotplug_scripts": "True" },
             "b_info": { "max_vcpus": domain.config.vcpus, "avail_vcpus": [0], "max_memkb": kib, "target_memkb": kib, "video_memkb": 0,
-                "claim_mode": "True", "kernel": "/root/domu/vmlinuz" },
+                "claim_mode": "True" },
             "disks": disks_json(&domain.disks, true),
             "nics": nics_json(&domain.config.bridges),
             "on_reboot": "restart",
             "on_soft_reset": "soft_reset",
         }
-    })
+    });
+    add_settings(&mut json["config"], &domain.config);
+    json
+}
+
+/// Adds what libxl prints only if the config has it.
+fn add_settings(json: &mut Value, config: &DomuConfig) {
+    if let Some(kernel) = &config.kernel {
+        json["b_info"]["kernel"] = json!(kernel);
+    }
+    if let Some(bootloader) = &config.bootloader {
+        json["b_info"]["bootloader"] = json!(bootloader);
+    }
+    if let Some(cpu) = config.pinned_to {
+        json["b_info"]["vcpu_hard_affinity"] = json!([[cpu]]);
+    }
+    if let Some(pool) = &config.pool {
+        json["c_info"]["pool_name"] = json!(pool);
+    }
+    if !config.pci.is_empty() {
+        json["pcidevs"] = config.pci.iter().map(|it| pci_json(it)).collect();
+    }
+}
+
+fn pci_json(address: &str) -> Value {
+    let numbers = address.rsplit([':', '.']);
+    let mut device = Map::new();
+    for (key, digits) in ["func", "dev", "bus"].into_iter().zip(numbers) {
+        if let Ok(number @ 1..) = u8::from_str_radix(digits, 16) {
+            device.insert(key.into(), json!(number));
+        }
+    }
+    Value::Object(device)
 }
 
 /// The disks as libxl prints them, without default values.
@@ -396,8 +429,12 @@ pub fn config_json(config: &DomuConfig) -> String {
 
 fn nics_json(bridges: &[String]) -> Value {
     let nic = |(n, bridge): (usize, &String)| {
-        json!({ "devid": n, "mac": format!("00:16:3e:00:00:{n:02x}"), "bridge": bridge,
-        "script": "/etc/xen/scripts/vif-bridge", "nictype": "vif" })
+        let mut nic = json!({ "devid": n, "mac": format!("00:16:3e:00:00:{n:02x}"),
+        "script": "/etc/xen/scripts/vif-bridge", "nictype": "vif" });
+        if !bridge.is_empty() {
+            nic["bridge"] = json!(bridge);
+        }
+        nic
     };
     Value::Array(bridges.iter().enumerate().map(nic).collect())
 }
@@ -466,6 +503,14 @@ fn info(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
             ),
             ("xen_scheduler", text("credit2")),
             ("xen_pagesize", text("4096")),
+            (
+                "xen_commandline",
+                text(if host.autoballoon {
+                    "placeholder"
+                } else {
+                    "placeholder dom0_mem=2048M,max:2048M"
+                }),
+            ),
             ("xend_config_format", text("4")),
         ]
     });

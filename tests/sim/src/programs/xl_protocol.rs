@@ -305,8 +305,10 @@ impl<'a> Protocol<'a> {
         };
         self.lab.with(|f| {
             f.migrations[self.id].incoming = Some(copy);
+            f.host_mut(&self.to).make_room(memory);
             if let Some(domain) = f.host_mut(&self.to).domain_by_id(copy) {
                 domain.config = source.config.clone();
+                domain.cpu = source.cpu;
             }
             f.log(format!("{}: {}--incoming ({copy}) made", self.to, m.name));
         });
@@ -317,6 +319,10 @@ impl<'a> Protocol<'a> {
         self.target_says("xc: info: Found x86 HVM domain from Xen 4.17");
         self.target_says("xc: info: Restoring domain");
         self.stage(Stage::Incoming).map_err(early)?;
+        if !source.config.pci.is_empty() {
+            self.sender_says("xc: error: Failed to enable logdirty: 22,0,22 (22 = Invalid argument): Internal error");
+            return Err(self.creation_failed(Some(copy), READING_READY));
+        }
         self.copy_memory(copy, memory)?;
         self.suspend(m.domid)?;
         let beat = self.lab.with(|f| {
@@ -340,6 +346,14 @@ impl<'a> Protocol<'a> {
             let text = xl_create::not_attached(&failed, copy, 2000 + copy * 7);
             text.lines().for_each(|l| self.target_says(l));
             return Err(self.creation_failed(Some(copy), "libxl: error: libxl_utils.c:505:libxl_read_exactly: file/stream truncated reading ready message from migration receiver stream\n"));
+        }
+        let lacks_an_image = source.disks.iter().any(|disk| {
+            let exists = |host| self.lab.file(host, &disk.target).is_some();
+            disk.cdrom && exists(&self.from) && !exists(&self.to)
+        });
+        if lacks_an_image {
+            self.target_says(&format!("libxl: error: libxl_dm.c:3161:device_model_spawn_outcome: Domain {copy}:domain {copy} device model: spawn failed (rc=-3)"));
+            return Err(self.creation_failed(Some(copy), READING_READY));
         }
         self.target_says(
             "migration target: Transfer complete, requesting permission to start domain.",
@@ -641,6 +655,14 @@ impl<'a> Protocol<'a> {
                 }
             });
             self.lab.pass(200);
+            let survives = self.lab.with(|f| {
+                let host = f.host(&self.to);
+                let mut domains = host.domains.iter();
+                domains.all(|domain| domain.id != copy || domain.cpu.runs_on(host.cpu))
+            });
+            if !survives {
+                self.lab.crash_guest(&self.guest);
+            }
         }
     }
 

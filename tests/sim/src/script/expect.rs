@@ -26,6 +26,11 @@ impl Player {
                 (said != (kind == "says"))
                     .then(|| format!("{} says: {}{}", ran.command, ran.err, ran.out))
             }
+            [kind @ ("logged" | "unlogged"), host, text @ ..] => {
+                let log = self.lab.with(|f| f.host(host).syslog.join("\n"));
+                (log.contains(&text.join(" ")) != (*kind == "logged"))
+                    .then(|| format!("its log is:\n{log}"))
+            }
             ["programs", most] => {
                 let (ran, journal) = (last()?, self.lab.journal());
                 let most: usize = most.parse().map_err(|_| "not a number")?;

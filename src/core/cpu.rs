@@ -1,0 +1,247 @@
+//! Whether a running domU can go on with the CPU of another host.
+//!
+//! Since Xen 4.14 a domU keeps the CPUID of the host on which it booted, so it is the domU that is
+//! compared with the target, and not its present host. Xen itself compares only the highest leaves
+//! (`x86_cpu_policies_are_compatible`), and drops missing features without a word: the guest then
+//! crashes when it uses one.
+
+use serde::{Deserialize, Serialize};
+
+/// What the instruction CPUID answers, of a domU or of the most that a host can give one.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cpuid(Vec<Leaf>);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Leaf {
+    pub leaf: u32,
+    pub subleaf: u32,
+    /// eax, ebx, ecx, edx.
+    pub registers: [u32; 4],
+}
+
+/// The most that a host can give each kind of domU. `None`: it does not run that kind.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostCpuid {
+    pub pv: Option<Cpuid>,
+    /// Also for PVH.
+    pub hvm: Option<Cpuid>,
+}
+
+/// Why a domU cannot run on a host.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Mismatch {
+    Vendor {
+        domu: String,
+        host: String,
+    },
+    Features(Vec<&'static str>),
+    /// Xen refuses the domU, though all features that are known here exist.
+    HighestLeaf,
+}
+
+const EAX: usize = 0;
+const EBX: usize = 1;
+const ECX: usize = 2;
+const EDX: usize = 3;
+
+const EXTENDED: u32 = 0x8000_0000;
+
+/// The leaves whose eax is the highest basic leaf, subleaf of 7, and extended leaf.
+const LIMITS: [u32; 3] = [0, 7, EXTENDED];
+
+/// Some bits of one register, with their names.
+struct Features {
+    leaf: u32,
+    subleaf: u32,
+    register: usize,
+    bits: &'static [(u32, &'static str)],
+}
+
+/// What a guest executes or turns on once it has seen the bit. Hints such as `erms` are not here:
+/// without them it is only slower.
+#[rustfmt::skip]
+const INSTRUCTIONS: &[Features] = &[
+    Features { leaf: 1, subleaf: 0, register: ECX, bits: &[
+        (0, "sse3"), (1, "pclmulqdq"), (9, "ssse3"), (12, "fma"), (13, "cx16"), (17, "pcid"),
+        (19, "sse4_1"), (20, "sse4_2"), (22, "movbe"), (23, "popcnt"), (25, "aes"), (26, "xsave"),
+        (28, "avx"), (29, "f16c"), (30, "rdrand"),
+    ] },
+    Features { leaf: 7, subleaf: 0, register: EBX, bits: &[
+        (0, "fsgsbase"), (3, "bmi1"), (5, "avx2"), (7, "smep"), (8, "bmi2"), (10, "invpcid"),
+        (11, "rtm"), (14, "mpx"), (16, "avx512f"), (17, "avx512dq"), (18, "rdseed"), (19, "adx"),
+        (20, "smap"), (21, "avx512-ifma"), (23, "clflushopt"), (24, "clwb"), (28, "avx512cd"),
+        (29, "sha"), (30, "avx512bw"), (31, "avx512vl"),
+    ] },
+    Features { leaf: 7, subleaf: 0, register: ECX, bits: &[
+        (1, "avx512-vbmi"), (2, "umip"), (3, "pku"), (6, "avx512-vbmi2"), (8, "gfni"), (9, "vaes"),
+        (10, "vpclmulqdq"), (11, "avx512-vnni"), (12, "avx512-bitalg"), (14, "avx512-vpopcntdq"),
+        (22, "rdpid"), (27, "movdiri"), (28, "movdir64b"), (31, "pks"),
+    ] },
+    Features { leaf: 7, subleaf: 0, register: EDX, bits: &[
+        (8, "avx512-vp2intersect"), (14, "serialize"), (23, "avx512-fp16"),
+    ] },
+    Features { leaf: 7, subleaf: 1, register: EAX, bits: &[
+        (0, "sha512"), (1, "sm3"), (2, "sm4"), (4, "avx-vnni"), (5, "avx512-bf16"),
+        (7, "cmpccxadd"), (19, "wrmsrns"), (23, "avx-ifma"),
+    ] },
+    Features { leaf: 0xd, subleaf: 1, register: EAX, bits: &[
+        (0, "xsaveopt"), (1, "xsavec"), (2, "xgetbv1"), (3, "xsaves"),
+    ] },
+    Features { leaf: EXTENDED + 1, subleaf: 0, register: ECX, bits: &[
+        (0, "lahf_lm"), (5, "abm"), (6, "sse4a"), (11, "xop"), (16, "fma4"), (21, "tbm"),
+    ] },
+    Features { leaf: EXTENDED + 1, subleaf: 0, register: EDX, bits: &[
+        (20, "nx"), (26, "page1gb"), (27, "rdtscp"), (29, "lm"), (30, "3dnowext"), (31, "3dnow"),
+    ] },
+    Features { leaf: EXTENDED + 8, subleaf: 0, register: EBX, bits: &[(0, "clzero")] },
+];
+
+/// Defences against speculative execution, which mostly depend on the microcode.
+#[rustfmt::skip]
+const MITIGATIONS: &[Features] = &[
+    Features { leaf: 7, subleaf: 0, register: EDX, bits: &[
+        (10, "md-clear"), (26, "ibrsb"), (27, "stibp"), (28, "l1d-flush"), (31, "ssbd"),
+    ] },
+    Features { leaf: EXTENDED + 8, subleaf: 0, register: EBX, bits: &[
+        (12, "ibpb"), (14, "ibrs"), (15, "amd-stibp"), (24, "amd-ssbd"), (25, "virt-ssbd"),
+    ] },
+];
+
+impl Cpuid {
+    /// Keeps the leaves that are compared. `None` without the first, which every CPU has.
+    pub fn new(mut leaves: Vec<Leaf>) -> Option<Cpuid> {
+        leaves.retain(is_compared);
+        let has_first = leaves.iter().any(|leaf| leaf.leaf == 0);
+        has_first.then_some(Cpuid(leaves))
+    }
+
+    /// Why a domU with this CPUID cannot run on `host`.
+    pub fn mismatch(&self, host: &Cpuid) -> Option<Mismatch> {
+        if self.vendor() != host.vendor() {
+            return Some(Mismatch::Vendor {
+                domu: self.vendor(),
+                host: host.vendor(),
+            });
+        }
+        let missing = self.missing(host, INSTRUCTIONS);
+        if !missing.is_empty() {
+            return Some(Mismatch::Features(missing));
+        }
+        for leaf in LIMITS {
+            if self.registers(leaf, 0)[EAX] > host.registers(leaf, 0)[EAX] {
+                return Some(Mismatch::HighestLeaf);
+            }
+        }
+        None
+    }
+
+    /// The defences that a domU with this CPUID counts on, and that `host` lacks.
+    pub fn missing_mitigations(&self, host: &Cpuid) -> Vec<&'static str> {
+        self.missing(host, MITIGATIONS)
+    }
+
+    fn missing(&self, host: &Cpuid, table: &[Features]) -> Vec<&'static str> {
+        let mut names = Vec::new();
+        for features in table {
+            let ours = self.registers(features.leaf, features.subleaf)[features.register];
+            let theirs = host.registers(features.leaf, features.subleaf)[features.register];
+            for (bit, name) in features.bits {
+                if (ours & !theirs) & (1 << bit) != 0 {
+                    names.push(*name);
+                }
+            }
+        }
+        names
+    }
+
+    /// `GenuineIntel`.
+    fn vendor(&self) -> String {
+        let registers = self.registers(0, 0);
+        [EBX, EDX, ECX]
+            .into_iter()
+            .flat_map(|register| registers[register].to_le_bytes())
+            .filter(u8::is_ascii_graphic)
+            .map(char::from)
+            .collect()
+    }
+
+    /// Xen leaves out a leaf that is all zeros.
+    fn registers(&self, leaf: u32, subleaf: u32) -> [u32; 4] {
+        self.0
+            .iter()
+            .find(|it| it.leaf == leaf && it.subleaf == subleaf)
+            .map_or([0; 4], |it| it.registers)
+    }
+}
+
+fn is_compared(leaf: &Leaf) -> bool {
+    LIMITS.contains(&leaf.leaf)
+        || INSTRUCTIONS
+            .iter()
+            .chain(MITIGATIONS)
+            .any(|features| features.leaf == leaf.leaf && features.subleaf == leaf.subleaf)
+}
+
+impl HostCpuid {
+    /// `kind`: `pv`, `pvh` or `hvm`.
+    pub fn for_kind(&self, kind: &str) -> Option<&Cpuid> {
+        match kind {
+            "pv" => self.pv.as_ref(),
+            "pvh" | "hvm" => self.hvm.as_ref(),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const INTEL: [u32; 3] = [0x756e_6547, 0x6c65_746e, 0x4965_6e69];
+    const AMD: [u32; 3] = [0x6874_7541, 0x444d_4163, 0x6974_6e65];
+
+    fn cpu(vendor: [u32; 3], highest: u32, leaf_7: [u32; 4]) -> Cpuid {
+        let leaf = |leaf, registers| Leaf {
+            leaf,
+            subleaf: 0,
+            registers,
+        };
+        let first = leaf(0, [highest, vendor[0], vendor[1], vendor[2]]);
+        Cpuid::new(vec![first, leaf(7, leaf_7)]).unwrap()
+    }
+
+    #[test]
+    fn a_domu_may_go_to_a_cpu_with_more_and_not_to_one_with_less() {
+        let old = cpu(INTEL, 0xd, [0; 4]);
+        let new = cpu(INTEL, 0xd, [0, 1 << 5 | 1 << 29, 1 << 9, 0]);
+        assert_eq!(old.mismatch(&new), None);
+        assert_eq!(
+            new.mismatch(&old),
+            Some(Mismatch::Features(vec!["avx2", "sha", "vaes"]))
+        );
+    }
+
+    #[test]
+    fn another_vendor_and_a_lower_highest_leaf_do_not_match() {
+        let intel = cpu(INTEL, 0xd, [0; 4]);
+        assert_eq!(
+            intel.mismatch(&cpu(AMD, 0xd, [0; 4])),
+            Some(Mismatch::Vendor {
+                domu: "GenuineIntel".into(),
+                host: "AuthenticAMD".into()
+            })
+        );
+        let lower = cpu(INTEL, 0xb, [0; 4]);
+        assert_eq!(intel.mismatch(&lower), Some(Mismatch::HighestLeaf));
+        let more_subleaves = cpu(INTEL, 0xd, [2, 0, 0, 0]);
+        assert_eq!(more_subleaves.mismatch(&intel), Some(Mismatch::HighestLeaf));
+    }
+
+    #[test]
+    fn hints_and_mitigations_are_no_mismatch() {
+        let plain = cpu(INTEL, 0xd, [0; 4]);
+        let erms_and_md_clear = cpu(INTEL, 0xd, [0, 1 << 9, 0, 1 << 10]);
+        assert_eq!(erms_and_md_clear.mismatch(&plain), None);
+        assert_eq!(erms_and_md_clear.missing_mitigations(&plain), ["md-clear"]);
+    }
+}

@@ -1,0 +1,240 @@
+//! Checks of what the domU itself needs: that it can migrate at all, and that the target has the
+//! memory, CPU, files and bridges for it to arrive and to reboot there.
+
+use crate::core::advice::Advice;
+use crate::core::cpu::{Cpuid, Mismatch};
+use crate::core::message::Message;
+use crate::core::migration::is_older_xen;
+use crate::core::migration::precheck::{Check, Checks, Objection};
+use crate::core::names::join;
+use crate::core::snapshot::{CopyName, DomuSnapshot};
+use crate::core::xen::{DEFAULT_BRIDGE, Toolstack};
+use crate::msg;
+
+/// How many missing CPU features a message names.
+const MOST_FEATURES: usize = 6;
+
+impl Checks<'_> {
+    /// What keeps the domU from migrating to any host.
+    pub(super) fn can_migrate(&mut self) {
+        let (here, domu) = (self.here, &self.here.domu);
+        if kind(here) == Some("pv") && here.pv_live == Some(false) {
+            let seen = msg!("this Xen cannot migrate PV domUs (no shadow paging)");
+            let set = msg!(
+                "Set type=\"pvh\" in the config of {}, and restart it.",
+                domu
+            );
+            let objection = Objection::new(Check::Versions, seen, Advice::Do(set));
+            self.found.push(objection.certain());
+        }
+        if !here.needs.pci.is_empty() {
+            let devices = join(&here.needs.pci, ", ");
+            let seen = msg!("{} owns a PCI device of {} ({})", domu, here.host, devices);
+            let tool = here.toolstack;
+            let detach = format!("{tool} pci-detach {domu} {}", here.needs.pci[0]);
+            let advice = Advice::If(msg!("it can do without"), detach).on(&here.host);
+            self.object(Check::Devices, seen, advice);
+        }
+        if here.needs.vnuma {
+            let seen = msg!("Xen cannot migrate a domU with vNUMA");
+            let remove = msg!("Remove vnuma from the config of {}, and restart it.", domu);
+            self.object(Check::Devices, seen, Advice::Do(remove));
+        }
+    }
+
+    pub(super) fn fits(&mut self, there: &DomuSnapshot) {
+        self.memory(there);
+        self.xen(there);
+        self.cpu(there);
+        self.pool(there);
+        self.bridges(there);
+        self.files(there);
+    }
+
+    fn memory(&mut self, there: &DomuSnapshot) {
+        let (here, to) = (self.here, &there.host);
+        let (needed, free) = (here.memory_needed(), there.memory_available());
+        if here.copy(CopyName::Plain).is_some() && free < needed {
+            let seen = msg!(
+                "{} has {} MiB free, {} needs {} MiB",
+                to,
+                free,
+                here.domu,
+                needed
+            );
+            let advice = Advice::Do(msg!("Free memory on {}.", to));
+            self.object(Check::Memory, seen, advice);
+        }
+    }
+
+    fn xen(&mut self, there: &DomuSnapshot) {
+        let (here, to) = (self.here, &there.host);
+        if is_older_xen(&there.xen, &here.xen) {
+            let seen = msg!("{} has an older Xen ({}, here {})", to, there.xen, here.xen);
+            let upgrade = Advice::Do(msg!("Upgrade Xen on {}.", to));
+            self.object(Check::Versions, seen, upgrade);
+        }
+    }
+
+    fn cpu(&mut self, there: &DomuSnapshot) {
+        let (domu, to) = (&self.here.domu, &there.host);
+        let Some(mismatch) = cpuids(self.here, there).and_then(|(ours, its)| ours.mismatch(its))
+        else {
+            return;
+        };
+        let seen = match mismatch {
+            Mismatch::Vendor { domu: ours, host } => {
+                msg!("{} booted on a CPU of {}, {} has {}", domu, ours, to, host)
+            }
+            Mismatch::Features(names) => {
+                let names = some_of(&names);
+                msg!(
+                    "the CPU of {} lacks what {} booted with: {}",
+                    to,
+                    domu,
+                    names
+                )
+            }
+            Mismatch::HighestLeaf => {
+                msg!(
+                    "the CPU of {} is older than the one that {} booted on",
+                    to,
+                    domu
+                )
+            }
+        };
+        let advice = msg!(
+            "Boot {} on {}, or limit its CPU with cpuid= in its config.",
+            domu,
+            to
+        );
+        self.object(Check::Cpu, seen, Advice::Do(advice));
+    }
+
+    fn pool(&mut self, there: &DomuSnapshot) {
+        let (here, to) = (self.here, &there.host);
+        let Some(offers) = &there.offers else { return };
+        if let (Some(pool), Some(pools)) = (&here.needs.pool, &offers.details.pools)
+            && !pools.contains(pool)
+        {
+            let seen = msg!("{} has no CPU pool {}", to, pool);
+            let create = Advice::Do(msg!("Create {} on {}.", pool, to));
+            self.object(Check::Devices, seen, create);
+        }
+    }
+
+    fn bridges(&mut self, there: &DomuSnapshot) {
+        let (here, to) = (self.here, &there.host);
+        for bridge in &here.bridges_used {
+            // A card without `bridge=` runs here without the default bridge, so it has another.
+            let is_unused = bridge == DEFAULT_BRIDGE && !here.interfaces.contains(bridge);
+            if !is_unused && !there.interfaces.contains(bridge) {
+                let seen = msg!("{} has no bridge {}", to, bridge);
+                let create = Advice::Do(msg!("Create {} on {}.", bridge, to));
+                self.object(Check::Bridges, seen, create);
+            }
+        }
+    }
+
+    fn files(&mut self, there: &DomuSnapshot) {
+        let (here, domu, to) = (self.here, &self.here.domu, &there.host);
+        let Some(offers) = &there.offers else { return };
+        let is_missing = |path: &&String| offers.details.files.get(*path) == Some(&false);
+        for path in here.needs.files.iter().filter(is_missing) {
+            let seen = msg!("{} has no {}", to, path);
+            self.object(Check::Files, seen, how_to_provide(here, there, path));
+        }
+        // These belong to `config`, which a shutdown overlooks: it is better than being stopped.
+        for path in here.needs.boot_files.iter().filter(is_missing) {
+            let seen = msg!("{} could not reboot on {}, which has no {}", domu, to, path);
+            let copy = Advice::Do(msg!("Copy {} to {}.", path, to));
+            self.object(Check::Config, seen, copy);
+        }
+        // If it is not found here either, it is in a place that we do not know.
+        let has_qemu_here = here.offers.as_ref().is_some_and(|offers| offers.qemu);
+        if here.needs.qemu && has_qemu_here && !offers.qemu {
+            let seen = msg!("{} has no qemu, which an HVM domU needs", to);
+            let install = msg!("Install it on {} (Debian: qemu-system-xen).", to);
+            self.object(Check::Config, seen, Advice::Do(install));
+        }
+    }
+}
+
+/// What is unwise about a migration, but will not make it fail.
+pub fn cautions(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Message> {
+    let (domu, to) = (&here.domu, &there.host);
+    let mut found = Vec::new();
+    if let Some((ours, its)) = cpuids(here, there)
+        && ours.mismatch(its).is_none()
+    {
+        let missing = ours.missing_mitigations(its);
+        if !missing.is_empty() {
+            let names = some_of(&missing);
+            found.push(msg!(
+                "the CPU of {} lacks mitigations that {} uses: {}",
+                to,
+                domu,
+                names
+            ));
+        }
+    }
+    if here.toolstack == Toolstack::Xm && here.config.is_some() && there.config.is_none() {
+        found.push(msg!(
+            "without its config {} cannot start {} in an emergency",
+            to,
+            domu
+        ));
+    }
+    let first = here.needs.pinned_from;
+    let highest = there.offers.as_ref().and_then(|offers| offers.highest_cpu);
+    if highest.is_some_and(|highest| highest < first) {
+        found.push(msg!(
+            "{} is pinned to CPU {}, which {} lacks",
+            domu,
+            first,
+            to
+        ));
+    }
+    if here.needs.usb {
+        found.push(msg!(
+            "{} has a USB device of {}, which stays there",
+            domu,
+            here.host
+        ));
+    }
+    found
+}
+
+/// The CPUID of the domU, and the most that the target can give it.
+fn cpuids<'a>(here: &'a DomuSnapshot, there: &'a DomuSnapshot) -> Option<(&'a Cpuid, &'a Cpuid)> {
+    let its = there.details()?.cpuid.for_kind(kind(here)?)?;
+    Some((here.needs.cpuid.as_ref()?, its))
+}
+
+fn kind(here: &DomuSnapshot) -> Option<&str> {
+    here.copy(CopyName::Plain)?.kind.as_deref()
+}
+
+fn some_of(names: &[&str]) -> String {
+    if names.len() > MOST_FEATURES {
+        format!("{}, ...", names[..MOST_FEATURES].join(", "))
+    } else {
+        names.join(", ")
+    }
+}
+
+fn how_to_provide(here: &DomuSnapshot, there: &DomuSnapshot, path: &str) -> Advice {
+    let drive = here
+        .disks
+        .iter()
+        .find(|disk| disk.cdrom && disk.target == path);
+    match drive {
+        // Only an emulated drive can be emptied.
+        Some(drive) if kind(here) == Some("hvm") && here.toolstack == Toolstack::Xl => {
+            let eject = format!("xl cd-eject {} {}", here.domu, drive.vdev);
+            Advice::If(msg!("the CD is not needed"), eject).on(&here.host)
+        }
+        _ if path.starts_with("/dev/") => Advice::Do(msg!("Create {} on {}.", path, there.host)),
+        _ => Advice::Do(msg!("Copy {} to {}.", path, there.host)),
+    }
+}

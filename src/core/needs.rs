@@ -1,0 +1,178 @@
+//! What a running domU needs on another host, and what a host offers.
+//!
+//! Every snapshot has the part that costs no program. The rest is asked for only if it matters: an
+//! [`Inquiry`], answered by [`Details`]. Older versions send none of this, and what is not known
+//! refuses nothing.
+
+use crate::core::cpu::{Cpuid, HostCpuid};
+use crate::core::names::DomuName;
+use crate::core::snapshot::{CopyName, DomuSnapshot};
+use crate::core::xen::Toolstack;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Xen's own memory for a small domU, in MiB. Measured with a PVH domU of 128 MiB: less than 4.
+const LEAST_OVERHEAD: u64 = 8;
+
+/// From the config that the toolstack has stored, which travels with the domU.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Needs {
+    /// Page tables and a stub domain, in MiB.
+    pub overhead: u64,
+    /// Disk images, devices and programs without which it cannot arrive.
+    pub files: Vec<String>,
+    /// Kernel, ramdisk, boot loader and firmware. Only its next reboot needs them.
+    pub boot_files: Vec<String>,
+    /// It runs on the host's default qemu.
+    pub qemu: bool,
+    /// Its CPU pool, if that is not the default one.
+    pub pool: Option<String>,
+    /// One of its vCPUs is pinned to no CPU below this one.
+    pub pinned_from: u32,
+    /// The addresses of the host's PCI devices that it owns.
+    pub pci: Vec<String>,
+    pub usb: bool,
+    pub vnuma: bool,
+    /// Only after an inquiry.
+    pub cpuid: Option<Cpuid>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Offers {
+    /// What Domain-0 can give up for a domU (autoballoon), in MiB.
+    pub balloon: u64,
+    /// The same on two hosts with the same CPU and microcode.
+    pub cpu_digest: Option<String>,
+    pub highest_cpu: Option<u32>,
+    /// qemu is in one of its usual places.
+    pub qemu: bool,
+    /// Only after an inquiry.
+    pub details: Details,
+}
+
+/// What to ask one host.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Inquiry {
+    pub cpuid: bool,
+    pub pools: bool,
+    /// Whether root can log in to the host that asks, without a migration key.
+    pub root_ssh: bool,
+    /// The CPUID of these domUs.
+    pub domus: BTreeSet<DomuName>,
+    /// Whether these exist.
+    pub files: BTreeSet<String>,
+}
+
+/// The answer to an [`Inquiry`]. What could not be found out is missing.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Details {
+    pub cpuid: HostCpuid,
+    pub pools: Option<Vec<String>>,
+    pub root_ssh: Option<bool>,
+    pub domus: BTreeMap<DomuName, Cpuid>,
+    pub files: BTreeMap<String, bool>,
+}
+
+impl Needs {
+    pub fn is_empty(&self) -> bool {
+        *self == Needs::default()
+    }
+
+    fn all_files(&self) -> impl Iterator<Item = &String> {
+        self.files.iter().chain(&self.boot_files)
+    }
+}
+
+impl Inquiry {
+    pub fn is_empty(&self) -> bool {
+        *self == Inquiry::default()
+    }
+
+    /// Adds what the source of a migration has to tell.
+    pub fn add_for_source(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+        self.root_ssh |= needs_root_ssh(source);
+        if source.running().is_some() && may_differ_in_cpu(source, target) {
+            self.domus.insert(source.domu.clone());
+        }
+    }
+
+    /// Adds what the target of a migration has to tell.
+    pub fn add_for_target(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+        if source.running().is_none() || target.offers.is_none() {
+            return;
+        }
+        // For the way back.
+        self.root_ssh |= needs_root_ssh(target);
+        self.cpuid |= may_differ_in_cpu(source, target);
+        self.pools |= source.needs.pool.is_some();
+        self.files.extend(source.needs.all_files().cloned());
+    }
+}
+
+impl Details {
+    /// Adds the answer to another part of the same inquiry.
+    pub fn merge(&mut self, other: Details) {
+        self.cpuid.pv = self.cpuid.pv.take().or(other.cpuid.pv);
+        self.cpuid.hvm = self.cpuid.hvm.take().or(other.cpuid.hvm);
+        self.pools = self.pools.take().or(other.pools);
+        self.root_ssh = self.root_ssh.or(other.root_ssh);
+        self.domus.extend(other.domus);
+        self.files.extend(other.files);
+    }
+
+    /// What concerns a migration from `source` to the host of these details.
+    pub fn for_migration_from(&self, source: &DomuSnapshot) -> Details {
+        let files = source
+            .needs
+            .all_files()
+            .filter_map(|path| Some((path.clone(), *self.files.get(path)?)));
+        Details {
+            cpuid: self.cpuid.clone(),
+            pools: self.pools.clone(),
+            root_ssh: self.root_ssh,
+            domus: BTreeMap::new(),
+            files: files.collect(),
+        }
+    }
+}
+
+/// xend sends a domU without ssh, and an older version does not answer an inquiry.
+fn needs_root_ssh(sender: &DomuSnapshot) -> bool {
+    sender.has_no_key && sender.toolstack == Toolstack::Xl && sender.offers.is_some()
+}
+
+/// The two hosts are known to have different CPUs, or different versions of Xen, which decides what
+/// a domU gets of a CPU.
+pub fn may_differ_in_cpu(one: &DomuSnapshot, other: &DomuSnapshot) -> bool {
+    match (one.cpu_digest(), other.cpu_digest()) {
+        (Some(ours), Some(theirs)) => ours != theirs || one.xen != other.xen,
+        _ => false,
+    }
+}
+
+impl DomuSnapshot {
+    fn cpu_digest(&self) -> Option<&str> {
+        self.offers.as_ref()?.cpu_digest.as_deref()
+    }
+
+    /// What an inquiry has found out about this host.
+    pub fn details(&self) -> Option<&Details> {
+        self.offers.as_ref().map(|offers| &offers.details)
+    }
+
+    /// The memory that the domU needs on another host, in MiB.
+    pub fn memory_needed(&self) -> u64 {
+        let copy = self.copy(CopyName::Plain);
+        let memory = copy.map_or(0, |copy| copy.domain.memory);
+        memory.saturating_add(self.needs.overhead.max(LEAST_OVERHEAD))
+    }
+
+    /// The memory that this host can give a domU, in MiB.
+    pub fn memory_available(&self) -> u64 {
+        let balloon = self.offers.as_ref().map_or(0, |offers| offers.balloon);
+        self.free_memory.saturating_add(balloon)
+    }
+}

@@ -1,0 +1,238 @@
+//! Finds out what a host offers a domU: what every snapshot has, and the answers to an
+//! [`Inquiry`], here or from a peer.
+
+use crate::core::cpu::{Cpuid, HostCpuid};
+use crate::core::migration::is_older_xen;
+use crate::core::names::{DomuName, HostName};
+use crate::core::needs::{Details, Inquiry, Offers};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::xen::Toolstack;
+use crate::peer::RemoteHost;
+use crate::system::{Call, System};
+use crate::xen::{self, parse::cpuid::policy};
+use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::path::Path;
+use std::time::Duration;
+
+/// Where distributions and `make install` put the qemu that xl starts.
+const QEMU: [&str; 7] = [
+    "/usr/libexec/xen-qemu-system-i386",
+    "/usr/bin/qemu-system-i386",
+    "/usr/lib/xen/bin/qemu-system-i386",
+    "/usr/lib64/xen/bin/qemu-system-i386",
+    "/usr/libexec/xen/bin/qemu-system-i386",
+    "/usr/local/lib/xen/bin/qemu-system-i386",
+    "/usr/local/libexec/xen/bin/qemu-system-i386",
+];
+
+/// How many `xen-cpuid` run at the same time.
+const AT_ONCE: usize = 8;
+
+/// The part of [`Offers`] that files tell.
+pub(super) fn offers(system: &dyn System) -> Offers {
+    Offers {
+        cpu_digest: cpu_digest(system),
+        qemu: QEMU.iter().any(|path| exists(system, path) == Some(true)),
+        ..Offers::default()
+    }
+}
+
+fn cpu_digest(system: &dyn System) -> Option<String> {
+    const KEYS: [&str; 6] = [
+        "vendor_id",
+        "cpu family",
+        "model",
+        "stepping",
+        "microcode",
+        "flags",
+    ];
+    let bytes = system.read(Path::new("/proc/cpuinfo")).ok()?;
+    let text = String::from_utf8_lossy(&bytes);
+    let mut digest = Sha256::new();
+    for line in text.lines().take_while(|line| !line.is_empty()) {
+        if line
+            .split_once(':')
+            .is_some_and(|(key, _)| KEYS.contains(&key.trim()))
+        {
+            digest.update(line);
+        }
+    }
+    let digest = digest.finalize();
+    Some(
+        digest[..8]
+            .iter()
+            .map(|byte| format!("{byte:02x}"))
+            .collect(),
+    )
+}
+
+/// `None`: it cannot be told.
+fn exists(system: &dyn System, path: &str) -> Option<bool> {
+    match system.access(Path::new(path)) {
+        Ok(_) => Some(true),
+        Err(why) if matches!(why.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            Some(false)
+        }
+        Err(_) => None,
+    }
+}
+
+/// Answers an inquiry of `asker` about this host.
+pub fn answer(system: &dyn System, inquiry: &Inquiry, asker: &HostName) -> Details {
+    let mut details = Details::default();
+    for path in &inquiry.files {
+        if let Some(exists) = exists(system, path) {
+            details.files.insert(path.clone(), exists);
+        }
+    }
+    if inquiry.cpuid {
+        let text = output(system, &Call::new("xen-cpuid", ["-p"])).unwrap_or_default();
+        details.cpuid = HostCpuid {
+            pv: policy(&text, "PV Max"),
+            hvm: policy(&text, "HVM Max"),
+        };
+    }
+    if inquiry.pools {
+        details.pools = pools(system);
+    }
+    if inquiry.root_ssh {
+        details.root_ssh = Some(can_log_in(system, asker));
+    }
+    if !inquiry.domus.is_empty() {
+        details.domus = cpuid_of_domus(system, inquiry);
+    }
+    details
+}
+
+/// Whether root's own ssh gets to that host, as `xl migrate` would use it.
+pub(super) fn can_log_in(system: &dyn System, host: &HostName) -> bool {
+    let words = [
+        "-o",
+        "BatchMode=yes",
+        "-o",
+        "ConnectTimeout=10",
+        "--",
+        host.as_str(),
+        "true",
+    ];
+    output(
+        system,
+        &Call::new("ssh", words).within(Duration::from_secs(20)),
+    )
+    .is_some()
+}
+
+fn pools(system: &dyn System) -> Option<Vec<String>> {
+    let text = output(system, &Call::new("xl", ["cpupool-list"]))?;
+    let names = text
+        .lines()
+        .skip(1)
+        .filter_map(|line| line.split_whitespace().next());
+    Some(names.map(String::from).collect())
+}
+
+fn cpuid_of_domus(system: &dyn System, inquiry: &Inquiry) -> BTreeMap<DomuName, Cpuid> {
+    // Older versions make a domU's CPUID anew on each host, so it does not tell what the guest saw
+    // when it booted.
+    if xen::version(system).is_none_or(|version| is_older_xen(&version, "4.14")) {
+        return BTreeMap::new();
+    }
+    let mut running: Vec<(DomuName, u32)> = Vec::new();
+    for domain in xen::domains(system, Toolstack::Xl).unwrap_or_default() {
+        if let Ok(domu) = domain.name.parse()
+            && inquiry.domus.contains(&domu)
+        {
+            running.push((domu, domain.id));
+        }
+    }
+    let calls: Vec<Call> = running
+        .iter()
+        .map(|(_, id)| Call::new("xen-cpuid", ["-p", &id.to_string()]))
+        .collect();
+    let mut found = BTreeMap::new();
+    for ((domu, id), answer) in running.into_iter().zip(system.run_all(&calls, AT_ONCE)) {
+        let text = answer.map(|output| output.stdout).unwrap_or_default();
+        found.extend(policy(&text, &format!("Domain {id}")).map(|cpuid| (domu, cpuid)));
+    }
+    found
+}
+
+fn output(system: &dyn System, call: &Call) -> Option<String> {
+    let output = system.run(call).ok().filter(|output| output.ok())?;
+    Some(output.stdout)
+}
+
+/// The inquiries for some migrations, so that each host is asked once.
+#[derive(Default)]
+pub struct Inquiries(BTreeMap<HostName, (HostName, Inquiry)>);
+
+/// The answers of each host, by the name that it has for itself.
+pub struct Answers(BTreeMap<HostName, Details>);
+
+impl Inquiries {
+    /// Adds a migration between this host and `peer`, in either direction.
+    pub fn add(&mut self, source: &DomuSnapshot, target: &DomuSnapshot, peer: &HostName) {
+        self.of(source, peer).add_for_source(source, target);
+        self.of(target, peer).add_for_target(source, target);
+    }
+
+    fn of(&mut self, snapshot: &DomuSnapshot, peer: &HostName) -> &mut Inquiry {
+        let entry = self.0.entry(snapshot.host.clone());
+        &mut entry
+            .or_insert_with(|| (peer.clone(), Inquiry::default()))
+            .1
+    }
+
+    /// `connected`: a peer to which there is a connection already.
+    pub fn ask(
+        self,
+        system: &dyn System,
+        us: &HostName,
+        connected: Option<&RemoteHost<'_>>,
+    ) -> Answers {
+        let mut answers = BTreeMap::new();
+        for (host, (peer, inquiry)) in self.0 {
+            let details = if inquiry.is_empty() {
+                continue;
+            } else if host == *us {
+                answer(system, &inquiry, us)
+            } else if let Some(connected) = connected.filter(|it| it.host == peer) {
+                connected.details(&inquiry)
+            } else {
+                RemoteHost::new(system, us, &peer).details(&inquiry)
+            };
+            answers.insert(host, details);
+        }
+        Answers(answers)
+    }
+}
+
+impl Answers {
+    /// Adds them to the two snapshots of a migration.
+    pub fn fill(&self, source: &mut DomuSnapshot, target: &mut DomuSnapshot) {
+        if let Some(details) = self.0.get(&source.host) {
+            source.needs.cpuid = details.domus.get(&source.domu).cloned();
+            if let Some(offers) = &mut source.offers {
+                offers.details.root_ssh = details.root_ssh;
+            }
+        }
+        if let (Some(details), Some(offers)) = (self.0.get(&target.host), &mut target.offers) {
+            offers.details = details.for_migration_from(source);
+        }
+    }
+}
+
+/// Completes the snapshots of one migration between this host and `peer`.
+pub fn complete(
+    system: &dyn System,
+    us: &HostName,
+    peer: &RemoteHost<'_>,
+    source: &mut DomuSnapshot,
+    target: &mut DomuSnapshot,
+) {
+    let mut inquiries = Inquiries::default();
+    inquiries.add(source, target, &peer.host);
+    inquiries.ask(system, us, Some(peer)).fill(source, target);
+}

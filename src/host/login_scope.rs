@@ -1,0 +1,129 @@
+//! Keeps the processes of a domU out of a login session.
+//!
+//! qemu and the `xl` that monitors a domU stay in the control group in which they were started.
+//! With libpam-systemd that is the scope of the ssh login by which the domU arrived. systemd ends
+//! such scopes at the beginning of a shutdown, before the evacuation, and with `KillUserProcesses`
+//! at the end of the login. An HVM guest dies with its qemu.
+
+use crate::core::names::{DomuName, join};
+use crate::core::xen::Domain;
+use crate::system::{Call, System};
+use crate::xen;
+use std::path::Path;
+use std::time::Duration;
+
+/// The units that move or stop domUs at a shutdown. systemd stops the new scope after them.
+const STOPPED_FIRST: [&str; 4] = [
+    "xen-drbd-evacuate.service",
+    "xen-drbd-auto.service",
+    "xendomains.service",
+    "pacemaker.service",
+];
+
+/// systemd moves the processes in a job, after it has answered.
+const MOVING_TIME: Duration = Duration::from_secs(5);
+
+/// Moves this process out of a login session, before it starts an `xl` that creates a domain.
+pub fn leave(system: &dyn System) {
+    if is_in_login(system, "self") {
+        move_to_new_scope(system, &[std::process::id()], "domUs started by xen-drbd");
+    }
+}
+
+/// Moves the processes of a domU that has arrived without `migrate2`.
+pub fn take_out(system: &dyn System, domu: &DomuName, domain: &Domain) {
+    let mut pids = xen::monitor_pids(system, domain);
+    pids.retain(|pid| is_in_login(system, &pid.to_string()));
+    if !pids.is_empty() {
+        pids.extend(xen::qemu_pid(system, domain.id));
+        move_to_new_scope(system, &pids, &format!("domU {domu}"));
+    }
+}
+
+fn is_in_login(system: &dyn System, process: &str) -> bool {
+    let groups = system.read(Path::new(&format!("/proc/{process}/cgroup")));
+    groups.is_ok_and(|groups| String::from_utf8_lossy(&groups).contains(":/user.slice/"))
+}
+
+/// A failure is only logged: the domU runs all the same.
+fn move_to_new_scope(system: &dyn System, pids: &[u32], description: &str) {
+    let failure = match system.run(&start_scope(pids, description)) {
+        Ok(output) if output.ok() => None,
+        Ok(output) => Some(output.stderr.trim().to_string()),
+        Err(why) => Some(why.to_string()),
+    };
+    if let Some(why) = failure {
+        let pids = join(pids, ", ");
+        system.log(&format!("process {pids} stays in its login session: {why}"));
+        return;
+    }
+    let until = system.clock() + MOVING_TIME;
+    while is_in_login(system, &pids[0].to_string()) && system.clock() < until {
+        system.sleep_uninterrupted(Duration::from_millis(10));
+    }
+}
+
+/// `systemd-run --scope` cannot take a process that is running already, and if it failed, `xl`
+/// would not run at all.
+fn start_scope(pids: &[u32], description: &str) -> Call {
+    let mut words: Vec<String> = [
+        "call",
+        "org.freedesktop.systemd1",
+        "/org/freedesktop/systemd1",
+        "org.freedesktop.systemd1.Manager",
+        "StartTransientUnit",
+        "ssa(sv)a(sa(sv))",
+        &format!("xen-drbd-domu-{}.scope", pids[0]),
+        "fail",
+        // The number of properties. Each has its name, its type and its value.
+        "3",
+        "Description",
+        "s",
+        description,
+    ]
+    .map(String::from)
+    .to_vec();
+    words.extend(array("PIDs", "au", pids));
+    words.extend(array("Before", "as", &STOPPED_FIRST));
+    // No further units.
+    words.push("0".to_string());
+    Call::new("busctl", words).within(Duration::from_secs(10))
+}
+
+fn array<T: ToString>(name: &str, kind: &str, values: &[T]) -> Vec<String> {
+    let mut words = vec![name.to_string(), kind.to_string(), values.len().to_string()];
+    words.extend(values.iter().map(T::to_string));
+    words
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::fake::FakeSystem;
+
+    #[test]
+    fn only_a_process_of_a_login_is_moved() {
+        for (groups, is_moved) in [
+            ("0::/user.slice/user-0.slice/session-1.scope\n", true),
+            (
+                "1:name=systemd:/user.slice/user-0.slice/session-7.scope\n",
+                true,
+            ),
+            ("0::/system.slice/ssh.service\n", false),
+        ] {
+            let system = FakeSystem::new().file("/proc/self/cgroup", groups);
+            assert_eq!(is_in_login(&system, "self"), is_moved, "{groups}");
+        }
+        assert!(!is_in_login(&FakeSystem::new(), "self"));
+    }
+
+    #[test]
+    fn the_scope_is_stopped_after_the_evacuation() {
+        let call = start_scope(&[71, 72], "domU web").to_string();
+        assert!(call.ends_with(
+            "xen-drbd-domu-71.scope fail 3 Description s 'domU web' PIDs au 2 71 72 \
+             Before as 4 xen-drbd-evacuate.service xen-drbd-auto.service xendomains.service \
+             pacemaker.service 0"
+        ));
+    }
+}

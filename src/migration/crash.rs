@@ -1,0 +1,58 @@
+//! A guest that crashes as soon as it runs on the target. `xl migrate` calls that a success.
+
+use crate::core::advice::Advice;
+use crate::core::event::Event;
+use crate::core::migration::arrival::has_crashed;
+use crate::core::needs::may_differ_in_cpu;
+use crate::core::snapshot::DomuSnapshot;
+use crate::host::context::Context;
+use crate::msg;
+use std::time::Duration;
+
+/// How long a domU is watched on a host with another CPU or Xen. Between equal hosts a crash is so
+/// rare that no migration waits for it.
+const WATCHING_TIME: Duration = Duration::from_secs(3);
+
+/// With `on_crash="restart"` there is no domain for a moment.
+pub const RESTART_TIME: Duration = Duration::from_secs(5);
+
+/// Whether the domU has crashed on the target. `source` and `before` are the two hosts before the
+/// migration, `after` is the target after it, and `look` looks at the target again.
+pub fn watch(
+    context: Context<'_>,
+    source: &DomuSnapshot,
+    before: &DomuSnapshot,
+    after: &DomuSnapshot,
+    look: impl FnOnce() -> Option<DomuSnapshot>,
+) -> bool {
+    if has_crashed(before, after) {
+        return true;
+    }
+    if after.running().is_none() || !may_differ_in_cpu(source, before) {
+        return false;
+    }
+    context.sleep(WATCHING_TIME);
+    look().is_some_and(|later| has_crashed(before, &later))
+}
+
+/// Tells a `migrate ALL` at once, so that it sends no more domUs there.
+pub fn announce(context: Context<'_>, target: &DomuSnapshot) {
+    if let Some(events) = context.events {
+        events(&Event::Crashed {
+            domu: target.domu.clone(),
+            to: target.host.clone(),
+        });
+    }
+}
+
+/// Tells the person, on `us`.
+pub fn report(context: Context<'_>, target: &DomuSnapshot, us: &DomuSnapshot) {
+    let (domu, to) = (&target.domu, &target.host);
+    let see = Advice::See(format!("{} dmesg", target.toolstack)).on(to);
+    context.err(msg!(
+        "Migration failed: {} crashed when it arrived on {}.\n  {}",
+        domu,
+        to,
+        context.advice(&see, &us.host)
+    ));
+}

@@ -1,0 +1,127 @@
+//! How much memory the toolstack can take from Domain-0 for another domain.
+//!
+//! Without `dom0_mem=` on Xen's command line, Domain-0 begins with nearly all memory, and shrinks on
+//! demand (`xl_vmcontrol.c`, `freemem`). Then `free_memory` of `xl info` is always close to nothing.
+
+use crate::core::xen::Toolstack;
+use crate::system::System;
+use crate::xen::Info;
+use std::path::Path;
+
+/// xl would go on to 128 MiB, whatever Domain-0 uses. So only memory counts that Linux calls
+/// available, less this reserve, in MiB.
+const RESERVE: u64 = 128;
+
+/// What Domain-0 keeps at least, in MiB.
+const FLOOR: u64 = 256;
+
+/// In MiB. `dom0`: the memory that Domain-0 has now.
+pub fn spare_memory(system: &dyn System, toolstack: Toolstack, info: &Info, dom0: u64) -> u64 {
+    let text = |path: &str| {
+        let bytes = system.read(Path::new(path)).ok()?;
+        Some(String::from_utf8_lossy(&bytes).into_owned())
+    };
+    let floor = match toolstack {
+        Toolstack::Xl => {
+            let conf = text("/etc/xen/xl.conf").unwrap_or_default();
+            xl_balloons(&conf, info.command_line.as_deref()).then_some(FLOOR)
+        }
+        Toolstack::Xm => text("/etc/xen/xend-config.sxp").and_then(|conf| xend_floor(&conf)),
+    };
+    let Some(floor) = floor else {
+        return 0;
+    };
+    let available = text("/proc/meminfo").and_then(|meminfo| available(&meminfo));
+    let unused = available.unwrap_or(0).saturating_sub(RESERVE);
+    unused.min(dom0.saturating_sub(floor))
+}
+
+/// `autoballoon` of xl.conf; by default it is on unless Domain-0 has a fixed size.
+fn xl_balloons(conf: &str, command_line: Option<&str>) -> bool {
+    let setting = settings(conf).rev().find_map(|line| {
+        let (key, value) = line.split_once('=')?;
+        (key.trim() == "autoballoon").then(|| value.trim_matches([' ', '\t', '"', '\'', ';']))
+    });
+    match setting {
+        Some("on" | "1") => true,
+        Some("off" | "0") => false,
+        _ => command_line.is_some_and(|words| {
+            !words
+                .split_whitespace()
+                .any(|word| word.starts_with("dom0_mem="))
+        }),
+    }
+}
+
+/// What xend leaves Domain-0, in MiB. `None`: it takes nothing.
+fn xend_floor(conf: &str) -> Option<u64> {
+    let setting = |key: &str| {
+        settings(conf).find_map(|line| {
+            let (name, value) = line.trim_matches(['(', ')']).split_once([' ', '\t'])?;
+            (name == key).then(|| value.trim())
+        })
+    };
+    if matches!(
+        setting("enable-dom0-ballooning"),
+        Some("no" | "false" | "off" | "0")
+    ) {
+        return None;
+    }
+    let least: u64 = setting("dom0-min-mem")?.parse().ok()?;
+    (least > 0).then_some(least.max(FLOOR))
+}
+
+/// The lines without their comments.
+fn settings(conf: &str) -> impl DoubleEndedIterator<Item = &str> {
+    conf.lines()
+        .map(|line| line.split('#').next().unwrap_or_default().trim())
+}
+
+/// In MiB. Before Linux 3.14 there is no `MemAvailable`.
+fn available(meminfo: &str) -> Option<u64> {
+    let kib = |key: &str| {
+        let line = meminfo.lines().find_map(|line| line.strip_prefix(key))?;
+        line.split_whitespace().next()?.parse::<u64>().ok()
+    };
+    let kib = kib("MemAvailable:").or_else(|| Some(kib("MemFree:")? + kib("Cached:")?))?;
+    Some(kib / 1024)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::fake::FakeSystem;
+
+    #[test]
+    fn xl_balloons_unless_dom0_has_a_size_or_xl_conf_forbids_it() {
+        let (stock, sized) = (Some("placeholder"), Some("a dom0_mem=700M,max:700M"));
+        assert!(xl_balloons("#autoballoon=\"off\"\n", stock));
+        assert!(!xl_balloons("autoballoon=\"auto\"\n", sized));
+        assert!(xl_balloons("autoballoon = 'on' # why not\r\n", sized));
+        assert!(!xl_balloons("autoballoon=1\nautoballoon=0\n", stock));
+        assert!(!xl_balloons("", None));
+    }
+
+    #[test]
+    fn xend_balloons_down_to_its_minimum() {
+        assert_eq!(xend_floor("(dom0-min-mem 1024)\n"), Some(1024));
+        assert_eq!(xend_floor("(dom0-min-mem 0)\n"), None);
+        let off = "(dom0-min-mem 196)\n(enable-dom0-ballooning no)\n";
+        assert_eq!(xend_floor(off), None);
+    }
+
+    #[test]
+    fn only_memory_that_dom0_does_not_use_counts() {
+        let info = Info {
+            command_line: Some(String::new()),
+            ..Info::default()
+        };
+        let spare = |meminfo: &str| {
+            let system = FakeSystem::new().file("/proc/meminfo", meminfo);
+            spare_memory(&system, Toolstack::Xl, &info, 1421)
+        };
+        assert_eq!(spare("MemFree: 9 kB\nMemAvailable:  1126400 kB\n"), 972);
+        assert_eq!(spare("MemAvailable: 102400 kB\n"), 0);
+        assert_eq!(spare("MemFree: 1400000 kB\nCached: 40000 kB\n"), 1165);
+    }
+}

@@ -1,0 +1,211 @@
+//! Reads from `xl list -l` what a domain needs on another host.
+
+use crate::core::needs::Needs;
+use crate::core::xen::DomainDisk;
+use serde_json::Value;
+
+const KIB_IN_MIB: u64 = 1024;
+
+/// The scripts that come with Xen or with this program.
+const USUAL_SCRIPTS: [&str; 6] = [
+    "block",
+    "block-drbd",
+    "vif-bridge",
+    "vif-nat",
+    "vif-openvswitch",
+    "vif-route",
+];
+
+/// `config` is that of one domain, whose `kind` and `disks` were read already.
+pub fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) -> Needs {
+    let build = &config["b_info"];
+    let has_stub_domain = is_true(&build["device_model_stubdomain"]);
+    let own_qemu = path(&build["device_model"]);
+    let mut files = disk_files(disks);
+    files.extend(scripts(config));
+    files.extend(own_qemu.clone());
+    let pool = config["c_info"]["pool_name"].as_str();
+    Needs {
+        overhead: overhead(build, has_stub_domain).div_ceil(KIB_IN_MIB),
+        files,
+        boot_files: boot_files(build),
+        qemu: kind == Some("hvm") && !has_stub_domain && own_qemu.is_none(),
+        pool: pool.filter(|name| *name != "Pool-0").map(String::from),
+        pinned_from: pinned_from(build),
+        pci: items(&config["pcidevs"]).map(pci_address).collect(),
+        usb: items(&config["usbdevs"]).next().is_some(),
+        vnuma: items(&build["vnuma_nodes"]).next().is_some(),
+        cpuid: None,
+    }
+}
+
+/// The devices and images that Dom0 opens itself. DRBD's devices have checks of their own.
+pub fn disk_files(disks: &[DomainDisk]) -> Vec<String> {
+    disks
+        .iter()
+        .filter(|disk| disk.script.is_none() && disk.backend_domain.is_none())
+        .filter(|disk| disk.target.starts_with('/'))
+        .filter(|disk| disk.drbd_use().is_ok_and(|used| !used.is_drbd()))
+        .map(|disk| disk.target.clone())
+        .collect()
+}
+
+/// In KiB, as `libxl__domain_need_memory_calculate` has it. Defaults are not stored.
+fn overhead(build: &Value, has_stub_domain: bool) -> u64 {
+    let kib = |key: &str| build[key].as_u64().filter(|kib| *kib < u64::from(u32::MAX));
+    let vcpus = kib("max_vcpus").unwrap_or(1).max(1);
+    let most_memory = build["max_memkb"].as_u64().unwrap_or(0) / KIB_IN_MIB;
+    let page_tables = kib("shadow_memkb").filter(|kib| *kib > 0);
+    let page_tables = page_tables.unwrap_or(vcpus * KIB_IN_MIB + 4 * most_memory);
+    let mut overhead = 2 * KIB_IN_MIB + page_tables + kib("iommu_memkb").unwrap_or(0);
+    if has_stub_domain {
+        overhead += kib("stubdomain_memkb").unwrap_or(128 * KIB_IN_MIB);
+        overhead += kib("video_memkb").unwrap_or(0);
+    }
+    overhead
+}
+
+fn boot_files(build: &Value) -> Vec<String> {
+    // Before Xen 4.10 these belonged to the kind PV.
+    let setting = |key: &str| {
+        [&build[key], &build["type.pv"][key], &build["u"][key]]
+            .into_iter()
+            .find(|value| value.is_string())
+            .unwrap_or(&Value::Null)
+    };
+    // With a boot loader, kernel and ramdisk are files inside the guest.
+    let keys: &[&str] = if setting("bootloader").is_string() {
+        &["bootloader"]
+    } else {
+        &["kernel", "ramdisk"]
+    };
+    let firmware = [
+        "firmware",
+        "system_firmware",
+        "smbios_firmware",
+        "acpi_firmware",
+    ];
+    keys.iter()
+        .map(|key| setting(key))
+        .chain(firmware.map(|key| &build["type.hvm"][key]))
+        .filter_map(path)
+        // xl takes this for its own pygrub, wherever that is.
+        .filter(|path| path != "/usr/bin/pygrub")
+        .collect()
+}
+
+/// The administrator's own hotplug scripts.
+fn scripts(config: &Value) -> Vec<String> {
+    let mut found = Vec::new();
+    for device in items(&config["disks"]).chain(items(&config["nics"])) {
+        let script = device["script"].as_str().unwrap_or_default();
+        let name = script.rsplit('/').next().unwrap_or_default();
+        let is_in_dom0 = device["backend_domname"].is_null();
+        if name.is_empty() || USUAL_SCRIPTS.contains(&name) || !is_in_dom0 {
+            continue;
+        }
+        found.push(if script.starts_with('/') {
+            script.to_string()
+        } else {
+            format!("/etc/xen/scripts/{script}")
+        });
+    }
+    found
+}
+
+/// A vCPU needs only one of its CPUs.
+fn pinned_from(build: &Value) -> u32 {
+    items(&build["vcpu_hard_affinity"])
+        .filter_map(|cpus| items(cpus).filter_map(Value::as_u64).min())
+        .filter_map(|cpu| u32::try_from(cpu).ok())
+        .max()
+        .unwrap_or(0)
+}
+
+/// `03:00.0`. Parts that are zero are not stored.
+fn pci_address(device: &Value) -> String {
+    let [bus, slot, function] = ["bus", "dev", "func"].map(|key| device[key].as_u64().unwrap_or(0));
+    format!("{bus:02x}:{slot:02x}.{function:x}")
+}
+
+/// A name without a directory is looked up in Xen's own, which may differ between hosts.
+fn path(value: &Value) -> Option<String> {
+    value
+        .as_str()
+        .filter(|path| path.starts_with('/'))
+        .map(String::from)
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn is_true(flag: &Value) -> bool {
+    flag == "True"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn of_build(build: Value) -> Needs {
+        needs(&json!({ "b_info": build }), Some("hvm"), &[])
+    }
+
+    #[test]
+    fn the_overhead_grows_with_vcpus_and_maxmem() {
+        let large = json!({ "max_vcpus": 8, "max_memkb": 32 << 20, "target_memkb": 1 << 20 });
+        assert_eq!(of_build(large).overhead, 138);
+        let set = json!({ "max_memkb": 65536, "shadow_memkb": 8192 });
+        assert_eq!(of_build(set).overhead, 10);
+        let stub = of_build(json!({
+            "max_memkb": 1 << 20, "video_memkb": 8192, "device_model_stubdomain": "True"
+        }));
+        assert_eq!((stub.overhead, stub.qemu), (2 + 5 + 128 + 8, false));
+    }
+
+    #[test]
+    fn boot_files_are_those_of_the_host() {
+        for (build, files) in [
+            (
+                json!({ "kernel": "/boot/k", "ramdisk": "/boot/r" }),
+                vec!["/boot/k", "/boot/r"],
+            ),
+            (
+                json!({ "type.pv": { "kernel": "/boot/k" } }),
+                vec!["/boot/k"],
+            ),
+            (
+                json!({ "bootloader": "pygrub", "kernel": "/in/the/guest" }),
+                vec![],
+            ),
+            (json!({ "bootloader": "/usr/bin/pygrub" }), vec![]),
+            (json!({ "bootloader": "/opt/pygrub" }), vec!["/opt/pygrub"]),
+            (
+                json!({ "type.hvm": { "system_firmware": "/srv/OVMF.fd" } }),
+                vec!["/srv/OVMF.fd"],
+            ),
+        ] {
+            assert_eq!(of_build(build).boot_files, files);
+        }
+    }
+
+    #[test]
+    fn devices_pool_and_pinning_are_read() {
+        let config = json!({
+            "c_info": { "pool_name": "fast" },
+            "b_info": { "vcpu_hard_affinity": [[0, 9], [6, 7]], "vnuma_nodes": [{}] },
+            "nics": [{ "script": "vif-vlan" }, { "script": "/etc/xen/scripts/vif-bridge" }],
+            "pcidevs": [{ "bus": 3, "func": 1 }],
+        });
+        let needs = needs(&config, Some("pvh"), &[]);
+        assert_eq!(needs.pool.as_deref(), Some("fast"));
+        assert_eq!(
+            (needs.pinned_from, needs.vnuma, needs.qemu),
+            (6, true, false)
+        );
+        assert_eq!(needs.files, ["/etc/xen/scripts/vif-vlan"]);
+        assert_eq!(needs.pci, ["03:00.1"]);
+    }
+}
