@@ -210,9 +210,7 @@ impl Run<'_> {
             text += msg!("\n  {}: {}\n    {}", join(domus, ", "), o.seen, advice);
         }
         let all: Vec<Objection> = told.into_iter().map(|(_, o)| o.clone()).collect();
-        // `reverse` has no --ignore.
-        let migrates_here = |left: &Left| left.objections.iter().any(|(to, _)| to.same_host(us));
-        if !all.is_empty() && !left.iter().any(migrates_here) {
+        if !all.is_empty() {
             text += precheck::ignoring(&all);
         }
         text

@@ -79,7 +79,7 @@ fn exists(system: &dyn System, path: &str) -> Option<bool> {
     }
 }
 
-/// Answers an inquiry of `asker` about this host.
+/// InquiryAnswers an inquiry of `asker` about this host.
 pub fn answer(system: &dyn System, inquiry: &Inquiry, asker: &HostName) -> Details {
     let mut details = Details::default();
     for path in &inquiry.files {
@@ -169,7 +169,7 @@ fn output(system: &dyn System, call: &Call) -> Option<String> {
 pub struct Inquiries(BTreeMap<HostName, (HostName, Inquiry)>);
 
 /// The answers of each host, by the name that it has for itself.
-pub struct Answers(BTreeMap<HostName, Details>);
+pub struct InquiryAnswers(BTreeMap<HostName, Details>);
 
 impl Inquiries {
     /// Adds a migration between this host and `peer`, in either direction.
@@ -191,7 +191,7 @@ impl Inquiries {
         system: &dyn System,
         us: &HostName,
         connected: Option<&RemoteHost<'_>>,
-    ) -> Answers {
+    ) -> InquiryAnswers {
         let mut answers = BTreeMap::new();
         for (host, (peer, inquiry)) in self.0 {
             let details = if inquiry.is_empty() {
@@ -205,11 +205,11 @@ impl Inquiries {
             };
             answers.insert(host, details);
         }
-        Answers(answers)
+        InquiryAnswers(answers)
     }
 }
 
-impl Answers {
+impl InquiryAnswers {
     /// Adds them to the two snapshots of a migration.
     pub fn fill(&self, source: &mut DomuSnapshot, target: &mut DomuSnapshot) {
         if let Some(details) = self.0.get(&source.host) {

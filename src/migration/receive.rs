@@ -22,7 +22,7 @@ use crate::drbd;
 use crate::host::actions::{self, Cause};
 use crate::host::context::Context;
 use crate::host::inspect::{self, DrbdState};
-use crate::host::{domu_lock, hostname, maintenance, status_file};
+use crate::host::{domu_lock, hostname, login_scope, maintenance, status_file};
 use crate::msg;
 use crate::system::{Call, ExitStatus, Flow, Input, LockError, LockGuard, StreamStage, System, To};
 use std::time::Duration;
@@ -129,6 +129,7 @@ fn admit<'a>(
 /// Runs `xl migrate-receive` and checks each stage of the migration.
 fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, words: &[String]) -> i32 {
     let system = context.system;
+    login_scope::leave(system);
     let mut call = Call::new("xl", words.iter().cloned());
     call.stdin = Input::Inherited;
     call.limit = None;

@@ -3,6 +3,7 @@
 use super::TABLE;
 use super::words::millis;
 use crate::model::Conf;
+use crate::model::hosts::Cpu;
 use crate::{DiskForm, Lab, Version};
 use xen_drbd::core::drbd::{DrbdVersion, Fencing};
 use xen_drbd::core::xen::Toolstack;
@@ -120,6 +121,15 @@ pub(super) fn apply(lab: &Lab, words: &[&str], line: &str) -> Result<(), String>
         ["memory", host, mib] => {
             let mib = mib.parse::<u64>().map_err(|e| e.to_string())?;
             lab.with(|f| f.host_mut(host).memory = mib);
+        }
+        ["autoballoon", host] => lab.with(|f| {
+            let host = f.host_mut(host);
+            host.autoballoon = true;
+            host.dom0_memory += host.free_memory().saturating_sub(29);
+        }),
+        ["cpu", host, word] => {
+            let cpu = Cpu::of_word(word).ok_or("old, new, unpatched or amd is expected")?;
+            lab.with(|f| f.host_mut(host).cpu = cpu);
         }
         ["version", host, version] => {
             let (major, minor) = version.split_once('.').ok_or("4.17 is expected")?;
