@@ -128,9 +128,9 @@ fn follow(drbd: DrbdVersion, toolstack: Toolstack) {
 
     // The maintenance for which all this is: the home reboots while one domU is away.
     typed(lab, "xen-migrate migrate my-domu-2");
-    lab.power_off(HOME);
+    lab.with(|f| f.power_off(HOME));
     lab.pass(60_000);
-    lab.boot(HOME);
+    lab.with(|f| f.boot(HOME));
     lab.pass(30_000);
     typed(lab, "/etc/init.d/xen-drbd-auto start");
     lab.pass(180_000);

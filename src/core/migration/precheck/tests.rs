@@ -1,7 +1,7 @@
 use super::*;
 use crate::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Options, Replication, Role};
 use crate::core::lock_holder::Holder;
-use crate::core::migration::older;
+use crate::core::migration::is_older_xen;
 use crate::core::migration::testing::*;
 use crate::core::snapshot::{CopyName, Promoter, ReplicaSeen};
 use crate::core::status_file::MigrationState;
@@ -274,7 +274,7 @@ fn a_start_is_recommended_only_if_the_domu_certainly_runs_nowhere() {
 
 #[test]
 fn versions_are_compared_as_numbers() {
-    assert!(older("4.9.1", "4.17.0"));
-    assert!(!older("4.17.0", "4.17.7"));
-    assert!(!older("4.20", "4.17"));
+    assert!(is_older_xen("4.9.1", "4.17.0"));
+    assert!(!is_older_xen("4.17.0", "4.17.7"));
+    assert!(!is_older_xen("4.20", "4.17"));
 }
