@@ -2,7 +2,7 @@
 //! here, and not against what the peer says.
 
 use crate::core::action::Action;
-use crate::core::drbd::Role;
+use crate::core::drbd::{Connection, Role};
 use crate::core::message::Message;
 use crate::core::migration::receive_checks::may_promote;
 use crate::core::names::{HostName, ResourceName};
@@ -33,6 +33,11 @@ pub fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> Result<(
         },
         Action::Demote(name) => {
             is_disk(name) && here.copies.iter().all(|copy| copy.domain.state.dying)
+        }
+        Action::RestoreOptions(name) | Action::Connect(name)
+            if is_stranded_third_replica(here, name, peer) =>
+        {
+            true
         }
         Action::RestoreOptions(name) => {
             let is_both = |seen: &ReplicaSeen| is_primary(seen) && seen.replica.peer_is_primary();
@@ -88,6 +93,22 @@ fn situation(here: &DomuSnapshot) -> Message {
 
 fn is_primary(seen: &ReplicaSeen) -> bool {
     seen.replica.role == Role::Primary
+}
+
+/// DRBD passes the options of a migration on to every replica. If a host of the migration boots
+/// with those of drbd.conf, a replica that took no part in it is left StandAlone.
+fn is_stranded_third_replica(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
+    here.copies.is_empty()
+        && !here.row.as_ref().is_some_and(StatusRow::is_unfinished)
+        && here.replica(name).is_some_and(|seen| {
+            let peers = &seen.replica.peers;
+            !is_primary(seen)
+                && peers.len() > 1
+                && peers.iter().any(|other| other.is_host(peer))
+                && peers
+                    .iter()
+                    .any(|other| other.connection == Connection::StandAlone)
+        })
 }
 
 /// This copy is paused, and is not being received any more.
@@ -150,7 +171,7 @@ fn is_guest_of(row: &StatusRow, host: &HostName) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::{Connection, Fencing, Options};
+    use crate::core::drbd::{Fencing, Options};
     use crate::core::lock_holder::Holder;
     use crate::core::migration::testing::*;
 
@@ -191,6 +212,30 @@ mod tests {
                 !may(Action::CancelIncoming, &there) || state == MigrationState::Away,
                 "{state} {host}"
             );
+        }
+    }
+
+    #[test]
+    fn only_a_stranded_third_replica_is_connected_without_a_migration() {
+        let (_, mut stranded) = pair();
+        let peers = &mut stranded.replicas[0].replica.peers;
+        peers.push(peers[0].clone());
+        (peers[0].name, peers[1].name) = ("dom0-a".into(), "dom0-c".into());
+        peers[0].connection = Connection::StandAlone;
+        let actions = [Action::RestoreOptions(r0()), Action::Connect(r0())];
+        assert!(actions.iter().all(|action| may(action.clone(), &stranded)));
+        for spoil in [
+            |e: &mut DomuSnapshot| e.replicas[0].replica.peers.truncate(1),
+            |e: &mut DomuSnapshot| e.replicas[0].replica.peers[0].name = "dom0-x".into(),
+            |e: &mut DomuSnapshot| {
+                e.replicas[0].replica.peers[0].connection = Connection::Connected
+            },
+            |e: &mut DomuSnapshot| e.replicas[0].replica.role = Role::Primary,
+            |e: &mut DomuSnapshot| e.copies.push(copy(CopyName::Plain, "-b----")),
+        ] {
+            let mut snapshot = stranded.clone();
+            spoil(&mut snapshot);
+            assert!(!actions.iter().any(|action| may(action.clone(), &snapshot)));
         }
     }
 

@@ -39,7 +39,7 @@ pub(crate) fn clean_up(
         Outcome::Arrived(_) => cleanup.after_arrival(),
         Outcome::Stayed(_) => cleanup.after_staying(),
         // Something is wrong on the target: only the state file is written.
-        Outcome::Unwell(_) => cleanup.write_first(migration.row_when_arrived(&here.domu)),
+        Outcome::Unwell(_) => cleanup.write_first(cleanup.row_when_arrived()),
         Outcome::Nowhere(_) => cleanup.while_stopped(),
         Outcome::Moving(_) | Outcome::Undecided(_) => {}
     }
@@ -57,8 +57,22 @@ struct Cleanup<'a> {
 }
 
 impl Cleanup<'_> {
+    /// A standby, or a target at which the domU never arrived, has nothing to remember: it is not
+    /// the domU's home, and has not passed it on.
+    fn row_when_arrived(&self) -> Option<StatusRow> {
+        let has_left_from_here = self.here.row.as_ref().is_some_and(|row| match row.state {
+            MigrationState::Here => false,
+            MigrationState::Arriving => row.from.is_some(),
+            _ => true,
+        });
+        if !has_left_from_here && !self.here.is_at_home() {
+            return None;
+        }
+        self.migration.row_when_arrived(&self.here.domu)
+    }
+
     fn after_arrival(&mut self) {
-        let row = self.migration.row_when_arrived(&self.here.domu);
+        let row = self.row_when_arrived();
         self.write_first(row.clone());
         let is_stale = |copy: &&CopySeen| {
             let state = &copy.domain.state;
@@ -176,13 +190,14 @@ impl Cleanup<'_> {
         match self.peer {
             PeerView::Seen(there) => {
                 let changed_there = changed_options(there);
+                let first_step = self.settlement.steps.len();
                 for name in unique(changed.iter().chain(&changed_there)) {
                     let there = changed_there.contains(name);
                     self.steps(there.then(|| restore(Side::There, name)));
                     let here = changed.contains(name);
                     self.steps(here.then(|| restore(Side::Here, name)));
                 }
-                self.connect(there);
+                self.connect(there, first_step);
                 self.report_disconnected(there);
             }
             PeerView::Hidden(why) => {
@@ -203,8 +218,9 @@ impl Cleanup<'_> {
     }
 
     /// Connects each resource of this migration that is StandAlone, once. If it is StandAlone again
-    /// afterwards, that is a split brain.
-    fn connect(&mut self, there: &DomuSnapshot) {
+    /// afterwards, that is a split brain. `first_restore`: where the steps begin that restore the
+    /// options.
+    fn connect(&mut self, there: &DomuSnapshot, first_restore: usize) {
         for seen in &self.here.replicas {
             let name = &seen.replica.resource;
             let was_connected = self.migration.reconnected.contains(name);
@@ -222,10 +238,19 @@ impl Cleanup<'_> {
                 let split =
                     split_brain::of_two(seen, self.here, Some(there), migration, &mut vec![]);
                 self.report(split);
-            } else {
-                let connect = Action::Connect(name.clone());
-                self.steps([Step::there(connect.clone()), Step::here(connect)]);
+                continue;
             }
+            let connect = Action::Connect(name.clone());
+            let row_ends = there.row.as_ref().map(|row| row.state) == Some(MigrationState::Here);
+            if row_ends && is_standalone(seen, &there.host) {
+                // Restoring the options clears that row, and without a row the peer refuses to
+                // connect. Nothing is compared before this host connects, too.
+                let steps = &mut self.settlement.steps;
+                steps.insert(first_restore, Step::there(connect.clone()));
+            } else {
+                self.steps([Step::there(connect.clone())]);
+            }
+            self.steps([Step::here(connect)]);
         }
     }
 

@@ -4,6 +4,7 @@
 //! cannot be decided differently on both hosts at once.
 
 pub mod on_neither_host;
+mod third_replicas;
 
 use crate::cli::common::Verbosity;
 use crate::core::action::{Action, Step};
@@ -308,9 +309,16 @@ fn settle(
         && !last.peer.host.same_host(&migration.to)
         && last.there.running().is_some()
     {
-        // The target has forwarded the domU since.
+        // The target has forwarded the domU since, or a third host has started it.
+        release_target(&session, &migration.to);
         migration.to = last.peer.host.clone();
         session.connect_peer(&migration.to);
+        outcome = session.settle(&migration, false)?;
+    }
+    if !outcome.0.pending.is_empty()
+        && !outcome.0.waits
+        && third_replicas::connect(&mut session, &migration)?
+    {
         outcome = session.settle(&migration, false)?;
     }
     if let Some(exit) = on_neither_host::close(&mut session, &migration, &mut outcome)? {
@@ -354,6 +362,23 @@ fn settle(
         Exit::Undecided if is_blind && is_elsewhere => Exit::Unreachable,
         exit => exit,
     })
+}
+
+/// Ends the migration on a target that still waits for a domU which runs on a third host. If that
+/// fails, its own `recover` does it.
+fn release_target(session: &Session<'_>, target: &HostName) {
+    let Some(Ok(there)) = session.look_there() else {
+        return;
+    };
+    let Some(row) = there.row.as_ref().filter(|_| there.copies.is_empty()) else {
+        return;
+    };
+    if row.state == MigrationState::Arriving && row.host.same_host(&session.us) {
+        let restore = row.open.iter().cloned().map(Action::RestoreOptions);
+        let actions = restore.chain([Action::CancelIncoming]);
+        let steps: Vec<Step> = actions.map(Step::there).collect();
+        let _ = session.execute(target, &steps);
+    }
 }
 
 /// Runs `recover` on the source, and prints what is here afterwards.

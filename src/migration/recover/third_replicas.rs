@@ -1,0 +1,69 @@
+//! Connects the replicas that took no part in an interrupted migration (DRBD 9).
+//!
+//! DRBD passes `allow-two-primaries` on to them. A host of the migration that boots has the options
+//! of drbd.conf again, and DRBD refuses that connection on both sides.
+
+use crate::core::action::{Action, Step};
+use crate::core::drbd::Connection;
+use crate::core::exit::CommandResult;
+use crate::core::migration::Migration;
+use crate::core::names::HostName;
+use crate::migration::session::Session;
+use crate::msg;
+use crate::peer::RemoteHost;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// DRBD needs a moment for its handshake.
+const HANDSHAKE: Duration = Duration::from_secs(5);
+
+/// Call this when both hosts of the migration have their options back. Returns whether a host has
+/// connected. One that refuses or does not answer is reported with the outcome.
+pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> CommandResult<bool> {
+    let here = session.look_here()?;
+    if here
+        .replicas
+        .iter()
+        .all(|seen| seen.replica.peers.len() < 2)
+    {
+        return Ok(false);
+    }
+    let Some(Ok(there)) = session.look_there() else {
+        return Ok(false);
+    };
+    let mut waited_for = BTreeSet::new();
+    for seen in here.replicas.iter().chain(&there.replicas) {
+        let resource = &seen.replica.resource;
+        for peer in &seen.replica.peers {
+            if migration.opened.contains(resource)
+                && peer.connection != Connection::Connected
+                && !peer.is_host(&here.host)
+                && !peer.is_host(&there.host)
+                && let Ok(host) = peer.name.parse::<HostName>()
+            {
+                waited_for.insert((host, resource));
+            }
+        }
+    }
+    let context = session.context;
+    let mut has_connected = false;
+    for (host, resource) in waited_for {
+        let actions = [
+            Action::RestoreOptions(resource.clone()),
+            Action::Connect(resource.clone()),
+        ];
+        let third = RemoteHost::new(context.system, &session.us, &host);
+        if third.act(&session.domu, &actions).is_ok() {
+            context.step(msg!("  {}: {}", host, actions[1].message()));
+            has_connected = true;
+            // The hosts of the migration may be StandAlone towards it. A failure shows in the outcome.
+            for step in [Step::there, Step::here] {
+                let _ = session.execute(&migration.to, &[step(actions[1].clone())]);
+            }
+        }
+    }
+    if has_connected {
+        context.system.sleep_uninterrupted(HANDSHAKE);
+    }
+    Ok(has_connected)
+}
