@@ -1,0 +1,107 @@
+//! Answers the conditions of advice (`If dom0-beta is dead: …`) truthfully.
+
+use crate::game::Game;
+use crate::site::{DOMUS, Domu, HOSTS};
+use crate::truth;
+use sim::Fleet;
+
+/// `None` for a condition that is not known here. `host` is where the command would be typed, and
+/// `context` is text that names the domU.
+pub fn holds(game: &Game<'_>, condition: &str, host: &str, context: [&str; 2]) -> Option<bool> {
+    let named = HOSTS.into_iter().filter(|name| condition.contains(name));
+    let named: Vec<&str> = named.collect();
+    let mut pattern = condition.to_string();
+    for name in &named {
+        pattern = pattern.replace(name, "HOST");
+    }
+    for name in DOMUS {
+        pattern = pattern.replace(name, "it");
+    }
+    let domus = &game.site.domus;
+    let mut texts = [condition].into_iter().chain(context);
+    let domu = texts.find_map(|text| domus.iter().find(|domu| text.contains(domu.name)));
+    game.truth(|fleet| {
+        of_hosts(fleet, &pattern, host, &named)
+            .or_else(|| of_domu(fleet, &pattern, named.first().unwrap_or(&host), domu?))
+    })
+}
+
+fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<bool> {
+    Some(match pattern {
+        "HOST is dead"
+        | "HOST is dead as well"
+        | "HOST, HOST are all dead"
+        | "HOST, HOST, HOST are all dead"
+        | "HOST is switched off"
+        | "HOST is dead and its last writes may be lost" => {
+            named.iter().all(|name| !truth::is_on(fleet, name))
+        }
+        "HOST is reachable again" | "HOST is up again" => {
+            named.iter().all(|name| fleet.ssh_path(host, name))
+        }
+        "that is resolved"
+        | "it does not arrive"
+        | "it should run"
+        | "it should run here"
+        | "it should run at home"
+        | "they should run at home"
+        | "it should go home"
+        | "its home is another host"
+        | "its last writes may be lost"
+        | "its console is of no more use"
+        | "its memory need not be examined"
+        | "it was not paused on purpose"
+        | "it is not being saved or migrated by hand"
+        | "a start was interrupted"
+        | "nothing uses it" => true,
+        "you can log in to HOST another way, look there"
+        | "its home is here"
+        | "no other host lists it"
+        | "it was removed on purpose" => false,
+        _ => return None,
+    })
+}
+
+/// `host`: the one that the condition names, or else where the command would be typed.
+fn of_domu(fleet: &Fleet, pattern: &str, host: &str, domu: &Domu) -> Option<bool> {
+    let keeper = truth::keeper(fleet, domu);
+    let running = truth::runs_on(fleet, domu);
+    let copies = truth::copies(fleet, domu);
+    let last_write = fleet.acknowledged.get(domu.name).copied().unwrap_or(0);
+    let has_latest_memory = running.is_none()
+        && copies
+            .iter()
+            .any(|(on, copy)| *on == host && copy.beat == last_write);
+    let is_unknown = |other: &&str| !fleet.ssh_path(host, other);
+    Some(match pattern {
+        "HOST is StandAlone" => truth::is_standalone(fleet, domu, host),
+        "it is StandAlone again" => domu
+            .hosts
+            .iter()
+            .any(|on| truth::is_standalone(fleet, domu, on)),
+        "the changes of HOST can be discarded" => truth::are_split(fleet, domu, host, keeper),
+        "HOST has the data to keep" | "HOST has the disk to keep" => host == keeper,
+        "the copy on HOST is the wrong one" | "it on HOST is the wrong copy" => host != keeper,
+        "it--incoming on HOST is the wrong copy" => true,
+        "it--migratedaway on HOST is the wrong copy" => !has_latest_memory,
+        "it has certainly not run on another host since" => has_latest_memory,
+        "it has, or you are unsure" => !has_latest_memory && running != Some(host),
+        "it is running only here" => running == Some(host),
+        "it is running there" => running.is_some_and(|on| on != host),
+        "it is running on both hosts" => {
+            copies.iter().filter(|(_, copy)| copy.executes()).count() > 1
+        }
+        "its host is dead" => domu
+            .hosts
+            .iter()
+            .filter(|on| is_unknown(on))
+            .all(|on| !truth::is_on(fleet, on)),
+        "its data is not newer" => fleet.read_beat(host, domu.name, 0, domu.name) == last_write,
+        "its disks stay disconnected" => copies
+            .iter()
+            .any(|(on, copy)| *on == host && copy.disks.iter().any(|disk| disk.state != 4)),
+        // The operator has destroyed nothing unasked.
+        "only a paused it--incoming is there, and you have destroyed it" => false,
+        _ => return None,
+    })
+}

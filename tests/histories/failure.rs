@@ -1,0 +1,55 @@
+//! What the judge has found.
+
+use crate::site::{DOMUS, HOSTS};
+use sim::Ran;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Rule {
+    /// No domU runs twice. None runs on old data or gets a split brain without a warning.
+    Safety,
+    /// A command ends, and has done what its exit code says.
+    Result,
+    /// `--dry-run` and `check` agree with what the command then does.
+    Forecast,
+    /// What is down is reported, nothing healthy is, and no report is false.
+    Truth,
+    /// No two commands or hosts contradict each other.
+    Agreement,
+    /// Receivers end, and a boot finishes what a power failure has interrupted.
+    Unattended,
+    /// The advice brings every domU home, and leaves nothing behind.
+    Advice,
+}
+
+#[derive(Debug, Clone)]
+pub struct Failure {
+    pub rule: Rule,
+    /// One line.
+    pub what: String,
+    /// The commands that show it.
+    pub evidence: Vec<Ran>,
+}
+
+pub type Verdict<T = ()> = Result<T, Failure>;
+
+pub fn fail<T>(rule: Rule, what: impl Into<String>, evidence: &[&Ran]) -> Verdict<T> {
+    Err(Failure {
+        rule,
+        what: what.into(),
+        evidence: evidence.iter().copied().cloned().collect(),
+    })
+}
+
+impl Failure {
+    /// The same for failures that differ only in their hosts and domUs.
+    pub fn kind(&self) -> String {
+        let mut what = self.what.replace("-data", "");
+        for host in HOSTS {
+            what = what.replace(host, "HOST");
+        }
+        for domu in DOMUS {
+            what = what.replace(domu, "DOMU");
+        }
+        format!("{:?}: {what}", self.rule)
+    }
+}

@@ -1,0 +1,170 @@
+//! The hosts of a history, and the scenario that is written while it is played.
+
+use crate::failure::{Failure, Rule, Verdict, fail};
+use crate::site::{Domu, Site};
+use crate::truth;
+use sim::io_errors::IoErrors;
+use sim::{Fleet, Kind, Lab, Millis, Ran, script};
+use std::collections::BTreeSet;
+
+/// More than any command of a history has a reason to wait.
+const LONGEST_COMMAND: Millis = 20 * 60_000;
+
+pub struct Game<'a> {
+    pub site: &'a Site,
+    pub lab: Lab,
+    /// The lines that were played.
+    pub script: Vec<String>,
+    /// The domUs that may have lost writes, within the limits that README.md states: a failover has
+    /// warned of it, or the link has failed in dual-primary mode.
+    at_risk: BTreeSet<&'static str>,
+    /// Each kind of failure so far, with the script up to it.
+    pub failures: Vec<(Failure, Vec<String>)>,
+    errors: IoErrors,
+    results_seen: usize,
+}
+
+impl<'a> Game<'a> {
+    pub fn new(site: &'a Site) -> Game<'a> {
+        let lab = script::set_up(&site.fleet_lines().join("\n")).expect("a valid fleet");
+        Game {
+            site,
+            errors: IoErrors::on(&lab),
+            lab,
+            script: vec![],
+            at_risk: BTreeSet::new(),
+            failures: vec![],
+            results_seen: 0,
+        }
+    }
+
+    /// Keeps a failure, so that the history can go on and one fault does not hide another.
+    pub fn note(&mut self, verdict: Verdict) {
+        let Err(failure) = verdict else { return };
+        if !self
+            .failures
+            .iter()
+            .any(|(earlier, _)| earlier.kind() == failure.kind())
+        {
+            self.failures.push((failure, self.script.clone()));
+        }
+    }
+
+    pub fn truth<T>(&self, question: impl FnOnce(&Fleet) -> T) -> T {
+        self.lab.with(|fleet| question(fleet))
+    }
+
+    pub fn runs_on(&self, domu: &Domu) -> Option<&'static str> {
+        self.truth(|fleet| truth::runs_on(fleet, domu))
+    }
+
+    pub fn is_on(&self, host: &str) -> bool {
+        self.truth(|fleet| truth::is_on(fleet, host))
+    }
+
+    pub fn hosts_on(&self) -> Vec<&'static str> {
+        let mut hosts = self.site.hosts();
+        hosts.retain(|host| self.is_on(host));
+        hosts
+    }
+
+    /// A copy of the hosts on which nothing happens by itself: no daemon acts, and no link comes
+    /// back.
+    pub fn frozen_copy(&self) -> Lab {
+        self.lab.with(|fleet| fleet.journal.clear());
+        let mut fleet = self.lab.fleet();
+        for link in fleet.links.values_mut() {
+            link.mend_at = None;
+        }
+        Lab::from_fleet(fleet)
+    }
+
+    /// Plays a line of a scenario that is not a command.
+    pub fn play(&mut self, line: impl Into<String>) -> Verdict {
+        self.perform(line.into());
+        self.judge_safety(None)
+    }
+
+    pub fn run(&mut self, host: &str, command: &str) -> Verdict<Ran> {
+        let began = self.lab.clock();
+        let ran = self.perform(format!("{host}$ {command}"));
+        let ran = ran.expect("a command has a result");
+        self.judge_safety(Some(&ran))?;
+        if self.lab.clock() - began > LONGEST_COMMAND {
+            return fail(Rule::Result, format!("`{command}` does not end"), &[&ran]);
+        }
+        Ok(ran)
+    }
+
+    fn perform(&mut self, line: String) -> Option<Ran> {
+        self.errors.begin();
+        self.script.push(line.clone());
+        script::perform(&self.lab, &line).unwrap_or_else(|why| panic!("{line}: {why}"))
+    }
+
+    fn judge_safety(&mut self, ran: Option<&Ran>) -> Verdict {
+        let meanwhile = self.lab.ran().split_off(self.results_seen);
+        self.results_seen += meanwhile.len();
+        let results: Vec<&Ran> = ran.into_iter().chain(&meanwhile).collect();
+        let (findings, cut) = self.lab.with(|fleet| {
+            fleet.reported.clear();
+            let cut = std::mem::take(&mut fleet.cut_in_dual_primary);
+            (std::mem::take(&mut fleet.findings), cut)
+        });
+        for domu in &self.site.domus {
+            let was_cut = domu.resources().iter().any(|name| cut.contains(name));
+            if was_cut || results.iter().any(|ran| warns_of_loss(ran, domu)) {
+                self.at_risk.insert(domu.name);
+            }
+        }
+        for finding in findings {
+            let is_excused = match finding.kind {
+                // This does no harm by itself, and must be gone at the end.
+                Kind::TwoPrimaries => true,
+                Kind::StaleData | Kind::SplitBrain => self
+                    .at_risk
+                    .iter()
+                    .any(|domu| finding.text.starts_with(domu)),
+                _ => false,
+            };
+            if !is_excused {
+                // The numbers of writes differ from history to history.
+                let what = finding
+                    .text
+                    .split(" ends at beat")
+                    .next()
+                    .unwrap_or_default();
+                return fail(
+                    Rule::Safety,
+                    format!("{:?}: {what}", finding.kind),
+                    &results,
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// From now on, a domU that runs on sound disks must not lose writes again.
+    pub fn forget_past_risks(&mut self) {
+        for domu in &self.site.domus {
+            let is_sound = |fleet: &Fleet| {
+                truth::runs_on(fleet, domu).is_some() && !truth::has_split_brain(fleet, domu)
+            };
+            if self.lab.is_steady() && self.truth(is_sound) {
+                self.at_risk.remove(domu.name);
+            }
+        }
+    }
+}
+
+fn warns_of_loss(ran: &Ran, domu: &Domu) -> bool {
+    let said = format!("{} {}", ran.err, ran.out);
+    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
+    ran.command.contains(" failover ") && said.contains(domu.name) && said.contains("be lost")
+}
+
+/// Runs a command on a copy of the hosts.
+pub fn run_on(lab: &Lab, host: &str, command: &str) -> Ran {
+    let words = script::argv(command).expect("a valid command");
+    lab.run(host, &words.iter().map(String::as_str).collect::<Vec<_>>())
+}

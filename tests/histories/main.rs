@@ -1,0 +1,175 @@
+//! Random histories of commands and faults on simulated hosts, judged against the simulator's
+//! truth. README.md says what must hold, and how to play more of them.
+
+mod conditions;
+mod failure;
+mod game;
+mod known;
+mod operator;
+mod play;
+mod reports;
+mod results;
+mod site;
+mod steps;
+mod truth;
+
+use failure::{Failure, Rule, fail};
+use game::Game;
+use libtest_mimic::{Arguments, Failed, Trial};
+use proptest::strategy::{Strategy, ValueTree};
+use proptest::test_runner::{Config, RngSeed, TestRunner};
+use site::Site;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::sync::Mutex;
+use std::{env, fs};
+use steps::Step;
+
+/// The histories that `cargo test` plays.
+const FEW: Range<u64> = 0..8;
+
+/// How many simpler histories are tried after a failure.
+const SHRINK_ATTEMPTS: usize = 60;
+
+/// Each kind of failure is shrunk once in a run.
+static SHRUNK: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+
+/// How many histories have shown each known fault.
+static KNOWN: Mutex<BTreeMap<&str, u32>> = Mutex::new(BTreeMap::new());
+
+type History = (Vec<Step>, Site);
+
+fn main() {
+    let trials = seeds().map(|seed| Trial::test(format!("history-{seed}"), move || test(seed)));
+    let conclusion = libtest_mimic::run(&Arguments::from_args(), trials.collect());
+    for (name, count) in KNOWN.lock().unwrap().iter() {
+        println!("known fault, seen {count} times: {name}");
+    }
+    conclusion.exit()
+}
+
+/// `HISTORIES=100..200`, or `HISTORIES=117` for one.
+fn seeds() -> Range<u64> {
+    let Ok(text) = env::var("HISTORIES") else {
+        return FEW;
+    };
+    let number = |word: &str| {
+        word.parse::<u64>()
+            .expect("HISTORIES is a number, or FIRST..END")
+    };
+    match text.split_once("..") {
+        Some((first, end)) => number(first)..number(end),
+        None => number(&text)..number(&text) + 1,
+    }
+}
+
+fn history(seed: u64) -> impl ValueTree<Value = History> {
+    let mut runner = TestRunner::new(Config {
+        rng_seed: RngSeed::Fixed(seed),
+        failure_persistence: None,
+        ..Config::default()
+    });
+    let strategy = (steps::any_steps(), site::any_site());
+    strategy
+        .new_tree(&mut runner)
+        .expect("no history is rejected")
+}
+
+fn test(seed: u64) -> Result<(), Failed> {
+    let mut lines = Vec::new();
+    let played = history(seed).current();
+    for (index, mut failed) in play(&played).into_iter().enumerate() {
+        if let Some(name) = known::name(&failed.failure, &played.1)
+            && env::var_os("STRICT").is_none()
+        {
+            *KNOWN.lock()?.entry(name).or_default() += 1;
+            continue;
+        }
+        let kind = failed.failure.kind();
+        if env::var_os("NO_SHRINK").is_none() && SHRUNK.lock()?.insert(kind.clone()) {
+            failed = shrink(history(seed), failed);
+        }
+        let name = format!("history-{seed}-{index}.txt");
+        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+        fs::write(&path, failed.scenario())?;
+        lines.push(format!(
+            "{kind}\n  {} lines in {}",
+            failed.script.len(),
+            path.display()
+        ));
+    }
+    if lines.is_empty() {
+        Ok(())
+    } else {
+        Err(lines.join("\n").into())
+    }
+}
+
+/// A history up to a failure.
+struct FailedHistory {
+    failure: Failure,
+    fleet: Vec<String>,
+    script: Vec<String>,
+}
+
+fn play((steps, site): &History) -> Vec<FailedHistory> {
+    let mut game = Game::new(site);
+    let verdict = catch_unwind(AssertUnwindSafe(|| play::history(&mut game, steps)));
+    game.note(verdict.unwrap_or_else(|_| fail(Rule::Result, "a panic", &[])));
+    let failed = |(failure, script)| FailedHistory {
+        failure,
+        fleet: site.fleet_lines(),
+        script,
+    };
+    game.failures.into_iter().map(failed).collect()
+}
+
+/// The simplest history that is found with the same kind of failure.
+fn shrink(mut tree: impl ValueTree<Value = History>, mut failed: FailedHistory) -> FailedHistory {
+    let kind = failed.failure.kind();
+    let mut has_next = tree.simplify();
+    for _ in 0..SHRINK_ATTEMPTS {
+        if !has_next {
+            break;
+        }
+        let mut failures = play(&tree.current()).into_iter();
+        has_next = match failures.find(|simpler| simpler.failure.kind() == kind) {
+            Some(simpler) => {
+                failed = simpler;
+                tree.simplify()
+            }
+            None => tree.complicate() || tree.simplify(),
+        };
+    }
+    failed
+}
+
+impl FailedHistory {
+    /// A file for `tests/scenarios`, with the failure and its evidence as comments.
+    fn scenario(&self) -> String {
+        let Failure {
+            rule,
+            what,
+            evidence,
+        } = &self.failure;
+        let mut text = format!("# {rule:?}: {what}\n--- fleet\n");
+        text += &format!(
+            "{}\n--- script\n{}\n",
+            self.fleet.join("\n"),
+            self.script.join("\n")
+        );
+        for ran in evidence {
+            text += &format!("# {}$ {} (exit {})\n", ran.host, ran.command, ran.code);
+            let output = match serde_json::from_str::<serde_json::Value>(&ran.out) {
+                Ok(json) => json.to_string(),
+                Err(_) => ran.out.clone(),
+            };
+            for line in ran.err.lines().chain(output.lines()) {
+                text += &format!("#   {line}\n");
+            }
+        }
+        text
+    }
+}

@@ -1,0 +1,208 @@
+//! An operator who types what the program advises, and nothing else. Where advice has a condition,
+//! the operator knows the truth.
+
+use crate::conditions;
+use crate::failure::{Rule, Verdict, fail};
+use crate::game::Game;
+use crate::site::{HOSTS, Keys};
+use crate::truth;
+use sim::Ran;
+
+/// How often the operator looks at `status --fleet` before giving up.
+const ROUNDS: usize = 12;
+
+/// How far the operator follows the advice of advised commands, before looking again.
+const DEPTH: usize = 3;
+
+/// The output up to the next line that is not indented.
+struct Problem {
+    text: String,
+    advice: Vec<Advice>,
+}
+
+struct Advice {
+    when: When,
+    host: String,
+    command: String,
+}
+
+enum When {
+    Always,
+    If(String),
+    /// After the command before it.
+    Then,
+}
+
+/// With all hosts and links up, follows the advice until every domU is at home and in order.
+pub fn put_in_order(game: &mut Game<'_>) -> Verdict {
+    let hosts: Vec<&str> = game
+        .site
+        .hosts()
+        .into_iter()
+        .filter(|host| game.site.has_key(host))
+        .collect();
+    // Any host will do, so the history chooses one.
+    let host = hosts[game.script.len() % hosts.len()];
+    let mut states = Vec::new();
+    for _ in 0..ROUNDS {
+        let status = follow_status(game, host)?;
+        if status.code == 0 {
+            if disorder(game).is_none() {
+                return Ok(());
+            }
+            rebalance(game, host)?;
+        }
+        game.play("wait 90s")?;
+        let domus = game.site.domus.iter();
+        let state: Vec<_> =
+            game.truth(|fleet| domus.map(|domu| truth::summary(fleet, domu)).collect());
+        let state = (state, problems(&status).len());
+        if states.iter().filter(|earlier| **earlier == state).count() >= 2 {
+            break;
+        }
+        states.push(state);
+    }
+    let status = game.run(host, "xen-migrate status --fleet --exit-code")?;
+    let what = match (problems(&status).first(), disorder(game)) {
+        (Some(problem), _) => format!(
+            "no advice ends this: {}",
+            problem.text.lines().next().unwrap_or_default()
+        ),
+        (None, Some(why)) => format!("nothing is advised, but {why}"),
+        (None, None) if status.code == 0 => return Ok(()),
+        (None, None) => "a problem has no advice".to_string(),
+    };
+    fail(Rule::Advice, what, &[&status])
+}
+
+/// Without a problem before it, `rebalance` is all that it takes.
+fn rebalance(game: &mut Game<'_>, host: &str) -> Verdict {
+    let is_ready = |domu| game.truth(|fleet| truth::in_order(fleet, domu).is_ok());
+    let were_ready = game.site.domus.iter().all(is_ready);
+    let ran = game.run(host, "xen-migrate rebalance --yes")?;
+    game.play("wait 40s")?;
+    let has_all_keys = game.site.keys == Keys::BothWays;
+    if let Some(why) = disorder(game).filter(|_| were_ready && has_all_keys || ran.code == 0) {
+        let what = format!("`rebalance` exits with {}, and {why}", ran.code);
+        game.note(fail(Rule::Advice, what, &[&ran]));
+    }
+    follow(game, &ran, &mut vec![], DEPTH)
+}
+
+fn disorder(game: &Game<'_>) -> Option<String> {
+    game.site.domus.iter().find_map(
+        |domu| match game.truth(|fleet| truth::in_order(fleet, domu)) {
+            Ok(host) if host == domu.home() => None,
+            Ok(host) => Some(format!("{} is away on {host}", domu.name)),
+            Err(why) => Some(format!("{}: {why}", domu.name)),
+        },
+    )
+}
+
+/// Types `status --fleet`, and what it advises.
+pub fn follow_status(game: &mut Game<'_>, host: &str) -> Verdict<Ran> {
+    let status = game.run(host, "xen-migrate status --fleet --exit-code")?;
+    follow(game, &status, &mut vec![], DEPTH)?;
+    Ok(status)
+}
+
+/// `typed`: the commands of xen-drbd that led here. Advice that goes in a circle is not followed.
+fn follow(game: &mut Game<'_>, ran: &Ran, typed: &mut Vec<String>, depth: usize) -> Verdict {
+    for problem in problems(ran) {
+        let mut applies = false;
+        for advice in &problem.advice {
+            applies = match &advice.when {
+                When::Always => true,
+                When::Then => applies,
+                When::If(condition) => {
+                    let context = [advice.command.as_str(), &problem.text];
+                    match conditions::holds(game, condition, &advice.host, context) {
+                        Some(holds) => holds,
+                        None => {
+                            return fail(
+                                Rule::Advice,
+                                format!("conditions.rs lacks \"{condition}\""),
+                                &[ran],
+                            );
+                        }
+                    }
+                }
+            };
+            if applies && game.is_on(&advice.host) {
+                type_advice(game, advice, typed, depth)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn type_advice(
+    game: &mut Game<'_>,
+    advice: &Advice,
+    typed: &mut Vec<String>,
+    depth: usize,
+) -> Verdict {
+    for command in advice
+        .command
+        .split("; ")
+        .flat_map(|part| part.split(" && "))
+    {
+        let mut command = command.replace("'...'", "seen");
+        if command.contains(" failover ALL") || command.ends_with(" rebalance") {
+            command += " --yes";
+        }
+        let line = format!("{}$ {command}", advice.host);
+        // Looking at the advice again is the next round.
+        if typed.last() == Some(&line) || command.contains(" status") {
+            continue;
+        }
+        typed.push(line);
+        let ran = game.run(&advice.host, &command)?;
+        game.play("wait 5s")?;
+        if depth > 0 {
+            follow(game, &ran, typed, depth - 1)?;
+        }
+    }
+    Ok(())
+}
+
+/// The problems that have advice.
+fn problems(ran: &Ran) -> Vec<Problem> {
+    let mut problems: Vec<Problem> = Vec::new();
+    for line in ran.err.lines().chain(ran.out.lines()) {
+        let advice = advice(line.trim(), &ran.host);
+        match problems.last_mut() {
+            Some(problem) if line.starts_with(' ') || advice.is_some() => {
+                problem.text += &format!("\n{line}");
+                problem.advice.extend(advice);
+            }
+            _ => problems.push(Problem {
+                text: line.to_string(),
+                advice: advice.into_iter().collect(),
+            }),
+        }
+    }
+    problems.retain(|problem| !problem.advice.is_empty());
+    problems
+}
+
+/// Reads `Fix: COMMAND`, `If CONDITION: COMMAND` and `Then: COMMAND`, each also with `(on HOST)`.
+fn advice(line: &str, read_on: &str) -> Option<Advice> {
+    let (head, command) = line.split_once(": ")?;
+    let program = command.split(' ').next()?;
+    if !["xen-migrate", "xen-drbd-auto", "xl", "xm", "drbdadm"].contains(&program) {
+        return None;
+    }
+    let on = |host| Some((head.strip_suffix(&format!(" (on {host})"))?, host));
+    let (head, host) = HOSTS.into_iter().find_map(on).unwrap_or((head, read_on));
+    let when = match head {
+        "Fix" => When::Always,
+        "Then" => When::Then,
+        _ => When::If(head.strip_prefix("If ")?.to_string()),
+    };
+    Some(Advice {
+        when,
+        host: host.to_string(),
+        command: command.to_string(),
+    })
+}

@@ -1,0 +1,304 @@
+//! Plays the steps of a history, then repairs everything.
+
+use crate::failure::{Rule, Verdict, fail};
+use crate::game::Game;
+use crate::site::Domu;
+use crate::steps::{Accident, Command, Fault, Interruption, Moment, Pick, Step, Target, Verb};
+use crate::{operator, reports, results, truth};
+use std::collections::BTreeSet;
+
+/// A command as it is typed.
+pub struct Typed<'a> {
+    pub verb: Verb,
+    pub domu: &'a Domu,
+    pub host: &'static str,
+    pub text: String,
+    /// Where the domU runs if the command succeeds.
+    pub destination: Option<&'static str>,
+}
+
+pub fn history(game: &mut Game<'_>, steps: &[Step]) -> Verdict {
+    for line in game.site.first_lines() {
+        game.play(line)?;
+    }
+    // The domUs that only a power failure has ended.
+    let mut without_power = BTreeSet::new();
+    for step in steps {
+        let ran: Vec<bool> = game
+            .site
+            .domus
+            .iter()
+            .map(|domu| is_well(game, domu))
+            .collect();
+        play(game, *step)?;
+        game.play("wait 1s")?;
+        game.forget_past_risks();
+        for (domu, was_well) in game.site.domus.iter().zip(ran) {
+            if game.runs_on(domu).is_some() || !leaves_it_to_the_boot(step) {
+                without_power.remove(domu.name);
+            } else if was_well {
+                without_power.insert(domu.name);
+            }
+        }
+    }
+    repair(game)?;
+    game.play("wait 20m")?;
+    game.note(judge_unattended(game, &without_power));
+    reports::judge(game)?;
+    operator::put_in_order(game)?;
+    reports::judge(game)
+}
+
+fn is_well(game: &Game<'_>, domu: &Domu) -> bool {
+    game.truth(|fleet| truth::in_order(fleet, domu).is_ok())
+}
+
+/// Whether nothing but power fails in this step, and nobody intervenes.
+fn leaves_it_to_the_boot(step: &Step) -> bool {
+    match step {
+        Step::Type(command, Some(accident)) => {
+            matches!(command.verb, Verb::Migrate | Verb::Reverse)
+                && matches!(accident.what, Interruption::Fault(Fault::PowerOff))
+        }
+        Step::Fail(_, fault) => matches!(fault, Fault::PowerOff),
+        Step::Boot(_) | Step::Repair | Step::Wait(_) | Step::Look => true,
+        Step::Type(_, None) | Step::FollowAdvice(_) => false,
+    }
+}
+
+fn judge_unattended(game: &Game<'_>, without_power: &BTreeSet<&str>) -> Verdict {
+    for host in game.site.hosts() {
+        if game.truth(|fleet| {
+            fleet
+                .host(host)
+                .processes
+                .iter()
+                .any(|process| process.hung)
+        }) {
+            return fail(
+                Rule::Unattended,
+                format!("a receiver on {host} does not end"),
+                &[],
+            );
+        }
+    }
+    for domu in &game.site.domus {
+        // Only a person can tell whether a suspended copy may go on. And a visitor is started by
+        // the host that it visits, which needs its config and a key for that.
+        let is_suspended = game.truth(|fleet| {
+            let copies = truth::copies(fleet, domu);
+            copies
+                .iter()
+                .any(|(_, copy)| copy.name.ends_with("--migratedaway"))
+        });
+        let can_start =
+            domu.setup.starts_anywhere && domu.hosts.iter().all(|host| game.site.has_key(host));
+        if without_power.contains(domu.name)
+            && can_start
+            && !is_suspended
+            && game.runs_on(domu).is_none()
+        {
+            return fail(
+                Rule::Unattended,
+                format!("no boot has started {}", domu.name),
+                &[],
+            );
+        }
+    }
+    Ok(())
+}
+
+fn play(game: &mut Game<'_>, step: Step) -> Verdict {
+    match step {
+        Step::Type(command, accident) => type_command(game, command, accident),
+        Step::Fail(target, fault) => {
+            let (domu, host) = resolve(game, target);
+            game.play(fault_line(fault, domu, host))
+        }
+        Step::Boot(pick) => {
+            let mut off = game.site.hosts();
+            off.retain(|host| !game.is_on(host));
+            pick.of(&off).map_or(Ok(()), |host| boot(game, host))
+        }
+        Step::Repair => repair(game),
+        Step::Wait(time) => game.play(format!("wait {time}")),
+        Step::FollowAdvice(pick) => match pick.of(&game.hosts_on()) {
+            Some(host) => operator::follow_status(game, host).map(drop),
+            None => Ok(()),
+        },
+        Step::Look => {
+            game.play("wait 40s")?;
+            reports::judge(game)
+        }
+    }
+}
+
+fn boot(game: &mut Game<'_>, host: &str) -> Verdict {
+    // No host boots before DRBD has noticed that it was gone.
+    game.play("wait 30s")?;
+    game.play(format!("boot {host}"))?;
+    game.run(host, "xen-drbd-auto start").map(drop)
+}
+
+fn repair(game: &mut Game<'_>) -> Verdict {
+    let links: Vec<String> = game.truth(|fleet| fleet.links.keys().cloned().collect());
+    for link in links {
+        game.play(format!("mend {link}"))?;
+    }
+    for host in game.site.hosts() {
+        if !game.is_on(host) {
+            boot(game, host)?;
+        }
+    }
+    Ok(())
+}
+
+fn type_command(game: &mut Game<'_>, command: Command, accident: Option<Accident>) -> Verdict {
+    let Some(typed) = typed(game, command) else {
+        return Ok(());
+    };
+    let Some(line) = accident.and_then(|accident| accident_line(game, accident, command, &typed))
+    else {
+        return results::run_undisturbed(game, &typed);
+    };
+    let position = game.script.len();
+    game.play(line)?;
+    let verdict = results::run_disturbed(game, &typed);
+    if game.lab.planned() > 0 {
+        // The command has ended before that moment.
+        game.lab.clear_plan();
+        game.script.remove(position);
+    }
+    verdict
+}
+
+fn resolve<'a>(game: &Game<'a>, target: Target) -> (&'a Domu, &'static str) {
+    let domu = target.domu.of(&game.site.domus).expect("a site has domUs");
+    (domu, one_of(domu, target.host))
+}
+
+fn one_of(domu: &Domu, pick: Pick) -> &'static str {
+    pick.of(&domu.hosts).expect("a domU has hosts")
+}
+
+/// The host that follows this one among those of the domU.
+fn next_to(domu: &Domu, host: &str) -> &'static str {
+    let position = domu.hosts.iter().position(|other| *other == host);
+    domu.hosts[position.map_or(0, |at| (at + 1) % domu.hosts.len())]
+}
+
+/// `None`: nobody could type it now, or it would claim something that is not true.
+fn typed<'a>(game: &Game<'a>, command: Command) -> Option<Typed<'a>> {
+    let (domu, picked) = resolve(game, command.target);
+    let (name, tool, running) = (domu.name, game.site.toolstack, game.runs_on(domu));
+    let mut destination = None;
+    let (host, text) = match command.verb {
+        Verb::Migrate => {
+            let from = running.unwrap_or(domu.home());
+            let to = if picked == from {
+                next_to(domu, from)
+            } else {
+                picked
+            };
+            destination = Some(to);
+            (from, format!("xen-migrate migrate {name} {to}"))
+        }
+        Verb::Reverse => {
+            destination = Some(domu.home());
+            (domu.home(), format!("xen-migrate reverse {name}"))
+        }
+        Verb::MigrateAll => (running.unwrap_or(picked), "xen-migrate migrate ALL".into()),
+        Verb::ReverseAll => (domu.home(), "xen-migrate reverse ALL".into()),
+        Verb::Rebalance => (picked, "xen-migrate rebalance --yes".into()),
+        Verb::Recover => (picked, format!("xen-migrate recover {name}")),
+        Verb::RecoverAll => (picked, "xen-migrate recover".into()),
+        Verb::Failover | Verb::FailoverAll => {
+            let host = if game.is_on(picked) {
+                picked
+            } else {
+                next_to(domu, picked)
+            };
+            if !sees_all_living_hosts(game, host) {
+                return None;
+            }
+            let what = if command.verb == Verb::Failover {
+                destination = Some(host);
+                name.to_string()
+            } else {
+                let dead = domu.hosts.iter().find(|host| !game.is_on(host))?;
+                format!("ALL --host {dead}")
+            };
+            (
+                host,
+                format!("xen-migrate failover {what} --reason seen --yes"),
+            )
+        }
+        Verb::AutoStart => (picked, "xen-drbd-auto start".into()),
+        Verb::AutoStartOne => (picked, format!("xen-drbd-auto start {name}")),
+        // Nothing can check `xl create` with `phy:` disks.
+        Verb::XlCreate if domu.setup.is_phy => return None,
+        Verb::XlCreate => (picked, format!("{tool} create /etc/xen/{name}.cfg")),
+        Verb::XlShutdown => (running?, format!("{tool} shutdown -w {name}")),
+        Verb::Disconnect => (picked, format!("drbdadm disconnect {name}")),
+    };
+    game.is_on(host).then_some(Typed {
+        verb: command.verb,
+        domu,
+        host,
+        text,
+        destination,
+    })
+}
+
+/// Whoever types `failover` vouches that the hosts which do not answer are off.
+fn sees_all_living_hosts(game: &Game<'_>, host: &str) -> bool {
+    let answers = |other: &&str| game.truth(|fleet| fleet.ssh_path(host, other));
+    game.hosts_on().iter().all(answers)
+}
+
+fn accident_line(
+    game: &Game<'_>,
+    accident: Accident,
+    command: Command,
+    first: &Typed<'_>,
+) -> Option<String> {
+    let (domu, name) = (first.domu, first.domu.name);
+    let host = one_of(domu, accident.host);
+    let moment = match accident.moment {
+        Moment::Stage(stage) => format!("at stage {name} {stage}"),
+        Moment::Call(side, on, nth) => format!("{side} {} #{nth} run", one_of(domu, on)),
+    };
+    let action = match accident.what {
+        // A cut would make false what the operator has just vouched for.
+        Interruption::Fault(Fault::Cut(..))
+            if matches!(first.verb, Verb::Failover | Verb::FailoverAll) =>
+        {
+            return None;
+        }
+        Interruption::Fault(fault) => fault_line(fault, domu, host),
+        Interruption::KillCaller => "kill caller".to_string(),
+        Interruption::Terminate => format!("terminate {host}"),
+        Interruption::EndOf(words) => format!("{words} {name}"),
+        Interruption::SecondCommand(verb) => {
+            let target = Target {
+                host: accident.host,
+                ..command.target
+            };
+            let second = typed(game, Command { verb, target })?;
+            format!("{}$ {}", second.host, second.text)
+        }
+    };
+    Some(format!("{moment}: {action}"))
+}
+
+fn fault_line(fault: Fault, domu: &Domu, host: &str) -> String {
+    match fault {
+        Fault::PowerOff => format!("power off {host}"),
+        Fault::Cut(words, time) => {
+            let line = format!("{words} {host} {} {time}", next_to(domu, host));
+            line.trim_end().to_string()
+        }
+        Fault::KillTools => format!("kill tools {host}"),
+        Fault::GuestReboots => format!("guest {} reboots", domu.name),
+    }
+}

@@ -1,0 +1,248 @@
+//! Compares what the hosts report with the truth, and with each other.
+
+use crate::failure::{Rule, Verdict, fail};
+use crate::game::{Game, run_on};
+use crate::site::Domu;
+use crate::truth;
+use serde_json::Value;
+use sim::{Fleet, Lab, Ran};
+
+/// The output of a command with `--json`.
+struct Report {
+    ran: Ran,
+    json: Value,
+}
+
+impl Report {
+    fn of(lab: &Lab, host: &str, command: &str) -> Verdict<Report> {
+        let ran = run_on(lab, host, command);
+        match serde_json::from_str(&ran.out) {
+            Ok(json) => Ok(Report { ran, json }),
+            Err(_) => fail(Rule::Result, format!("`{command}` prints no JSON"), &[&ran]),
+        }
+    }
+
+    /// `Null` if the domU is not listed.
+    fn line(&self, domu: &Domu) -> &Value {
+        let mut lines = self.json["domus"].as_array().into_iter().flatten();
+        lines
+            .find(|line| line["domu"] == domu.name)
+            .unwrap_or(&Value::Null)
+    }
+
+    fn state(&self, domu: &Domu) -> &str {
+        self.line(domu)["state"].as_str().unwrap_or("not listed")
+    }
+
+    fn place(&self, domu: &Domu) -> &str {
+        self.line(domu)["host"].as_str().unwrap_or("no host")
+    }
+
+    fn says(&self, domu: &Domu) -> String {
+        let (state, place) = (self.state(domu), self.place(domu));
+        format!(
+            "`{}` has {} {state} on {place}",
+            self.ran.command, domu.name
+        )
+    }
+
+    fn first_note(&self, domu: &Domu) -> Option<&str> {
+        let notes = self.line(domu)["notes"].as_array().into_iter().flatten();
+        // That of a visitor is no problem.
+        notes
+            .filter_map(Value::as_str)
+            .find(|note| !note.starts_with("its home is"))
+    }
+
+    fn has_problem(&self) -> bool {
+        self.ran.code != 0
+    }
+}
+
+/// What one host reports.
+struct View {
+    host: &'static str,
+    local: Report,
+    fleet: Report,
+    /// It has a key, and reaches all hosts.
+    sees_all: bool,
+}
+
+pub fn judge(game: &mut Game<'_>) -> Verdict {
+    // DRBD has not noticed a loss yet, or a disk is being released.
+    if !game.lab.is_steady() {
+        return Ok(());
+    }
+    let lab = game.frozen_copy();
+    let truth = lab.fleet();
+    let mut views = Vec::new();
+    for host in game.hosts_on() {
+        let reaches_all = game
+            .site
+            .hosts()
+            .iter()
+            .all(|other| truth::can_ask(&truth, host, other));
+        views.push(View {
+            host,
+            local: Report::of(&lab, host, "xen-migrate status --json --exit-code")?,
+            fleet: Report::of(&lab, host, "xen-migrate status --fleet --json --exit-code")?,
+            sees_all: reaches_all,
+        });
+    }
+    for view in &views {
+        for domu in &game.site.domus {
+            game.note(judge_place(&truth, view, domu));
+            game.note(judge_problems(&truth, view, domu));
+        }
+        game.note(judge_exit_codes(game, &truth, view));
+    }
+    for domu in &game.site.domus {
+        game.note(compare_hosts(&views, domu));
+        if let Some(view) = views.iter().rfind(|view| domu.hosts.contains(&view.host)) {
+            game.note(compare_with_where(&lab, view, domu));
+        }
+    }
+    // One host is enough: the metrics have the words of its `status`.
+    if let Some(view) = views.last() {
+        game.note(judge_metrics(game, &lab, view.host));
+    }
+    Ok(())
+}
+
+/// No report has a domU running where it does not, and none misses one that it can see.
+fn judge_place(truth: &Fleet, view: &View, domu: &Domu) -> Verdict {
+    let place = truth::runs_on(truth, domu);
+    for (report, must_see) in [
+        (&view.local, place == Some(view.host)),
+        (&view.fleet, view.sees_all),
+    ] {
+        let is_false = report.state(domu) == "running" && Some(report.place(domu)) != place;
+        let is_missed = must_see && place.is_some_and(|place| place != report.place(domu));
+        // An interrupted migration is listed with either of its hosts.
+        let is_interrupted = report.first_note(domu).is_some() && report.state(domu) != "absent";
+        if is_false || is_missed && !is_interrupted {
+            let what = format!(
+                "{}; it runs on {}",
+                report.says(domu),
+                place.unwrap_or("no host")
+            );
+            return fail(Rule::Truth, what, &[&report.ran]);
+        }
+        // Nothing runs between the steps of a history, except what has lost its other half.
+        if report.state(domu) == "migrating" && view.sees_all && std::ptr::eq(report, &view.fleet) {
+            return fail(
+                Rule::Truth,
+                format!("{}; nothing migrates", report.says(domu)),
+                &[&report.ran],
+            );
+        }
+    }
+    Ok(())
+}
+
+fn judge_problems(truth: &Fleet, view: &View, domu: &Domu) -> Verdict {
+    match truth::in_order(truth, domu) {
+        Ok(_) if truth::is_whole(truth) => {
+            let fleet = view.sees_all.then_some(&view.fleet);
+            for report in [&view.local].into_iter().chain(fleet) {
+                if let Some(note) = report.first_note(domu).filter(|note| !is_lasting(note)) {
+                    let what = format!("`{}` says of a healthy domU: {note}", report.ran.command);
+                    return fail(Rule::Truth, what, &[&report.ran]);
+                }
+            }
+        }
+        Ok(_) => {}
+        Err(why) => {
+            let is_down = truth::runs_on(truth, domu).is_none();
+            let is_its_host = domu.hosts.contains(&view.host);
+            if is_down && (view.sees_all || is_its_host) && !view.fleet.has_problem() {
+                let what = format!("{} and no problem, but {why}", view.fleet.says(domu));
+                return fail(Rule::Truth, what, &[&view.fleet.ran]);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// A domU that has lost its `xl` process is healthy in all that [`truth::in_order`] looks at.
+fn is_lasting(note: &str) -> bool {
+    note.contains("xl process has ended")
+}
+
+fn judge_exit_codes(game: &Game<'_>, truth: &Fleet, view: &View) -> Verdict {
+    let (local, fleet) = (&view.local, &view.fleet);
+    if local.has_problem() && !fleet.has_problem() {
+        let what = "`status` has a problem that `status --fleet` on the same host lacks";
+        return fail(Rule::Agreement, what, &[&local.ran, &fleet.ran]);
+    }
+    let is_fine = |domu| truth::in_order(truth, domu).is_ok() && fleet.first_note(domu).is_none();
+    let is_healthy = truth::is_whole(truth) && game.site.domus.iter().all(is_fine);
+    if is_healthy && view.sees_all && fleet.has_problem() {
+        let what = format!(
+            "all is healthy, and `status --fleet` exits with {}",
+            fleet.ran.code
+        );
+        return fail(Rule::Truth, what, &[&fleet.ran]);
+    }
+    Ok(())
+}
+
+/// Hosts that see everything say the same.
+fn compare_hosts(views: &[View], domu: &Domu) -> Verdict {
+    let reports: Vec<&Report> = views
+        .iter()
+        .filter(|view| view.sees_all)
+        .map(|view| &view.fleet)
+        .collect();
+    for (a, b) in reports.iter().zip(reports.iter().skip(1)) {
+        if let Some(key) = difference(a, b, domu) {
+            let (first, second) = (&a.line(domu)[key], &b.line(domu)[key]);
+            let what = format!(
+                "the {key} of {} is {first} on one host, {second} on another",
+                domu.name
+            );
+            return fail(Rule::Agreement, what, &[&a.ran, &b.ran]);
+        }
+        if a.has_problem() != b.has_problem() {
+            let what = "`status --fleet` has a problem on one host, and none on another";
+            return fail(Rule::Agreement, what, &[&a.ran, &b.ran]);
+        }
+    }
+    Ok(())
+}
+
+fn compare_with_where(lab: &Lab, view: &View, domu: &Domu) -> Verdict {
+    let found = Report::of(
+        lab,
+        view.host,
+        &format!("xen-migrate where {} --json", domu.name),
+    )?;
+    if difference(&found, &view.fleet, domu).is_some() && !view.fleet.line(domu).is_null() {
+        let what = format!("{}, but {}", found.says(domu), view.fleet.says(domu));
+        return fail(Rule::Agreement, what, &[&found.ran, &view.fleet.ran]);
+    }
+    Ok(())
+}
+
+fn difference(a: &Report, b: &Report, domu: &Domu) -> Option<&'static str> {
+    ["state", "host", "home"]
+        .into_iter()
+        .find(|key| a.line(domu)[key] != b.line(domu)[key])
+}
+
+fn judge_metrics(game: &Game<'_>, lab: &Lab, host: &str) -> Verdict {
+    let ran = run_on(lab, host, "xen-drbd-auto status --metrics");
+    for domu in &game.site.domus {
+        let running = format!("xen_drbd_domu{{domu=\"{}\",state=\"running\"", domu.name);
+        let has_copy =
+            game.truth(|fleet| truth::copies(fleet, domu).iter().any(|(on, _)| *on == host));
+        if ran.out.contains(&running)
+            && game.runs_on(domu).is_none()
+            && (has_copy || game.truth(truth::is_whole))
+        {
+            let what = format!("the metrics have {} running; it runs on no host", domu.name);
+            return fail(Rule::Truth, what, &[&ran]);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,244 @@
+//! The hosts and domUs that a history begins with.
+
+use proptest::prelude::*;
+use proptest::sample::select;
+
+pub const HOSTS: [&str; 4] = ["dom0-alpha", "dom0-beta", "dom0-gamma", "dom0-delta"];
+pub const DOMUS: [&str; 3] = ["web", "mail", "shop"];
+
+#[derive(Debug, Clone)]
+pub struct Site {
+    pub drbd: &'static str,
+    pub toolstack: &'static str,
+    pub keys: Keys,
+    pub domus: Vec<Domu>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Keys {
+    BothWays,
+    /// Only the first host has a migration key, and it is the home of all domUs. Root may log in
+    /// everywhere.
+    OneWay,
+}
+
+#[derive(Debug, Clone)]
+pub struct Domu {
+    pub name: &'static str,
+    /// The hosts with its disks. The first is its home.
+    pub hosts: Vec<&'static str>,
+    pub setup: Setup,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Setup {
+    pub is_phy: bool,
+    pub disks: Disks,
+    pub has_fencing: bool,
+    /// Its config is in `/etc/xen/drbd-auto` on all its hosts, and not only at home.
+    pub starts_anywhere: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Disks {
+    One,
+    TwoResources,
+    TwoVolumes,
+}
+
+/// Where the replicas of a domU are, relative to the hosts that are in use already.
+#[derive(Debug, Clone, Copy)]
+struct Placement {
+    first: usize,
+    distance: usize,
+    has_third_replica: bool,
+}
+
+pub fn any_site() -> impl Strategy<Value = Site> {
+    let versions = select(vec![
+        ("8.4", "xl"),
+        ("8.4", "xl"),
+        ("8.4", "xl"),
+        ("9", "xl"),
+        ("9", "xl"),
+        ("9", "xl"),
+        ("8.4", "xm"),
+        ("8.3", "xm"),
+        ("8.3", "xl"),
+        ("9", "xm"),
+    ]);
+    let keys = prop_oneof![7 => Just(Keys::BothWays), 1 => Just(Keys::OneWay)];
+    let domus = prop::collection::vec((any_placement(), any_setup()), 1..=DOMUS.len());
+    (versions, keys, domus).prop_map(|((drbd, toolstack), keys, domus)| {
+        let mut site = Site {
+            drbd,
+            toolstack,
+            keys,
+            domus: vec![],
+        };
+        for (placement, setup) in domus {
+            site.add_domu(placement, setup);
+        }
+        site
+    })
+}
+
+fn any_placement() -> impl Strategy<Value = Placement> {
+    (0..HOSTS.len(), 1..HOSTS.len(), any::<bool>()).prop_map(
+        |(first, distance, has_third_replica)| Placement {
+            first,
+            distance,
+            has_third_replica,
+        },
+    )
+}
+
+fn any_setup() -> impl Strategy<Value = Setup> {
+    let disks = prop_oneof![
+        4 => Just(Disks::One),
+        1 => Just(Disks::TwoResources),
+        1 => Just(Disks::TwoVolumes),
+    ];
+    let weighted = prop::bool::weighted;
+    (weighted(0.4), disks, weighted(0.3), weighted(0.25)).prop_map(
+        |(is_phy, disks, lacks_fencing, starts_at_home)| Setup {
+            is_phy,
+            disks,
+            has_fencing: !lacks_fencing,
+            starts_anywhere: !starts_at_home,
+        },
+    )
+}
+
+impl Site {
+    /// The domU's home is in use already, so that all hosts hang together by their disks.
+    fn add_domu(&mut self, placement: Placement, mut setup: Setup) {
+        let in_use = self.hosts().len().max(1);
+        let home = match self.keys {
+            Keys::BothWays => placement.first % in_use,
+            Keys::OneWay => 0,
+        };
+        let count = HOSTS.len().min(in_use + 1);
+        let standby = (home + 1 + (placement.distance - 1) % (count - 1)) % count;
+        let mut hosts = vec![HOSTS[home], HOSTS[standby]];
+        if placement.has_third_replica && self.drbd == "9" {
+            hosts.extend(HOSTS.into_iter().find(|host| !hosts.contains(host)));
+        }
+        if self.drbd == "8.3" {
+            // It has no volumes, and the manual asks for fencing in its drbd.conf.
+            setup.has_fencing = true;
+            if setup.disks == Disks::TwoVolumes {
+                setup.disks = Disks::TwoResources;
+            }
+        }
+        let name = DOMUS[self.domus.len()];
+        self.domus.push(Domu { name, hosts, setup });
+    }
+
+    pub fn hosts(&self) -> Vec<&'static str> {
+        let is_used = |host: &&str| self.domus.iter().any(|domu| domu.hosts.contains(host));
+        HOSTS.into_iter().filter(is_used).collect()
+    }
+
+    pub fn has_key(&self, host: &str) -> bool {
+        self.keys == Keys::BothWays || host == HOSTS[0]
+    }
+
+    /// The part `--- fleet` of a scenario.
+    pub fn fleet_lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for host in self.hosts() {
+            lines.push(format!("host {host} {} {}", self.drbd, self.toolstack));
+        }
+        lines.push("introduce".to_string());
+        for host in self.hosts() {
+            if self.keys == Keys::OneWay {
+                lines.push(format!("root-ssh {host}"));
+            }
+            if !self.has_key(host) {
+                lines.push(format!("no-key {host}"));
+            }
+        }
+        for (index, domu) in self.domus.iter().enumerate() {
+            lines.extend(self.domu_lines(domu, 2 * index + 1));
+        }
+        lines
+    }
+
+    fn domu_lines(&self, domu: &Domu, minor: usize) -> Vec<String> {
+        let (name, hosts, setup) = (domu.name, domu.hosts.join(","), domu.setup);
+        let mut lines = Vec::new();
+        for (index, resource) in domu.resources().iter().enumerate() {
+            let minors = match setup.disks {
+                Disks::TwoVolumes => format!("{minor},{}", minor + 1),
+                Disks::One | Disks::TwoResources => (minor + index).to_string(),
+            };
+            lines.push(format!("resource {resource} {minors} {hosts}"));
+            if setup.has_fencing {
+                lines.push(format!("guarded {resource}"));
+            }
+            if self.drbd == "8.3" {
+                lines.push(format!("for-good {resource}"));
+            }
+        }
+        lines.push(format!("domu {name} 128 {hosts} {}", domu.disks(minor)));
+        let standbys = &domu.hosts[1..];
+        for host in standbys.iter().filter(|_| setup.starts_anywhere) {
+            lines.push(format!("auto {host} {name}"));
+        }
+        let (home, standbys) = (domu.home(), standbys.join(","));
+        lines.push(format!("table {home}: {name} {standbys} --live"));
+        if !setup.is_phy {
+            lines.push(format!("starts {home} {name}"));
+        }
+        lines
+    }
+
+    /// The lines of a script that start the domUs with `phy:` disks, which nothing promotes.
+    pub fn first_lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for domu in self.domus.iter().filter(|domu| domu.setup.is_phy) {
+            let (home, name) = (domu.home(), domu.name);
+            for resource in domu.resources() {
+                lines.push(format!("{home}$ drbdadm primary {resource}"));
+            }
+            lines.push(format!(
+                "{home}$ {} create /etc/xen/{name}.cfg",
+                self.toolstack
+            ));
+        }
+        lines
+    }
+}
+
+impl Domu {
+    pub fn home(&self) -> &'static str {
+        self.hosts[0]
+    }
+
+    pub fn resources(&self) -> Vec<String> {
+        let mut names = vec![self.name.to_string()];
+        if self.setup.disks == Disks::TwoResources {
+            names.push(format!("{}-data", self.name));
+        }
+        names
+    }
+
+    fn disks(&self, minor: usize) -> String {
+        let name = self.name;
+        let devices = match self.setup.disks {
+            Disks::One => vec![name.to_string()],
+            Disks::TwoResources => self.resources(),
+            Disks::TwoVolumes => vec![format!("{name}/0"), format!("{name}/1")],
+        };
+        let mut disks = Vec::new();
+        for (index, (device, vdev)) in devices.iter().zip(["xvda", "xvdb"]).enumerate() {
+            disks.push(if self.setup.is_phy {
+                format!("phy:/dev/drbd{},{vdev},w", minor + index)
+            } else {
+                format!("drbd:{device},{vdev},w")
+            });
+        }
+        disks.join(" ")
+    }
+}

@@ -1,0 +1,161 @@
+//! What is really so on the simulated hosts.
+
+use crate::site::Domu;
+use sim::Fleet;
+use sim::model::sync::Comparison;
+use sim::model::{Domain, Replica};
+use xen_drbd::core::drbd::{Connection, Role};
+
+const STATE_FILE: &str = "/etc/xen/migrate-status.txt";
+
+/// All domains of a domU, with their hosts.
+pub fn copies<'a>(fleet: &'a Fleet, domu: &Domu) -> Vec<(&'static str, &'a Domain)> {
+    let mut copies = Vec::new();
+    for &host in &domu.hosts {
+        let domains = fleet.host(host).domains.iter();
+        copies.extend(domains.filter(|d| d.guest == domu.name).map(|d| (host, d)));
+    }
+    copies
+}
+
+pub fn runs_on(fleet: &Fleet, domu: &Domu) -> Option<&'static str> {
+    let mut copies = copies(fleet, domu).into_iter();
+    copies.find_map(|(host, domain)| domain.executes().then_some(host))
+}
+
+pub fn is_on(fleet: &Fleet, host: &str) -> bool {
+    fleet.host(host).powered
+}
+
+/// Whether a host reaches another, and has a migration key that is accepted there.
+pub fn can_ask(fleet: &Fleet, host: &str, other: &str) -> bool {
+    let key = fleet
+        .host(host)
+        .files
+        .text(&format!("/root/.ssh/xen-migrate-{host}.pub"));
+    let accepted = fleet.host(other).files.text("/root/.ssh/authorized_keys");
+    let is_accepted = |key: String| {
+        let key = key.split(' ').nth(1);
+        key.zip(accepted)
+            .is_some_and(|(key, accepted)| accepted.contains(key))
+    };
+    host == other || fleet.ssh_path(host, other) && key.is_some_and(is_accepted)
+}
+
+/// All hosts are on, and no link is cut.
+pub fn is_whole(fleet: &Fleet) -> bool {
+    fleet.links.is_empty() && fleet.hosts.values().all(|host| host.powered)
+}
+
+fn replicas<'a>(fleet: &'a Fleet, domu: &Domu) -> Vec<(&'a str, &'a str, &'a Replica)> {
+    let names = domu.resources();
+    let mut replicas = Vec::new();
+    for resource in fleet.resources.iter().filter(|r| names.contains(&r.name)) {
+        for (host, replica) in &resource.on {
+            replicas.push((host.as_str(), resource.name.as_str(), replica));
+        }
+    }
+    replicas
+}
+
+pub fn is_standalone(fleet: &Fleet, domu: &Domu, host: &str) -> bool {
+    replicas(fleet, domu)
+        .into_iter()
+        .filter(|(on, ..)| *on == host)
+        .flat_map(|(.., replica)| replica.peers.values())
+        .any(|link| link.state == Connection::StandAlone)
+}
+
+/// Whether these two hosts have each written what the other lacks.
+pub fn are_split(fleet: &Fleet, domu: &Domu, a: &str, b: &str) -> bool {
+    let is_split = |resource: &String| fleet.compare(resource, a, b) == Comparison::SplitBrain;
+    domu.resources().iter().any(is_split)
+}
+
+pub fn has_split_brain(fleet: &Fleet, domu: &Domu) -> bool {
+    let hosts = &domu.hosts;
+    hosts
+        .iter()
+        .any(|a| hosts.iter().any(|b| are_split(fleet, domu, a, b)))
+}
+
+/// The host with the data to keep: where the domU runs, or else where it wrote last.
+pub fn keeper(fleet: &Fleet, domu: &Domu) -> &'static str {
+    let last_write = |host: &&str| fleet.read_beat(host, domu.name, 0, domu.name);
+    let newest = domu.hosts.iter().copied().rev().max_by_key(last_write);
+    runs_on(fleet, domu).or(newest).unwrap_or(domu.home())
+}
+
+/// The words of the domU's row in the state file of a host, after its name.
+pub fn row(fleet: &Fleet, domu: &Domu, host: &str) -> Option<Vec<String>> {
+    let text = fleet.host(host).files.text(STATE_FILE)?;
+    text.lines().find_map(|line| {
+        let mut words = line.split_whitespace();
+        (words.next() == Some(domu.name)).then(|| words.map(str::to_string).collect())
+    })
+}
+
+/// Checks that a domU runs, at home or migrated from there, and that nothing is left to do. Returns
+/// its host.
+pub fn in_order(fleet: &Fleet, domu: &Domu) -> Result<&'static str, String> {
+    let [(host, domain)] = copies(fleet, domu)[..] else {
+        return Err(format!("it has {} domains", copies(fleet, domu).len()));
+    };
+    if !domain.executes() || domain.name != domu.name {
+        return Err(format!("{} is {} on {host}", domain.name, domain.letters()));
+    }
+    if domain.disks.iter().any(|disk| disk.state != 4) {
+        return Err(format!("it runs without a disk on {host}"));
+    }
+    for (on, resource, replica) in replicas(fleet, domu) {
+        if (replica.role == Role::Primary) != (on == host) {
+            return Err(format!("{resource} is {} on {on}", replica.role));
+        }
+        if replica.options != replica.configured {
+            return Err(format!("{resource} lacks the options of drbd.conf on {on}"));
+        }
+        if replica.connected().count() < replica.peers.len() || !replica.is_up_to_date() {
+            return Err(format!("{resource} is not connected and UpToDate on {on}"));
+        }
+    }
+    for &on in &domu.hosts {
+        let row = row(fleet, domu, on).unwrap_or_default();
+        let expected = match on {
+            _ if host == domu.home() => vec![],
+            on if on == domu.home() => vec!["away", host],
+            on if on == host => vec!["visiting", domu.home()],
+            _ => vec![],
+        };
+        let is_true = expected
+            .iter()
+            .all(|word| row.iter().any(|has| has == word));
+        let is_open = row.iter().any(|word| word.starts_with("open="));
+        if !is_true || is_open || row.is_empty() != expected.is_empty() {
+            return Err(format!("the state file of {on} has {:?}", row.get(..2)));
+        }
+        let suffix = format!("-{}", domu.name);
+        let mut locks = fleet.host(on).locks.keys();
+        if let Some(lock) = locks.find(|lock| lock.ends_with(&suffix)) {
+            return Err(format!("the lock {lock} is held on {on}"));
+        }
+    }
+    Ok(host)
+}
+
+/// All that a command can change of a domU, for a comparison.
+pub fn summary(fleet: &Fleet, domu: &Domu) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (host, domain) in copies(fleet, domu) {
+        lines.push(format!("{host}: {} {}", domain.name, domain.letters()));
+    }
+    for (host, resource, replica) in replicas(fleet, domu) {
+        lines.push(format!(
+            "{host}: {resource} {} {:?}",
+            replica.role, replica.options
+        ));
+    }
+    for host in &domu.hosts {
+        lines.push(format!("{host}: {:?}", row(fleet, domu, host)));
+    }
+    lines
+}
