@@ -86,8 +86,8 @@ fn of_domu(fleet: &Fleet, pattern: &str, host: &str, domu: &Domu) -> Option<bool
         "it--migratedaway on HOST is the wrong copy" => !has_latest_memory,
         "it has certainly not run on another host since" => has_latest_memory,
         "it has, or you are unsure" => !has_latest_memory && running != Some(host),
-        "it is running only here" => running == Some(host),
-        "it is running there" => running.is_some_and(|on| on != host),
+        // Both are about another host than that of the command.
+        "it is running only here" | "it is running there" => running.is_some_and(|on| on != host),
         "it is running on both hosts" => {
             copies.iter().filter(|(_, copy)| copy.executes()).count() > 1
         }
