@@ -59,7 +59,7 @@ fn answer(stage: &Path, tool: &str, words: &[&str]) -> Option<String> {
                 });
             texts::show(name, options.contains("--allow-two-primaries=yes"), fencing)
         }
-        ("drbdsetup", ["events2", "--now"]) => present(stage, &marks),
+        ("drbdsetup", ["events2", "--now", ..]) => present(stage, &marks),
         ("drbdsetup", ["events2", ..]) => {
             tell_events(stage, &present(stage, &marks));
             String::new()

@@ -13,7 +13,7 @@ use crate::core::autostart::history::{History, LookResult};
 use crate::core::drbd::Role;
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
-use crate::core::snapshot::resources_of;
+use crate::core::snapshot::{ReplicaSeen, resources_of};
 use crate::core::xen::Domain;
 use crate::drbd::{self, Why};
 use crate::host::autostart_files::{self, PlannedStart};
@@ -375,15 +375,16 @@ pub(crate) fn set_fencing(
     }
     let seen = drbd.replica(system, name);
     let seen = seen.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
-    let now = seen.options;
-    let now = now.ok_or_else(|| msg!("cannot read the options of DRBD {}", name))?;
-    let wanted = fenced(&now, proof);
-    if now == wanted {
+    let changes_for = |seen: &ReplicaSeen| seen.changes(|_, now| fenced(now, proof));
+    let changes = changes_for(&seen);
+    let changes = changes.ok_or_else(|| msg!("cannot read the options of DRBD {}", name))?;
+    if changes.is_empty() {
         return Ok(());
     }
-    drbd::set_options(system, generation, name, &wanted, &now)?;
-    match drbd.replica(system, name).and_then(|r| r.options) == Some(wanted) {
-        true => Ok(()),
-        false => Err(msg!("setting the fencing of DRBD {} had no effect", name)),
+    drbd::change_options(system, generation, name, &changes)?;
+    let after = drbd.replica(system, name);
+    match after.as_ref().and_then(changes_for).as_deref() {
+        Some([]) => Ok(()),
+        _ => Err(msg!("setting the fencing of DRBD {} had no effect", name)),
     }
 }

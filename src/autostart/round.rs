@@ -14,7 +14,7 @@ use crate::core::status_file::Moment;
 use crate::core::xen::Domain;
 use crate::host::autostart_files::{self, NamedConfig, PlannedStart};
 use crate::host::context::Context;
-use crate::host::inspect::{self, HostState, KnownHost};
+use crate::host::inspect::{self, HostState, KnownHost, LookError};
 use crate::host::{actions, conflicts, domu_lock, maintenance};
 use crate::msg;
 use crate::system::{Holder, LockError, LockGuard, System, To};
@@ -40,7 +40,7 @@ pub struct Round {
     pub watched: Vec<ResourceName>,
     /// `None` if the state of this host could not be read.
     pub host_state: Option<HostState>,
-    /// [`Exit::Usage`] if a config has an error.
+    /// [`Exit::Usage`] if a config, the table or the state file has an error.
     pub exit: Exit,
     /// Why the history could not be saved.
     pub save_error: Option<Message>,
@@ -79,7 +79,14 @@ pub fn run(
     let host_state = refreshed.map_or_else(|| inspect::host_state(system, context.toolstack), Ok);
     let host_state = match host_state {
         Ok(host_state) => host_state,
-        Err(error) => return Ok(all_wait(context, history, all, error.into())),
+        Err(error) => {
+            let is_in_a_file = matches!(error, LookError::Faulty { .. });
+            let mut round = all_wait(context, history, all, error.into());
+            if is_in_a_file {
+                round.exit = Exit::Usage;
+            }
+            return Ok(round);
+        }
     };
     let configs = match autostart_files::configs(system, &host_state) {
         Ok(configs) => configs,

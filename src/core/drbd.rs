@@ -4,6 +4,9 @@
 //! DRBD can be read. An unknown word never counts as permission.
 
 mod options;
+pub mod verify;
+
+pub use options::OptionChange;
 
 use crate::core::advice::Advice;
 use crate::core::message::Message;
@@ -383,6 +386,19 @@ impl Configured {
         })
     }
 
+    /// The same, or else the only other host, whatever the file calls it.
+    pub fn peer_towards(&self, host: &HostName) -> Option<&ConfiguredPeer> {
+        match self.peers.as_slice() {
+            [only] => Some(only),
+            _ => self.peer_on(host),
+        }
+    }
+
+    /// This host has `disk none` for a volume.
+    pub fn is_diskless(&self) -> bool {
+        self.volumes.iter().any(|volume| volume.disk == NO_DISK)
+    }
+
     /// The options of the file for the DRBD 9 connection of this name.
     pub fn options_of(&self, connection: &str) -> Option<&Options> {
         let peer = self
@@ -500,6 +516,11 @@ pub struct ConfiguredPeer {
 }
 
 impl ConfiguredPeer {
+    /// This is the kernel's connection to it. DRBD 8 has only one.
+    pub fn is(&self, peer: &Peer) -> bool {
+        !peer.is_named() || self.name.as_ref() == Some(&peer.name)
+    }
+
     /// For messages.
     pub fn called(&self) -> &str {
         self.name.as_deref().unwrap_or("another host")

@@ -135,14 +135,16 @@ pub struct Health {
     /// It is xen-drbd's. `None`: it is missing, or the host has a version without one.
     #[serde(default)]
     pub block_drbd_is_ours: Option<bool>,
-    /// DRBD 8.4's `disable_sendpage`; `None`: the module has no such parameter, or it could not be
-    /// read.
+    /// DRBD's `disable_sendpage`; `None`: the module has no such parameter, or it could not be read.
     pub disable_sendpage: Option<bool>,
     /// Those that drbd.conf has for the domUs in question.
     pub resources: Vec<ReplicaSeen>,
     /// Every `after-sb-…` option that is not `disconnect`: what DRBD does about a split brain by
     /// itself.
     pub after_split_brain: Vec<AfterSplitBrain>,
+    /// The resources that DRBD's init script promotes on this host (`become-primary-on`).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub promoted_at_boot: Vec<ResourceName>,
     /// A domU waits for the daemon of `xen-drbd-auto`, which has ended.
     pub daemon_died: bool,
     /// Why the asking host cannot be reached from there with the migration key; `None`: it can.

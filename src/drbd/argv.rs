@@ -53,19 +53,10 @@ pub fn set_options(
     if wanted == present {
         return Ok(vec![]);
     }
-    let fencing = format!("--fencing={}", wanted.fencing);
-    let two_primaries = match wanted.two_primaries {
-        true => "--allow-two-primaries=yes",
-        false => "--allow-two-primaries=no",
-    };
+    let (fencing, two_primaries) = flags(wanted);
     let name = resource.as_str();
     match generation {
-        // In one call, because each call of drbdadm also resets the other options to those of
-        // drbd.conf.
-        DrbdVersion::V9 => {
-            let words = ["net-options", &fencing, two_primaries, name];
-            Ok(vec![change(&words, CHANGE)])
-        }
+        DrbdVersion::V9 => Ok(vec![net_options(name, wanted)]),
         DrbdVersion::V83 => {
             // 8.3 has no `allow-two-primaries no;`: to switch it off, the option must be removed.
             let net = match wanted.two_primaries {
@@ -98,6 +89,22 @@ pub fn set_options(
             Ok(calls)
         }
     }
+}
+
+/// DRBD 9. `target` is `RESOURCE` or `RESOURCE:CONNECTION`. Both options are in one call, because
+/// each call of drbdadm also resets the other options to those of drbd.conf.
+pub(super) fn net_options(target: &str, wanted: &Options) -> Call {
+    let (fencing, two_primaries) = flags(wanted);
+    change(&["net-options", &fencing, two_primaries, target], CHANGE)
+}
+
+fn flags(options: &Options) -> (String, &'static str) {
+    let two_primaries = if options.two_primaries {
+        "--allow-two-primaries=yes"
+    } else {
+        "--allow-two-primaries=no"
+    };
+    (format!("--fencing={}", options.fencing), two_primaries)
 }
 
 #[cfg(test)]

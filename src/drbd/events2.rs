@@ -181,7 +181,9 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
                 disk: word("peer-disk").into(),
                 replication: word("replication").into(),
                 client: is("peer-client") == Some(true),
-                unsent: None,
+                unsent: get("out-of-sync")
+                    .and_then(|kib| kib.parse().ok())
+                    .filter(|kib| *kib > 0),
             }),
         }
     }

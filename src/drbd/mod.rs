@@ -26,7 +26,7 @@ pub use crate::drbd::dump_xml::Configuration;
 pub use crate::drbd::events2::Events2State;
 pub use crate::drbd::show::Shown;
 
-use crate::core::drbd::{Configured, DrbdVersion, Options, Replica};
+use crate::core::drbd::{Configured, DrbdVersion, OptionChange, Options, Replica};
 use crate::core::names::ResourceName;
 use crate::drbd::argv::{CHANGE, QUERY, ROLE};
 use crate::system::{Call, CallError, Output, System};
@@ -88,21 +88,22 @@ pub fn replicas(
     configured: &[Configured],
 ) -> Result<Vec<Replica>, DrbdError> {
     if generation == DrbdVersion::V9 {
-        return replicas_by_events(system);
+        // Without the statistics it does not show what an online verify has found.
+        return replicas_by_events(system, &["events2", "--now", "--statistics"]);
     }
     let text = proc_drbd(system)?;
     let text = text.ok_or_else(|| DrbdError("there is no DRBD module".to_string()))?;
     let minors = proc_drbd::minors(&text).map_err(|line| not_understood(PROC_DRBD, &line))?;
     // No device at all is rare enough to ask twice before a resource counts as down.
     if minors.is_empty() && generation == DrbdVersion::V84 && !configured.is_empty() {
-        return replicas_by_events(system);
+        return replicas_by_events(system, &["events2", "--now"]);
     }
     Ok(proc_drbd::replicas(&minors, configured))
 }
 
 /// The same from `drbdsetup events2 --now` (9, and 8.4.6 and later).
-pub fn replicas_by_events(system: &dyn System) -> Result<Vec<Replica>, DrbdError> {
-    let call = query(&["events2", "--now"]);
+fn replicas_by_events(system: &dyn System, words: &[&str]) -> Result<Vec<Replica>, DrbdError> {
+    let call = query(words);
     let state = Events2State::of(&answer(system, &call)?);
     match state.not_understood() {
         Some(line) => Err(not_understood(&call.to_string(), line)),
@@ -235,7 +236,7 @@ pub fn outdate(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdC
 /// On 8.4 this may take two calls, and when the second fails, the first is in force: check the
 /// options again. On 8.3 it fails with the lines for drbd.conf. `fencing` must be set on both hosts;
 /// DRBD applies `allow-two-primaries` to a connected peer itself.
-pub fn set_options(
+fn set_options(
     system: &dyn System,
     generation: DrbdVersion,
     resource: &ResourceName,
@@ -244,6 +245,25 @@ pub fn set_options(
 ) -> Result<(), DrbdCommandError> {
     let calls = argv::set_options(generation, resource, wanted, present)?;
     calls.iter().try_for_each(|call| run(system, call))
+}
+
+/// Makes these changes in turn, up to the first that fails.
+pub fn change_options(
+    system: &dyn System,
+    generation: DrbdVersion,
+    resource: &ResourceName,
+    changes: &[OptionChange],
+) -> Result<(), DrbdCommandError> {
+    for change in changes {
+        match &change.connection {
+            Some(name) => {
+                let target = format!("{resource}:{name}");
+                run(system, &argv::net_options(&target, &change.wanted))?;
+            }
+            None => set_options(system, generation, resource, &change.wanted, &change.now)?,
+        }
+    }
+    Ok(())
 }
 
 /// Connects to the peers.

@@ -5,7 +5,7 @@ use crate::core::drbd::{Connection, Fencing, Role};
 use crate::drbd::testing::recorded;
 use crate::system::fake::FakeSystem;
 
-const EVENTS2: &str = "drbdsetup events2 --now";
+const EVENTS2: &str = "drbdsetup events2 --now --statistics";
 const DUMP: &str = "drbdadm dump-xml --dry-run";
 
 fn r0() -> ResourceName {
@@ -83,7 +83,7 @@ fn all_resources_come_from_one_question() {
         &recorded("drbdsetup-8.4-events2-peer-primary.txt"),
         "",
     );
-    let replicas = replicas_by_events(&system).unwrap();
+    let replicas = replicas(&system, DrbdVersion::V9, &[]).unwrap();
     assert_eq!(
         replicas
             .iter()

@@ -3,7 +3,7 @@
 //! Every action can be repeated: if it is done already, it succeeds.
 
 use crate::core::action::Action;
-use crate::core::drbd::{Connection, DrbdVersion, Fencing, Options, Role};
+use crate::core::drbd::{Connection, DrbdVersion, Role};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::ReplicaSeen;
@@ -50,7 +50,8 @@ pub fn act(system: &dyn System, cause: &Cause, action: &Action) -> Result<(), Me
         Action::Arrived => arrived(system, cause)?,
         Action::CancelIncoming => cancel_incoming(system, domu)?,
         Action::AllowTwoPrimaries(resource) => {
-            change_options(system, Some(cause), resource, WantedOptions::TwoPrimaries)?;
+            let wanted = WantedOptions::TwoPrimariesWith(&cause.peer);
+            change_options(system, Some(cause), resource, wanted)?;
         }
         Action::RestoreOptions(resource) => {
             change_options(system, Some(cause), resource, WantedOptions::DrbdConf)?;
@@ -262,10 +263,9 @@ pub fn put_options_back(system: &dyn System, resource: &ResourceName) -> Result<
 
 /// Which options a resource should have.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum WantedOptions {
+enum WantedOptions<'a> {
     DrbdConf,
-    /// Two Primaries, and fencing, so that a host that is cut off cannot promote the resource.
-    TwoPrimaries,
+    TwoPrimariesWith(&'a HostName),
 }
 
 /// Sets the options, and checks that they are in force. With a [`Cause`] that knows the options from
@@ -274,13 +274,19 @@ fn change_options(
     system: &dyn System,
     cause: Option<&Cause>,
     resource: &ResourceName,
-    wanted: WantedOptions,
+    wanted: WantedOptions<'_>,
 ) -> Result<(), Message> {
     let mut drbd = cause.and_then(|cause| cause.drbd.clone());
     let replicas = cause.map(|cause| &cause.replicas[..]).unwrap_or_default();
     let mut assumed = replicas
         .iter()
-        .find(|r| r.replica.resource == *resource && r.replica.is_up() && r.options.is_some());
+        .find(|r| r.replica.resource == *resource && r.replica.is_up() && r.options.is_some())
+        // What the peer has changed since is only known for the resource as a whole.
+        .filter(|r| r.connections.is_empty());
+    let changes_for = |seen: &ReplicaSeen| match wanted {
+        WantedOptions::DrbdConf => seen.changes_to_restore(),
+        WantedOptions::TwoPrimariesWith(peer) => seen.changes_to_migrate(peer),
+    };
     patiently(system, Duration::from_secs(20), || {
         let (drbd, read) = replica(system, drbd.take(), resource, assumed.is_none())?;
         let is_assumed = assumed.is_some();
@@ -292,27 +298,17 @@ fn change_options(
         if wanted == WantedOptions::DrbdConf && generation == DrbdVersion::V83 {
             return Ok(());
         }
-        let Some(now) = seen.options else {
+        let Some(changes) = changes_for(&seen) else {
             return not_yet(format!("the options of {resource} could not be read"));
         };
-        let options = match wanted {
-            WantedOptions::DrbdConf => seen.configured.options,
-            WantedOptions::TwoPrimaries => Options {
-                two_primaries: true,
-                fencing: match now.fencing.guards() {
-                    true => now.fencing.clone(),
-                    false => Fencing::ResourceOnly,
-                },
-            },
-        };
-        if now == options && !is_assumed {
+        if changes.is_empty() && !is_assumed {
             return Ok(());
         }
-        drbd::set_options(system, generation, resource, &options, &now).map_err(refusal)?;
-        let after = drbd.replica(system, resource).and_then(|r| r.options);
-        match after == Some(options) {
-            true => Ok(()),
-            false => not_yet(format!("setting the options of {resource} had no effect")),
+        drbd::change_options(system, generation, resource, &changes).map_err(refusal)?;
+        let after = drbd.replica(system, resource);
+        match after.as_ref().and_then(changes_for).as_deref() {
+            Some([]) => Ok(()),
+            _ => not_yet(format!("setting the options of {resource} had no effect")),
         }
     })
 }

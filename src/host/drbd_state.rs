@@ -124,10 +124,14 @@ impl DrbdState {
         is_unseen.then(|| self.unseen.join("; "))
     }
 
-    /// The names of the other hosts in drbd.conf.
+    /// The names of the other hosts that have disks in drbd.conf. A tiebreaker need not be a Dom0.
     pub fn peer_names(&self) -> impl Iterator<Item = &String> {
-        let peers = self.files.resources.iter().flat_map(|file| &file.peers);
-        peers.flat_map(|peer| &peer.hosts)
+        self.files
+            .resources
+            .iter()
+            .flat_map(|file| &file.peers)
+            .filter(|peer| !peer.diskless)
+            .flat_map(|peer| &peer.hosts)
     }
 
     /// A resource in drbd.conf.

@@ -1,6 +1,5 @@
 //! What `check` needs to know of this host, besides its domUs.
 
-use crate::core::drbd::DrbdVersion;
 use crate::core::inventory::{Config, Health, Scope};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::xen::Toolstack;
@@ -14,7 +13,7 @@ use crate::system::{Call, System};
 use std::path::Path;
 use std::time::Duration;
 
-/// A boolean parameter of the 8.4 module: `Y` or `N`.
+/// A boolean parameter of the module: `Y` or `N`.
 const SENDPAGE: &str = "/sys/module/drbd/parameters/disable_sendpage";
 
 /// `scope`: the domUs that are checked.
@@ -60,12 +59,10 @@ pub(super) fn look(
         module: drbd::module_version(system),
         block_drbd: block_drbd_is_ours.is_some(),
         block_drbd_is_ours,
-        disable_sendpage: drbd
-            .generation
-            .filter(|g| *g == DrbdVersion::V84)
-            .and_then(|_| parameter(system, SENDPAGE)),
+        disable_sendpage: parameter(system, SENDPAGE),
         resources,
         after_split_brain: drbd.files.after_split_brain.clone(),
+        promoted_at_boot: drbd.files.promoted_at_boot.clone(),
         daemon_died: history.version > 0
             && history.wants_a_daemon()
             && system.lock_holder(autostart_files::DAEMON).is_none(),

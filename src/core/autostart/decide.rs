@@ -366,6 +366,9 @@ fn objection_to_data(
     }
     let volume = replica.volumes.iter().find(|v| v.disk != Disk::UpToDate)?;
     let disk = &volume.disk;
+    if file.is_diskless() {
+        return Some((msg!("DRBD {} has no disk here (disk none)", name), None));
+    }
     if matches!(disk, Disk::Diskless | Disk::Failed) {
         let what = msg!("local disk {} is {}", name, disk);
         return Some((what, Some(status_notes::replace_disk(name))));

@@ -1,16 +1,157 @@
-//! The options in force, compared with those of drbd.conf.
+//! The options in force: how they differ from drbd.conf, and how they have to change.
+//!
+//! DRBD 9 has them for each connection. With more than two hosts each connection is changed by
+//! itself, so that it keeps its own `fencing`.
 
+use crate::core::drbd::{Fencing, Options};
+use crate::core::names::HostName;
 use crate::core::snapshot::ReplicaSeen;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OptionChange {
+    /// `None`: the whole resource.
+    pub connection: Option<String>,
+    pub now: Options,
+    pub wanted: Options,
+}
 
 impl ReplicaSeen {
     /// The options in force differ from drbd.conf, or could not be read.
     pub fn is_changed(&self) -> bool {
-        self.options.as_ref() != Some(&self.configured.options)
+        self.changes_to_restore()
+            .is_none_or(|changes| !changes.is_empty())
     }
 
     /// Dual-primary mode is enabled, and not by drbd.conf.
     pub fn is_open(&self) -> bool {
-        let is_enabled = self.options.as_ref().is_some_and(|o| o.two_primaries);
-        is_enabled && !self.configured.options.two_primaries
+        self.changes_to_restore()
+            .unwrap_or_default()
+            .iter()
+            .any(|change| change.now.two_primaries && !change.wanted.two_primaries)
+    }
+
+    /// The options of drbd.conf. A connection that it does not have is left alone.
+    pub fn changes_to_restore(&self) -> Option<Vec<OptionChange>> {
+        self.changes(|connection, now| match connection {
+            None => self.configured.options.clone(),
+            Some(name) => self.configured.options_of(name).unwrap_or(now).clone(),
+        })
+    }
+
+    /// Two Primaries with `partner`, and fencing, so that a host that is cut off cannot promote the
+    /// resource.
+    ///
+    /// DRBD needs the permission only between the two Primaries (`drbd_state.c`,
+    /// `check_primaries_distances`). A third host may not be able to give it (protocol A), and would
+    /// not connect again if it kept it after a crash.
+    pub fn changes_to_migrate(&self, partner: &HostName) -> Option<Vec<OptionChange>> {
+        let partner = self.configured.peer_on(partner);
+        self.changes(|connection, now| {
+            let is_third = connection.is_some()
+                && partner.is_some_and(|partner| partner.name.as_deref() != connection);
+            Options {
+                two_primaries: now.two_primaries || !is_third,
+                fencing: if now.fencing.guards() {
+                    now.fencing.clone()
+                } else {
+                    Fencing::ResourceOnly
+                },
+            }
+        })
+    }
+
+    /// What differs from the options that `wanted` gives for a connection and its options in force.
+    /// `None`: they could not be read.
+    pub fn changes(
+        &self,
+        wanted: impl Fn(Option<&str>, &Options) -> Options,
+    ) -> Option<Vec<OptionChange>> {
+        let whole = self.options.as_ref()?;
+        let change = |connection: Option<&String>, now: &Options| OptionChange {
+            connection: connection.cloned(),
+            now: now.clone(),
+            wanted: wanted(connection.map(String::as_str), now),
+        };
+        let mut changes: Vec<OptionChange> = self
+            .connections
+            .iter()
+            .map(|(name, now)| change(Some(name), now))
+            .collect();
+        if changes.is_empty() {
+            changes.push(change(None, whole));
+        }
+        changes.retain(|change| change.now != change.wanted);
+        Some(changes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::drbd::{ConfiguredPeer, Role};
+    use crate::core::migration::testing::replica;
+
+    fn options(two_primaries: bool, fencing: Fencing) -> Options {
+        Options {
+            two_primaries,
+            fencing,
+        }
+    }
+
+    /// The strongest fencing towards beta, none towards gamma, and that is in force.
+    fn three_hosts() -> ReplicaSeen {
+        let mut seen = replica(Role::Primary, Role::Secondary);
+        for (name, fencing) in [("beta", Fencing::Stonith), ("gamma", Fencing::DontCare)] {
+            seen.configured.peers.push(ConfiguredPeer {
+                name: Some(name.into()),
+                hosts: vec![name.into()],
+                connected: true,
+                options: Some(options(false, fencing.clone())),
+                ..ConfiguredPeer::default()
+            });
+            seen.connections
+                .insert(name.into(), options(false, fencing));
+        }
+        seen
+    }
+
+    fn apply(seen: &mut ReplicaSeen, changes: Option<Vec<OptionChange>>) {
+        for change in changes.unwrap() {
+            seen.connections
+                .insert(change.connection.unwrap(), change.wanted);
+        }
+    }
+
+    #[test]
+    fn a_migration_opens_one_connection_and_weakens_none() {
+        let mut seen = three_hosts();
+        let changes = seen.changes_to_migrate(&"beta".parse().unwrap());
+        apply(&mut seen, changes);
+        assert_eq!(seen.connections["beta"], options(true, Fencing::Stonith));
+        assert_eq!(
+            seen.connections["gamma"],
+            options(false, Fencing::ResourceOnly)
+        );
+        assert!(seen.is_open());
+
+        let changes = seen.changes_to_restore();
+        apply(&mut seen, changes);
+        assert_eq!(seen, three_hosts());
+        assert!(!seen.is_changed() && !seen.is_open());
+    }
+
+    #[test]
+    fn a_weakened_connection_is_seen_although_the_weakest_is_the_same() {
+        let mut seen = three_hosts();
+        seen.connections.insert("beta".into(), Options::default());
+        assert!(seen.is_changed());
+    }
+
+    #[test]
+    fn a_connection_that_only_the_kernel_has_is_not_restored() {
+        let mut seen = three_hosts();
+        let old = options(false, Fencing::ResourceOnly);
+        seen.connections.insert("delta".into(), old);
+        assert_eq!(seen.changes_to_restore(), Some(vec![]));
     }
 }

@@ -1,7 +1,7 @@
 //! DRBD's options: in drbd.conf, in force, and for a split brain.
 
 use crate::core::advice::Advice;
-use crate::core::drbd::DrbdVersion;
+use crate::core::drbd::{Configured, ConfiguredPeer, DrbdVersion, Role, verify};
 use crate::core::health::{Finding, HostFacts, Level};
 use crate::core::inventory::{AfterSplitBrain, Health, Inventory};
 use crate::core::message::Message;
@@ -27,6 +27,39 @@ pub fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         }
     }
     differences(facts, found);
+    third_copies(facts, found);
+}
+
+/// Blocks that differ on a host to which the domU does not migrate. On its partners they prevent a
+/// migration, and are reported with the domU.
+fn third_copies(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
+    let host = &facts.here.host;
+    let Some(health) = facts.here.health.as_deref() else {
+        return;
+    };
+    for wanted in &facts.domus {
+        let Some(end) = health.end(&wanted.domu) else {
+            continue;
+        };
+        for seen in end
+            .replicas
+            .iter()
+            .filter(|seen| seen.replica.role == Role::Primary)
+        {
+            let partners: Vec<&ConfiguredPeer> = wanted
+                .partners
+                .iter()
+                .filter_map(|partner| seen.configured.peer_towards(partner))
+                .collect();
+            for peer in &seen.replica.peers {
+                if let Some((what, advice)) = verify::differences(host, seen, peer)
+                    && !partners.iter().any(|partner| partner.is(peer))
+                {
+                    found.push(Finding::warning(host, "drbd", what, advice.read_on(host)));
+                }
+            }
+        }
+    }
 }
 
 /// The names of the resources that match.
@@ -98,21 +131,54 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
     // 8.3 cannot change the option at run time, so its file must have it.
     let old = health.generation == Some(DrbdVersion::V83);
     let two = |r: &&ReplicaSeen| !old && r.configured.options.two_primaries;
+    let promoted = |r: &&ReplicaSeen| health.promoted_at_boot.contains(&r.replica.resource);
+    if let Some(names) = those(&health.resources, promoted) {
+        let what = msg!(
+            "DRBD promotes {} at boot, so xen-drbd-auto starts no domU on it",
+            names
+        );
+        let advice = in_drbd_conf(msg!("Remove become-primary-on"));
+        found.push(Finding::warning(host, "boot", what, advice));
+    }
     if let Some(names) = those(&health.resources, two) {
         let what = msg!("two Primaries are always allowed for {}", names);
-        let advice = in_drbd_conf(msg!("Remove allow-two-primaries"));
+        // drbdadm rejects a file that has `become-primary-on both` without the permission.
+        let advice = if health.promoted_at_boot.is_empty() {
+            msg!("Remove allow-two-primaries")
+        } else {
+            msg!("Remove become-primary-on and allow-two-primaries")
+        };
+        let advice = in_drbd_conf(advice);
         found.push(Finding::warning(host, "two-primaries", what, advice));
     }
-    let unfenced = |r: &&ReplicaSeen| !r.configured.options.fencing.guards();
-    if let Some(names) = those(&health.resources, unfenced) {
+    if let Some(names) = those(&health.resources, |r| can_split(&r.configured)) {
         let what = msg!("no fencing (split brain): {}", names);
         let section = match health.generation {
             Some(DrbdVersion::V9) => "net",
             _ => "disk",
         };
-        let advice = in_drbd_conf(msg!("Set {} { fencing resource-only; }", section));
+        // drbdadm rejects a second section of the same name.
+        let advice = in_drbd_conf(msg!(
+            "Add fencing resource-only; to the {} section",
+            section
+        ));
         found.push(Finding::warning(host, "fencing", what, advice));
     }
+}
+
+/// Nothing keeps a host that is cut off from promoting its copy: neither fencing nor a quorum.
+fn can_split(file: &Configured) -> bool {
+    if file.quorum && file.peers.len() > 1 {
+        return false;
+    }
+    let is_fenced = |peer: &ConfiguredPeer| {
+        let options = peer.options.as_ref().unwrap_or(&file.options);
+        peer.diskless || options.fencing.guards()
+    };
+    if file.peers.is_empty() {
+        return !file.options.fencing.guards();
+    }
+    !file.peers.iter().all(is_fenced)
 }
 
 /// The policy never discards written data (drbd.conf(5), `after-sb-0pri`, `after-sb-1pri`,

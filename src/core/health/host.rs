@@ -246,7 +246,9 @@ fn one_host(
         );
     }
     let what = msg!("at boot, DRBD waits without limit for its peer");
-    let advice = Advice::Do(msg!("Set startup { wfc-timeout 60; } in drbd.conf"));
+    let advice = Advice::Do(msg!(
+        "Add wfc-timeout 60; to the startup section of drbd.conf."
+    ));
     add(health.waits_at_boot, Level::Warning, "boot", what, advice);
     let what = msg!("DRBD is not started at boot, so no domU on it is");
     let advice = fix("systemctl enable drbd");
@@ -268,7 +270,10 @@ fn one_host(
     add(health.full, Level::Fault, "full", what, advice);
     let names = health.other_names.join(", ");
     let what = msg!("drbd.conf does not have this host, only {}", names);
-    let advice = msg!("Write {} behind `on` in drbd.conf on all hosts.", host);
+    let advice = msg!(
+        "Replace its old name by {} everywhere in drbd.conf, on all hosts.",
+        host
+    );
     add(
         !names.is_empty(),
         Level::Fault,

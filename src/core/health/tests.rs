@@ -24,6 +24,7 @@ fn health_of(end: DomuSnapshot) -> Health {
         disable_sendpage: Some(true),
         resources,
         after_split_brain: vec![],
+        promoted_at_boot: vec![],
         daemon_died: false,
         way_back: None,
         read_only: false,

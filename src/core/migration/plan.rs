@@ -2,7 +2,7 @@
 //! [`outcome`](crate::core::migration::outcome) decides the steps after it.
 
 use crate::core::action::{Action, ReceiveChecks, Step};
-use crate::core::drbd::DrbdVersion;
+use crate::core::drbd::{DrbdVersion, Options};
 use crate::core::migration::Migration;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, Promoter, ReplicaSeen, resources_of};
@@ -73,18 +73,16 @@ pub fn opening(here: &DomuSnapshot) -> Vec<ResourceName> {
 /// Whether two Primaries are not allowed yet, or fencing is not set. DRBD 8.3 cannot change either
 /// at run time.
 fn needs_opening(seen: &ReplicaSeen, generation: Option<DrbdVersion>) -> bool {
+    let is_open = |options: &Options| options.two_primaries && options.fencing.guards();
     generation != Some(DrbdVersion::V83)
-        && !seen
-            .options
-            .as_ref()
-            .is_some_and(|o| o.two_primaries && o.fencing.guards())
+        && !(seen.options.as_ref().is_some_and(is_open) && seen.connections.values().all(is_open))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::core::action::Side;
-    use crate::core::drbd::{Fencing, Options};
+    use crate::core::drbd::Fencing;
     use crate::core::migration::testing::*;
 
     #[test]

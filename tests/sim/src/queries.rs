@@ -59,7 +59,12 @@ impl Lab {
     pub fn options(&self, host: &str, resource: &str) -> (bool, String) {
         self.with(|f| {
             f.replica(host, resource)
-                .map(|r| (r.options.two_primaries, r.options.fencing.to_string()))
+                .map(|r| {
+                    (
+                        r.options.allows_two_anywhere(),
+                        r.options.fencing.to_string(),
+                    )
+                })
                 .unwrap_or_default()
         })
     }

@@ -2,7 +2,8 @@
 //! DRBD can allow two Primaries.
 
 use crate::core::advice::Advice;
-use crate::core::drbd::{Connection, Disk, DrbdVersion, Peer, PeerVolume, Replication, Role};
+use crate::core::drbd::verify;
+use crate::core::drbd::{Connection, Disk, DrbdVersion, Peer, PeerVolume, Role};
 use crate::core::message::Message;
 use crate::core::migration::precheck::{Check, Checks};
 use crate::core::names::{HostName, ResourceName};
@@ -44,6 +45,10 @@ impl Checks<'_> {
     fn replica(&mut self, seen: &ReplicaSeen) {
         let (here, r, to) = (self.here, &seen.replica, &self.migration.to);
         let name = &r.resource;
+        let partner = seen.configured.peer_towards(to);
+        if partner.is_some_and(|partner| partner.diskless) {
+            return self.problem(Check::Drbd, Some(no_disk(name, to)));
+        }
         let seen_there = self.there.and_then(|there| there.replica(name));
         let mut ends = [Some(seen), seen_there].into_iter().flatten();
         let link = match ends.any(|end| end.replica.is_standalone()) {
@@ -52,17 +57,24 @@ impl Checks<'_> {
         };
         let role = (!here.copies.is_empty()).then_some(Role::Primary);
         self.problem(Check::Drbd, condition(here, seen, role, Some(&link)));
-        self.problem(Check::DualPrimary, two_primaries(here, seen));
+        self.problem(Check::Drbd, differences(here, seen, to));
+        let dual_primary = protocol(seen, to).or_else(|| two_primaries(here, seen));
+        self.problem(Check::DualPrimary, dual_primary);
         let Some(there) = self.there.filter(|there| there.unseen.is_empty()) else {
             return;
         };
         let Some(seen_there) = seen_there else {
             let what = msg!("drbd.conf on {} has no resource {} for that host", to, name);
-            let advice = Advice::Do(msg!(
-                "Copy its file in /etc/drbd.d to {}, then run drbdadm up {} there.",
-                to,
-                name
-            ));
+            let file = &seen.configured;
+            let advice = if file.hosts().next().is_some() && !file.has_host(to) {
+                only_with_disks()
+            } else {
+                Advice::Do(msg!(
+                    "Copy its file in /etc/drbd.d to {}, then run drbdadm up {} there.",
+                    to,
+                    name
+                ))
+            };
             return self.object(Check::Drbd, what, advice);
         };
         // A problem with the connection, a resync, or a problem with the disk here was already
@@ -72,10 +84,11 @@ impl Checks<'_> {
         let theirs = condition(there, seen_there, Some(Role::Secondary), link.as_ref());
         self.problem(Check::Drbd, theirs);
         self.problem(Check::Drbd, device(here, &there.host, seen_there));
-        if seen_there.configured.options.two_primaries != seen.configured.options.two_primaries {
+        if always_allows_two(seen, to) != always_allows_two(seen_there, &here.host) {
             let what = msg!("allow-two-primaries of {} differs in drbd.conf", name);
             let advice = Advice::Do(msg!(
-                "Make drbd.conf the same on both hosts, then run drbdadm adjust {}.",
+                "Define {} the same way on both hosts, then run drbdadm adjust {}.",
+                name,
                 name
             ));
             self.object(Check::DualPrimary, what, advice);
@@ -101,6 +114,51 @@ impl Checks<'_> {
 
 fn restore_link() -> Advice {
     Advice::Do(msg!("Restore the network link between the hosts."))
+}
+
+fn only_with_disks() -> Advice {
+    Advice::Do(msg!("Run the domU only on hosts that have its disks."))
+}
+
+fn no_disk(name: &ResourceName, host: &HostName) -> DiskProblem {
+    let what = msg!("{} has no disk on {} (disk none)", name, host);
+    (what, only_with_disks())
+}
+
+/// drbd.conf has `allow-two-primaries` for the connection to this host.
+fn always_allows_two(seen: &ReplicaSeen, host: &HostName) -> bool {
+    let file = &seen.configured;
+    file.peer_on(host)
+        .and_then(|peer| peer.options.as_ref())
+        .unwrap_or(&file.options)
+        .two_primaries
+}
+
+/// DRBD allows two Primaries only with protocol C, and `on-congestion` only with protocol A
+/// (`drbd_nl.c`, `_check_net_options`).
+fn protocol(seen: &ReplicaSeen, to: &HostName) -> Option<DiskProblem> {
+    let protocol = seen.configured.peer_towards(to)?.protocol.as_ref()?;
+    let name = &seen.replica.resource;
+    let what = msg!(
+        "{} uses protocol {}, but a live migration needs protocol C",
+        name,
+        protocol
+    );
+    let advice = msg!(
+        "Change it to protocol C in drbd.conf on both hosts, remove on-congestion if it is set, then run drbdadm adjust {}.",
+        name
+    );
+    Some((what, Advice::Do(advice)))
+}
+
+/// On the target the guest would read other data than it does here.
+fn differences(end: &DomuSnapshot, seen: &ReplicaSeen, to: &HostName) -> Option<DiskProblem> {
+    let partner = seen.configured.peer_on(to);
+    seen.replica
+        .peers
+        .iter()
+        .filter(|peer| partner.is_none_or(|partner| partner.is(peer)))
+        .find_map(|peer| verify::differences(&end.host, seen, peer))
 }
 
 /// If the config names a disk as `/dev/drbd7`, that must be the same resource on the target:
@@ -134,6 +192,9 @@ fn condition(
     let fix = |command: &str| Advice::Fix(format!("drbdadm {command} {name}")).on(host);
     if !r.is_up() {
         return Some((msg!("{} is down on {}", name, host), fix("up")));
+    }
+    if seen.configured.is_diskless() {
+        return Some(no_disk(name, host));
     }
     if let Some(role) = role.filter(|role| &r.role != role) {
         let what = msg!("{} is {} on {}, not {}", name, r.role, host, role);
@@ -204,13 +265,16 @@ fn connection(name: &ResourceName, peer: &Peer, link: &Advice) -> Option<DiskPro
         let what = msg!("{} is not connected to {} ({})", name, peer_name, state);
         return Some((what, link.clone()));
     }
-    let resyncing = |v: &&PeerVolume| v.replication != Replication::Established;
+    let resyncing = |v: &&PeerVolume| !v.client && !v.replication.is_established();
     if let Some(v) = peer.volumes.iter().find(resyncing) {
         let what = msg!("{}/{} is resyncing ({})", name, v.number, v.replication);
         let wait = msg!("Wait until the resync has finished.");
         return Some((what, Advice::Do(wait)));
     }
-    let v = peer.volumes.iter().find(|v| v.disk != Disk::UpToDate)?;
+    let v = peer
+        .volumes
+        .iter()
+        .find(|v| !v.client && v.disk != Disk::UpToDate)?;
     let what = msg!("{}/{} is {} on {}", name, v.number, v.disk, peer_name);
     Some((what, Advice::Do(msg!("Restore that disk."))))
 }
@@ -229,7 +293,7 @@ fn two_primaries(end: &DomuSnapshot, seen: &ReplicaSeen) -> Option<DiskProblem> 
         (Some(options), Some(DrbdVersion::V83)) if !options.two_primaries => (
             msg!("DRBD 8.3 needs allow-two-primaries for {}", name),
             Advice::Do(msg!(
-                "Set it in drbd.conf on both hosts, and disk { fencing resource-only; }."
+                "Add it to the net section of drbd.conf on both hosts, and fencing resource-only; to the disk section."
             )),
         ),
         _ => return None,

@@ -95,7 +95,7 @@ fn replica(fleet: &Fleet, host: &str, resource: &str) -> Option<[String; 4]> {
     } else {
         "down".to_string()
     };
-    let window = if replica.options.two_primaries {
+    let window = if replica.options.allows_two_anywhere() {
         "two Primaries allowed"
     } else {
         ""

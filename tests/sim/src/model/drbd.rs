@@ -4,10 +4,11 @@
 //! `drbd_nl.c` (`drbd_set_role`, `drbd_adm_net_opts`), `drbd_state.c` (`is_valid_state`),
 //! `drbd_main.c` (`drbd_open`).
 
+use crate::model::net_options::Net;
 use crate::model::{Fleet, Millis, fencing};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Replication, Role};
+use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Protocol, Replication, Role};
 
 /// One resource on all its hosts.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -46,6 +47,15 @@ pub struct Conf {
     /// `after-sb-0pri`, `-1pri` and `-2pri`, if the file sets them.
     #[serde(default)]
     pub after_sb: [Option<String>; 3],
+    /// `None`: C.
+    #[serde(default)]
+    pub protocol: Option<Protocol>,
+    /// DRBD 9: the connections whose options are not those above.
+    #[serde(default)]
+    pub towards: BTreeMap<String, Net>,
+    /// DRBD 8: `become-primary-on`.
+    #[serde(default)]
+    pub become_primary_on: Option<String>,
 }
 
 impl Default for Conf {
@@ -56,6 +66,9 @@ impl Default for Conf {
             auto_promote: true,
             quorum: false,
             after_sb: [None, None, None],
+            protocol: None,
+            towards: BTreeMap::new(),
+            become_primary_on: None,
         }
     }
 }
@@ -74,6 +87,12 @@ pub struct Replica {
     /// DRBD 9: promoted by a command, so that closing the device does not demote it.
     pub explicit: bool,
     pub disks: Vec<Disk>,
+    /// DRBD 9: `disk none`.
+    #[serde(default)]
+    pub client: bool,
+    /// How many KiB of the disk have changed without DRBD's knowledge.
+    #[serde(default)]
+    pub corrupt: u64,
     /// The current data generation (UUID).
     pub current: u64,
     /// Older generations whose data is contained in the current one.
@@ -112,6 +131,9 @@ pub struct PeerLink {
     /// How many heartbeats were written here since then.
     #[serde(default)]
     pub written: u64,
+    /// How many KiB an online verify has found different.
+    #[serde(default)]
+    pub differing: u64,
     /// Writes wait for the exit code of `fence-peer`.
     #[serde(default)]
     pub suspended: bool,
@@ -173,6 +195,8 @@ impl Replica {
             role: Role::Secondary,
             explicit: false,
             disks: vec![Disk::UpToDate; volumes],
+            client: false,
+            corrupt: 0,
             current: generation,
             history: Vec::new(),
             bump_on_write: false,
@@ -238,8 +262,14 @@ impl PeerLink {
             discard: false,
             base: 0,
             written: 0,
+            differing: 0,
             suspended: false,
         }
+    }
+
+    /// In KiB.
+    pub fn out_of_sync(&self) -> u64 {
+        4 * self.written + self.differing
     }
 
     /// Forgets the peer's role, and its disks unless they were known to be outdated or
@@ -357,8 +387,7 @@ impl Fleet {
         };
         if replica
             .connected()
-            .any(|(_, l)| l.seen_role == Role::Primary)
-            && !replica.options.two_primaries
+            .any(|(p, l)| l.seen_role == Role::Primary && !replica.options.net(p).two_primaries)
         {
             return Some(Refusal::TwoPrimaries);
         }
@@ -377,7 +406,12 @@ impl Fleet {
                     .iter()
                     .any(|d| !matches!(d, Disk::Outdated | Disk::Inconsistent))
         };
-        if replica.options.fencing.guards() && replica.peers.values().any(not_asked) {
+        let is_fenced = |peer: &str| replica.options.net(peer).fencing.guards();
+        if replica
+            .peers
+            .iter()
+            .any(|(p, l)| is_fenced(p) && not_asked(l))
+        {
             return Some(Refusal::PeerNotOutdated);
         }
         // A third host is Primary, and only a connected peer sees it.
@@ -395,7 +429,7 @@ impl Fleet {
                         .is_some_and(|mine| mine.state != Connection::Connected)
             });
             if hidden {
-                return Some(if replica.options.two_primaries {
+                return Some(if replica.options.allows_two_anywhere() {
                     Refusal::WeaklyConnected
                 } else {
                     Refusal::TwoPrimaries
@@ -507,7 +541,7 @@ impl Fleet {
             .peers
             .values()
             .all(|l| fencing::is_old(&l.seen_disks));
-        if replica.options.fencing.guards() && !are_old {
+        if replica.options.guards_anywhere() && !are_old {
             replace(&mut replica.disks, &Disk::UpToDate, &Disk::Consistent);
         }
         self.log(format!("{host}: {resource} is up"));
@@ -558,49 +592,5 @@ impl Fleet {
         }
         self.log(format!("{host}: {resource} is down"));
         Ok(())
-    }
-
-    /// Changes `allow-two-primaries` at run time, here and on connected peers. False if it would be
-    /// switched off while both are Primary (error 164).
-    pub fn set_two_primaries(&mut self, host: &str, resource: &str, value: bool) -> bool {
-        let Some(replica) = self.replica_mut(host, resource) else {
-            return false;
-        };
-        let both = replica.role == Role::Primary
-            && replica
-                .connected()
-                .any(|(_, l)| l.seen_role == Role::Primary);
-        if replica.options.two_primaries && !value && both {
-            return false;
-        }
-        let changed = replica.options.two_primaries != value;
-        replica.options.two_primaries = value;
-        let peers: Vec<String> = replica
-            .connected()
-            .filter(|(_, l)| l.silent_since.is_none())
-            .map(|(p, _)| p.clone())
-            .collect();
-        for peer in peers {
-            if let Some(other) = self.replica_mut(&peer, resource) {
-                other.options.two_primaries = value;
-            }
-        }
-        if changed {
-            self.log(format!(
-                "{host}: {resource} allow-two-primaries={}",
-                if value { "yes" } else { "no" }
-            ));
-        }
-        true
-    }
-
-    /// Changes `fencing` at run time, on this host only.
-    pub fn set_fencing(&mut self, host: &str, resource: &str, value: Fencing) {
-        if let Some(replica) = self.replica_mut(host, resource)
-            && replica.options.fencing != value
-        {
-            replica.options.fencing = value.clone();
-            self.log(format!("{host}: {resource} fencing={value}"));
-        }
     }
 }

@@ -43,7 +43,7 @@ impl Fleet {
         let Some(replica) = self.replica_mut(host, resource) else {
             return false;
         };
-        let fencing = replica.options.fencing.clone();
+        let fencing = replica.options.net(peer).fencing;
         let link = replica.peers.get_mut(peer);
         let Some(link) = link.filter(|link| fencing.guards() && !is_old(&link.seen_disks)) else {
             return false;

@@ -9,8 +9,10 @@ pub mod drbd;
 pub mod fencing;
 pub mod hosts;
 pub mod links;
+pub mod net_options;
 pub mod sync;
 pub mod time;
+mod verify;
 pub mod xen;
 
 use crate::faults::is_meant;

@@ -183,20 +183,20 @@ impl Fleet {
         };
         let connected = link.state == Connection::Connected;
         let heard = connected && link.silent_since.is_none();
-        let guarded_primary = |fleet: &Fleet, h: &str| {
+        let guarded_primary = |fleet: &Fleet, h: &str, other: &str| {
             fleet
                 .replica(h, resource)
-                .is_some_and(|r| r.role == Role::Primary && r.options.fencing.guards())
+                .is_some_and(|r| r.role == Role::Primary && r.options.net(other).fencing.guards())
         };
         let mut outdated = None;
         if heard {
-            if guarded_primary(self, host)
+            if guarded_primary(self, host, peer)
                 && self
                     .replica(peer, resource)
                     .is_some_and(|r| r.role != Role::Primary)
             {
                 outdated = Some(peer);
-            } else if guarded_primary(self, peer)
+            } else if guarded_primary(self, peer, host)
                 && self
                     .replica(host, resource)
                     .is_some_and(|r| r.role != Role::Primary)
@@ -313,7 +313,7 @@ impl Fleet {
         let (Some(first), Some(second)) = (of(self, a), of(self, b)) else {
             return;
         };
-        if first.options.two_primaries != second.options.two_primaries {
+        if first.options.net(b).two_primaries != second.options.net(a).two_primaries {
             return self.refuse_connection(
                 resource,
                 a,
@@ -322,7 +322,7 @@ impl Fleet {
             );
         }
         let primary = |r: &crate::model::Replica| r.role == Role::Primary;
-        if primary(&first) && primary(&second) && !first.options.two_primaries {
+        if primary(&first) && primary(&second) && !first.options.net(b).two_primaries {
             return self.refuse_connection(resource, a, b, "both Primary, which is not allowed");
         }
         let discard =
@@ -356,8 +356,12 @@ impl Fleet {
                 link.silent_since = None;
             }
         }
+        // A tiebreaker cannot tell whether the data is the newest.
         for h in [a, b] {
-            if let Some(replica) = self.replica_mut(h, resource) {
+            if let Some(replica) = self.replica_mut(h, resource)
+                && !first.client
+                && !second.client
+            {
                 replace(&mut replica.disks, &Disk::Consistent, &Disk::UpToDate);
             }
         }
@@ -430,6 +434,7 @@ impl Fleet {
 
     /// Ends the resyncs whose time has come.
     pub(crate) fn finish_syncs(&mut self) {
+        self.finish_verifies();
         let mut over = Vec::new();
         for resource in &self.resources {
             for (host, replica) in &resource.on {
@@ -450,6 +455,7 @@ impl Fleet {
                 to.current = from.current;
                 to.history = from.history;
                 to.data = from.data;
+                to.corrupt = from.corrupt;
                 to.disks
                     .iter_mut()
                     .filter(|d| **d != Disk::Diskless)
@@ -460,7 +466,7 @@ impl Fleet {
                 if let Some(link) = self.link_mut(h, &resource, p) {
                     link.replication = Replication::Established;
                     link.sync_until = None;
-                    (link.base, link.written) = (0, 0);
+                    (link.base, link.written, link.differing) = (0, 0, 0);
                 }
             }
             self.log(format!("{source}–{target}: {resource} resync is over"));

@@ -147,7 +147,7 @@ fn yes(value: bool) -> &'static str {
 }
 
 /// The `exists` lines of `drbdsetup events2` for one resource.
-pub fn events2(fleet: &Fleet, host: &str, resource: &Resource) -> Vec<String> {
+pub fn events2(fleet: &Fleet, host: &str, resource: &Resource, statistics: bool) -> Vec<String> {
     let Some(replica) = resource.on.get(host).filter(|r| r.up) else {
         return Vec::new();
     };
@@ -197,8 +197,9 @@ pub fn events2(fleet: &Fleet, host: &str, resource: &Resource) -> Vec<String> {
                 volume.disk.as_str()
             };
             format!(
-                "{head} backing_dev:{backing} disk:{} client:no quorum:{}",
+                "{head} backing_dev:{backing} disk:{} client:{} quorum:{}",
                 replica.disks[at],
+                yes(replica.client),
                 yes(replica.has_quorum())
             )
         } else {
@@ -207,14 +208,24 @@ pub fn events2(fleet: &Fleet, host: &str, resource: &Resource) -> Vec<String> {
     }
     for (peer, link) in &replica.peers {
         for (at, volume) in resource.volumes.iter().enumerate() {
-            let client = if v9 { " peer-client:no" } else { "" };
+            let client = if v9 {
+                let is_client = resource.on.get(peer).is_some_and(|other| other.client);
+                format!(" peer-client:{}", yes(is_client))
+            } else {
+                String::new()
+            };
+            let counters = match link.out_of_sync() {
+                _ if !statistics => String::new(),
+                0 => " received:0 sent:0".to_string(),
+                kib => format!(" received:0 sent:0 out-of-sync:{kib}"),
+            };
             let done = if v9 && copying(link) {
                 format!(" done:{:.2}", done(fleet, resource, link))
             } else {
                 String::new()
             };
             lines.push(format!(
-                "exists peer-device {} volume:{} replication:{} peer-disk:{}{client} resync-suspended:no{done}",
+                "exists peer-device {} volume:{} replication:{} peer-disk:{}{client} resync-suspended:no{done}{counters}",
                 who(peer, link),
                 volume.number,
                 link.replication,
@@ -315,7 +326,7 @@ pub fn proc_drbd(fleet: &Fleet, host: &str) -> String {
                 cstate8(link),
                 roles8(replica),
                 disks(replica, at),
-                4 * link.written
+                link.out_of_sync()
             );
             if copying(link) {
                 let percent = done(fleet, resource, link);

@@ -83,7 +83,7 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
 }
 
 /// The commands that are simulated, besides `sh-resources`.
-const COMMANDS: [&str; 27] = [
+const COMMANDS: [&str; 29] = [
     "role",
     "state",
     "cstate",
@@ -109,6 +109,8 @@ const COMMANDS: [&str; 27] = [
     "attach",
     "detach",
     "invalidate",
+    "invalidate-remote",
+    "verify",
     "wait-connect",
     "get-gi",
 ];

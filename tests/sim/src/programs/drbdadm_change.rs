@@ -1,8 +1,9 @@
 //! `drbdadm`: the commands that change something. Errors and exit codes were measured with 8.4.11
 //! and 9.2.16.
 
+use crate::model::Fleet;
 use crate::model::drbd::Refusal;
-use crate::model::{Conf, Fleet};
+use crate::model::net_options::NetRefusal;
 use crate::programs::drbdadm::{Arguments, Target, no_minor, terminated};
 use crate::programs::{Ctx, Printed};
 use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Role};
@@ -92,7 +93,7 @@ fn action(
                 ),
             ),
         },
-        "net-options" => net_options(f, host, arguments, name),
+        "net-options" => net_options(f, host, arguments, target),
         "disk-options" => disk_options(f, host, arguments, name),
         "connect" => connect(f, host, arguments, target),
         "disconnect" => disconnect(f, host, arguments, target),
@@ -110,6 +111,18 @@ fn action(
                 .and_then(|r| r.connected().next().map(|(p, _)| p.clone()))
             {
                 f.begin_sync(name, &peer, host);
+            }
+            Printed::ok("")
+        }
+        "invalidate-remote" => {
+            for peer in peers_of(f, host, target) {
+                f.begin_sync(name, host, &peer);
+            }
+            Printed::ok("")
+        }
+        "verify" => {
+            for peer in peers_of(f, host, target) {
+                f.begin_verify(name, host, &peer);
             }
             Printed::ok("")
         }
@@ -225,7 +238,8 @@ fn value<'a>(arguments: &Arguments<'a>, name: &str) -> Option<&'a str> {
         })
 }
 
-fn net_options(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, name: &str) -> Printed {
+fn net_options(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, target: &Target) -> Printed {
+    let name = target.resource.as_str();
     let Some(replica) = f.replica(host, name).cloned() else {
         return Printed::default();
     };
@@ -249,33 +263,55 @@ fn net_options(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, name: &str)
     {
         return Printed::fail(10, unknown_connection("net-options", &operand));
     }
-    let two = value(arguments, "allow-two-primaries").map(|v| v == "yes");
-    // DRBD 9's drbdadm also sends the net options of the config file each time.
-    let two = two.or_else(|| (v9 && replica.configured.two_primaries).then_some(true));
-    let fencing = value(arguments, "fencing").map(Fencing::from).or_else(|| {
-        (v9 && replica.configured.fencing != Fencing::DontCare)
-            .then(|| replica.configured.fencing.clone())
-    });
-    if let Some(two) = two
-        && !f.set_two_primaries(host, name, two)
-    {
-        return Printed::fail(10, both_primary(arguments.generation, name, &operand));
+    let mut peers = f.other_hosts(host, name);
+    if let Some(only) = &target.peer {
+        peers.retain(|peer| peer == only);
+        if peers.is_empty() {
+            let text = format!("Not a valid connection ({name}:{only}) for this host\n");
+            return Printed::fail(1, text);
+        }
     }
-    if let Some(fencing) = fencing.filter(|_| v9) {
-        f.set_fencing(host, name, fencing);
+    for peer in peers {
+        // DRBD 9's drbdadm also sends the net options of the config file each time.
+        let file = replica.configured.net(&peer);
+        let two = value(arguments, "allow-two-primaries")
+            .map(|v| v == "yes")
+            .or((v9 && file.two_primaries).then_some(true));
+        let fencing = value(arguments, "fencing")
+            .map(Fencing::from)
+            .or(Some(file.fencing).filter(|fencing| *fencing != Fencing::DontCare));
+        if let Some(two) = two
+            && let Err(refusal) = f.set_two_primaries_with(host, name, &peer, two)
+        {
+            let text = net_error(refusal, arguments.generation, name, &operand);
+            return Printed::fail(10, text);
+        }
+        if v9 && let Some(fencing) = fencing {
+            f.set_fencing_of(host, name, &peer, &fencing);
+        }
     }
     Printed::ok("")
 }
 
-/// The text of error 164.
-pub fn both_primary(generation: DrbdVersion, name: &str, operand: &str) -> String {
+pub fn net_error(
+    refusal: NetRefusal,
+    generation: DrbdVersion,
+    name: &str,
+    operand: &str,
+) -> String {
     let who = if generation == DrbdVersion::V9 {
         name
     } else {
         "??"
     };
+    let why = match refusal {
+        NetRefusal::BothPrimary => {
+            "(164) Can not clear allow_two_primaries as long as\nthere a primaries on both sides"
+        }
+        NetRefusal::NotProtocolC => "(139) Protocol C required",
+    };
     format!(
-        "{who}: Failure: (164) Can not clear allow_two_primaries as long as\nthere a primaries on both sides\n{}",
+        "{who}: Failure: {why}\n{}",
         terminated(generation, "net-options", operand, 10)
     )
 }
@@ -451,14 +487,14 @@ fn adjust(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, name: &str) -> P
     let Some(configured) = f.replica(host, name).map(|r| r.configured.clone()) else {
         return Printed::default();
     };
-    let Conf {
-        two_primaries,
-        fencing,
-        ..
-    } = configured;
     f.learn_peers(host, name);
-    f.set_fencing(host, name, fencing);
-    let refused = !f.set_two_primaries(host, name, two_primaries);
+    let mut refused = None;
+    for peer in f.other_hosts(host, name) {
+        let file = configured.net(&peer);
+        f.set_fencing_of(host, name, &peer, &file.fencing);
+        let set = f.set_two_primaries_with(host, name, &peer, file.two_primaries);
+        refused = refused.or(set.err());
+    }
     for peer in f
         .replica(host, name)
         .map(|r| r.peers.keys().cloned().collect::<Vec<_>>())
@@ -466,10 +502,11 @@ fn adjust(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, name: &str) -> P
     {
         f.connect(host, name, &peer, false);
     }
-    if refused {
+    if let Some(refusal) = refused {
         return Printed::fail(
             10,
-            both_primary(
+            net_error(
+                refusal,
                 arguments.generation,
                 name,
                 &net_operand(f, host, arguments, name),

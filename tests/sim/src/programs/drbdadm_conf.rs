@@ -3,11 +3,11 @@
 use crate::model::{Conf, Fleet, Resource};
 use crate::programs::drbdadm::Arguments;
 use crate::programs::{Ctx, Printed};
-use xen_drbd::core::drbd::{DrbdVersion, Fencing};
+use xen_drbd::core::drbd::{DrbdVersion, Fencing, Protocol};
 
 /// The options of the config file: section, name, value.
 fn options(conf: &Conf, generation: DrbdVersion) -> Vec<(&'static str, &'static str, String)> {
-    let mut found = vec![("net", "protocol", "C".to_string())];
+    let mut found = vec![("net", "protocol", protocol(conf).to_string())];
     if generation == DrbdVersion::V83 {
         // 8.3 has the protocol outside of all sections, and options without a value.
         found.clear();
@@ -42,7 +42,32 @@ fn options(conf: &Conf, generation: DrbdVersion) -> Vec<(&'static str, &'static 
     if generation == DrbdVersion::V9 && conf.quorum {
         found.push(("options", "quorum", "majority".to_string()));
     }
+    if let Some(hosts) = &conf.become_primary_on {
+        found.push(("startup", "become-primary-on", hosts.clone()));
+    }
     found
+}
+
+fn protocol(conf: &Conf) -> &Protocol {
+    conf.protocol.as_ref().unwrap_or(&Protocol::C)
+}
+
+/// The sections of the connection between `a` and `b`, in the config file of `host`.
+fn connection_sections(resource: &Resource, host: &str, [a, b]: [&str; 2]) -> Sections {
+    let (near, far) = if b == host { (b, a) } else { (a, b) };
+    let mut conf = resource.on[near].configured.clone();
+    let net = conf.net(far);
+    // Else it would inherit the fencing of the resource.
+    let is_unfenced = net.fencing == Fencing::DontCare && conf.fencing != Fencing::DontCare;
+    (conf.two_primaries, conf.fencing) = (net.two_primaries, net.fencing);
+    conf.protocol = Some(net.protocol);
+    let mut sections = sections(&conf, DrbdVersion::V9);
+    if is_unfenced {
+        sections[0]
+            .1
+            .push(("fencing", Fencing::DontCare.to_string()));
+    }
+    sections
 }
 
 /// For each section, the names and values of its options.
@@ -181,7 +206,7 @@ fn xml_one(f: &Fleet, host: &str, generation: DrbdVersion, resource: &Resource) 
         .unwrap_or_default();
     let sections = sections(&conf, generation);
     let attributes = match generation {
-        DrbdVersion::V83 => " protocol=\"C\"".to_string(),
+        DrbdVersion::V83 => format!(" protocol=\"{}\"", protocol(&conf)),
         _ => format!(" conf-file-line=\"/etc/drbd.d/{name}.res:1\""),
     };
     let mut out = format!("<resource name=\"{name}\"{attributes}>\n");
@@ -199,7 +224,8 @@ fn xml_one(f: &Fleet, host: &str, generation: DrbdVersion, resource: &Resource) 
                         "        <host name=\"{h}\"><address family=\"ipv4\" port=\"{port}\">{address}</address></host>\n"
                     );
                 }
-                out += &xml_sections(&sections, "        ", |s| s == "net");
+                let own = connection_sections(resource, host, [a, b]);
+                out += &xml_sections(&own, "        ", |s| s == "net");
                 out += "    </connection>\n";
             }
         }
@@ -221,10 +247,16 @@ fn xml_host(
     );
     let mut out = format!("    <host name=\"{host}\">\n");
     for volume in &resource.volumes {
+        // `disk none` is an empty element.
+        let disk = if resource.on[host].client {
+            ""
+        } else {
+            &volume.disk
+        };
         let inner = |indent: &str| {
             format!(
-                "{indent}<device minor=\"{}\">{}</device>\n{indent}<disk>{}</disk>\n",
-                volume.minor, volume.device, volume.disk
+                "{indent}<device minor=\"{}\">{}</device>\n{indent}<disk>{disk}</disk>\n",
+                volume.minor, volume.device
             )
         };
         if generation == DrbdVersion::V83 {

@@ -1,10 +1,10 @@
 //! `drbdsetup`.
 
 use crate::model::{Fleet, Resource};
-use crate::programs::drbdadm_change::{both_primary, set_role};
+use crate::programs::drbdadm_change::{net_error, set_role};
 use crate::programs::{Ctx, Printed, drbd_text};
 use serde_json::Value;
-use xen_drbd::core::drbd::{Connection, DrbdVersion, Fencing};
+use xen_drbd::core::drbd::{Connection, DrbdVersion, Fencing, Protocol};
 
 /// Of the usage that LINBIT's drbdsetup prints, the first line.
 const USAGE_84: &str = "\nUSAGE: drbdsetup command device arguments options\n";
@@ -154,7 +154,7 @@ fn events2(ctx: &Ctx<'_>, name: Option<&str>, options: &[&str]) -> Printed {
                 .iter()
                 .filter(|r| name.is_none_or(|n| r.name == n));
             chosen
-                .flat_map(|r| drbd_text::events2(f, ctx.host, r))
+                .flat_map(|r| drbd_text::events2(f, ctx.host, r, options.contains(&"--statistics")))
                 .collect()
         })
     };
@@ -299,14 +299,21 @@ fn net_options(ctx: &Ctx<'_>, operands: &[&str], options: &[&str]) -> Printed {
                 format!("{name}: Failure: (158) Unknown resource\nadditional info from kernel:\nunknown resource\n"),
             );
         }
-        for option in options {
-            match option.trim_start_matches('-').split_once('=') {
-                Some(("allow-two-primaries", v)) if !f.set_two_primaries(ctx.host, name, v == "yes") => {
-                    let text = both_primary(DrbdVersion::V9, name, "");
-                    return Printed::fail(10, text.lines().take(2).map(|l| format!("{l}\n")).collect::<String>());
+        let node = operands.get(1).and_then(|node| node.parse().ok());
+        let mut peers = f.other_hosts(ctx.host, name);
+        peers.retain(|peer| node.is_none() || f.replica(peer, name).map(|r| r.node_id) == node);
+        for peer in &peers {
+            for option in options {
+                match option.trim_start_matches('-').split_once('=') {
+                    Some(("allow-two-primaries", v)) => {
+                        if let Err(refusal) = f.set_two_primaries_with(ctx.host, name, peer, v == "yes") {
+                            let text = net_error(refusal, DrbdVersion::V9, name, "");
+                            return Printed::fail(10, text.split("Command '").next().unwrap_or_default());
+                        }
+                    }
+                    Some(("fencing", v)) => f.set_fencing_of(ctx.host, name, peer, &Fencing::from(v)),
+                    _ => {}
                 }
-                Some(("fencing", v)) => f.set_fencing(ctx.host, name, Fencing::from(v)),
-                _ => {}
             }
         }
         Printed::ok("")
@@ -395,14 +402,15 @@ fn show9(f: &Fleet, host: &str, resource: &Resource) -> String {
             out += "        _is_standalone;\n";
         }
         out += "        net {\n";
-        if replica.options.two_primaries {
+        let net = replica.options.net(peer);
+        if net.protocol != Protocol::C {
+            out += &format!("            protocol        \t{};\n", net.protocol);
+        }
+        if net.two_primaries {
             out += "            allow-two-primaries\tyes;\n";
         }
-        if replica.options.fencing != Fencing::DontCare {
-            out += &format!(
-                "            fencing         \t{};\n",
-                replica.options.fencing
-            );
+        if net.fencing != Fencing::DontCare {
+            out += &format!("            fencing         \t{};\n", net.fencing);
         }
         out += &format!("            _name           \t\"{peer}\";\n        }}\n    }}\n");
     }
@@ -505,11 +513,12 @@ fn show_json(f: &Fleet, host: &str, resource: &Resource) -> String {
         .iter()
         .map(|(peer, link)| {
             let mut net = serde_json::Map::new();
-            if replica.options.two_primaries {
+            let options = replica.options.net(peer);
+            if options.two_primaries {
                 net.insert("allow-two-primaries".into(), Value::Bool(true));
             }
-            if replica.options.fencing != Fencing::DontCare {
-                net.insert("fencing".into(), Value::String(replica.options.fencing.to_string()));
+            if options.fencing != Fencing::DontCare {
+                net.insert("fencing".into(), Value::String(options.fencing.to_string()));
             }
             net.insert("_name".into(), Value::String(peer.clone()));
             let mut connection = serde_json::json!({

@@ -139,6 +139,7 @@ pub(super) fn apply(lab: &Lab, words: &[&str], line: &str) -> Result<(), String>
             );
             lab.with(|f| f.host_mut(host).xl = Some(version));
         }
+        _ if super::drbd::apply(lab, words)? => {}
         _ => return Err("not a line of a start".to_string()),
     }
     Ok(())

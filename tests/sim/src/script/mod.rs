@@ -1,6 +1,7 @@
 //! Plays a scenario. `tests/scenarios/README.md` describes its language.
 
 mod actions;
+mod drbd;
 mod expect;
 mod fleet;
 mod look;

@@ -1,0 +1,38 @@
+//! What an online verify has found, and how to repair it.
+
+use crate::core::advice::Advice;
+use crate::core::drbd::{Peer, Role};
+use crate::core::message::Message;
+use crate::core::names::HostName;
+use crate::core::snapshot::ReplicaSeen;
+use crate::msg;
+
+/// The blocks that differ between the disk of `host`, which shows `seen`, and that of `peer`.
+/// Which of the two disks is right, only a person can tell.
+pub fn differences(host: &HostName, seen: &ReplicaSeen, peer: &Peer) -> Option<(Message, Advice)> {
+    let name = &seen.replica.resource;
+    let kib: u64 = peer.differing_volumes().map(|(_, kib)| kib).sum();
+    if kib == 0 || !seen.replica.is_up_to_date() {
+        return None;
+    }
+    let what = msg!(
+        "{} KiB of {} are out of sync with {}, although both disks are UpToDate",
+        kib,
+        name,
+        seen.name_of(peer)
+    );
+    let command = if peer.is_named() {
+        format!(
+            "drbdadm invalidate-remote --reset-bitmap=no {name}:{}",
+            peer.name
+        )
+    } else if seen.replica.role == Role::Primary {
+        // DRBD 8 copies the marked blocks from the Primary when it connects again.
+        format!("drbdadm disconnect {name} && drbdadm connect {name}")
+    } else {
+        let start = msg!("Start the domU on the host whose disk is sound, then check again.");
+        return Some((what, Advice::Do(start)));
+    };
+    let is_sound = msg!("the disk of {} is sound", host);
+    Some((what, Advice::If(is_sound, command).on(host)))
+}

@@ -1,0 +1,62 @@
+//! The lines that describe a DRBD resource beyond the usual pair.
+
+use crate::Lab;
+use crate::model::net_options::Net;
+use crate::model::{Fleet, Replica};
+use xen_drbd::core::drbd::{Disk, Fencing, Protocol};
+
+/// False: it is no such line.
+pub(super) fn apply(lab: &Lab, words: &[&str]) -> Result<bool, String> {
+    match *words {
+        ["diskless", resource, host] => lab.with(|fleet| {
+            let replica = replica(fleet, host, resource)?;
+            replica.client = true;
+            replica.disks.fill(Disk::Diskless);
+            fleet.refresh_seen();
+            Ok::<(), String>(())
+        })?,
+        ["corrupt", resource, host, kib] => {
+            let kib = kib.parse().map_err(|_| "KiB are expected")?;
+            lab.with(|fleet| replica(fleet, host, resource).map(|replica| replica.corrupt = kib))?;
+        }
+        ["protocol", resource, protocol] => {
+            lab.configure(resource, |conf| conf.protocol = Some(protocol.into()));
+        }
+        ["protocol", resource, protocol, hosts] => {
+            connection(lab, resource, hosts, |net| {
+                net.protocol = Protocol::from(protocol)
+            })?;
+        }
+        ["fencing", resource, policy, hosts] => {
+            connection(lab, resource, hosts, |net| {
+                net.fencing = Fencing::from(policy)
+            })?;
+        }
+        ["become-primary-on", resource, hosts] => {
+            lab.configure(resource, |conf| conf.become_primary_on = Some(hosts.into()));
+        }
+        _ => return Ok(false),
+    }
+    Ok(true)
+}
+
+fn replica<'a>(
+    fleet: &'a mut Fleet,
+    host: &str,
+    resource: &str,
+) -> Result<&'a mut Replica, String> {
+    fleet
+        .replica_mut(host, resource)
+        .ok_or_else(|| "no such resource there".to_string())
+}
+
+fn connection(
+    lab: &Lab,
+    resource: &str,
+    hosts: &str,
+    change: impl Fn(&mut Net),
+) -> Result<(), String> {
+    let (a, b) = hosts.split_once(',').ok_or("HOST,HOST is expected")?;
+    lab.with(|fleet| fleet.configure_net(resource, [a, b], change));
+    Ok(())
+}
