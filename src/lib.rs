@@ -9,6 +9,7 @@ pub mod cli;
 pub mod core;
 pub mod drbd;
 pub mod failover;
+mod fleet;
 pub mod host;
 pub mod hotplug;
 pub mod messages;

@@ -4,18 +4,18 @@
 use crate::cli::xen_migrate::InitArgs;
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::fleet::NoAnswer;
 use crate::core::inventory::Scope;
 use crate::core::message::Message;
 use crate::core::migrate_tab;
 use crate::core::names::{DomuName, HostName, join};
+use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::add_lines::add_lines;
 use crate::host::context::Context;
-use crate::host::inspect::HostState;
 use crate::host::inventory;
-use crate::migration::{domu_status, session};
+use crate::migration::session;
 use crate::msg;
-use crate::peer::{PeerError, ssh};
-use crate::status::fleet::{self, HostAnswers};
+use crate::peer::ssh;
 use crate::system::To;
 
 const HEAD: &str = "# <domu>     <host>[,<host>...]  <options of xl migrate or xm migrate>\n";
@@ -23,14 +23,16 @@ const HEAD: &str = "# <domu>     <host>[,<host>...]  <options of xl migrate or x
 pub fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let (system, console) = (context.system, context.console);
     let host_state = session::host_state(context)?;
-    let mut domus = domu_status::known_domus(context, &host_state);
+    let mut domus = fleet::known_domus(context, &host_state);
     for (_, domu) in host_state.owners(system) {
         if !domus.contains(&domu) {
             domus.push(domu);
         }
     }
     domus.retain(|domu| host_state.table.faulty_line(domu).is_none());
-    let heard = hear_peers(context, &host_state)?;
+    let here = inventory::survey_of(context, host_state.clone(), &Scope::default(), None)?;
+    let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
+    let fleet = fleet::ask(system, here, &request, &[]);
     let us = host_state.host.clone();
     let host_state = host_state.for_many(system);
     let mut lines: Vec<String> = Vec::new();
@@ -42,12 +44,9 @@ pub fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
         if end.listed.is_some() || end.row.is_some() || hosts.is_empty() || is_elsewhere {
             continue;
         }
-        let home = heard.iter().find_map(|(_, answer)| {
-            let peer = answer.as_ref().ok()?;
-            let mut listed = peer.listed.iter();
-            listed
-                .any(|listed| listed.domu == *domu)
-                .then_some(&peer.host)
+        let home = fleet.inventories().into_iter().skip(1).find_map(|peer| {
+            let is_listed = peer.listed.iter().any(|listed| listed.domu == *domu);
+            is_listed.then_some(&peer.host)
         });
         if let Some(home) = home {
             let text = msg!("{} is visiting; its home is {}.", domu, home);
@@ -58,10 +57,7 @@ pub fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
         }
         let line = entry(domu, &hosts);
         // After a failover, a second home here would keep the domU from going back.
-        let is_silent = |host: &&HostName| {
-            let mut heard = heard.iter().filter(|(asked, _)| asked.same_host(host));
-            heard.any(|(_, answer)| answer.as_ref().is_err_and(PeerError::is_silence))
-        };
+        let is_silent = |host: &&HostName| fleet.no_answer(host).is_some_and(NoAnswer::is_silence);
         if let Some(host) = hosts.iter().find(is_silent) {
             let text = msg!(
                 "{}: {} is unreachable, and may be its home. If its home is here, add: {}",
@@ -104,15 +100,6 @@ pub fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let steps: Vec<Advice> = setup.chain([check]).collect();
     console.advise(To::Err, &msg!("Next:"), &steps, 2);
     Ok(Exit::Done)
-}
-
-/// The answers of the peers, with their tables; none without a migration key.
-fn hear_peers(context: Context<'_>, host_state: &HostState) -> CommandResult<HostAnswers> {
-    if !ssh::has_key(context.system, &host_state.host) {
-        return Ok(vec![]);
-    }
-    let here = inventory::survey_of(context, host_state.clone(), &Scope::default(), None)?;
-    fleet::hear_all(context, &here, None)
 }
 
 fn entry(domu: &DomuName, hosts: &[HostName]) -> String {

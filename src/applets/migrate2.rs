@@ -16,6 +16,7 @@ use crate::core::migration::{arrival, authorize::permit};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::{self, BadRequest, REFUSAL, RequestKind};
 use crate::core::snapshot::DomuSnapshot;
+use crate::fleet;
 use crate::host::actions::{self, Cause};
 use crate::host::context::Context;
 use crate::host::domu_lock::receive_lock_name;
@@ -26,7 +27,6 @@ use crate::host::{
 use crate::migration::{self, receive, recover};
 use crate::msg;
 use crate::peer::{Answer, Pong};
-use crate::status::survey;
 use crate::system::console::Redirected;
 use crate::system::{Call, Console, System, To};
 use std::time::Duration;
@@ -106,7 +106,7 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
             Answer::Details(details::answer(system, &inquiry, peer))
         }
         (RequestKind::Survey(scope), Some(peer)) => {
-            Answer::Survey(Box::new(survey::survey(context, &scope, Some(peer))?))
+            Answer::Survey(Box::new(fleet::survey(context, &scope, Some(peer))?))
         }
         (RequestKind::Hear { hosts }, Some(_)) => Answer::Heard(reachability::heard(
             system,

@@ -5,13 +5,13 @@
 
 use crate::core::autostart::history::History;
 use crate::core::exit::CommandResult;
-use crate::core::names::join;
+use crate::core::fleet::{Domu, DomuState, DrbdHealth};
+use crate::core::names::{DomuName, join};
 use crate::core::status_file::{MigrationState, Moment, StatusFile};
-use crate::core::status_line::StatusLine;
+use crate::fleet::LocalStatus;
 use crate::host::context::Context;
 use crate::host::last_migration::{self, Took};
-use crate::host::{autostart_files, hostname, status_file};
-use crate::migration::{domu_status, session};
+use crate::host::{autostart_files, hostname, inspect, status_file};
 use crate::system::{Holder, HolderState, To};
 
 /// Prints the metrics. The exit code is always 0, because alerts are the job of Prometheus.
@@ -32,11 +32,34 @@ pub fn print(context: Context<'_>) -> CommandResult<i32> {
 }
 
 /// The lines of `xen-migrate status`.
-fn domus(context: Context<'_>) -> Option<Vec<StatusLine>> {
-    let host_state = session::host_state(context).ok()?.for_many(context.system);
-    let known = domu_status::known_domus(context, &host_state);
-    let look = |domu| Some(domu_status::look(context, &host_state, domu).ok()?.line);
-    known.iter().map(look).collect()
+fn domus(context: Context<'_>) -> Option<Vec<DomuLabels>> {
+    let host_state = inspect::host_state(context.system, context.toolstack).ok()?;
+    let status = LocalStatus::of(context, host_state, &[]).ok()?;
+    Some(status.domus().iter().map(DomuLabels::of).collect())
+}
+
+struct DomuLabels {
+    domu: DomuName,
+    state: DomuState,
+    drbd: DrbdHealth,
+}
+
+impl DomuLabels {
+    fn of(domu: &Domu<'_>) -> DomuLabels {
+        DomuLabels {
+            domu: domu.name.clone(),
+            state: domu.state(),
+            drbd: domu.drbd_health(),
+        }
+    }
+
+    fn text(&self) -> String {
+        labels(&[
+            ("domu", self.domu.as_str()),
+            ("state", self.state.label()),
+            ("drbd", self.drbd.label()),
+        ])
+    }
 }
 
 struct MetricsInput {
@@ -47,7 +70,7 @@ struct MetricsInput {
     status_file: Option<StatusFile>,
     took: Option<Took>,
     /// `None` if Xen does not answer.
-    domus: Option<Vec<StatusLine>>,
+    domus: Option<Vec<DomuLabels>>,
     now: Moment,
 }
 
@@ -96,19 +119,10 @@ impl MetricsInput {
             "Whether Xen has answered.",
             u64::from(self.domus.is_some()),
         );
-        // Without the percentage of a resync: each new label value would begin a new time series.
-        let domu = |line: &StatusLine| {
-            let (state, drbd) = (line.state.text.english(), line.drbd.text.english());
-            let domu = line.domu.as_str();
-            (
-                labels(&[("domu", domu), ("state", &state), ("drbd", &drbd)]),
-                1,
-            )
-        };
         output.metric(
             "xen_drbd_domu",
             "The words of xen-migrate status for each domU; always 1.",
-            self.domus.iter().flatten().map(domu),
+            self.domus.iter().flatten().map(|domu| (domu.text(), 1)),
         );
         output.0
     }
@@ -271,7 +285,7 @@ mod tests {
                 ..StatusFile::default()
             }),
             took: Some(took),
-            domus: Some(vec![StatusLine::of(&pair().0)]),
+            domus: Some(vec![DomuLabels::of(&Domu::of(&pair().0))]),
             now: Moment(400),
         }
     }

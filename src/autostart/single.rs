@@ -12,10 +12,10 @@ use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::status_file::Moment;
+use crate::fleet;
 use crate::host::autostart_files::{self, PlannedStart};
 use crate::host::context::Context;
 use crate::host::inspect::{self, HostState};
-use crate::migration::domu_status;
 use crate::msg;
 use crate::system::{SleepEnd, To};
 use crate::xen::ConfigError;
@@ -68,7 +68,7 @@ pub(crate) fn find_config(
     let system = context.system;
     let Some(config) = host_state.config(system, domu).0 else {
         if !host_state.knows(system, domu) {
-            return Err(domu_status::not_found(context, host_state, domu));
+            return Err(fleet::not_found(context, host_state, domu));
         }
         let find = Advice::See(format!("xen-migrate where {domu}"));
         let why = msg!("no config for it on this host");

@@ -2,15 +2,16 @@
 
 use crate::autostart::peers::Peers;
 use crate::autostart::round;
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, Note};
 use crate::core::autostart::Decision;
 use crate::core::autostart::history::{DomuHistory, History, HistoryEntry, LookResult};
 use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::fleet::DomuState;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, join};
 use crate::core::status_file::Moment;
-use crate::core::status_notes::Note;
 use crate::core::table_cell::{Color, TableCell};
+use crate::fleet::LocalStatus;
 use crate::host::autostart_files::{self, FOLDER};
 use crate::host::conflicts::Foreign;
 use crate::host::context::Context;
@@ -31,8 +32,7 @@ pub fn status(context: Context<'_>, as_json: bool, colors: bool) -> CommandResul
     let mut input = StatusInput::look(system);
     let foreign = Foreign::look(system);
     if !as_json {
-        let is_watched = input.daemon.is_some() || input.round.is_some();
-        input.changed = changed(context, &input.history, is_watched);
+        input.changed = changes(context, &input).unwrap_or_default();
     }
     let (code, text, fix) = input.daemon_state(context);
     if as_json {
@@ -78,70 +78,91 @@ fn remark(context: Context<'_>, about: &str, note: &Note) {
     console.advise(To::Err, &what, note.advice.as_slice(), about.len() + 2);
 }
 
-/// What is decided now about the domUs that nobody checks any more, if that is something else than
-/// at their last check: such a domU was migrated, shut down or started since. By config file.
-/// `is_watched`: the daemon is running, and checks those that wait.
-fn changed(
-    context: Context<'_>,
-    history: &History,
-    is_watched: bool,
-) -> BTreeMap<String, Decision> {
-    let system = context.system;
+/// A domU that nobody checks any more, and that was migrated, shut down or started since its last
+/// check.
+struct Change {
+    decision: Decision,
+    /// As in `xen-migrate status`.
+    state: DomuState,
+}
+
+/// By config file. Those that wait are left out while the daemon checks them.
+fn changes(context: Context<'_>, input: &StatusInput) -> Option<BTreeMap<String, Change>> {
+    let (system, history) = (context.system, &input.history);
     if history.domus.is_empty() {
-        return BTreeMap::new();
+        return None;
     }
-    let Ok(host_state) = inspect::host_state(system, context.toolstack) else {
-        return BTreeMap::new();
-    };
-    let configs = autostart_files::configs(system, &host_state).unwrap_or_default();
+    let is_watched = input.daemon.is_some() || input.round.is_some();
+    let host_state = inspect::host_state(system, context.toolstack).ok()?;
     let mut peers = Peers::default();
-    let configs = configs.into_iter().filter_map(|(file, planned)| {
-        let last = history.last(&file);
-        let last = last.filter(|last| last.is_final() || !is_watched)?;
-        let planned = planned.ok()?;
+    let (mut names, mut decisions) = (Vec::new(), Vec::new());
+    for (file, planned) in autostart_files::configs(system, &host_state).ok()? {
+        let (Some(last), Ok(planned)) = (history.last(&file), planned) else {
+            continue;
+        };
+        if is_watched && !last.is_final() {
+            continue;
+        }
         let worker = round::worker(system, &planned.domu);
         let mut now = round::decision(&host_state, &planned, history, worker);
         // Only the other hosts can tell whether the config still names the wrong disks.
         if let (LookResult::Decided(Decision::Fault(_)), Decision::Claim(_)) = (&last.outcome, &now)
+            && let Some(objection) = peers.objection(system, &host_state, &planned)
         {
-            now = peers
-                .objection(system, &host_state, &planned)
-                .unwrap_or(now);
+            now = objection;
         }
-        let is_here = matches!(&now, Decision::Exists(seen) if seen.well);
-        let was_started = matches!(last.outcome, LookResult::Started(_) | LookResult::Forced(_));
-        let is_same = match last.is_final() {
-            true => {
-                is_here && was_started
-                    || LookResult::Decided(now.clone()).state() == last.outcome.state()
-            }
-            false => LookResult::Decided(now.clone()) == last.outcome,
-        };
-        (!is_same).then_some((file, now))
-    });
-    configs.collect()
+        if !still_holds(last, &now) {
+            names.push(planned.domu);
+            decisions.push((file, now));
+        }
+    }
+    if names.is_empty() {
+        return None;
+    }
+    let status = LocalStatus::of(context, host_state, &names).ok()?;
+    let mut changes = BTreeMap::new();
+    for ((file, decision), domu) in decisions.into_iter().zip(status.domus()) {
+        let state = domu.state();
+        changes.insert(file, Change { decision, state });
+    }
+    Some(changes)
 }
 
-/// The state and the reason of a domU that has changed since its last check.
-fn now_in_words(now: &Decision) -> (TableCell, Message) {
-    match now {
-        Decision::Claim(_) => (Color::Yellow.cell(msg!("stopped")), Message::default()),
-        Decision::Wait(why) => (Color::Yellow.cell(msg!("not here")), why.clone()),
-        now => {
-            let now = LookResult::Decided(now.clone());
-            let reason = match now.runs_here() {
-                true => Message::default(),
-                false => now.evidence().clone(),
-            };
-            (now.state(), reason)
+fn still_holds(last: &HistoryEntry, now: &Decision) -> bool {
+    let decided = LookResult::Decided(now.clone());
+    match (&last.outcome, now) {
+        (LookResult::Started(_) | LookResult::Forced(_), Decision::Exists(seen)) => seen.well,
+        // Their evidence names the host that has the domU.
+        (outcome, Decision::Ignored(_) | Decision::Migrated(_)) => *outcome == decided,
+        (outcome, _) if last.is_final() => outcome.state() == decided.state(),
+        (outcome, _) => *outcome == decided,
+    }
+}
+
+impl Change {
+    /// The columns STATE and REASON.
+    fn in_words(&self) -> (TableCell, Message) {
+        match (&self.decision, &self.state) {
+            (Decision::Claim(_), state) => (state.cell(), Message::default()),
+            (Decision::Wait(why), DomuState::Unknown) => {
+                (Color::Yellow.cell(msg!("not here")), why.clone())
+            }
+            (Decision::Wait(why), state) => (state.cell(), why.clone()),
+            (decision, _) => {
+                let now = LookResult::Decided(decision.clone());
+                if now.runs_here() {
+                    (now.state(), Message::default())
+                } else {
+                    (now.state(), now.evidence().clone())
+                }
+            }
         }
     }
 }
 
 struct StatusInput {
     history: History,
-    /// See [`changed`].
-    changed: BTreeMap<String, Decision>,
+    changed: BTreeMap<String, Change>,
     daemon: Option<Holder>,
     /// The process that holds the lock for a round.
     round: Option<Holder>,
@@ -221,9 +242,9 @@ impl StatusInput {
                 continue;
             };
             let name = domu.name(file);
-            if let Some(now) = self.changed.get(file) {
-                let (state, reason) = now_in_words(now);
-                if matches!(now, Decision::Claim(_)) {
+            if let Some(change) = self.changed.get(file) {
+                let (state, reason) = change.in_words();
+                if matches!(change.decision, Decision::Claim(_)) {
                     let command = format!("xen-drbd-auto start {name}");
                     let start = Advice::If(msg!("{} should run", name), command);
                     advice.push(start.to_message().english());
@@ -248,10 +269,15 @@ impl StatusInput {
             if !matches!(last.outcome, LookResult::Decided(Decision::Fault(_))) {
                 advice.extend(lines.map(|line| line.trim().to_string()));
             }
+            // Two starts in a row share an entry.
+            let since = match last.outcome {
+                LookResult::Started(_) | LookResult::Forced(_) => last.until,
+                _ => last.since,
+            };
             rows.push(vec![
                 TableCell::plain(name),
                 last.outcome.state(),
-                TableCell::plain(context.console.time(last.since)),
+                TableCell::plain(context.console.time(since)),
                 TableCell::plain(reason.unwrap_or_default()),
             ]);
         }
@@ -321,11 +347,13 @@ impl StatusInput {
     }
 
     fn finished(&self) -> Message {
-        let is_well = |file: &String, domu: &DomuHistory| match self.changed.get(file) {
-            Some(Decision::Claim(_) | Decision::Wait(_)) => true,
-            Some(now) => now.parts().1,
-            None => domu.entries.last().is_none_or(|e| e.outcome.is_well()),
-        };
+        let is_well =
+            |file: &String, domu: &DomuHistory| match self.changed.get(file).map(|it| &it.decision)
+            {
+                Some(Decision::Claim(_) | Decision::Wait(_)) => true,
+                Some(now) => now.parts().1,
+                None => domu.entries.last().is_none_or(|e| e.outcome.is_well()),
+            };
         let domus = self.history.domus.iter();
         let domus = domus.filter(|(file, domu)| !is_well(file, domu));
         let domus = join(domus.map(|(file, domu)| domu.name(file)), ", ");

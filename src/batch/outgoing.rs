@@ -15,11 +15,12 @@ use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::names::{DomuName, HostName, join};
 use crate::core::snapshot::{DomuSnapshot, resources_of};
 use crate::core::status_file::MigrationState;
+use crate::fleet;
 use crate::host::context::Context;
 use crate::host::details::Inquiries;
 use crate::host::inspect::LookError;
 use crate::host::{self, conflicts, hostname};
-use crate::migration::{self, domu_status, migrate, session};
+use crate::migration::{self, migrate, session};
 use crate::msg;
 use crate::peer::ssh;
 
@@ -44,7 +45,7 @@ pub(super) fn one(context: Context<'_>, domu: &DomuName, args: &Migrate) -> Comm
     let run = Run::new(context, &request, here);
     let (hosts, options) = run.route(domu, args.to.as_ref()).map_err(|o| {
         match run.here.knows(context.system, domu) {
-            false => domu_status::not_found(context, &run.here, domu),
+            false => fleet::not_found(context, &run.here, domu),
             true => Failure::new(Exit::Usage, msg!("{}.", o.seen)).advise(o.advice),
         }
     })?;

@@ -3,129 +3,169 @@
 use crate::batch;
 use crate::cli::migrate::Reverse;
 use crate::cli::xen_migrate::RebalanceArgs;
-use crate::core::advice::Advice;
+use crate::core::advice::Note;
+use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::inventory::Inventory;
-use crate::core::locate::{DomuLine, HostLine};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
-use crate::core::status_notes::NoteKind;
+use crate::core::fleet::{Domu, Location, Problem, Reach};
+use crate::core::migration::{Migration, precheck};
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::Moment;
+use crate::fleet;
 use crate::host::conflicts::ClusterDomus;
 use crate::host::context::Context;
+use crate::host::inspect::Purpose;
 use crate::migration::{recover, session, verbosity};
 use crate::msg;
 use crate::peer::RemoteHost;
-use crate::status::fleet;
 use crate::system::To;
 use crate::system::console::Redirected;
 use std::cell::RefCell;
+
+/// A domU that runs on another host than its home.
+struct Visitor {
+    domu: DomuName,
+    host: HostName,
+    home: HostName,
+}
 
 pub fn run(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
     verbosity::with(context, args.verbosity, &|context| rebalance(context, args))
 }
 
 fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
-    let (here, fleet) = fleet::look(context, &[])?;
-    let mut silent = fleet.hosts.clone();
-    silent.retain(|host| !host.answered);
-    silent.iter().for_each(|host| tell_silent(context, host));
-    let mut ends: Vec<Exit> = silent.iter().map(|_| Exit::Unreachable).collect();
+    let fleet = fleet::ask_all(context, &[])?;
+    let us = &fleet.here.host;
+    let mut exits: Vec<Exit> = Vec::new();
+    for (host, no_answer) in fleet.missing() {
+        let text = msg!("{}: {}", host, no_answer.in_words());
+        let advice = no_answer.advice.as_slice();
+        context.console.advise(To::Err, &text, advice, 2);
+        exits.push(Exit::Unreachable);
+    }
     let cluster = ClusterDomus::read(context.system);
-    let mut visitors: Vec<(DomuName, HostName)> = Vec::new();
-    for line in &fleet.domus {
-        let runs_twice = line.state == "twice";
-        for note in &line.notes {
-            if runs_twice || matches!(note.kind, NoteKind::ToRecover | NoteKind::TwoHomes) {
-                session::tell_note(context, &line.domu, note);
-            }
+    let mut visitors: Vec<Visitor> = Vec::new();
+    for domu in fleet.domus() {
+        let obstacles = obstacles(context, &domu, us);
+        if obstacles.is_empty() && !args.except.contains(&domu.name) {
+            visitors.extend(visitor(context, &cluster, &domu));
         }
-        let has = |kind| line.notes.iter().any(|note| note.kind == kind);
-        if runs_twice || has(NoteKind::TwoHomes) {
-            ends.push(Exit::Undecided);
-        }
-        // `reverse` would refuse it.
-        if has(NoteKind::ToRecover) {
-            ends.push(Exit::Refused);
-        } else if !args.except.contains(&line.domu) {
-            visitors.extend(visitor(context, &cluster, &silent, line));
-        }
+        exits.extend(obstacles);
     }
     if visitors.is_empty() {
         let is_open = |exit: &Exit| matches!(exit, Exit::Undecided | Exit::Refused);
-        if !ends.iter().any(is_open) {
+        if !exits.iter().any(is_open) {
             context.out(msg!("Nothing to migrate."));
         }
-        return Ok(recover::of_several(&ends));
+        return Ok(recover::of_several(&exits));
     }
     if args.dry_run {
+        for visitor in &visitors {
+            exits.push(forecast(context, us, visitor).unwrap_or_else(|failure| {
+                context.err(msg!("{}: {}", visitor.domu, failure.text));
+                failure.exit
+            }));
+        }
         context.out(msg!("No changes made (dry run)."));
-        return Ok(recover::of_several(&ends));
+        return Ok(recover::of_several(&exits));
     }
     if !args.yes {
         context.confirm(&msg!("Migrate them? [y/N]"))?;
     }
-    for (domu, home) in &visitors {
+    for Visitor { domu, home, .. } in &visitors {
         if context.stopping() {
-            ends.push(Exit::Failed);
+            exits.push(Exit::Failed);
             break;
         }
-        ends.push(
-            bring_home(context, &here, domu, home).unwrap_or_else(|failure| {
+        exits.push(
+            bring_home(context, us, domu, home).unwrap_or_else(|failure| {
                 context.err(msg!("{}: {}", domu, failure.text));
                 failure.exit
             }),
         );
     }
-    Ok(recover::of_several(&ends))
+    Ok(recover::of_several(&exits))
 }
 
-fn tell_silent(context: Context<'_>, host: &HostLine) {
-    let (why, advice) = match &host.no_answer {
-        Some(none) => (none.in_words(), none.advice.as_slice()),
-        None => (
-            Message::plain(host.why.clone().unwrap_or_default()),
-            &[][..],
-        ),
-    };
-    let text = msg!("{}: {}", host.host, why);
-    context.console.advise(To::Err, &text, advice, 2);
+/// Prints the problems for which `reverse` would refuse the domU, and returns their exit codes.
+fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> {
+    let mut exits = Vec::new();
+    for found in domu.problems() {
+        let problem = &found.problem;
+        if problem.is_running_twice() || matches!(problem, Problem::TwoHomes(..)) {
+            exits.push(Exit::Undecided);
+        } else if problem.is_for_recover() {
+            exits.push(Exit::Refused);
+        } else {
+            continue;
+        }
+        session::tell_note(context, &domu.name, &found.note(us));
+    }
+    exits
 }
 
-/// Prints where a domU will migrate, if it runs on another host than its home and can migrate there.
-/// `silent`: the hosts that did not answer.
-fn visitor(
-    context: Context<'_>,
-    cluster: &ClusterDomus,
-    silent: &[HostLine],
-    line: &DomuLine,
-) -> Option<(DomuName, HostName)> {
-    let answers = |name: &HostName| !silent.iter().any(|host| host.host.same_host(name));
-    let home = line.home.as_ref().filter(|home| answers(home))?;
-    let is_away = match &line.host {
-        Some(host) => !home.same_host(host) && answers(host),
-        None => silent.is_empty(),
+/// Prints where a domU will migrate, if it runs on another host than its home and both answer.
+fn visitor(context: Context<'_>, cluster: &ClusterDomus, domu: &Domu<'_>) -> Option<Visitor> {
+    let Location::On(host, domain) = domu.location else {
+        return None;
     };
-    // "unseen": it runs on a host that was not asked.
-    if !is_away || !matches!(line.state, "running" | "unseen") {
+    let home = domu.home()?;
+    if !domain.state.executes() || home.same_host(host) || domu.reach(home) != Reach::Answered {
         return None;
     }
-    if let Some((why, advice)) = cluster.refusal(&line.domu) {
+    if let Some((why, advice)) = cluster.refusal(&domu.name) {
         context.console.advise(To::Out, &why, &[advice], 2);
         return None;
     }
-    let host = line.host.as_ref().map_or("elsewhere", HostName::as_str);
-    context.out(msg!("{}: {} -> {}", line.domu, host, home));
-    Some((line.domu.clone(), home.clone()))
+    context.out(msg!("{}: {} -> {}", domu.name, host, home));
+    Some(Visitor {
+        domu: domu.name.clone(),
+        host: host.clone(),
+        home: home.clone(),
+    })
+}
+
+/// Makes the checks that the migration would make.
+fn forecast(context: Context<'_>, us: &HostName, visitor: &Visitor) -> CommandResult {
+    let Visitor { domu, host, home } = visitor;
+    let system = context.system;
+    let look = |host: &HostName, known: &[ResourceName]| -> CommandResult<DomuSnapshot> {
+        if host.same_host(us) {
+            let host_state = session::host_state(context)?;
+            return Ok(host_state.snapshot_for(system, domu, known, Purpose::General)?);
+        }
+        Ok(RemoteHost::new(system, us, host).look(domu, known)?)
+    };
+    let source = look(host, &[])?;
+    let target = look(home, &Vec::from_iter(source.resources().cloned()))?;
+    let migration = Migration {
+        home: Some(home.clone()),
+        ..Migration::to(home, Moment::from(system.now()))
+    };
+    let mut objections = precheck::objections(&source, Some(&target), &migration, &[]);
+    objections.extend(precheck::would_not_send(&source, home));
+    for objection in &objections {
+        let note = Note::new(
+            objection.seen.clone(),
+            [objection.advice.clone().on(host).read_on(us)],
+        );
+        session::tell_note(context, domu, &note);
+    }
+    Ok(if objections.is_empty() {
+        Exit::Done
+    } else {
+        Exit::Refused
+    })
 }
 
 /// Migrates a domU to its home. If that is another host, that host runs `xen-migrate reverse`.
 fn bring_home(
     context: Context<'_>,
-    here: &Inventory,
+    us: &HostName,
     domu: &DomuName,
     home: &HostName,
 ) -> CommandResult {
-    if home.same_host(&here.host) {
+    if home.same_host(us) {
         return batch::reverse(context, &Reverse::one(domu));
     }
     let said: RefCell<Vec<String>> = RefCell::default();
@@ -134,18 +174,19 @@ fn bring_home(
         _ => said.borrow_mut().push(line.to_string()),
     };
     let console = Redirected::new(context.console, &say);
-    match RemoteHost::new(context.system, &here.host, home).reverse(&console, domu) {
+    match RemoteHost::new(context.system, us, home).reverse(&console, domu) {
         Ok(code) => {
             let to = if code == 0 { To::Out } else { To::Err };
             let said = said.borrow();
-            said.iter().for_each(|line| context.console.say(to, line));
+            for line in said.iter() {
+                context.console.say(to, line);
+            }
             Ok(Exit::of_code(code))
         }
         // An older version, which does not know this request.
         Err(error) if error.is_unknown_request() => {
             let text = msg!("{} has an older xen-migrate.", home);
-            let command = format!("xen-migrate reverse {domu}");
-            Err(Failure::new(Exit::Refused, text).advise(Advice::Fix(command).on(home)))
+            Err(Failure::new(Exit::Refused, text).advise(OwnCommand::Reverse(domu).fix().on(home)))
         }
         Err(error) => Err(error.into()),
     }

@@ -8,8 +8,9 @@ use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::exit::Failure;
 use crate::core::names::DomuName;
 use crate::core::status_file::{MigrationState, StatusRow};
+use crate::fleet;
 use crate::host::inspect::LookError;
-use crate::migration::{domu_status, migrate};
+use crate::migration::migrate;
 use crate::msg;
 
 pub(super) enum BatchRequest<'a> {
@@ -112,7 +113,7 @@ impl Run<'_> {
                 {
                     migrate::no_entry(context.system, &self.here, known)
                 }
-                _ => domu_status::not_found(context, &self.here, domu),
+                _ => fleet::not_found(context, &self.here, domu),
             });
         }
         let selected = self.selected();

@@ -1,7 +1,9 @@
 //! What the user can do about a problem, printed on a line of its own.
 
+use crate::core::command::OwnCommand;
 use crate::core::message::{Message, ToMessage};
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::xen::Toolstack;
 use crate::msg;
 use serde::{Serialize, Serializer};
 
@@ -24,7 +26,33 @@ pub enum Advice {
 
 impl Advice {
     pub fn recover(domu: &DomuName) -> Advice {
-        Advice::Fix(format!("xen-migrate recover {domu}"))
+        OwnCommand::Recover(domu).fix()
+    }
+
+    pub fn failover_if_dead(host: impl ToMessage, domu: &DomuName) -> Advice {
+        OwnCommand::failover(domu).when(msg!("{} is dead", host))
+    }
+
+    /// For a domU that was migrated to `host`, and runs nowhere. `xen-drbd-auto start` would not
+    /// correct the state files.
+    pub fn start_after_stop_on(host: &HostName, domu: &DomuName) -> Advice {
+        let command = OwnCommand::Failover {
+            domu,
+            dead: &[],
+            reason: Some(&format!("'stopped on {host}'")),
+        };
+        command.when(msg!("{} should run", domu))
+    }
+
+    /// For a domU whose disk is Secondary below it. Promoting the disk does not attach it again.
+    pub fn restart_with_disks(toolstack: Toolstack, domu: &DomuName) -> Advice {
+        let command = format!("{toolstack} destroy {domu}; {}", OwnCommand::Start(domu));
+        Advice::If(msg!("its memory need not be examined"), command)
+    }
+
+    pub fn replace_disk(name: &ResourceName) -> Advice {
+        let command = format!("drbdadm create-md {name} && drbdadm attach {name}");
+        Advice::If(msg!("the disk has been replaced"), command)
     }
 
     pub fn command(&self) -> Option<&str> {
@@ -92,6 +120,31 @@ impl ToMessage for Advice {
 impl Serialize for Advice {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.to_message().serialize(serializer)
+    }
+}
+
+/// Something that a person should know, and what to do about it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Note {
+    pub what: Message,
+    pub advice: Vec<Advice>,
+}
+
+impl Note {
+    pub fn new(what: Message, advice: impl IntoIterator<Item = Advice>) -> Note {
+        Note {
+            what,
+            advice: advice.into_iter().collect(),
+        }
+    }
+}
+
+/// In one line, for JSON.
+impl Serialize for Note {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let advice = self.advice.iter().map(Advice::to_message);
+        let parts = [self.what.clone()].into_iter().chain(advice);
+        Message::join(parts, "; ").serialize(serializer)
     }
 }
 

@@ -2,9 +2,10 @@
 //!
 //! It is sent as one answer, so that one ssh connection to each peer is enough for all domUs.
 
-use crate::core::drbd::{DrbdVersion, Replica};
+use crate::core::drbd::{Configured, DrbdVersion, Replica};
+use crate::core::fleet::hosts_to_follow;
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::{Moment, StatusRow};
 use crate::core::xen::{Domain, Toolstack};
@@ -67,9 +68,12 @@ pub struct Inventory {
     /// The other problems that `status` finds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<HostProblem>,
-    /// The other hosts that drbd.conf has for each resource.
-    #[serde(skip)]
-    pub partners: Vec<Vec<HostName>>,
+    /// drbd.conf, which tells the host of each DRBD peer. Older releases do not send it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub configured: Vec<Configured>,
+    /// The other hosts of the table, the state file and drbd.conf, whichever domUs were asked for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub peers: Vec<HostName>,
     /// `in maintenance until …`: no domU is migrated to this host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<String>,
@@ -194,17 +198,31 @@ impl Inventory {
 
     /// This host, and all that its table, its state file and DRBD name.
     pub fn known_hosts(&self) -> Vec<HostName> {
-        let rows = self.rows.iter();
-        let in_rows = rows.flat_map(|row| [Some(&row.host), row.home.as_ref(), row.from.as_ref()]);
+        let mut hosts = vec![self.host.clone()];
+        // Older releases do not send `peers`.
         let listed = self.listed.iter().flat_map(|listed| &listed.hosts);
-        let peers = self.replicas.iter().flat_map(|replica| &replica.peers);
-        let peers = peers.filter(|peer| peer.is_named()).map(|peer| &peer.name);
-        let unshown = self.unshown.iter().filter_map(|(_, host)| host.as_ref());
-        let of_drbd = peers.chain(unshown).filter_map(|name| name.parse().ok());
-        let partners = self.partners.iter().flatten();
-        let named = listed.chain(partners).chain(in_rows.flatten());
-        let all = [&self.host].into_iter().chain(named).cloned();
-        unique(all.chain(of_drbd))
+        for host in self.peers.iter().chain(listed) {
+            add_host(&mut hosts, host);
+        }
+        for host in &hosts_to_follow(self) {
+            add_host(&mut hosts, host);
+        }
+        hosts
+    }
+
+    /// With another answer of the same host, about other domUs.
+    pub fn joined_with(mut self, more: Inventory) -> Inventory {
+        self.rows.extend(more.rows);
+        self.configs.extend(more.configs);
+        self.listed.extend(more.listed);
+        self.domains.extend(more.domains);
+        self.replicas.extend(more.replicas);
+        self.configured.extend(more.configured);
+        if let (Some(health), Some(more)) = (&mut self.health, more.health) {
+            health.ends.extend(more.ends);
+            health.resources.extend(more.resources);
+        }
+        self
     }
 }
 

@@ -126,6 +126,17 @@ impl HostName {
     }
 }
 
+pub fn has_host(hosts: &[HostName], host: &HostName) -> bool {
+    hosts.iter().any(|other| other.same_host(host))
+}
+
+/// Appends a host, unless the list has it under this name or another.
+pub fn add_host(hosts: &mut Vec<HostName>, host: &HostName) {
+    if !has_host(hosts, host) {
+        hosts.push(host.clone());
+    }
+}
+
 /// `r0, r1`.
 pub fn join<T: fmt::Display>(names: impl IntoIterator<Item = T>, between: &str) -> String {
     let names: Vec<String> = names.into_iter().map(|name| name.to_string()).collect();

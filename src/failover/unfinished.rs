@@ -3,8 +3,8 @@
 //! leaves a suspended copy, whose memory is older than the disks if the domU has run on the target.
 
 use crate::core::exit::{CommandResult, failed};
+use crate::core::fleet::is_left_over;
 use crate::core::names::DomuName;
-use crate::core::orphans::is_left_over;
 use crate::core::snapshot::copy_name;
 use crate::core::xen::Domain;
 use crate::host::actions;

@@ -3,11 +3,10 @@
 //!
 //! They are found by their files, so that a host without them runs no program for it.
 
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, Note};
 use crate::core::exit::{Exit, Failure};
 use crate::core::message::Message;
 use crate::core::names::DomuName;
-use crate::core::status_notes::Note;
 use crate::host::autostart_files;
 use crate::host::cib::{self, PacemakerResource};
 use crate::host::cluster_status;
@@ -263,7 +262,7 @@ fn drbd_waits(system: &dyn System) -> bool {
 }
 
 fn fix(what: Message, command: &str) -> Note {
-    Note::problem(what, Some(Advice::Fix(command.to_string())))
+    Note::new(what, Some(Advice::Fix(command.to_string())))
 }
 
 /// The services that bring up DRBD resources at boot, by the beginning of their names.

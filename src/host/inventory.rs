@@ -1,10 +1,9 @@
-//! Looks at all domUs of this host, as an [`Inventory`], and asks other hosts for theirs, with one
-//! ssh to each host.
+//! Looks at all domUs of this host, as an [`Inventory`].
 
 use crate::core::drbd::{Configured, Peer, Replica, Role};
 use crate::core::inventory::*;
 use crate::core::migrate_tab::TableEntry;
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::snapshot::{DomuSnapshot, PROTOCOL};
 use crate::core::status_file::{Moment, StatusFile};
 use crate::host::context::Context;
@@ -13,6 +12,7 @@ use crate::host::inspect::{self, HostState, LookError};
 use crate::host::{autostart_files, health, maintenance};
 use crate::peer::{self, Meant, PeerError, RemoteHost};
 use crate::system::System;
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// How many hosts are asked at the same time.
 pub(crate) const AT_ONCE: usize = 64;
@@ -51,6 +51,7 @@ pub fn survey_of(
             || configs.iter().any(|c| c.resources.contains(name))
             || scope.domus.iter().any(|(_, known)| known.contains(name))
     };
+    let peers = peers(&host_state);
     let HostState {
         mut domains,
         mut drbd,
@@ -58,20 +59,22 @@ pub fn survey_of(
         mut status_file,
         ..
     } = host_state;
-    let (working, receiving) = locked_domus(system, &status_file);
+    let (working, receiving) = locked_domus(system, &status_file, &configs);
     domains.retain(|d| d.id != 0 && is_ours(&d.name));
     drbd.replicas.retain(|r| mine(&r.resource));
     drbd.files.resources.retain(|file| mine(&file.resource));
     status_file.rows.retain(|row| asked(&row.domu));
     table.entries.retain(|entry| asked(&entry.domu));
     let history = autostart_files::try_history(system).unwrap_or_default();
-    let waits = |domu: &&DomuName| {
-        let mut waiting = history.waiting();
-        waiting.any(|(_, waits)| waits.domu.as_deref() == Some(domu.as_str()))
-    };
-    let waiting = configs.iter().map(|config| &config.domu);
-    let waiting = waiting.filter(waits).cloned().collect();
-    let partners = |file: &Configured| file.hosts().filter_map(|name| name.parse().ok()).collect();
+    let awaited: HashSet<&str> = history
+        .waiting()
+        .filter_map(|(_, waits)| waits.domu.as_deref())
+        .collect();
+    let waiting = configs
+        .iter()
+        .filter(|config| awaited.contains(config.domu.as_str()))
+        .map(|config| config.domu.clone())
+        .collect();
     let listed = |entry: TableEntry| Listed {
         domu: entry.domu,
         hosts: entry.hosts,
@@ -82,8 +85,9 @@ pub fn survey_of(
         waiting,
         ends: vec![],
         problems: vec![],
-        partners: drbd.files.resources.iter().map(partners).collect(),
+        peers,
         unshown: unshown(&drbd.files.resources, &drbd.replicas),
+        configured: drbd.files.resources,
         protocol: PROTOCOL,
         version: env!("CARGO_PKG_VERSION").to_string(),
         toolstack: host_state.toolstack,
@@ -100,31 +104,57 @@ pub fn survey_of(
     })
 }
 
-/// The domUs with a migration that a process works on, and those of them that are being received.
-fn locked_domus(system: &dyn System, status_file: &StatusFile) -> (Vec<DomuName>, Vec<DomuName>) {
+/// The domUs that a process works on, and those of them that are only being received.
+fn locked_domus(
+    system: &dyn System,
+    status_file: &StatusFile,
+    configs: &[Config],
+) -> (Vec<DomuName>, Vec<DomuName>) {
+    let recorded = status_file.rows.iter().map(|row| &row.domu);
+    let domus: BTreeSet<&DomuName> = recorded.chain(configs.iter().map(|it| &it.domu)).collect();
     let (mut working, mut receiving) = (vec![], vec![]);
     let is_held = |lock: String| system.lock_holder(&lock).is_some();
-    for row in &status_file.rows {
-        if !row.is_unfinished() {
-            continue;
-        }
-        if is_held(domu_lock::lock_name(&row.domu)) {
-            working.push(row.domu.clone());
-        } else if is_held(domu_lock::receive_lock_name(&row.domu)) {
-            working.push(row.domu.clone());
-            receiving.push(row.domu.clone());
+    for domu in domus {
+        if is_held(domu_lock::lock_name(domu)) {
+            working.push(domu.clone());
+        } else if is_held(domu_lock::receive_lock_name(domu)) {
+            working.push(domu.clone());
+            receiving.push(domu.clone());
         }
     }
     (working, receiving)
+}
+
+/// The other hosts of the table, of the state file and of drbd.conf.
+fn peers(host_state: &HostState) -> Vec<HostName> {
+    let mut hosts = Vec::new();
+    for host in host_state.table.entries.iter().flat_map(|it| &it.hosts) {
+        add_host(&mut hosts, host);
+    }
+    for row in &host_state.status_file.rows {
+        for host in [&row.host].into_iter().chain(&row.home).chain(&row.from) {
+            add_host(&mut hosts, host);
+        }
+    }
+    for host in host_state
+        .drbd
+        .peer_names()
+        .filter_map(|it| it.parse().ok())
+    {
+        add_host(&mut hosts, &host);
+    }
+    hosts.retain(|host| !host.same_host(&host_state.host));
+    hosts
 }
 
 /// The resources, each with a host of drbd.conf, for which the kernel does not show whether that
 /// host uses the resource: it is down, or has no connection to that host, or DRBD 8 shows one peer
 /// without a name that is not Secondary.
 fn unshown(configured: &[Configured], replicas: &[Replica]) -> Vec<(ResourceName, Option<String>)> {
+    let replicas: HashMap<_, _> = replicas.iter().map(|it| (&it.resource, it)).collect();
     let of = |file: &Configured| -> Vec<(ResourceName, Option<String>)> {
         let is_clear = |peer: &Peer| peer.is_named() || peer.role == Role::Secondary;
-        let replica = replicas.iter().find(|r| r.resource == file.resource);
+        let replica = replicas.get(&file.resource);
         let peers = match replica.filter(|r| r.peers.iter().all(is_clear)) {
             Some(replica) => file.unshown_peers(replica),
             None => file.peers.iter().collect(),
@@ -138,29 +168,6 @@ fn unshown(configured: &[Configured], replicas: &[Replica]) -> Vec<(ResourceName
         hosts.map(|host| (file.resource.clone(), host)).collect()
     };
     configured.iter().flat_map(of).collect()
-}
-
-/// Asks these hosts for their inventories, all at the same time.
-pub fn ask(
-    system: &dyn System,
-    us: &HostName,
-    wanted: &[(HostName, Scope)],
-) -> Vec<Result<Inventory, PeerError>> {
-    let peers: Vec<RemoteHost<'_>> = wanted
-        .iter()
-        .map(|(host, _)| RemoteHost::new(system, us, host))
-        .collect();
-    let calls: Vec<_> = peers
-        .iter()
-        .zip(wanted)
-        .map(|(peer, (_, scope))| peer.survey_call(scope))
-        .collect();
-    let answers = peer::retry::run_all(system, &calls, AT_ONCE);
-    peers
-        .iter()
-        .zip(answers)
-        .map(|(peer, answer)| peer.surveyed(answer))
-        .collect()
 }
 
 /// Looks at domUs on several hosts, on all of them at the same time.

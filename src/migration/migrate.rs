@@ -4,13 +4,15 @@ use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::file_error::Fault;
+use crate::core::fleet::twice_warning;
+use crate::core::migrate_options;
 use crate::core::migrate_tab::{self, Table};
 use crate::core::names::DomuName;
 use crate::core::status_file::MigrationState;
-use crate::core::{migrate_options, status_notes};
+use crate::fleet;
 use crate::host::context::Context;
 use crate::host::{self, domu_lock, inspect, status_file};
-use crate::migration::{self, domu_status, session};
+use crate::migration::{self, session};
 use crate::msg;
 use crate::system::{System, To};
 
@@ -98,10 +100,10 @@ fn not_in_table(context: Context<'_>, host_state: &inspect::HostState, domu: &Do
         };
     }
     if !host_state.domains.iter().any(|d| d.name == domu.as_str()) {
-        return domu_status::not_found(context, host_state, domu);
+        return fleet::not_found(context, host_state, domu);
     }
     let end = host_state.end(context.system, domu, &[], true);
-    if let Some(note) = end.ok().and_then(|end| status_notes::may_run_twice(&end)) {
+    if let Some(note) = end.ok().and_then(|end| twice_warning(&end)) {
         let failure = usage(msg!("{}: {}", domu, note.what));
         return note.advice.into_iter().fold(failure, Failure::advise);
     }
@@ -128,7 +130,7 @@ pub fn add_entry(system: &dyn System, host_state: &inspect::HostState, domu: &Do
         let init = "xen-migrate init --write".to_string();
         return Advice::If(msg!("its home is here"), init);
     }
-    Advice::Do(match domu_status::elsewhere(system, host_state, domu) {
+    Advice::Do(match fleet::elsewhere(system, host_state, domu) {
         Some(host) => msg!(
             "It is running on {}. If its home is here, add a line: {}",
             host,

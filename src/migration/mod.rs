@@ -1,7 +1,6 @@
 //! Migrates one domU to another host and back, and recovers interrupted migrations.
 
 mod crash;
-pub mod domu_status;
 pub mod events;
 pub mod migrate;
 pub mod progress;
@@ -15,6 +14,7 @@ pub(crate) mod verbosity;
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::fleet::twice_warning;
 use crate::core::message::Message;
 use crate::core::migrate_options::Checked;
 use crate::core::migration::outcome::Outcome;
@@ -23,7 +23,6 @@ use crate::core::migration::{Migration, plan};
 use crate::core::names::{DomuName, HostName, join};
 use crate::core::snapshot::{DomuSnapshot, Promoter};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
-use crate::core::status_notes;
 use crate::host::context::Context;
 use crate::host::inspect::KnownHost;
 use crate::host::{config_copies, details, hostname, last_migration, shutdown_list};
@@ -191,7 +190,7 @@ fn unseen_target(
     to: &HostName,
     error: PeerError,
 ) -> Failure {
-    if let Some(note) = status_notes::may_run_twice(here) {
+    if let Some(note) = twice_warning(here) {
         session::tell_note(session.context, &here.domu, &note);
     }
     // The table may have a typing error in the host's name.

@@ -4,6 +4,7 @@ use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::fleet::twice_warning;
 use crate::core::message::Message;
 use crate::core::migration::by_hand::go_on;
 use crate::core::migration::outcome::third_primary;
@@ -12,13 +13,14 @@ use crate::core::migration::{Migration, arrival, plan};
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
-use crate::core::{migrate_options, migrate_tab, status_notes};
+use crate::core::{migrate_options, migrate_tab};
+use crate::fleet;
 use crate::host::context::Context;
 use crate::host::inspect::{HostState, Purpose};
 use crate::host::{conflicts, details, hostname, login_scope};
 use crate::migration::progress::Progress;
 use crate::migration::session::{self, Session};
-use crate::migration::{self, crash, domu_status, events, migrate};
+use crate::migration::{self, crash, events, migrate};
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost, ssh};
 use crate::system::To;
@@ -148,7 +150,7 @@ fn hosts_to_ask(
         (None, Some(entry)) => entry.hosts.clone(),
         (None, None) => {
             return Err(match host_state.knows(context.system, domu) {
-                false => domu_status::not_found(context, host_state, domu),
+                false => fleet::not_found(context, host_state, domu),
                 true => migrate::no_entry(context.system, host_state, domu),
             });
         }
@@ -372,7 +374,7 @@ fn at_home(context: Context<'_>, here: &DomuSnapshot) -> Result<Option<Exit>, Fa
             .advise(Advice::Fix(format!("xen-migrate reverse {domu}")).on(home)));
     }
     context.out(msg!("{} is already running on {}.", domu, here.host));
-    if let Some(note) = status_notes::may_run_twice(here) {
+    if let Some(note) = twice_warning(here) {
         session::tell_note(context, domu, &note);
     }
     Ok(Some(Exit::Done))

@@ -3,7 +3,9 @@
 
 use crate::core::action::{Action, Side, Step};
 use crate::core::advice::Advice;
+use crate::core::advice::Note;
 use crate::core::exit::{Exit, Failure, failed};
+use crate::core::fleet::{Domu, Problem};
 use crate::core::message::Message;
 use crate::core::migration::by_hand::recover;
 use crate::core::migration::outcome::{Outcome, PeerView, Settlement, settle};
@@ -13,7 +15,6 @@ use crate::core::migration::{Migration, unfinished};
 use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::snapshot::{CopyName, DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::{Moment, StatusRow};
-use crate::core::status_notes::{self, Note};
 use crate::host::actions::{self, Cause};
 use crate::host::context::Context;
 use crate::host::domu_lock;
@@ -559,8 +560,11 @@ pub fn tell_note(context: Context<'_>, domu: &DomuName, note: &Note) {
 
 /// Warns if no `xl` restarts the domU when the guest reboots.
 pub fn tell_unwatched(context: Context<'_>, here: &DomuSnapshot) {
-    let notes = here.copies.iter().filter_map(status_notes::unwatched);
-    notes.for_each(|note| tell_note(context, &here.domu, &note));
+    if here.is_unwatched() {
+        let domu = Domu::of(here);
+        let found = domu.seen_on(domu.here(), Problem::Unwatched);
+        tell_note(context, &here.domu, &found.note(&here.host));
+    }
 }
 
 pub fn host_state(context: Context<'_>) -> Result<HostState, Failure> {

@@ -2,9 +2,9 @@
 
 use crate::autostart::single;
 use crate::cli::xen_drbd_auto::StartOptions;
-use crate::core::drbd::Connection;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fencing::DataState;
+use crate::core::fleet::links;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::resources_of;
 use crate::failover;
@@ -106,14 +106,14 @@ fn missing_peers(drbd: &DrbdState, resources: &[&ResourceName]) -> CommandResult
             let why = msg!("the data of DRBD {} here may be old", resource);
             return Err(failed(why));
         }
-        let cut_off = replica.peers.iter();
-        let cut_off = cut_off.filter(|peer| peer.connection != Connection::Connected);
-        let names = cut_off.map(|peer| file.name_of(peer));
-        let unshown = file.unshown_peers(replica).into_iter();
-        for name in names.chain(unshown.map(|peer| peer.called())) {
-            let host = name.parse();
-            let host = host.map_err(|_| failed(msg!("{} is not the name of a host", name)))?;
-            missing.push((host, resource.clone()));
+        for link in links(replica, Some(file)) {
+            if link.is_connected() {
+                continue;
+            }
+            let Some(host) = link.host() else {
+                return Err(failed(msg!("{} is not the name of a host", link.called())));
+            };
+            missing.push((host.clone(), resource.clone()));
         }
     }
     Ok(missing)

@@ -6,23 +6,24 @@
 use crate::cli::status::CheckArgs;
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit};
+use crate::core::fleet::HostAnswer;
 use crate::core::health::{self, Finding, HostFacts, Key, KeyState, Level, Wanted};
 use crate::core::inventory::{Inventory, Scope};
-use crate::core::locate::{HostAnswer, NoAnswer, find_mistyped};
 use crate::core::message::Message;
 use crate::core::migrate_options;
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::protocol::scope_word;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, Moment};
+use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::context::Context;
 use crate::host::details::Inquiries;
 use crate::host::inspect::HostState;
 use crate::host::{config_copies, inventory, status_file};
-use crate::migration::{domu_status, session};
+use crate::migration::session;
 use crate::msg;
 use crate::peer::ssh;
-use crate::status::{fleet, print_json};
+use crate::status::json;
 use crate::system::To;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -62,7 +63,7 @@ pub fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
     add_details(context, &mut here, &mut asked);
     let checked = domus.len();
     let named: Vec<DomuName> = domus.iter().map(|w| w.domu.clone()).collect();
-    let table = domu_status::faults(context, &host_state, (!everything).then_some(&named));
+    let table = fleet::table_faults(context.system, &host_state, (!everything).then_some(&named));
     let owners = host_state.owners(context.system).into_iter();
     let running = host_state.domains.iter();
     let running = running.filter_map(|domain| domain.name.parse().ok());
@@ -83,7 +84,7 @@ pub fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
             host: &here.host,
             findings: &found,
         };
-        print_json(context, &report)?;
+        json::print(context, &report)?;
     } else {
         tell(context, &here.host, &found, checked, args.verbose);
     }
@@ -166,12 +167,12 @@ fn names(
 ) -> CommandResult<Vec<DomuName>> {
     let named = super::named(words)?;
     if let Some(unknown) = named.iter().find(|d| !host_state.knows(context.system, d)) {
-        return Err(domu_status::not_found(context, host_state, unknown));
+        return Err(fleet::not_found(context, host_state, unknown));
     }
     if !named.is_empty() {
         return Ok(named);
     }
-    let mut all = domu_status::known_domus(context, host_state);
+    let mut all = fleet::known_domus(context, host_state);
     all.retain(|domu| {
         let runs = host_state.domains.iter().any(|d| d.name == domu.as_str());
         let table = &host_state.table;
@@ -218,29 +219,39 @@ fn ask_peers(
     args: &CheckArgs,
     everything: bool,
 ) -> Vec<HostAnswer> {
-    let us = &host_state.host;
-    let mut hosts: Vec<HostName> = args.peer.iter().cloned().collect();
-    if hosts.is_empty() {
-        let partners = domus.iter().flat_map(|w| &w.partners);
-        let present = domus.iter().filter_map(|w| at(host_state, &w.domu));
-        let table = host_state.table.entries.iter().filter(|_| everything);
-        let all = partners.chain(present).chain(table.flat_map(|e| &e.hosts));
-        all.for_each(|host| fleet::add(&mut hosts, us, host));
+    let request = FleetRequest {
+        scopes: scopes(here),
+        without_key: WithoutKey::AskNobody,
+    };
+    if let Some(peer) = &args.peer {
+        return fleet::follow(
+            context.system,
+            here,
+            vec![peer.clone()],
+            &request,
+            |_| vec![],
+        );
     }
-    let scopes = scopes(here);
-    let mut asked: Vec<HostAnswer> = Vec::new();
-    while asked.len() < hosts.len() {
-        asked.extend(ask(context, us, &hosts[asked.len()..], &scopes));
-        let answers = asked.iter().filter_map(|a| a.answer.as_ref().ok());
-        let forwarded = answers.flat_map(|there| &there.rows).filter(|row| {
-            row.state == MigrationState::Passed && at(host_state, &row.domu).is_some()
-        });
-        if args.peer.is_none() {
-            forwarded.for_each(|row| fleet::add(&mut hosts, us, &row.host));
+    let mut hosts = Vec::new();
+    let partners = domus.iter().flat_map(|domu| &domu.partners);
+    let present = domus.iter().filter_map(|it| at(host_state, &it.domu));
+    for host in partners.chain(present) {
+        add_host(&mut hosts, host);
+    }
+    if everything {
+        for host in host_state.table.entries.iter().flat_map(|it| &it.hosts) {
+            add_host(&mut hosts, host);
         }
     }
-    find_mistyped(here, &mut asked);
-    asked
+    fleet::follow(context.system, here, hosts, &request, |there| {
+        there
+            .rows
+            .iter()
+            .filter(|row| row.state == MigrationState::Passed)
+            .filter(|row| at(host_state, &row.domu).is_some())
+            .map(|row| row.host.clone())
+            .collect()
+    })
 }
 
 /// The domUs to ask about, with their resources as this host knows them, in as many requests as
@@ -266,45 +277,6 @@ fn scopes(here: &Inventory) -> Vec<Scope> {
         health: true,
     };
     parts.into_iter().map(scope).collect()
-}
-
-fn ask(
-    context: Context<'_>,
-    us: &HostName,
-    hosts: &[HostName],
-    scopes: &[Scope],
-) -> Vec<HostAnswer> {
-    if !ssh::has_key(context.system, us) {
-        return hosts.iter().map(|host| fleet::no_key(host, host)).collect();
-    }
-    let mut requests: Vec<(HostName, Scope)> = Vec::new();
-    for host in hosts {
-        requests.extend(scopes.iter().map(|scope| (host.clone(), scope.clone())));
-    }
-    let answers = inventory::ask(context.system, us, &requests);
-    let mut answers = answers.into_iter().map(|answer| answer.map_err(fleet::why));
-    let joined = |host: &HostName| HostAnswer {
-        host: host.clone(),
-        answer: answers.by_ref().take(scopes.len()).reduce(join).unwrap(),
-    };
-    hosts.iter().map(joined).collect()
-}
-
-/// Joins two answers of one peer about different domUs. If one is an error, the result is an error.
-fn join(
-    before: Result<Inventory, NoAnswer>,
-    more: Result<Inventory, NoAnswer>,
-) -> Result<Inventory, NoAnswer> {
-    let (mut all, more) = (before?, more?);
-    all.rows.extend(more.rows);
-    all.configs.extend(more.configs);
-    all.listed.extend(more.listed);
-    all.domains.extend(more.domains);
-    if let (Some(health), Some(more)) = (&mut all.health, more.health) {
-        health.ends.extend(more.ends);
-        health.resources.extend(more.resources);
-    }
-    Ok(all)
 }
 
 fn key(context: Context<'_>, us: &HostName) -> Key {

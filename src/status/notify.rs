@@ -3,7 +3,7 @@
 use crate::core::message::ToMessage;
 use crate::host::context::Context;
 use crate::msg;
-use crate::status::{Problem, Problems};
+use crate::status::report::{ProblemReport, ReportEntry};
 use crate::system::{Call, To};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -12,12 +12,12 @@ use std::time::Duration;
 /// The keys of the problems that were reported, one on each line.
 const TOLD: &str = "/var/lib/xen-migrate/notified";
 
-pub(super) fn notify(context: Context<'_>, program: &str, problems: &Problems) {
+pub(super) fn notify(context: Context<'_>, program: &str, report: &ProblemReport) {
     let system = context.system;
     let before = system.read(Path::new(TOLD)).unwrap_or_default();
     let before = String::from_utf8_lossy(&before).into_owned();
     let known: BTreeSet<&str> = before.lines().collect();
-    let all: Vec<(String, String)> = problems.0.iter().map(key_and_text).collect();
+    let all: Vec<(String, String)> = report.entries.iter().map(key_and_text).collect();
     let is_new = |line: &&(String, String)| !known.contains(line.0.as_str());
     let new: Vec<&str> = all.iter().filter(is_new).map(|(_, text)| &**text).collect();
     if !new.is_empty() {
@@ -42,11 +42,12 @@ pub(super) fn notify(context: Context<'_>, program: &str, problems: &Problems) {
 
 /// The key of a problem, and its text. The key has no times and figures, because they change
 /// while the problem stays the same.
-fn key_and_text(problem: &Problem) -> (String, String) {
+fn key_and_text(problem: &ReportEntry) -> (String, String) {
     let one_line = |text: String| text.replace(|c: char| c.is_control(), " ");
-    let what = one_line(problem.what.english());
+    let what = one_line(problem.note.what.english());
     let key = format!("{}: {}", problem.about, without_figures(&what));
     let advice = problem
+        .note
         .advice
         .iter()
         .map(|a| one_line(a.to_message().english()));
@@ -79,15 +80,13 @@ fn is_figure(word: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::advice::Note;
     use crate::core::message::Message;
 
     fn key(what: &str) -> String {
-        let problem = Problem {
-            about: "DRBD".to_string(),
-            what: Message::plain(what),
-            advice: vec![],
-        };
-        key_and_text(&problem).0
+        let mut report = ProblemReport::default();
+        report.add("DRBD", Note::new(Message::plain(what), None));
+        key_and_text(&report.entries[0]).0
     }
 
     #[test]

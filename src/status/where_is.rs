@@ -1,67 +1,70 @@
 //! `xen-migrate where DOMU`: on which host it is, in one sentence.
 
+use super::missing_hosts::MissingHosts;
 use crate::cli::status::WhereArgs;
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::locate::{DomuLine, FleetView};
+use crate::core::fleet::{Domu, Fleet, Location};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, join};
+use crate::fleet::{ask_all, elsewhere, not_found};
 use crate::host::context::Context;
-use crate::migration::domu_status::{elsewhere, not_found};
-use crate::migration::session;
+use crate::host::inspect;
 use crate::msg;
-use crate::status::fleet;
 use crate::system::To;
 
 pub fn run(context: Context<'_>, args: &WhereArgs) -> CommandResult {
-    let domu = &args.domu;
-    let (here, fleet) = fleet::look(context, std::slice::from_ref(domu))?;
-    let line = fleet.domus.iter().find(|line| &line.domu == domu);
+    let named = std::slice::from_ref(&args.domu);
+    let fleet = ask_all(context, named)?;
+    let domus = fleet.domus_with(named);
+    let missing = MissingHosts::new(context.system, &fleet, &domus);
+    let domu = domus.iter().find(|domu| domu.name == args.domu);
     if args.json {
-        fleet::say_json(context, &here, &fleet)?;
+        super::json::print_fleet(context, &fleet, &domus, &missing)?;
     } else {
-        let answer = match line {
-            Some(line) => sentence(line),
-            None => nowhere(context, domu, &fleet)?,
+        let answer = match domu {
+            Some(domu) => sentence(domu),
+            None => nowhere(context, &args.domu, &fleet)?,
         };
         context.console.tell(To::Out, &answer);
-        fleet::problems(&fleet).tell(context);
+        if domu.is_none() {
+            super::fleet::print_strangers(context, &fleet);
+        }
+        super::fleet::problems(&fleet, &domus, &missing).print(context);
     }
-    Ok(match line.map(|l| l.state) {
-        Some("twice") => Exit::Undecided,
-        Some("unseen" | "unknown") => Exit::Unreachable,
-        Some("absent") => Exit::Failed,
-        Some(_) => Exit::Done,
-        None if fleet.is_incomplete() => Exit::Unreachable,
-        None => Exit::Usage,
+    Ok(match domu.map(|domu| &domu.location) {
+        Some(Location::On(..) | Location::LeftOver(_)) => Exit::Done,
+        Some(Location::Twice(_)) => Exit::Undecided,
+        Some(Location::Primary(_) | Location::Recorded(_) | Location::Unknown(_)) => {
+            Exit::Unreachable
+        }
+        Some(Location::Stopped | Location::NotFound) => Exit::Failed,
+        None if fleet.is_complete() => Exit::Usage,
+        None => Exit::Unreachable,
     })
 }
 
 /// No host that answers knows the domU. While others are silent, its name may still be right.
-fn nowhere(context: Context<'_>, domu: &DomuName, fleet: &FleetView) -> CommandResult<Message> {
-    let host_state = session::host_state(context)?;
-    let silent = fleet.hosts.iter().filter(|host| !host.answered);
-    let silent = join(silent.map(|host| &host.host), ", ");
-    if silent.is_empty() || elsewhere(context.system, &host_state, domu).is_some() {
+fn nowhere(context: Context<'_>, domu: &DomuName, fleet: &Fleet) -> CommandResult<Message> {
+    let host_state = inspect::host_state(context.system, context.toolstack)?;
+    if fleet.is_complete() || elsewhere(context.system, &host_state, domu).is_some() {
         return Ok(not_found(context, &host_state, domu).text);
     }
-    Ok(msg!("domU '{}' not found. It may be on {}.", domu, silent))
+    let missing = join(fleet.missing().map(|(host, _)| host), ", ");
+    Ok(msg!("domU '{}' not found. It may be on {}.", domu, missing))
 }
 
 /// `web: running on dom0-beta (home: dom0-alpha)`.
-fn sentence(found: &DomuLine) -> Message {
-    let line = &found.line;
-    let mut text = match &line.host {
-        Some(host) if found.is_primary => {
-            msg!("{}: running on {}, as DRBD shows", line.domu, host)
-        }
-        Some(host) if matches!(found.state, "unseen" | "unknown") => {
-            msg!("{}: probably on {}, which is unreachable", line.domu, host)
-        }
-        Some(host) => msg!("{}: {} on {}", line.domu, line.state.text, host),
-        None => msg!("{}: {}", line.domu, line.state.text),
+fn sentence(domu: &Domu<'_>) -> Message {
+    let (name, state) = (&domu.name, domu.state().cell().text);
+    let hosts = join(domu.shown_hosts(), ",");
+    let mut text = match domu.location {
+        _ if hosts.is_empty() => msg!("{}: {}", name, state),
+        Location::On(..) | Location::Twice(_) => msg!("{}: {} on {}", name, state, hosts),
+        _ if domu.is_shown_by_drbd() => msg!("{}: running on {}, as DRBD shows", name, hosts),
+        _ => msg!("{}: probably on {}, which is unreachable", name, hosts),
     };
-    if let Some(home) = &found.home
-        && found.host.as_ref() != Some(home)
+    if let Some(home) = domu.home()
+        && domu.location.host() != Some(home)
     {
         text += msg!(" (home: {})", home);
     }

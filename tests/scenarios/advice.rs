@@ -8,14 +8,13 @@ use sim::{Kind, Lab, Ran};
 
 /// Commands after which the problem may remain: a part of the problem or of the command, and the
 /// reason.
-const EXCEPTIONS: [(&str, &str); 10] = [
+const EXCEPTIONS: [(&str, &str); 9] = [
     (
         "drbdadm connect",
         "connecting tells whether it is a split brain",
     ),
     ("xen-migrate setup", "a person carries its line to the peer"),
     (" (/etc/xen/drbd-auto/", "explain shows what was"),
-    ("is outdated", "recover names the host that the entry lacks"),
     ("has no volume", "that answer of DRBD is made up"),
     ("rm ", "the simulated hosts have no rm"),
     ("mv ", "nor mv"),

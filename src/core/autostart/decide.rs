@@ -5,12 +5,12 @@ use crate::core::autostart::claim::{self, Proof};
 use crate::core::drbd::{
     Configured, Connection, Disk, Peer, PeerVolume, Replica, Replication, Role,
 };
+use crate::core::fleet::{DrbdLink, links};
 use crate::core::lock_holder::Holder;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName, join};
 use crate::core::snapshot::{DiskSeen, resources_of};
 use crate::core::status_file::{MigrationState, StatusRow};
-use crate::core::status_notes;
 use crate::core::xen::Domain;
 use crate::msg;
 use serde::{Deserialize, Serialize};
@@ -199,19 +199,26 @@ fn migrated(facts: &DomuFacts<'_>, row: &StatusRow, replicas: &Replicas<'_>) -> 
             && file.is_some_and(|file| file.unshown(replica).is_none())
     };
     let is_stopped = replicas.iter().all(|(_, r)| r.is_some_and(is_unused));
-    let mut seen = replicas.iter().map(|(_, replica)| replica);
-    let is_connected = seen.all(|r| r.is_some_and(Replica::is_connected));
+    let seen = || replicas.iter().filter_map(|(_, replica)| *replica);
+    let all_links: Vec<DrbdLink<'_>> = seen()
+        .flat_map(|replica| links(replica, facts.file(&replica.resource)))
+        .collect();
+    let primary = all_links.iter().find(|link| link.is_primary());
+    let is_cut_off = seen().count() < replicas.len()
+        || all_links
+            .iter()
+            .any(|link| !link.is_connected() && link.may_lead_to(host));
     let evidence = match is_stopped {
         true if is_away => {
-            let (what, advice) = status_notes::stopped_on(host, domu);
-            with_advice(what, advice)
+            let advice = Advice::start_after_stop_on(host, domu);
+            with_advice(msg!("stopped on {}", host), advice)
         }
         true => with_advice(msg!("stopped on {}", host), Advice::recover(domu)),
         // A disconnected peer may be dead, so failover is offered.
-        false if is_away && !is_connected => {
-            with_advice(msg!("on {}", host), status_notes::failover(host, domu))
+        false if is_away && is_cut_off && primary.is_none() => {
+            with_advice(msg!("on {}", host), Advice::failover_if_dead(host, domu))
         }
-        false => msg!("on {}", host),
+        false => msg!("on {}", primary.and_then(DrbdLink::host).unwrap_or(host)),
     };
     LeftAlone {
         evidence,
@@ -228,7 +235,7 @@ fn primary_elsewhere(facts: &DomuFacts<'_>, replicas: &Replicas<'_>) -> Option<L
     })?;
     let name = &replica.resource;
     let file = facts.file(name);
-    let host = file.map_or(peer.called(), |file| file.name_of(peer));
+    let host = DrbdLink::of(peer, file).called();
     // During a claim of this host both can be Primary for a moment, and the claim is rolled back.
     // Otherwise an admin must demote one of them.
     let is_double = replica.role == Role::Primary && !facts.ours.contains(name);
@@ -325,7 +332,7 @@ fn objection_to_peers(
 
 /// Why this peer does not prove that its host does not run the domU.
 fn objection_to_peer(domu: &DomuName, file: &Configured, peer: &Peer) -> StartObjection {
-    let (name, host) = (&file.resource, file.name_of(peer));
+    let (name, host) = (&file.resource, DrbdLink::of(peer, Some(file)).called());
     match &peer.connection {
         Connection::StandAlone => {
             // Two ends with different `allow-two-primaries` flags refuse to connect. `drbdadm
@@ -341,7 +348,7 @@ fn objection_to_peer(domu: &DomuName, file: &Configured, peer: &Peer) -> StartOb
         Connection::Connected => (msg!("DRBD {} is {} on {}", name, peer.role, host), None),
         state => {
             let what = msg!("{} unreachable (DRBD {} {})", host, name, state);
-            (what, Some(status_notes::failover(host, domu)))
+            (what, Some(Advice::failover_if_dead(host, domu)))
         }
     }
 }
@@ -357,7 +364,7 @@ fn objection_to_data(
         let what = msg!(
             "disk {} on {} is {}, its data may be newer",
             name,
-            file.name_of(peer),
+            DrbdLink::of(peer, Some(file)).called(),
             volume.disk
         );
         let command = format!("xen-migrate failover {domu} --reason '...'");
@@ -371,7 +378,7 @@ fn objection_to_data(
     }
     if matches!(disk, Disk::Diskless | Disk::Failed) {
         let what = msg!("local disk {} is {}", name, disk);
-        return Some((what, Some(status_notes::replace_disk(name))));
+        return Some((what, Some(Advice::replace_disk(name))));
     }
     let is_resync =
         |v: &PeerVolume| !matches!(v.replication, Replication::Established | Replication::Off);

@@ -1,9 +1,9 @@
 //! Whether what keeps a domU from migrating can end without a person. Only that is worth holding up
 //! a shutdown for.
 
+use crate::core::fleet::is_resyncing;
 use crate::core::migration::precheck::{Check, Objection};
 use crate::core::snapshot::{CopyName, DomuSnapshot};
-use crate::core::status_line::is_copying;
 use crate::core::xen::ShutdownReason;
 
 /// Whether this objection to a migration from `source` to `target` may go away by itself.
@@ -28,7 +28,7 @@ fn drbd_recovers(source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
         if replica.is_standalone() {
             return false;
         }
-        recovers |= replica.is_up() && (!replica.is_connected() || is_copying(replica));
+        recovers |= replica.is_up() && (!replica.is_connected() || is_resyncing(replica));
     }
     recovers
 }

@@ -2,6 +2,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::drbd::{Peer, Role};
+use crate::core::fleet::DrbdLink;
 use crate::core::message::Message;
 use crate::core::names::HostName;
 use crate::core::snapshot::ReplicaSeen;
@@ -19,7 +20,7 @@ pub fn differences(host: &HostName, seen: &ReplicaSeen, peer: &Peer) -> Option<(
         "{} KiB of {} are out of sync with {}, although both disks are UpToDate",
         kib,
         name,
-        seen.name_of(peer)
+        DrbdLink::of(peer, Some(&seen.configured)).called()
     );
     let command = if peer.is_named() {
         format!(

@@ -5,6 +5,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::batch::{Choice, PlacementRequest, Plan, Target};
+use crate::core::fleet::{Domu, Location, Problem, twice_warning};
 use crate::core::health::{Finding, HostFacts, KeyState, Wanted};
 use crate::core::migrate_tab;
 use crate::core::migration::Migration;
@@ -12,8 +13,7 @@ use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::names::{DomuName, HostName, join};
 use crate::core::similar;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::{MigrationState, StatusRow};
-use crate::core::status_notes;
+use crate::core::status_file::MigrationState;
 use crate::msg;
 
 pub fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
@@ -27,24 +27,31 @@ pub fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
 
 fn one(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot, found: &mut Vec<Finding>) {
     let domu = &wanted.domu;
-    if let Some(other) = second_home(facts, wanted, here) {
-        let note = status_notes::two_homes(&here.host, other);
+    let whole = Domu::of_several(here, facts.snapshots_of_peers(wanted));
+    for problem in whole.problems() {
+        let note = problem.note(&here.host);
         let advice = note.advice.into_iter().next();
-        found.push(Finding::warning(domu, "table", note.what, advice));
+        match problem.problem {
+            Problem::TwoHomes(..) => found.push(Finding::warning(domu, "table", note.what, advice)),
+            // The checks of a migration would only show its consequences.
+            Problem::WithoutDisk(_) => {
+                return found.push(Finding::fault(domu, "drbd", note.what, advice));
+            }
+            _ => {}
+        }
     }
     // The direction of a migration depends on where the domU is.
-    let running = facts.asked.iter().find_map(|asked| {
-        let there = facts.snapshot_on(&asked.host, wanted)?;
-        there.running().map(|_| (&asked.host, there))
-    });
-    if let Some((host, there)) = running.filter(|_| here.copies.is_empty()) {
-        return back(facts, wanted, host, there, here, found);
+    if here.copies.is_empty()
+        && let Some(on) = whole.hosts.iter().find(|on| on.running().is_some())
+        && let Some(there) = on.snapshot
+    {
+        return back(facts, wanted, on.host, there, here, found);
     }
-    if let Some(what) = status_notes::standby(here) {
-        return found.push(Finding::ok(domu, "domu", what));
+    if let Some(host) = whole.standby_for() {
+        return found.push(Finding::ok(domu, "domu", msg!("running on {}", host)));
     }
     if wanted.partners.is_empty() {
-        if let Some(split) = status_notes::may_run_twice(here) {
+        if let Some(split) = twice_warning(here) {
             let advice = Advice::recover(domu);
             found.push(Finding::fault(domu, "drbd", split.what, advice));
         }
@@ -58,7 +65,9 @@ fn one(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot, found: &mut 
         let advice = Advice::If(msg!("no other host lists it"), init);
         return found.push(Finding::warning(domu, "table", what, advice));
     }
-    if let Some(line) = wanted.line.filter(|_| is_unknown(facts, wanted, here)) {
+    if let Some(line) = wanted.line
+        && whole.location == Location::NotFound
+    {
         let path = migrate_tab::PATH;
         let what = msg!("{}:{}: no domU or config named \"{}\"", path, line, domu);
         let others: Vec<&DomuName> = facts.names.iter().filter(|name| *name != domu).collect();
@@ -66,7 +75,7 @@ fn one(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot, found: &mut 
         let advice = meant.map(|name| Advice::Do(msg!("Did you mean \"{}\"?", name)));
         return found.push(Finding::fault("table", "table", what, advice));
     }
-    to_partners(facts, wanted, here, found);
+    to_partners(facts, wanted, here, &whole, found);
 }
 
 /// From here to each host of its entry.
@@ -74,6 +83,7 @@ fn to_partners(
     facts: &HostFacts<'_>,
     wanted: &Wanted,
     here: &DomuSnapshot,
+    whole: &Domu<'_>,
     found: &mut Vec<Finding>,
 ) {
     let domu = &wanted.domu;
@@ -90,12 +100,12 @@ fn to_partners(
         _ => vec![],
     };
     found.extend(common.iter().map(|o| finding(domu.as_str(), o)));
-    let all_seen = here.unseen.is_empty() && facts.asked.iter().all(|asked| asked.answer.is_ok());
-    let is_lost =
-        |row: &&StatusRow| row.state == MigrationState::Away && here.copies.is_empty() && all_seen;
-    let lost = here.row.as_ref().filter(is_lost);
-    if let Some(row) = lost {
-        let (what, advice) = status_notes::stopped_on(&row.host, domu);
+    let is_lost = whole.here().row_is(MigrationState::Away) && whole.location == Location::Stopped;
+    if let Some(row) = &here.row
+        && is_lost
+    {
+        let what = msg!("stopped on {}", row.host);
+        let advice = Advice::start_after_stop_on(&row.host, domu);
         found.push(Finding::fault(domu, "domu", what, advice));
     }
     // `migrate` refuses an entry that has a fault.
@@ -117,7 +127,7 @@ fn to_partners(
             found.push(Finding::warning(&about, "guest", what, None));
         }
         let is_free = partner.against.iter().all(|o| o.check == Check::Busy);
-        if is_free && there.maintenance.is_none() && !is_ignored && lost.is_none() {
+        if is_free && there.maintenance.is_none() && !is_ignored && !is_lost {
             let what = match here.running() {
                 Some(_) => msg!("ready"),
                 None => msg!("ready, but stopped"),
@@ -132,28 +142,6 @@ fn to_partners(
         let what = msg!("not checked, its peers are unreachable");
         found.push(Finding::ok(domu, "domu", what));
     }
-}
-
-/// Another host whose table sends the domU here, while the table here sends it there. If the domU
-/// is visiting, the state file says which host is its home.
-fn second_home<'a>(
-    facts: &'a HostFacts<'_>,
-    wanted: &Wanted,
-    here: &DomuSnapshot,
-) -> Option<&'a HostName> {
-    let sends = |from: &DomuSnapshot, to: &DomuSnapshot| {
-        let mut hosts = from.listed.iter().flatten();
-        hosts.any(|host| host.same_host(&to.host)) && from.is_at_home() && from.row.is_none()
-    };
-    let mut others = facts.snapshots_of_peers(wanted);
-    let home = others.find(|there| sends(here, there) && sends(there, here));
-    home.map(|there| &there.host)
-}
-
-/// No domain, config or state file has this name, here or on a host that answered.
-fn is_unknown(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot) -> bool {
-    let mut ends = std::iter::once(here).chain(facts.snapshots_of_peers(wanted));
-    ends.all(|end| end.copies.is_empty() && end.config.is_none() && end.row.is_none())
 }
 
 /// The migration to one of its hosts.

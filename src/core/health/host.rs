@@ -2,9 +2,9 @@
 
 use crate::core::advice::Advice;
 use crate::core::drbd::DrbdVersion;
+use crate::core::fleet::HostAnswer;
 use crate::core::health::{Finding, HostFacts, KeyState, Level, hotplug};
 use crate::core::inventory::{Health, Inventory};
-use crate::core::locate::HostAnswer;
 use crate::core::message::Message;
 use crate::core::migrate_tab;
 use crate::core::names::{HostName, join};
@@ -19,7 +19,7 @@ pub fn key(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     let (what, command) = match facts.key.state {
         KeyState::Missing => {
             let asked = facts.asked.iter().map(|asked| &asked.host);
-            let mut peers = asked.chain(facts.here.partners.iter().flatten());
+            let mut peers = asked.chain(&facts.here.peers);
             let first = peers.next().map_or("HOST", HostName::as_str);
             (
                 msg!("{} is missing", path),

@@ -12,8 +12,8 @@ mod hotplug;
 
 use crate::core::advice::Advice;
 use crate::core::file_error::Fault;
+use crate::core::fleet::HostAnswer;
 use crate::core::inventory::{Health, Inventory};
-use crate::core::locate::HostAnswer;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;

@@ -1,7 +1,7 @@
 use super::*;
 use crate::core::drbd::{DrbdVersion, Fencing};
+use crate::core::fleet::{NoAnswer, NoAnswerKind};
 use crate::core::inventory::{AfterSplitBrain, Config, Health};
-use crate::core::locate::NoAnswer;
 use crate::core::lock_holder::Holder;
 use crate::core::migration::testing;
 use crate::core::snapshot::{DomuSnapshot, PROTOCOL};
@@ -39,8 +39,7 @@ fn health_of(end: DomuSnapshot) -> Health {
 
 fn no_answer(said: &str, advice: Option<&str>) -> NoAnswer {
     NoAnswer {
-        silent: true,
-        has_no_address: false,
+        kind: NoAnswerKind::NoReaction,
         said: said.into(),
         advice: advice.map(|command| Advice::Fix(command.into())),
     }
@@ -65,7 +64,8 @@ fn survey(end: DomuSnapshot) -> Inventory {
         waiting: vec![],
         ends: vec![],
         problems: vec![],
-        partners: vec![],
+        configured: vec![],
+        peers: vec![],
         maintenance: None,
         health: Some(Box::new(health_of(end))),
     }

@@ -17,6 +17,7 @@
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::drbd::Role;
+use crate::core::failover;
 use crate::core::message::Message;
 use crate::core::migration::by_hand::{
     choose_copy, choose_disk, copy_id, pause_all, recover, resume_command, resume_or_restart,
@@ -24,7 +25,6 @@ use crate::core::migration::by_hand::{
 };
 use crate::core::migration::{Migration, arrival, cleanup, promoted_early, split_brain};
 use crate::core::names::{HostName, ResourceName, join};
-use crate::core::orphans;
 use crate::core::snapshot::{CopyName, CopySeen, DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::StatusRow;
 use crate::core::xen::Toolstack;
@@ -584,7 +584,7 @@ fn one_seen(
     // If DRBD is connected, the peer is not dead. `failover` starts the domU from its disk, and not
     // from a suspended copy: if the domU ran on the peer, the copy's memory is older than the disk.
     if !here.replicas.iter().any(|r| r.replica.is_connected()) {
-        let failover = Advice::If(msg!("{} is dead", to), orphans::command(here));
+        let failover = failover::advice_if_dead(here, to);
         commands.push(failover.on(&here.host));
     }
     Settlement::new(Outcome::Undecided(what), commands)

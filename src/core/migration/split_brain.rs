@@ -7,11 +7,11 @@
 
 use crate::core::advice::Advice;
 use crate::core::drbd::{Configured, Connection, DrbdVersion, Peer};
+use crate::core::fleet::{DrbdLink, is_left_over};
 use crate::core::message::Message;
 use crate::core::migration::by_hand::recover;
 use crate::core::migration::{Migration, promoted_early};
 use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::orphans::is_left_over;
 use crate::core::snapshot::{CopyName, DomuSnapshot, ReplicaSeen};
 use crate::msg;
 
@@ -31,13 +31,10 @@ fn on(host: &str, command: String) -> Advice {
     }
 }
 
-/// The replica's connections to that host. DRBD 8 has one peer without a name; DRBD 9 uses
-/// `uname -n`. If no peer has the host's name, any of them may be meant.
+/// The replica's connections to that host.
 fn towards<'a>(seen: &'a ReplicaSeen, host: &HostName) -> Vec<&'a Peer> {
-    let peers = &seen.replica.peers;
-    let is_it = |peer: &Peer| !peer.is_named() || peer.is_host(host);
-    let is_known = peers.iter().any(is_it);
-    peers.iter().filter(|p| !is_known || is_it(p)).collect()
+    let links = seen.links_towards(host);
+    links.iter().filter_map(|link| link.peer).collect()
 }
 
 /// StandAlone towards that host.
@@ -264,10 +261,10 @@ pub(crate) fn of_two(
     }
     if there.is_none()
         && let Some(peer) = seen.replica.peers.first()
-        && let Ok(peer) = seen.name_of(peer).parse()
+        && let Some(peer) = DrbdLink::of(peer, Some(&seen.configured)).host()
     {
         let keep = msg!("{} has the data to keep", here.host);
-        commands.push(Advice::recover(domu).when(keep).on(&peer));
+        commands.push(Advice::recover(domu).when(keep).on(peer));
     }
     // If the domU ran twice, both copies were paused and one was destroyed. `recover` says how the
     // other can go on.

@@ -3,6 +3,7 @@
 //! Whichever host it is typed on, the source of the migration decides, if it knows of it. So it
 //! cannot be decided differently on both hosts at once.
 
+mod hosts;
 pub mod on_neither_host;
 mod third_replicas;
 
@@ -10,6 +11,7 @@ use crate::cli::common::Verbosity;
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::fleet::Domu;
 use crate::core::migrate_tab;
 use crate::core::migration::outcome::Outcome;
 use crate::core::migration::split_brain::{self, Split};
@@ -17,11 +19,12 @@ use crate::core::migration::{Migration, unfinished};
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::{CopyName, CopySeen, DomuSnapshot};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::fleet::{self, LocalStatus};
 use crate::host::context::Context;
 use crate::host::inspect::HostState;
 use crate::host::{domu_lock, hostname};
 use crate::migration::session::{self, Session};
-use crate::migration::{domu_status, reverse, verbosity};
+use crate::migration::{reverse, verbosity};
 use crate::msg;
 use crate::peer::{PeerFault, RemoteHost};
 use crate::system::{SleepEnd, To};
@@ -40,7 +43,7 @@ pub fn run(context: Context<'_>, domu: Option<&DomuName>, verbosity: Verbosity) 
                 wait_for_xl(context, domu);
                 one(context, domu)
             }
-            Some(domu) => Err(domu_status::not_found(context, &host_state, domu)),
+            Some(domu) => Err(fleet::not_found(context, &host_state, domu)),
         }
     })
 }
@@ -49,13 +52,14 @@ fn all(context: Context<'_>, host_state: &HostState) -> CommandResult {
     let rows = host_state.status_file.rows.iter();
     let unfinished = rows.filter(|row| row.is_unfinished());
     let mut domus: Vec<DomuName> = unfinished.map(|r| r.domu.clone()).collect();
-    let lines = domu_status::all(context, host_state);
-    for line in lines.iter().filter(|line| line.is_to_recover()) {
-        if !domus.contains(&line.domu) {
-            domus.push(line.domu.clone());
+    let status = LocalStatus::of(context, host_state.clone(), &[])?;
+    for domu in status.domus() {
+        let needs_it = domu.problems().iter().any(|it| it.problem.is_for_recover());
+        if needs_it && !domus.contains(&domu.name) {
+            domus.push(domu.name);
         }
     }
-    let strays = domu_status::stray_replicas(context, host_state, &lines);
+    let strays = status.stray_replicas(context.system);
     let mut exits = match report_disconnected(context, &host_state.host, &strays) {
         Exit::Done => vec![],
         exit => vec![exit],
@@ -126,7 +130,13 @@ pub fn one(context: Context<'_>, domu: &DomuName) -> CommandResult {
     let here = session.look_here()?;
     let now = Moment::from(context.system.now());
     let row = here.row.as_ref();
-    let Some(peer) = peer(&here) else {
+    hosts::refuse_if_disks_are_taken(context, &here)?;
+    let others = hosts::look_at_others(context, &here);
+    let whole = Domu::of_several(&here, &others);
+    if let Some(correction) = whole.correction() {
+        return hosts::correct(&mut session, &correction);
+    }
+    let Some(peer) = whole.recovery_peer() else {
         if is_in_order(&here, None) {
             return nothing_to_recover(context, &here, None);
         }
@@ -193,18 +203,6 @@ fn ask_peer(
         true => nothing_to_recover(context, here, there.as_ref()).map(Some),
         false => Ok(None),
     }
-}
-
-/// The other host of the migration, or the one that it would go to.
-fn peer(here: &DomuSnapshot) -> Option<HostName> {
-    let by_file = here.row.as_ref().map(|row| row.host.clone());
-    let listed = || here.listed.as_ref()?.first().cloned();
-    // A standby has neither a row nor an entry.
-    let only_other = || match &here.hosts_with_all_disks()[..] {
-        [host] => Some(host.clone()),
-        _ => None,
-    };
-    by_file.or_else(listed).or_else(only_other)
 }
 
 /// The peer has the unfinished migration of the domU to this host, or its options, or it waits for

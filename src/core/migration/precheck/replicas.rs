@@ -4,12 +4,11 @@
 use crate::core::advice::Advice;
 use crate::core::drbd::verify;
 use crate::core::drbd::{Connection, Disk, DrbdVersion, Peer, PeerVolume, Role};
+use crate::core::fleet::is_resyncing;
 use crate::core::message::Message;
 use crate::core::migration::precheck::{Check, Checks};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, Promoter, ReplicaSeen};
-use crate::core::status_line::is_copying;
-use crate::core::status_notes;
 use crate::msg;
 
 /// What is wrong, and what to do.
@@ -79,7 +78,7 @@ impl Checks<'_> {
         };
         // A problem with the connection, a resync, or a problem with the disk here was already
         // reported for this host.
-        let is_well = r.is_connected() && r.is_up_to_date() && !is_copying(r);
+        let is_well = r.is_connected() && r.is_up_to_date() && !is_resyncing(r);
         let link = (is_well || !r.is_up()).then(restore_link);
         let theirs = condition(there, seen_there, Some(Role::Secondary), link.as_ref());
         self.problem(Check::Drbd, theirs);
@@ -242,12 +241,12 @@ fn condition(
         Disk::UpToDate => true,
         Disk::Consistent | Disk::Outdated => !r.is_connected(),
         // The resync is reported, and ends by itself.
-        Disk::Inconsistent => is_copying(r),
+        Disk::Inconsistent => is_resyncing(r),
         _ => false,
     };
     let v = r.volumes.iter().find(|v| !is_well(&v.disk))?;
     let advice = match v.disk {
-        Disk::Diskless | Disk::Failed => status_notes::replace_disk(name).on(host),
+        Disk::Diskless | Disk::Failed => Advice::replace_disk(name).on(host),
         _ => Advice::Do(msg!("Restore that disk.")),
     };
     let what = msg!("{}/{} is {} on {}", name, v.number, v.disk, host);

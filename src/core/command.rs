@@ -1,0 +1,84 @@
+//! The commands of this program that its advice names, so that each is spelled in one place.
+
+use crate::core::advice::Advice;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName};
+use std::fmt;
+
+/// Printed commands have this as the reason, for the operator to replace.
+pub const REASON_PLACEHOLDER: &str = "...";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OwnCommand<'a> {
+    Check,
+    Where(&'a DomuName),
+    Start(&'a DomuName),
+    Recover(&'a DomuName),
+    RecoverAll,
+    Reverse(&'a DomuName),
+    Rebalance,
+    Failover {
+        domu: &'a DomuName,
+        dead: &'a [HostName],
+        /// Quoted for a shell. `None`: the placeholder.
+        reason: Option<&'a str>,
+    },
+    FailoverAll {
+        host: &'a HostName,
+        reason: Option<&'a str>,
+    },
+}
+
+impl<'a> OwnCommand<'a> {
+    pub fn failover(domu: &'a DomuName) -> OwnCommand<'a> {
+        OwnCommand::Failover {
+            domu,
+            dead: &[],
+            reason: None,
+        }
+    }
+
+    pub fn fix(self) -> Advice {
+        Advice::Fix(self.to_string())
+    }
+
+    pub fn see(self) -> Advice {
+        Advice::See(self.to_string())
+    }
+
+    pub fn when(self, condition: Message) -> Advice {
+        Advice::If(condition, self.to_string())
+    }
+}
+
+impl fmt::Display for OwnCommand<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            OwnCommand::Check => write!(f, "xen-migrate check"),
+            OwnCommand::Where(domu) => write!(f, "xen-migrate where {domu}"),
+            OwnCommand::Start(domu) => write!(f, "xen-drbd-auto start {domu}"),
+            OwnCommand::Recover(domu) => write!(f, "xen-migrate recover {domu}"),
+            OwnCommand::RecoverAll => write!(f, "xen-migrate recover"),
+            OwnCommand::Reverse(domu) => write!(f, "xen-migrate reverse {domu}"),
+            OwnCommand::Rebalance => write!(f, "xen-migrate rebalance"),
+            OwnCommand::Failover { domu, dead, reason } => {
+                write!(f, "xen-migrate failover {domu}")?;
+                for host in *dead {
+                    write!(f, " --dead {host}")?;
+                }
+                write_reason(f, *reason)
+            }
+            OwnCommand::FailoverAll { host, reason } => {
+                write!(f, "xen-migrate failover ALL --host {host}")?;
+                write_reason(f, *reason)
+            }
+        }
+    }
+}
+
+fn write_reason(f: &mut fmt::Formatter<'_>, reason: Option<&str>) -> fmt::Result {
+    match reason {
+        Some(reason) => write!(f, " --reason {reason}"),
+        None => write!(f, " --reason '{REASON_PLACEHOLDER}'"),
+    }
+}

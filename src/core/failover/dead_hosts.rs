@@ -1,0 +1,227 @@
+//! Which hosts must be dead for a failover, and whether anything shows that one is not.
+
+use super::{FailoverFacts, FailoverRefusal};
+use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink, Fleet, NoAnswerKind};
+use crate::core::inventory::Reachability;
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName, add_host, has_host, join};
+use crate::msg;
+
+pub(super) struct DeadHosts<'a> {
+    facts: &'a FailoverFacts<'a>,
+    /// The disks that are not connected to all of their hosts.
+    forced: Vec<&'a DiskOnHost<'a>>,
+    /// Those hosts, unless they have answered: each may run the domU.
+    silent: Vec<HostName>,
+    /// The hosts that the operator calls dead.
+    pub hosts: Vec<HostName>,
+}
+
+impl<'a> DeadHosts<'a> {
+    /// Beside those of `--dead`, the operator means the host that ran the domU, or else the only
+    /// silent one. A host without an address or a network here was not really asked, so `--dead`
+    /// must name it.
+    pub fn new(facts: &'a FailoverFacts<'a>, by_force: &[ResourceName]) -> DeadHosts<'a> {
+        let (fleet, here) = (facts.fleet, facts.domu.here());
+        let forced: Vec<_> = by_force.iter().filter_map(|name| here.disk(name)).collect();
+        let mut silent = Vec::new();
+        for link in forced.iter().flat_map(|disk| &disk.links) {
+            for host in &link.hosts {
+                if !link.is_connected() && !fleet.has_answered(host) {
+                    add_host(&mut silent, host);
+                }
+            }
+        }
+        let was_called = |host: &HostName| {
+            let kind = fleet.no_answer(host).map(|no_answer| no_answer.kind);
+            kind == Some(NoAnswerKind::NoReaction)
+        };
+        let mut hosts = facts.named_dead.to_vec();
+        match (facts.last_host(), &silent[..]) {
+            (Some(last), _) if was_called(last) => add_host(&mut hosts, last),
+            (_, [only]) if hosts.is_empty() && was_called(only) => hosts.push(only.clone()),
+            _ => {}
+        }
+        DeadHosts {
+            facts,
+            forced,
+            silent,
+            hosts,
+        }
+    }
+
+    /// Refuses if a host that must be dead may be up, by what this host sees.
+    pub fn check(&self) -> Result<(), FailoverRefusal> {
+        let fleet = self.facts.fleet;
+        for host in self.facts.named_dead {
+            check_silent(fleet, host)?;
+        }
+        // If all peers are connected, DRBD itself shows that none of them is Primary.
+        if self.forced.is_empty() {
+            return Ok(());
+        }
+        self.check_not_only_cut_off()?;
+        self.check_none_responds()?;
+        for host in &self.hosts {
+            check_silent(fleet, host)?;
+        }
+        if let Some(host) = self.silent.iter().find(|it| !has_host(&self.hosts, it)) {
+            return Err(FailoverRefusal::NotNamedDead {
+                host: host.clone(),
+                silent: self.silent.clone(),
+            });
+        }
+        self.check_all_could_be_asked()
+    }
+
+    /// A host answers, but DRBD is not connected to it: its data may be newer.
+    fn check_not_only_cut_off(&self) -> Result<(), FailoverRefusal> {
+        for disk in &self.forced {
+            let others = &self.facts.domu.hosts[1..];
+            let Some(there) = others.iter().find(|there| is_cut_off(disk, there)) else {
+                continue;
+            };
+            let (host, name) = (there.host.clone(), disk.name().clone());
+            return Err(match there.disk(&name).map(|theirs| theirs.replica) {
+                Some(theirs) if theirs.is_up() => FailoverRefusal::OnlyCutOff {
+                    host,
+                    resource: name,
+                    is_standalone: theirs.is_standalone() || disk.replica.is_standalone(),
+                },
+                _ => FailoverRefusal::DownElsewhere(host, name),
+            });
+        }
+        Ok(())
+    }
+
+    /// A host that refuses the connection or the login, or gives an invalid answer, is up.
+    fn check_none_responds(&self) -> Result<(), FailoverRefusal> {
+        for (host, no_answer) in self.facts.fleet.missing() {
+            let is_connected = self
+                .forced
+                .iter()
+                .all(|disk| disk.link_to(host).is_some_and(DrbdLink::is_connected));
+            if no_answer.may_have_responded() && !is_connected && self.facts.may_have_domu(host) {
+                return Err(FailoverRefusal::Responds(host.clone(), no_answer.clone()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Of several lost connections, each must lead to a host with a name.
+    fn check_all_could_be_asked(&self) -> Result<(), FailoverRefusal> {
+        for disk in &self.forced {
+            let lost: Vec<_> = disk
+                .links
+                .iter()
+                .filter(|link| link.peer.is_some() && !link.is_connected())
+                .collect();
+            if let Some(link) = lost.iter().find(|link| link.hosts.is_empty())
+                && lost.len() > 1
+            {
+                let name = disk.name().clone();
+                return Err(FailoverRefusal::NamelessPeer(name, link.called()));
+            }
+        }
+        Ok(())
+    }
+
+    pub fn lacks_testimony(&self) -> bool {
+        let fleet = self.facts.fleet;
+        !self.forced.is_empty()
+            && !fleet.witnesses().is_empty()
+            && self
+                .hosts
+                .iter()
+                .any(|host| fleet.testimony_about(host).next().is_none())
+    }
+
+    /// Refuses if another host can reach a dead one. If another host is up but cannot tell, the
+    /// failover continues, with the warnings that are returned, only if `--dead` has named them all.
+    pub fn hear_witnesses(&self) -> Result<Vec<Message>, FailoverRefusal> {
+        if self.forced.is_empty() {
+            return Ok(Vec::new());
+        }
+        for host in &self.hosts {
+            check_unreached(self.facts.fleet, host)?;
+        }
+        let mut warnings = Vec::new();
+        for (witness, why) in self.unsure_witnesses() {
+            let doubt = msg!("{} may be up: {}", join(&self.hosts, ", "), why);
+            if !self
+                .hosts
+                .iter()
+                .all(|it| has_host(self.facts.named_dead, it))
+            {
+                return Err(FailoverRefusal::WitnessUnsure {
+                    witness: witness.clone(),
+                    doubt,
+                    dead: self.hosts.clone(),
+                });
+            }
+            if !warnings.contains(&doubt) {
+                warnings.push(doubt);
+            }
+        }
+        Ok(warnings)
+    }
+
+    /// The hosts that are up and cannot tell, and why.
+    fn unsure_witnesses(&self) -> Vec<(&HostName, String)> {
+        let fleet = self.facts.fleet;
+        let mut unsure = Vec::new();
+        for (host, no_answer) in fleet.missing() {
+            let is_up = no_answer.may_have_responded() || fleet.here.connected_to(host).is_some();
+            if is_up && !has_host(&self.hosts, host) {
+                unsure.push((host, format!("{host}: {}", no_answer.in_one_line())));
+            }
+        }
+        for testimony in self.hosts.iter().flat_map(|it| fleet.testimony_about(it)) {
+            if let Reachability::Unknown(why) = &testimony.reachability {
+                unsure.push((&testimony.witness, join(why.lines().map(str::trim), "; ")));
+            }
+        }
+        unsure
+    }
+}
+
+/// For `failover ALL`. Hosts that cannot tell are left to the failover of each domU.
+pub fn check_whole_host(fleet: &Fleet, dead: &HostName) -> Result<(), FailoverRefusal> {
+    check_silent(fleet, dead)?;
+    check_unreached(fleet, dead)
+}
+
+/// Any DRBD connection counts, also that of another domU: the replication network may be up while
+/// that of ssh is down.
+fn check_silent(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal> {
+    if fleet.has_answered(host) {
+        return Err(FailoverRefusal::Answers(host.clone()));
+    }
+    match fleet.here.connected_to(host) {
+        Some(name) => Err(FailoverRefusal::StillConnected(host.clone(), name.clone())),
+        None => Ok(()),
+    }
+}
+
+fn check_unreached(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal> {
+    match fleet.reached_by(host) {
+        Some((witness, how)) => Err(FailoverRefusal::Reached {
+            host: host.clone(),
+            witness: witness.clone(),
+            how: join(how.lines().map(str::trim), "; "),
+        }),
+        None => Ok(()),
+    }
+}
+
+/// DRBD here should be connected to that host, and is not. A host without a name in drbd.conf
+/// (`floating`) may be any that has the resource.
+fn is_cut_off(disk: &DiskOnHost<'_>, there: &DomuOnHost<'_>) -> bool {
+    match disk.link_to(there.host) {
+        Some(link) => link.is_wanted && !link.is_connected(),
+        None => {
+            let has_disk = there.disk(disk.name()).is_some_and(|it| it.replica.is_up());
+            has_disk && disk.may_be_on(there.host) && !disk.replica.is_connected()
+        }
+    }
+}

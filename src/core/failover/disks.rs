@@ -1,0 +1,149 @@
+//! What DRBD on this host says about a failover: whether it is possible, and what may be lost.
+
+use super::FailoverRefusal;
+use crate::core::autostart::Decision;
+use crate::core::drbd::{Disk, Protocol};
+use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink};
+use crate::core::message::Message;
+use crate::core::names::ResourceName;
+use crate::msg;
+
+#[derive(Debug, Clone)]
+pub struct LocalFacts {
+    /// The resources in the domU's config.
+    pub disks: Vec<ResourceName>,
+    /// What a start at boot would decide without the domU's entry in the state file, which the
+    /// operator overrules, and without a copy that a migration has left.
+    pub boot_decision: Decision,
+    /// Resources that an interrupted start of this domU may have left Primary.
+    pub promoted: Vec<ResourceName>,
+    pub old_data: OldData,
+}
+
+/// Whether somebody has agreed to lose the last writes of this domU.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OldData {
+    Accepted,
+    Refused,
+}
+
+/// The resources that need a forced promotion. Refuses if the domU must not start here even if its
+/// host is dead.
+pub(super) fn forced_disks(
+    here: &DomuOnHost<'_>,
+    local: &LocalFacts,
+) -> Result<Vec<ResourceName>, FailoverRefusal> {
+    match &local.boot_decision {
+        Decision::Wait(_) | Decision::Claim(_) => {}
+        Decision::Exists(seen) if !seen.well => {
+            return Err(FailoverRefusal::CopyHere(seen.evidence.clone()));
+        }
+        Decision::Ignored(seen) if seen.well => {
+            let primary = here.links().find(|link| link.is_primary());
+            return Err(FailoverRefusal::PeerIsPrimary {
+                evidence: seen.evidence.clone(),
+                peer: primary.map_or("the peer".to_string(), DrbdLink::called),
+            });
+        }
+        decision => return Err(FailoverRefusal::Other(decision.parts().2.clone(), None)),
+    }
+    let mut by_force = Vec::new();
+    for name in &local.disks {
+        let Some(disk) = here.disk(name) else {
+            return Err(FailoverRefusal::NotConfigured(name.clone()));
+        };
+        check_usable(disk, local)?;
+        if !is_connected_to_all(disk) {
+            by_force.push(name.clone());
+        }
+    }
+    Ok(by_force)
+}
+
+fn check_usable(disk: &DiskOnHost<'_>, local: &LocalFacts) -> Result<(), FailoverRefusal> {
+    let (replica, name) = (disk.replica, disk.name().clone());
+    if !replica.is_up() {
+        return Err(FailoverRefusal::Down(name));
+    }
+    if disk.is_primary() && !local.promoted.contains(&name) {
+        return Err(FailoverRefusal::InUseHere(name));
+    }
+    if let Some(volume) = replica.volumes.iter().find(|it| it.disk.is_unusable()) {
+        return Err(FailoverRefusal::Unusable(name, volume.disk.clone()));
+    }
+    // The operator's word does not help if DRBD's status is not understood, or lacks volumes.
+    if !disk.is_fully_shown()
+        && let Some((why, advice)) = disk.file.and_then(|file| file.unshown(replica))
+    {
+        return Err(FailoverRefusal::Other(why, advice));
+    }
+    if local.old_data == OldData::Refused && !replica.is_up_to_date() {
+        return Err(FailoverRefusal::MayBeOld(name));
+    }
+    Ok(())
+}
+
+fn is_connected_to_all(disk: &DiskOnHost<'_>) -> bool {
+    !disk.links.is_empty() && disk.links.iter().all(DrbdLink::is_connected)
+}
+
+/// The data that is lost if the domU is still running elsewhere.
+pub(super) fn losses(here: &DomuOnHost<'_>, local: &LocalFacts) -> Vec<Message> {
+    let mut warnings = Vec::new();
+    for disk in local.disks.iter().filter_map(|name| here.disk(name)) {
+        warnings.extend(loss(disk));
+        warnings.extend(asynchronous_loss(disk));
+    }
+    warnings
+}
+
+/// With protocol A or B a write is complete before the peer has it on its disk.
+fn asynchronous_loss(disk: &DiskOnHost<'_>) -> Option<Message> {
+    let file = disk.file?;
+    let protocol = disk
+        .links
+        .iter()
+        .filter(|link| !link.is_connected() && !link.is_diskless)
+        .filter_map(|link| file.peer_on(link.host()?)?.protocol.as_ref())
+        .find(|protocol| matches!(protocol, Protocol::A | Protocol::B))?;
+    Some(msg!(
+        "WARNING: {} uses protocol {}: writes that the guest saw completed may be missing here.",
+        disk.name(),
+        protocol
+    ))
+}
+
+fn loss(disk: &DiskOnHost<'_>) -> Option<Message> {
+    let (replica, name) = (disk.replica, disk.name());
+    if is_connected_to_all(disk) {
+        // A Primary without a disk writes to the disk here. DRBD does not tell whether it had a
+        // disk of its own while it was disconnected.
+        let (peer, volume) = replica.uncompared()?;
+        return Some(msg!(
+            "{} is {} on {}. Only what was written there while DRBD was\ndisconnected will be lost.",
+            name,
+            volume.disk,
+            DrbdLink::of(peer, disk.file).called()
+        ));
+    }
+    let may_be_newest = replica
+        .volumes
+        .iter()
+        .all(|volume| matches!(volume.disk, Disk::UpToDate | Disk::Consistent));
+    Some(if replica.is_up_to_date() {
+        msg!(
+            "WARNING: if it is still running elsewhere, {} will split-brain,\nand one side's data will be lost.",
+            name
+        )
+    } else if may_be_newest {
+        msg!(
+            "WARNING: the data of {} here may be older than on the dead host.",
+            name
+        )
+    } else {
+        msg!(
+            "WARNING: the data of {} here is older than on the dead host: its last writes are lost.",
+            name
+        )
+    })
+}

@@ -1,0 +1,203 @@
+//! Whether a domU may be started here although DRBD cannot show that no other host runs it.
+//!
+//! The operator's word that a host is dead counts only for a host that does not react. A failover
+//! is refused if a host that answers has the domU or uses its disks, if a host that must be dead
+//! responds in any way, or if another host can reach it.
+
+mod dead_hosts;
+mod disks;
+mod other_hosts;
+mod refusal;
+#[cfg(test)]
+mod tests;
+
+pub use dead_hosts::check_whole_host;
+pub use disks::{LocalFacts, OldData};
+pub use refusal::FailoverRefusal;
+
+use crate::core::advice::Advice;
+use crate::core::autostart::claim::Proof;
+use crate::core::command::OwnCommand;
+use crate::core::fleet::{Domu, DomuOnHost, Fleet, is_left_over};
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName, join};
+use crate::core::snapshot::DomuSnapshot;
+use crate::msg;
+use dead_hosts::DeadHosts;
+use disks::forced_disks;
+
+pub struct FailoverFacts<'a> {
+    pub fleet: &'a Fleet,
+    /// The domU in that fleet.
+    pub domu: &'a Domu<'a>,
+    pub local: &'a LocalFacts,
+    /// The hosts of `--dead`.
+    pub named_dead: &'a [HostName],
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum FailoverDecision {
+    /// Ask the hosts that answer whether they can reach these, and decide again.
+    AskWitnesses(Vec<HostName>),
+    Start(FailoverPlan),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FailoverPlan {
+    /// The resources that need `primary --force`, because a peer is not connected.
+    pub by_force: Vec<ResourceName>,
+    /// The hosts that the operator confirms to be off.
+    pub dead: Vec<HostName>,
+    /// At the domU's home: the host that is named in the state file until it is back, and `recover`
+    /// has removed what is left there.
+    pub returns_from: Option<HostName>,
+    /// What could not be checked, and what may be lost.
+    pub warnings: Vec<Message>,
+}
+
+/// What is here of the domU before a failover.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LocalCopies {
+    /// Nothing, or a copy that a migration has left, which is removed when all checks have passed.
+    NoneThatCounts,
+    AlreadyRunning,
+}
+
+pub fn local_copies(here: &DomuSnapshot) -> Result<LocalCopies, FailoverRefusal> {
+    match (&here.copies[..], &here.row) {
+        ([], _) => Ok(LocalCopies::NoneThatCounts),
+        ([_], _) if here.running().is_some() => Ok(LocalCopies::AlreadyRunning),
+        ([only], Some(row)) if is_left_over(&only.domain, row) => Ok(LocalCopies::NoneThatCounts),
+        _ => Err(FailoverRefusal::CopyHere(here.copies_in_words())),
+    }
+}
+
+pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRefusal> {
+    let here = facts.domu.here();
+    other_hosts::check(facts)?;
+    let by_force = forced_disks(here, facts.local)?;
+    let returns_from = returns_from(facts)?;
+    let dead = DeadHosts::new(facts, &by_force);
+    dead.check()?;
+    if dead.lacks_testimony() {
+        return Ok(FailoverDecision::AskWitnesses(dead.hosts));
+    }
+    let mut warnings = dead.hear_witnesses()?;
+    let dead = dead.hosts;
+    for (host, no_answer) in facts.fleet.missing() {
+        warnings.push(msg!("{}: unreachable ({})", host, no_answer.said));
+    }
+    warnings.extend(disks::losses(here, facts.local));
+    if !by_force.is_empty() {
+        for host in &dead {
+            warnings.push(msg!(
+                "Writes made on {} after the link was lost will be lost.",
+                host
+            ));
+        }
+    }
+    Ok(FailoverDecision::Start(FailoverPlan {
+        by_force,
+        dead,
+        returns_from,
+        warnings,
+    }))
+}
+
+/// A home that is up starts its domUs itself, because only it can correct its state file.
+fn returns_from(facts: &FailoverFacts<'_>) -> Result<Option<HostName>, FailoverRefusal> {
+    let here = facts.domu.here();
+    if here.is_home() {
+        let host = facts.last_host().ok_or(FailoverRefusal::NoDeadHost)?;
+        return Ok(Some(host.clone()));
+    }
+    match here.home() {
+        Some(home) if facts.fleet.has_answered(home) => {
+            Err(FailoverRefusal::HomeIsUp(home.clone()))
+        }
+        _ => Ok(None),
+    }
+}
+
+/// Asking the hosts takes time. If a connection has come up since, that host is alive, and a forced
+/// promotion would not be safe.
+pub fn check_unchanged(
+    plan: &FailoverPlan,
+    before: &DomuOnHost<'_>,
+    now: &DomuOnHost<'_>,
+    local: &LocalFacts,
+) -> Result<(), FailoverRefusal> {
+    if forced_disks(now, local)? != plan.by_force || connections(before) != connections(now) {
+        return Err(FailoverRefusal::Changed);
+    }
+    Ok(())
+}
+
+fn connections<'a>(on: &DomuOnHost<'a>) -> Vec<(&'a ResourceName, String)> {
+    let mut connections = Vec::new();
+    for disk in &on.disks {
+        for link in disk.links.iter().filter(|link| link.is_connected()) {
+            connections.push((disk.name(), link.called()));
+        }
+    }
+    connections
+}
+
+impl FailoverPlan {
+    /// What shows for each of these disks that no other host uses it.
+    pub fn proofs(&self, disks: &[ResourceName]) -> Vec<(ResourceName, Proof)> {
+        let proof = |name: &ResourceName| {
+            if self.by_force.contains(name) {
+                Proof::DeadPeers
+            } else {
+                Proof::EveryPeer
+            }
+        };
+        disks.iter().map(|it| (it.clone(), proof(it))).collect()
+    }
+}
+
+impl FailoverFacts<'_> {
+    /// The host that ran the domU: by the answers, the state file, `--dead` or the table.
+    fn last_host(&self) -> Option<&HostName> {
+        let here = self.domu.here();
+        self.domu
+            .location
+            .host()
+            .or(here.row.map(|row| &row.host))
+            .or(self.named_dead.first())
+            .or(here.listed.and_then(<[HostName]>::first))
+            .filter(|host| !host.same_host(here.host))
+    }
+
+    /// The host may have a disk of the domU, or is named for it.
+    fn may_have_domu(&self, host: &HostName) -> bool {
+        let here = self.domu.here();
+        here.disks.iter().any(|disk| disk.may_be_on(host))
+            || named_hosts(here)
+                .chain(self.named_dead)
+                .any(|named| named.same_host(host))
+    }
+}
+
+/// The hosts that the table and the state file name for the domU.
+fn named_hosts<'a>(on: &DomuOnHost<'a>) -> impl Iterator<Item = &'a HostName> {
+    let in_row = on
+        .row
+        .into_iter()
+        .flat_map(|row| [&row.host].into_iter().chain(&row.home).chain(&row.from));
+    on.listed.into_iter().flatten().chain(in_row)
+}
+
+/// The advice that starts the domU here if `host` is dead. Copies that `failover` does not remove
+/// are destroyed first.
+pub fn advice_if_dead(here: &DomuSnapshot, host: &HostName) -> Advice {
+    let mut commands = Vec::new();
+    if local_copies(here) != Ok(LocalCopies::NoneThatCounts) {
+        for copy in &here.copies {
+            commands.push(format!("{} destroy {}", here.toolstack, copy.domain.id));
+        }
+    }
+    commands.push(OwnCommand::failover(&here.domu).to_string());
+    Advice::If(msg!("{} is dead", host), join(commands, "; "))
+}

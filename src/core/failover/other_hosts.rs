@@ -1,0 +1,87 @@
+//! What the hosts that answer have against a failover.
+
+use super::{FailoverFacts, FailoverRefusal};
+use crate::core::fleet::{Activity, DiskOnHost, DomuOnHost, DrbdLink};
+use crate::core::snapshot::CopyName;
+
+/// Refuses if another host has a copy of the domU, uses its disks, has an unfinished migration of
+/// it, or cannot tell.
+pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
+    let here = facts.domu.here();
+    let others = &facts.domu.hosts[1..];
+    for there in others {
+        if let Some(copy) = there.copies.first() {
+            return Err(FailoverRefusal::CopyElsewhere {
+                host: there.host.clone(),
+                domain: copy.domain.clone(),
+                is_left_over: copy.called != CopyName::Plain,
+                is_home_here: here.is_home(),
+            });
+        }
+    }
+    for there in others {
+        for disk in &there.disks {
+            check_disk(here, there, disk)?;
+        }
+        if let Some(row) = there.row.filter(|row| row.state.in_flight()) {
+            let host = there.host.clone();
+            return Err(FailoverRefusal::InFlightElsewhere(host, row.clone()));
+        }
+        // Each failover locks the domU before it asks, so of two at once, at least one sees the
+        // other. DRBD would choose between them only while their hosts are connected.
+        if there.activity == Activity::Working {
+            return Err(FailoverRefusal::BusyElsewhere(there.host.clone()));
+        }
+        if !there.unseen.is_empty() && facts.may_have_domu(there.host) {
+            let host = there.host.clone();
+            return Err(FailoverRefusal::CannotSee(host, there.unseen.join("; ")));
+        }
+    }
+    Ok(())
+}
+
+fn check_disk(
+    here: &DomuOnHost<'_>,
+    there: &DomuOnHost<'_>,
+    theirs: &DiskOnHost<'_>,
+) -> Result<(), FailoverRefusal> {
+    let ours = here.disk(theirs.name());
+    if ours.is_some_and(|disk| !disk.may_be_on(there.host)) {
+        return Ok(());
+    }
+    let (host, resource) = (there.host.clone(), theirs.name().clone());
+    if theirs.is_primary() {
+        return Err(FailoverRefusal::PrimaryElsewhere(host, resource));
+    }
+    // With three replicas, that host may be connected to a Primary that this one is not.
+    for link in theirs.links.iter().filter(|link| link.is_primary()) {
+        if !leads_here(link, here, there, ours) {
+            return Err(FailoverRefusal::SeesPrimary {
+                witness: host,
+                resource,
+                primary: link.called(),
+            });
+        }
+    }
+    Ok(())
+}
+
+/// The Primary that the other host sees is this one, as after an interrupted failover.
+fn leads_here(
+    link: &DrbdLink<'_>,
+    here: &DomuOnHost<'_>,
+    there: &DomuOnHost<'_>,
+    ours: Option<&DiskOnHost<'_>>,
+) -> bool {
+    let Some(peer) = link.peer else {
+        return false;
+    };
+    let our_link = ours.and_then(|disk| disk.link_to(there.host));
+    if !peer.is_named() {
+        let is_primary = ours.is_some_and(DiskOnHost::is_primary);
+        return is_primary && our_link.is_some_and(DrbdLink::is_connected);
+    }
+    // A connection with a name in drbd.conf has the same name on both hosts.
+    let our_peer = our_link.and_then(|link| link.peer);
+    link.leads_to(here.host) || our_peer.is_some_and(|ours| ours.name == peer.name)
+}

@@ -1,0 +1,310 @@
+//! Why a failover is refused: the words for it, and the advice.
+
+use crate::core::advice::{self, Advice, Note};
+use crate::core::command::OwnCommand;
+use crate::core::drbd::Disk;
+use crate::core::exit::{Exit, Failure};
+use crate::core::fleet::NoAnswer;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName, add_host, join};
+use crate::core::status_file::StatusRow;
+use crate::core::xen::Domain;
+use crate::msg;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum FailoverRefusal {
+    // This host.
+    CopyHere(Message),
+    PeerIsPrimary {
+        evidence: Message,
+        peer: String,
+    },
+    NotConfigured(ResourceName),
+    Down(ResourceName),
+    InUseHere(ResourceName),
+    Unusable(ResourceName, Disk),
+    MayBeOld(ResourceName),
+    /// DRBD has changed while the other hosts were asked.
+    Changed,
+    /// Something that would refuse a start at boot as well.
+    Other(Message, Option<Advice>),
+
+    // A host that answers.
+    CopyElsewhere {
+        host: HostName,
+        domain: Domain,
+        is_left_over: bool,
+        is_home_here: bool,
+    },
+    PrimaryElsewhere(HostName, ResourceName),
+    SeesPrimary {
+        witness: HostName,
+        resource: ResourceName,
+        primary: String,
+    },
+    InFlightElsewhere(HostName, StatusRow),
+    BusyElsewhere(HostName),
+    CannotSee(HostName, String),
+    HomeIsUp(HostName),
+    DownElsewhere(HostName, ResourceName),
+    OnlyCutOff {
+        host: HostName,
+        resource: ResourceName,
+        is_standalone: bool,
+    },
+
+    // A host that must be dead.
+    /// Nothing says which host that is.
+    NoDeadHost,
+    Answers(HostName),
+    StillConnected(HostName, ResourceName),
+    Responds(HostName, NoAnswer),
+    /// `host` is one of the `silent` hosts that have its disks.
+    NotNamedDead {
+        host: HostName,
+        silent: Vec<HostName>,
+    },
+    NamelessPeer(ResourceName, String),
+    Reached {
+        host: HostName,
+        witness: HostName,
+        how: String,
+    },
+    WitnessUnsure {
+        witness: HostName,
+        doubt: Message,
+        dead: Vec<HostName>,
+    },
+}
+
+impl FailoverRefusal {
+    /// `named_dead`: the hosts of `--dead`, which the advice repeats.
+    pub fn failure(&self, domu: &DomuName, named_dead: &[HostName]) -> Failure {
+        if *self == FailoverRefusal::NoDeadHost {
+            return Failure::new(Exit::Usage, msg!("{}\nNo changes made.", self.why(domu)));
+        }
+        let Note { what, advice } = self.note(domu, named_dead);
+        let text = msg!(
+            "{} was not started (no changes made):\n  {}{}",
+            domu,
+            what,
+            advice::lines(&advice)
+        );
+        Failure::new(Exit::Refused, text)
+    }
+
+    /// For `failover ALL`, which [`super::check_whole_host`] has refused.
+    pub fn failure_of_all(&self, dead: &HostName) -> Failure {
+        let (text, advice) = match self {
+            FailoverRefusal::StillConnected(host, name) => (
+                msg!(
+                    "DRBD is still connected to {} ({}). No changes made.",
+                    host,
+                    name
+                ),
+                vec![advice::just_died(host.as_str())],
+            ),
+            FailoverRefusal::Reached { host, witness, how } => (
+                msg!("{}.\nNo changes made.", reached(host, witness, how)),
+                if_reached(host, witness),
+            ),
+            _ => (msg!("{} is up. No changes made.", dead), Vec::new()),
+        };
+        let failure = Failure::new(Exit::Refused, text);
+        advice.into_iter().fold(failure, Failure::advise)
+    }
+
+    pub fn note(&self, domu: &DomuName, named_dead: &[HostName]) -> Note {
+        Note::new(self.why(domu), self.advice(domu, named_dead))
+    }
+
+    fn why(&self, domu: &DomuName) -> Message {
+        match self {
+            Self::CopyHere(why)
+            | Self::PeerIsPrimary { evidence: why, .. }
+            | Self::Other(why, _)
+            | Self::WitnessUnsure { doubt: why, .. } => why.clone(),
+            Self::NotConfigured(name) => msg!("no resource {} in drbd.conf here", name),
+            Self::Down(name) => msg!("DRBD resource {} is down here", name),
+            Self::InUseHere(name) => msg!("DRBD resource {} is Primary here, and in use", name),
+            Self::Unusable(name, disk) => {
+                msg!("DRBD resource {} has no usable disk here ({})", name, disk)
+            }
+            Self::MayBeOld(name) => msg!("the data of DRBD {} here may be old", name),
+            Self::Changed => msg!("DRBD has changed while the other hosts were asked; try again"),
+            Self::CopyElsewhere { host, domain, .. } => msg!(
+                "{} is up, and {} is {} there (id {})",
+                host,
+                domain.name,
+                domain.state.to_message(),
+                domain.id
+            ),
+            Self::PrimaryElsewhere(host, name) => {
+                msg!("{} is up, and {} is Primary there", host, name)
+            }
+            Self::SeesPrimary {
+                witness,
+                resource,
+                primary,
+            } => msg!(
+                "{} sees {} Primary on {}: {} may be running there",
+                witness,
+                resource,
+                primary,
+                domu
+            ),
+            Self::InFlightElsewhere(host, row) => {
+                msg!("the state file of {} says: {}", host, row.in_words())
+            }
+            Self::BusyElsewhere(host) => msg!("another command is working on {} on {}", domu, host),
+            Self::CannotSee(host, what) => {
+                msg!("{} is up, but cannot see everything there: {}", host, what)
+            }
+            Self::HomeIsUp(home) => msg!("its home {} is up", home),
+            Self::DownElsewhere(host, name) => msg!(
+                "{} is up; {} is down there, and its data may be newer",
+                host,
+                name
+            ),
+            Self::OnlyCutOff { host, resource, .. } => {
+                msg!(
+                    "{} is up, but DRBD {} is not connected to it",
+                    host,
+                    resource
+                )
+            }
+            Self::NoDeadHost => msg!("which host is dead? Add: --dead HOST"),
+            Self::Answers(host) => msg!("{} is up: it answers", host),
+            Self::StillConnected(host, name) => {
+                msg!("{} is up: DRBD is connected to it ({})", host, name)
+            }
+            Self::Responds(host, no_answer) => msg!(
+                "{} responds, {} may be running there:\n    {}",
+                host,
+                domu,
+                no_answer.in_one_line()
+            ),
+            Self::NotNamedDead { host, .. } => msg!(
+                "{} may be running on {}, which has its disks and is unreachable",
+                domu,
+                host
+            ),
+            Self::NamelessPeer(name, peer) => msg!(
+                "{} is not connected to {}, which is no host's name, so it cannot be asked",
+                name,
+                peer
+            ),
+            Self::Reached { host, witness, how } => reached(host, witness, how),
+        }
+    }
+
+    fn advice(&self, domu: &DomuName, named_dead: &[HostName]) -> Vec<Advice> {
+        let recover = OwnCommand::Recover(domu).fix();
+        match self {
+            Self::CopyHere(_)
+            // The link may be fine: StandAlone lasts until `recover` connects the two again.
+            | Self::OnlyCutOff {
+                is_standalone: true,
+                ..
+            } => vec![recover],
+            Self::PeerIsPrimary { peer, .. } => vec![
+                advice::just_died(peer),
+                Advice::Do(msg!("Otherwise it is up, and running {}.", domu)),
+            ],
+            Self::Down(name) => vec![Advice::Fix(format!("drbdadm up {name}"))],
+            Self::InUseHere(_) => vec![Advice::See("fuser -v /dev/drbd*".to_string())],
+            Self::MayBeOld(_) => {
+                vec![again(domu, named_dead, &[], msg!("its last writes may be lost"))]
+            }
+            Self::Other(_, advice) => Vec::from_iter(advice.clone()),
+            Self::CopyElsewhere {
+                host,
+                is_left_over: true,
+                ..
+            }
+            | Self::InFlightElsewhere(host, _) => vec![recover.on(host)],
+            Self::CopyElsewhere {
+                is_home_here: true, ..
+            } => vec![OwnCommand::Reverse(domu).when(msg!("it should run here"))],
+            Self::PrimaryElsewhere(host, _) => vec![Advice::Do(msg!(
+                "On {}, this shows what uses it: fuser -v /dev/drbd*",
+                host
+            ))],
+            Self::HomeIsUp(home) => {
+                vec![again(domu, named_dead, &[], msg!("its host is dead")).on(home)]
+            }
+            Self::DownElsewhere(host, name) => {
+                vec![Advice::Fix(format!("drbdadm up {name}")).on(host)]
+            }
+            Self::OnlyCutOff { resource, .. } => vec![Advice::Do(msg!(
+                "Restore the link, then on both hosts: drbdadm adjust {}",
+                resource
+            ))],
+            Self::BusyElsewhere(_) => vec![Advice::Do(msg!("Try again later."))],
+            Self::StillConnected(host, _) => vec![advice::just_died(host.as_str())],
+            Self::Responds(host, no_answer) => vec![
+                no_answer.advice.clone().unwrap_or_else(|| ping(host)),
+                again(domu, named_dead, &[], msg!("{} is switched off", host)),
+            ],
+            // The condition names every host that the command would take for dead.
+            Self::NotNamedDead { silent, .. } => {
+                let condition = match &silent[..] {
+                    [only] => msg!("{} is dead", only),
+                    several => msg!("{} are all dead", join(several, ", ")),
+                };
+                vec![again(domu, named_dead, silent, condition)]
+            }
+            Self::Reached { host, witness, .. } => if_reached(host, witness),
+            Self::WitnessUnsure { witness, dead, .. } => {
+                let condition = msg!("{} is switched off", join(dead, ", "));
+                vec![ping(witness), again(domu, named_dead, dead, condition)]
+            }
+            Self::NotConfigured(_)
+            | Self::Unusable(..)
+            | Self::Changed
+            | Self::CopyElsewhere { .. }
+            | Self::SeesPrimary { .. }
+            | Self::CannotSee(..)
+            | Self::NoDeadHost
+            | Self::Answers(_)
+            | Self::NamelessPeer(..) => Vec::new(),
+        }
+    }
+}
+
+/// The same command, with `--dead` for `more` as well.
+fn again(
+    domu: &DomuName,
+    named_dead: &[HostName],
+    more: &[HostName],
+    condition: Message,
+) -> Advice {
+    let mut dead = named_dead.to_vec();
+    for host in more {
+        add_host(&mut dead, host);
+    }
+    let command = OwnCommand::Failover {
+        domu,
+        dead: &dead,
+        reason: None,
+    };
+    command.when(condition)
+}
+
+fn ping(host: &HostName) -> Advice {
+    Advice::See(format!("xen-migrate ping {host}"))
+}
+
+fn reached(host: &HostName, witness: &HostName, how: &str) -> Message {
+    msg!("{} is up: {} can reach it ({})", host, witness, how)
+}
+
+fn if_reached(host: &HostName, witness: &HostName) -> Vec<Advice> {
+    vec![
+        Advice::Do(msg!("Log in by way of {}, and run: xl list", witness)),
+        Advice::Do(msg!(
+            "If {} has just been switched off, try again in half a minute.",
+            host
+        )),
+    ]
+}

@@ -1,0 +1,264 @@
+use super::*;
+use crate::core::autostart::Decision;
+use crate::core::drbd::{Connection, Disk};
+use crate::core::fleet::testing::{TestHosts, host, no_answer, web};
+use crate::core::fleet::{NoAnswerKind, Testimony};
+use crate::core::inventory::Reachability;
+use crate::core::migration::testing::{copy, pair, row};
+use crate::core::snapshot::CopyName;
+use crate::core::status_file::MigrationState;
+use FailoverRefusal as Refusal;
+
+fn local() -> LocalFacts {
+    LocalFacts {
+        disks: vec!["r0".parse().unwrap()],
+        boot_decision: Decision::Wait(msg!("not connected")),
+        promoted: vec![],
+        old_data: OldData::Accepted,
+    }
+}
+
+fn decide_with(
+    fleet: &Fleet,
+    dead: &[&str],
+    local: &LocalFacts,
+) -> Result<FailoverDecision, Refusal> {
+    let named_dead: Vec<HostName> = dead.iter().map(|name| host(name)).collect();
+    decide(&FailoverFacts {
+        fleet,
+        domu: &fleet.domu(&web()),
+        local,
+        named_dead: &named_dead,
+    })
+}
+
+fn refusal(fleet: &Fleet, dead: &[&str]) -> Refusal {
+    decide_with(fleet, dead, &local()).unwrap_err()
+}
+
+fn plan(fleet: &Fleet, dead: &[&str]) -> FailoverPlan {
+    match decide_with(fleet, dead, &local()) {
+        Ok(FailoverDecision::Start(plan)) => plan,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn beta_has_died() -> TestHosts {
+    TestHosts::pair().away_on("beta").cut("alpha", "beta")
+}
+
+fn testified(mut fleet: Fleet, reachability: Reachability) -> Fleet {
+    fleet.testimony.push(Testimony {
+        witness: host("gamma"),
+        host: host("beta"),
+        reachability,
+    });
+    fleet
+}
+
+#[test]
+fn a_domu_of_a_silent_host_is_started_by_force() {
+    let plan = plan(&beta_has_died().asked("alpha", &["beta"]), &[]);
+    assert_eq!(plan.by_force, local().disks);
+    assert_eq!(plan.dead, [host("beta")]);
+    assert_eq!(plan.returns_from, Some(host("beta")));
+}
+
+#[test]
+fn a_domu_that_has_stopped_on_a_connected_host_needs_no_force() {
+    let hosts = TestHosts::pair().row("alpha", MigrationState::Away, "beta");
+    assert!(plan(&hosts.asked("alpha", &[]), &[]).by_force.is_empty());
+}
+
+#[test]
+fn a_host_that_answers_is_not_dead() {
+    let fleet = beta_has_died().asked("alpha", &[]);
+    assert!(matches!(
+        refusal(&fleet, &["beta"]),
+        Refusal::CopyElsewhere { .. }
+    ));
+
+    let cut = TestHosts::pair().cut("alpha", "beta");
+    let refused = |hosts: &TestHosts| refusal(&hosts.asked("alpha", &[]), &[]);
+    assert!(matches!(refused(&cut), Refusal::OnlyCutOff { .. }));
+    assert!(matches!(
+        refused(&cut.clone().primary("beta")),
+        Refusal::PrimaryElsewhere(..)
+    ));
+    let leaving = cut.clone().row("beta", MigrationState::Leaving, "alpha");
+    assert!(matches!(refused(&leaving), Refusal::InFlightElsewhere(..)));
+    let mut changed = cut;
+    changed.on("beta").replicas.clear();
+    assert!(matches!(refused(&changed), Refusal::DownElsewhere(..)));
+    changed.on("beta").unseen.push("DRBD's roles".to_string());
+    assert!(matches!(refused(&changed), Refusal::CannotSee(..)));
+}
+
+#[test]
+fn a_host_that_refuses_the_login_is_up_whatever_the_operator_says() {
+    let mut fleet = beta_has_died().asked("alpha", &["beta"]);
+    fleet.others[0].answer = Err(no_answer(NoAnswerKind::Responded));
+    assert!(matches!(refusal(&fleet, &["beta"]), Refusal::Responds(..)));
+}
+
+#[test]
+fn a_host_that_could_not_be_called_must_be_named() {
+    for kind in [NoAnswerKind::NoAddress, NoAnswerKind::NoNetwork] {
+        let mut fleet = beta_has_died().asked("alpha", &["beta"]);
+        fleet.others[0].answer = Err(no_answer(kind));
+        assert!(matches!(refusal(&fleet, &[]), Refusal::NotNamedDead { .. }));
+        assert_eq!(plan(&fleet, &["beta"]).dead, [host("beta")]);
+    }
+}
+
+#[test]
+fn the_connection_of_another_resource_shows_that_a_host_is_up() {
+    let mut hosts = beta_has_died();
+    let alpha = hosts.on("alpha");
+    let (mut replica, mut file) = (alpha.replicas[0].clone(), alpha.configured[0].clone());
+    replica.resource = "r1".parse().unwrap();
+    replica.peers[0].connection = Connection::Connected;
+    file.resource = replica.resource.clone();
+    alpha.replicas.push(replica);
+    alpha.configured.push(file);
+    let fleet = hosts.asked("alpha", &["beta"]);
+    assert!(matches!(refusal(&fleet, &[]), Refusal::StillConnected(..)));
+    assert!(check_whole_host(&fleet, &host("beta")).is_err());
+}
+
+#[test]
+fn every_silent_host_with_a_disk_must_be_called_dead() {
+    let hosts = TestHosts::trio().away_on("beta").isolate("alpha");
+    let fleet = hosts.asked("alpha", &["beta", "gamma"]);
+    let advice = refusal(&fleet, &[]).note(&web(), &[]).advice;
+    assert_eq!(
+        msg!("{}", advice[0]).english(),
+        "If beta, gamma are all dead: xen-migrate failover web --dead beta --dead gamma --reason '...'"
+    );
+    assert_eq!(plan(&fleet, &["gamma"]).dead, [host("gamma"), host("beta")]);
+}
+
+#[test]
+fn a_third_host_is_heard_before_anything_is_forced() {
+    let hosts = TestHosts::trio().away_on("beta").isolate("beta");
+    let fleet = hosts.asked("alpha", &["beta"]);
+    assert_eq!(
+        decide_with(&fleet, &["beta"], &local()),
+        Ok(FailoverDecision::AskWitnesses(vec![host("beta")]))
+    );
+    let silent = testified(fleet.clone(), Reachability::Silent);
+    assert_eq!(plan(&silent, &[]).dead, [host("beta")]);
+
+    let alive = testified(fleet.clone(), Reachability::Alive("it answers".to_string()));
+    assert!(matches!(
+        refusal(&alive, &["beta"]),
+        Refusal::Reached { .. }
+    ));
+
+    let unsure = testified(fleet, Reachability::Unknown("no network".to_string()));
+    assert!(matches!(
+        refusal(&unsure, &[]),
+        Refusal::WitnessUnsure { .. }
+    ));
+    assert_eq!(
+        plan(&unsure, &["beta"]).warnings[0],
+        msg!("beta may be up: no network")
+    );
+}
+
+#[test]
+fn a_primary_that_only_a_third_host_sees_refuses_it() {
+    let hosts = TestHosts::trio().away_on("beta").cut("alpha", "beta");
+    let fleet = hosts.asked("alpha", &["beta"]);
+    assert!(matches!(
+        refusal(&fleet, &["beta"]),
+        Refusal::SeesPrimary { .. }
+    ));
+}
+
+#[test]
+fn a_primary_that_an_interrupted_failover_has_left_here_does_not() {
+    let hosts = TestHosts::trio().isolate("beta").primary("alpha");
+    let fleet = testified(hosts.asked("alpha", &["beta"]), Reachability::Silent);
+    assert!(matches!(refusal(&fleet, &[]), Refusal::InUseHere(_)));
+    let promoted = LocalFacts {
+        promoted: local().disks,
+        ..local()
+    };
+    assert!(matches!(
+        decide_with(&fleet, &[], &promoted),
+        Ok(FailoverDecision::Start(_))
+    ));
+}
+
+#[test]
+fn of_two_failovers_at_once_at_least_one_sees_the_other() {
+    let mut hosts = TestHosts::trio().isolate("beta");
+    hosts.on("gamma").working.push(web());
+    let fleet = hosts.asked("alpha", &["beta"]);
+    assert_eq!(refusal(&fleet, &[]), Refusal::BusyElsewhere(host("gamma")));
+}
+
+#[test]
+fn a_guest_is_left_to_its_home_while_that_is_up() {
+    let hosts = TestHosts::trio()
+        .isolate("gamma")
+        .row("beta", MigrationState::Passed, "gamma");
+    let fleet = hosts.asked("beta", &["gamma"]);
+    assert_eq!(refusal(&fleet, &[]), Refusal::HomeIsUp(host("alpha")));
+}
+
+#[test]
+fn old_data_needs_consent_and_an_unusable_disk_is_never_started() {
+    let with_disk = |disk| {
+        let mut hosts = beta_has_died();
+        hosts.replica("alpha").volumes[0].disk = disk;
+        hosts.asked("alpha", &["beta"])
+    };
+    let outdated = with_disk(Disk::Outdated);
+    let warning = msg!(
+        "WARNING: the data of r0 here is older than on the dead host: its last writes are lost."
+    );
+    assert!(plan(&outdated, &[]).warnings.contains(&warning));
+    let careful = LocalFacts {
+        old_data: OldData::Refused,
+        ..local()
+    };
+    assert!(matches!(
+        decide_with(&outdated, &[], &careful),
+        Err(Refusal::MayBeOld(_))
+    ));
+    assert!(matches!(
+        refusal(&with_disk(Disk::Inconsistent), &[]),
+        Refusal::Unusable(..)
+    ));
+}
+
+#[test]
+fn only_a_copy_that_has_never_run_or_has_been_handed_over_is_removed() {
+    let (_, mut here) = pair();
+    here.copies = vec![copy(CopyName::Incoming, "--p---")];
+    assert!(local_copies(&here).is_err());
+    here.row = Some(row(MigrationState::Arriving));
+    assert_eq!(local_copies(&here), Ok(LocalCopies::NoneThatCounts));
+
+    here.row = Some(row(MigrationState::Leaving));
+    here.copies = vec![copy(CopyName::MigratedAway, "---ss-")];
+    assert_eq!(local_copies(&here), Ok(LocalCopies::NoneThatCounts));
+    here.copies = vec![copy(CopyName::Plain, "---ss-")];
+    assert!(local_copies(&here).is_err());
+}
+
+#[test]
+fn a_connection_that_comes_up_after_the_decision_refuses_the_start() {
+    let (_, connected) = pair();
+    let mut before = connected.clone();
+    before.replicas[0].replica.peers[0].connection = Connection::Connecting;
+    let plan = plan(&beta_has_died().asked("alpha", &["beta"]), &[]);
+    let (before, connected) = (DomuOnHost::of(&before), DomuOnHost::of(&connected));
+    assert_eq!(check_unchanged(&plan, &before, &before, &local()), Ok(()));
+    assert_eq!(
+        check_unchanged(&plan, &before, &connected, &local()),
+        Err(Refusal::Changed)
+    );
+}

@@ -1,0 +1,535 @@
+//! Finds what is wrong with a domU. The rules are the same whether one host was asked or all: more
+//! answers only turn a suspicion into a certainty, or clear it.
+
+use super::hosts::Reach;
+use super::links::DrbdLink;
+use super::location::{Domu, Location};
+use super::on_host::{DiskOnHost, DomuCopy, DomuOnHost};
+use super::problem::{
+    DomuProblem, Interruption, LinkEffect, LinkFix, PeerName, PrimaryFix, Problem, RunningCopy,
+};
+use crate::core::advice::Note;
+use crate::core::drbd::{Disk, NO_DISK, Replication, verify};
+use crate::core::lock_holder::HolderState;
+use crate::core::names::{DomuName, HostName};
+use crate::core::snapshot::{CopyName, DomuSnapshot};
+use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::xen::ShutdownReason;
+
+impl<'a> Domu<'a> {
+    /// Everything that is wrong, host by host.
+    pub fn problems(&self) -> Vec<DomuProblem> {
+        if matches!(self.location, Location::Twice(_)) {
+            return vec![self.seen_on(self.here(), self.running_twice())];
+        }
+        let mut found: Vec<DomuProblem> = Vec::new();
+        if let [one, other, ..] = self.claimants()[..]
+            && self.rows().next().is_none()
+        {
+            let problem = Problem::TwoHomes(one.clone(), other.clone());
+            found.push(self.seen_on(self.here(), problem));
+        }
+        let is_busy = self.is_busy();
+        for on in &self.hosts {
+            let mut problems = if is_busy {
+                Vec::from_iter(of_worker(on))
+            } else {
+                self.at_rest(on)
+            };
+            problems.extend(unseen(on));
+            // One `recover` looks at the other hosts, too.
+            if found.iter().any(|it| it.problem.is_for_recover()) {
+                problems.retain(|it| !it.is_for_recover() || matches!(it, Problem::SecondCopy(_)));
+            }
+            for problem in problems {
+                let problem = self.seen_on(on, problem);
+                if !found.contains(&problem) {
+                    found.push(problem);
+                }
+            }
+        }
+        // Whatever else is true of it, a domU that is down is never passed over in silence.
+        if found.is_empty()
+            && !is_busy
+            && self.location == Location::Stopped
+            && let Some(home) = self.home().and_then(|home| self.on(home))
+            && !home.disks.is_empty()
+        {
+            found.push(self.seen_on(home, Problem::Stopped));
+        }
+        found
+    }
+
+    pub fn seen_on(&self, on: &DomuOnHost<'_>, problem: Problem) -> DomuProblem {
+        DomuProblem {
+            domu: self.name.clone(),
+            host: on.host.clone(),
+            toolstack: on.toolstack,
+            problem,
+        }
+    }
+
+    fn running_twice(&self) -> Problem {
+        let mut copies = Vec::new();
+        for on in &self.hosts {
+            if let Some(domain) = on.running() {
+                copies.push(RunningCopy {
+                    host: on.host.clone(),
+                    toolstack: on.toolstack,
+                    id: domain.id,
+                });
+            }
+        }
+        if self.is_busy() {
+            Problem::SeenTwiceWhileMigrating(copies)
+        } else {
+            Problem::RunningTwice(copies)
+        }
+    }
+
+    /// The problems on one host, while no process works on the domU.
+    fn at_rest(&self, on: &DomuOnHost<'a>) -> Vec<Problem> {
+        if let Some(problem) = self.probably_twice(on) {
+            return vec![problem];
+        }
+        let mut problems = Vec::new();
+        if let Some(row) = on.row {
+            problems.extend(self.unfinished(on, row));
+            problems.extend(self.misplaced(on, row));
+        }
+        for copy in &on.copies {
+            problems.extend(self.of_copy(on, copy));
+        }
+        for disk in &on.disks {
+            problems.extend(self.of_disk(on, disk));
+        }
+        problems.extend(self.absent(on));
+        problems
+    }
+
+    /// Somebody has created the domU here although it runs on a host that was not seen.
+    fn probably_twice(&self, on: &DomuOnHost<'a>) -> Option<Problem> {
+        if on.running().is_none() || on.is_in_migration() {
+            return None;
+        }
+        on.disks
+            .iter()
+            .filter(|disk| on.sent_to().is_some() || on.lacks(disk))
+            .find_map(|disk| self.hidden_primary(disk))
+            .map(|link| Problem::ProbablyRunningTwice(peer_name(link)))
+    }
+
+    fn hidden_primary<'d>(&self, disk: &'d DiskOnHost<'a>) -> Option<&'d DrbdLink<'a>> {
+        disk.links
+            .iter()
+            .find(|link| link.is_primary() && self.is_hidden(disk, link))
+    }
+
+    /// The state file has an unfinished migration, or cleanup is pending.
+    fn unfinished(&self, on: &DomuOnHost<'a>, row: &StatusRow) -> Option<Problem> {
+        let host = row.host.clone();
+        if row.state.in_flight() {
+            return Some(Problem::Interrupted(host, interruption(on, row)));
+        }
+        if !row.open.is_empty() {
+            let is_up = self.reach(&host) == Reach::Answered
+                || on.disks.iter().all(|disk| disk.replica.is_connected());
+            return Some(Problem::CleanupPending {
+                open: row.open.clone(),
+                waits_for: (!is_up).then_some(host),
+            });
+        }
+        // A split brain comes first, and `recover` ends both.
+        let is_split = on.links().any(DrbdLink::is_standalone);
+        (row.state == MigrationState::Here && !is_split).then_some(Problem::PeerNotTold(host))
+    }
+
+    /// The domU is not where the state file says.
+    fn misplaced(&self, on: &DomuOnHost<'a>, row: &StatusRow) -> Option<Problem> {
+        let host = row.host.clone();
+        match row.state {
+            MigrationState::Away | MigrationState::Passed if on.running().is_some() => {
+                Some(Problem::RunsHereButRecordedOn(host))
+            }
+            MigrationState::Away if self.is_stopped_away(on) => {
+                if self.reach(&host) == Reach::NotAsked {
+                    Some(Problem::StoppedOrRebootingAway(host))
+                } else {
+                    Some(Problem::StoppedAway(host))
+                }
+            }
+            MigrationState::Passed if self.is_at_home() => Some(Problem::BackHome {
+                home: self.home()?.clone(),
+                recorded: host,
+            }),
+            MigrationState::Away | MigrationState::Passed if self.is_outdated(on, row) => {
+                Some(Problem::OutdatedEntry(row.clone()))
+            }
+            MigrationState::Visiting if on.copies.is_empty() && user_of_disks(on).is_none() => {
+                // Its home tells how to start it, which corrects both state files.
+                let is_told = self.hosts.iter().any(|home| self.is_stopped_away(home));
+                (!is_told).then_some(Problem::VisitorGone(host))
+            }
+            _ => None,
+        }
+    }
+
+    fn is_stopped_away(&self, home: &DomuOnHost<'a>) -> bool {
+        home.row_is(MigrationState::Away)
+            && self.location == Location::Stopped
+            && (home.is_stopped_everywhere() || self.disks().next().is_none())
+    }
+
+    /// The entry leads to a host that neither has the domU nor has forwarded it.
+    pub(super) fn is_outdated(&self, on: &DomuOnHost<'a>, row: &StatusRow) -> bool {
+        let host = match &self.location {
+            Location::On(host, _) => *host,
+            Location::Primary(Some(host)) => host,
+            _ => return false,
+        };
+        if host.same_host(&row.host) || host.same_host(on.host) {
+            return false;
+        }
+        self.on(&row.host)
+            .is_some_and(|next| !next.row_is(MigrationState::Passed))
+    }
+
+    fn of_copy(&self, on: &DomuOnHost<'a>, copy: &DomuCopy<'a>) -> Option<Problem> {
+        let (domain, state) = (copy.domain, &copy.domain.state);
+        if copy.called != CopyName::Plain {
+            return Some(Problem::LeftCopy(domain.clone()));
+        }
+        if self.location.host() != Some(on.host) {
+            return Some(Problem::SecondCopy(domain.clone()));
+        }
+        match state.shutdown {
+            Some(ShutdownReason::Crash | ShutdownReason::Watchdog) => {
+                Some(Problem::Crashed(domain.id))
+            }
+            _ if state.dying => None,
+            Some(ShutdownReason::Suspend) if !self.is_in_migration() => Some(Problem::Frozen),
+            Some(_) => None,
+            None if state.paused && self.is_only_on(on) => Some(Problem::Paused),
+            None if state.paused => Some(Problem::PausedAndMayRunElsewhere),
+            None => on
+                .snapshot
+                .is_some_and(DomuSnapshot::is_unwatched)
+                .then_some(Problem::Unwatched),
+        }
+    }
+
+    fn is_only_on(&self, on: &DomuOnHost<'a>) -> bool {
+        on.disks.iter().all(DiskOnHost::is_secondary_elsewhere)
+            && self
+                .hosts
+                .iter()
+                .all(|other| other.host == on.host || other.copies.is_empty())
+    }
+
+    fn of_disk(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Vec<Problem> {
+        let name = disk.name();
+        if !disk.replica.is_up() {
+            let down = Problem::DrbdDown(name.clone());
+            return Vec::from_iter((!on.is_partly_unseen()).then_some(down));
+        }
+        let mut problems = Vec::from_iter(self.of_role(on, disk));
+        let is_pending = on.is_in_migration() || on.row.is_some_and(|row| row.open.contains(name));
+        if on.running().is_some() {
+            problems.extend(not_replicated(disk));
+            let seen = on.snapshot.and_then(|snapshot| snapshot.replica(name));
+            if seen.is_some_and(|seen| seen.is_open()) && !is_pending {
+                problems.push(Problem::DualPrimaryLeftEnabled(name.clone()));
+            }
+            for peer in &disk.replica.peers {
+                if let Some(seen) = seen
+                    && let Some((what, advice)) = verify::differences(on.host, seen, peer)
+                {
+                    problems.push(Problem::OutOfSync(Note::new(what, [advice])));
+                }
+            }
+        }
+        for link in &disk.links {
+            if link.is_lost() {
+                problems.extend(self.not_connected(on, disk, link));
+            } else if link.peer.is_none() && link.is_wanted {
+                problems.push(Problem::NotAdjusted(name.clone(), peer_name(link)));
+            }
+        }
+        if disk.replica.is_standalone() {
+            problems.push(if is_pending {
+                Problem::StandAloneAfterMigration
+            } else {
+                self.split_brain_suspect(on, disk)
+                    .unwrap_or(Problem::StandAlone)
+            });
+        }
+        problems
+    }
+
+    fn of_role(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Option<Problem> {
+        let name = disk.name().clone();
+        if on.lacks(disk) {
+            return Some(Problem::WithoutDisk(name));
+        }
+        if !disk.is_primary() {
+            return None;
+        }
+        let is_dual = disk.replica.peer_is_primary();
+        let fix = if self.is_in_migration() {
+            PrimaryFix::Recover
+        } else {
+            PrimaryFix::DemoteHere
+        };
+        if on.copies.is_empty() {
+            return Some(match user_of_disks(on) {
+                Some(user) => Problem::DiskUsedBy(name, user.clone()),
+                None if is_dual => Problem::DualPrimary(name, fix),
+                None => Problem::PrimaryWithoutDomu(name, fix),
+            });
+        }
+        if is_dual && on.is_in_migration() {
+            return Some(Problem::DualPrimary(name, PrimaryFix::Recover));
+        }
+        // A peer that has answered has its own problem: a second copy, or a Primary without one.
+        let link = self.hidden_primary(disk)?;
+        let fix = PrimaryFix::LookAt(peer_name(link));
+        Some(Problem::DualPrimary(name, fix))
+    }
+
+    /// A host that is StandAlone cannot see that the domU runs here, so it may have started it.
+    fn split_brain_suspect(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Option<Problem> {
+        if on.running().is_none() || on.in_flight() {
+            return None;
+        }
+        let link = disk
+            .links
+            .iter()
+            .find(|link| link.is_standalone() && self.is_hidden(disk, link))?;
+        Some(Problem::MayRunTwice(peer_name(link)))
+    }
+
+    fn not_connected(
+        &self,
+        on: &DomuOnHost<'a>,
+        disk: &DiskOnHost<'a>,
+        link: &DrbdLink<'a>,
+    ) -> Option<Problem> {
+        let is_home_without_it = on.is_home() && on.copies.is_empty() && !on.in_flight();
+        let fix = match link.host().map(|host| (host, self.reach(host))) {
+            // That host is the problem, and is reported once for all domUs.
+            Some((_, Reach::Missing | Reach::ReachedBy(_))) => return None,
+            Some((host, Reach::Answered)) => self.fix_between(on, disk, host)?,
+            _ if is_home_without_it && self.may_have_run_on(link) => LinkFix::Failover,
+            _ => LinkFix::Nothing,
+        };
+        let effect = if link.is_diskless {
+            LinkEffect::Other
+        } else if on.running().is_some() {
+            LinkEffect::NotReplicated(link.connection()?.clone())
+        } else if is_home_without_it && on.sent_to().is_none() {
+            LinkEffect::NotAtHome
+        } else {
+            LinkEffect::Other
+        };
+        let peer = peer_name(link);
+        Some(Problem::NotConnected { peer, effect, fix })
+    }
+
+    fn may_have_run_on(&self, link: &DrbdLink<'a>) -> bool {
+        match &self.location {
+            Location::Recorded(host) => link.may_lead_to(host) || self.suspects().len() == 1,
+            Location::Unknown(_) => true,
+            _ => false,
+        }
+    }
+
+    /// For a lost connection to a host that has answered. `None`: it is reported for that host.
+    fn fix_between(
+        &self,
+        on: &DomuOnHost<'a>,
+        disk: &DiskOnHost<'a>,
+        host: &HostName,
+    ) -> Option<LinkFix> {
+        let Some(other) = self.on(host) else {
+            return Some(LinkFix::RepairLink);
+        };
+        let is_trying = other.disk(disk.name()).is_some_and(|theirs| {
+            theirs
+                .links
+                .iter()
+                .any(|link| link.is_lost() && link.may_lead_to(on.host))
+        });
+        if !is_trying {
+            Some(LinkFix::Nothing)
+        } else if self.rank(other) < self.rank(on) {
+            None
+        } else {
+            Some(LinkFix::RepairLink)
+        }
+    }
+
+    /// Of two hosts with the same problem, the lower reports it.
+    fn rank(&self, on: &DomuOnHost<'a>) -> (bool, bool, Option<usize>) {
+        let position = self.hosts.iter().position(|it| it.host == on.host);
+        (on.running().is_none(), !on.is_home(), position)
+    }
+
+    /// No domain is on this host, and no state file there says where the domU is.
+    fn absent(&self, on: &DomuOnHost<'a>) -> Option<Problem> {
+        let is_recorded = on.row.is_some_and(|row| row.state != MigrationState::Here);
+        if !on.copies.is_empty() || is_recorded {
+            return None;
+        }
+        let is_home = on.is_home() && self.home().is_none_or(|home| home.same_host(on.host));
+        match self.location {
+            Location::On(..) | Location::Primary(_) if is_home => on
+                .links()
+                .any(DrbdLink::is_primary)
+                .then_some(Problem::StartedElsewhere),
+            Location::NotFound if is_home => Some(Problem::NotFound),
+            Location::Stopped if self.starter().is_some_and(|it| it.host == on.host) => {
+                Some(Problem::Stopped)
+            }
+            _ => None,
+        }
+    }
+
+    /// The host on which a stopped domU can simply be started: its home, if that has answered.
+    fn starter(&self) -> Option<&DomuOnHost<'a>> {
+        if self.is_in_migration() || self.hosts.iter().any(|on| self.is_stopped_away(on)) {
+            return None;
+        }
+        // A config that is in no table, and that nobody has asked about, may be of a retired domU.
+        let is_wanted = |on: &&DomuOnHost<'a>| on.listed.is_some() || on.snapshot.is_some();
+        let home = self.home().and_then(|home| self.on(home));
+        home.or_else(|| self.hosts.iter().find(is_wanted))
+            .filter(|on| on.has_config && on.is_stopped_everywhere())
+    }
+}
+
+/// The warning for a domU that runs here, if it may be running on another host as well.
+pub fn twice_warning(snapshot: &DomuSnapshot) -> Option<Note> {
+    let domu = Domu::of(snapshot);
+    let here = domu.here();
+    let problem = here
+        .disks
+        .iter()
+        .find_map(|disk| domu.split_brain_suspect(here, disk))?;
+    Some(domu.seen_on(here, problem).note(here.host))
+}
+
+fn of_worker(on: &DomuOnHost<'_>) -> Option<Problem> {
+    let holder = on.snapshot?.worker()?;
+    match (holder.state, holder.pid) {
+        (HolderState::Stopped, Some(pid)) => Some(Problem::WorkerSuspended(holder.clone(), pid)),
+        _ if holder.was_killed_while_migrating() => Some(Problem::WorkerKilled),
+        _ => None,
+    }
+}
+
+/// What the host could not find out about this domU alone.
+fn unseen(on: &DomuOnHost<'_>) -> Vec<Problem> {
+    let Some(snapshot) = on.snapshot else {
+        return Vec::new();
+    };
+    let mut problems: Vec<Problem> = snapshot
+        .unseen
+        .iter()
+        .filter(|what| !on.unseen.contains(what))
+        .map(|what| Problem::Unseen(what.clone()))
+        .collect();
+    if let Some(config) = &snapshot.config
+        && let Some(why) = &config.trouble
+    {
+        problems.push(Problem::UnreadableConfig {
+            path: config.path.clone(),
+            why: why.clone(),
+        });
+    }
+    problems
+}
+
+fn interruption(on: &DomuOnHost<'_>, row: &StatusRow) -> Interruption {
+    let is_running = on.running().is_some();
+    if row.state.comes() {
+        return if is_running {
+            Interruption::RunningOnTarget
+        } else {
+            Interruption::NotOnTarget
+        };
+    }
+    let is_handed_over = on
+        .links()
+        .any(|link| link.is_primary() && link.leads_to(&row.host));
+    if is_running {
+        Interruption::RunningOnSource
+    } else if on.domain().is_some_and(|it| it.state.is_suspended()) {
+        // Under this name `xl` has not handed it over.
+        Interruption::FrozenOnSource
+    } else if is_handed_over {
+        Interruption::HandedOver
+    } else {
+        Interruption::NotOnSource
+    }
+}
+
+/// Another domU that runs on this host with the domU's disks.
+fn user_of_disks<'a>(on: &DomuOnHost<'a>) -> Option<&'a DomuName> {
+    let (_, user) = on.snapshot?.shared.first()?;
+    Some(user)
+}
+
+/// The domU runs on this disk, and not every replica gets what it writes. A resync is normal.
+fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
+    let name = disk.name();
+    let connected = disk
+        .links
+        .iter()
+        .filter(|link| link.is_connected())
+        .filter_map(|link| Some((link, link.peer?)));
+    if has_failed(disk) {
+        let substitute = connected
+            .into_iter()
+            .find(|(_, peer)| peer.volumes.iter().any(|it| it.disk == Disk::UpToDate))
+            .map(|(link, _)| peer_name(link));
+        return vec![Problem::LocalDiskFailed(name.clone(), substitute)];
+    }
+    let mut problems = Vec::new();
+    for (link, peer) in connected {
+        let volumes = || peer.volumes.iter().filter(|volume| !volume.client);
+        if volumes().any(|volume| volume.replication == Replication::Ahead) {
+            problems.push(Problem::Behind(peer_name(link)));
+        } else if volumes().any(|volume| volume.disk.is_lost()) {
+            problems.push(Problem::PeerDiskFailed(name.clone(), peer_name(link)));
+        }
+    }
+    problems
+}
+
+/// With `disk none` in drbd.conf (DRBD 9), a host has no disk on purpose.
+fn has_failed(disk: &DiskOnHost<'_>) -> bool {
+    let Some(file) = disk.file else {
+        return false;
+    };
+    disk.replica.volumes.iter().any(|volume| {
+        let is_client = file
+            .volumes
+            .iter()
+            .any(|it| it.number == volume.number && it.disk == NO_DISK);
+        volume.disk.is_lost() && !is_client
+    })
+}
+
+fn peer_name(link: &DrbdLink<'_>) -> PeerName {
+    PeerName {
+        host: link.host().cloned(),
+        called: link.called(),
+    }
+}
+
+impl DomuSnapshot {
+    /// It runs, and no `xl` process would restart it when it reboots.
+    pub fn is_unwatched(&self) -> bool {
+        self.running().is_some_and(|copy| copy.unwatched)
+    }
+}

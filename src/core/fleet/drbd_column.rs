@@ -1,0 +1,180 @@
+//! The column DRBD of `status`, and the label `drbd` of the metrics.
+
+use super::location::Domu;
+use super::on_host::{DiskOnHost, DomuOnHost};
+use crate::core::drbd::{Disk, Replica, Replication, Role};
+use crate::core::table_cell::{Color, TableCell};
+use crate::msg;
+
+/// The best first: a domU is as healthy as its worst disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DrbdHealth {
+    /// No disk is on DRBD.
+    NoDisks,
+    Ok,
+    Outdated,
+    DualPrimary,
+    Resync,
+    NotConnected,
+    /// The domU runs on a disk that is Secondary, which it can neither read nor write.
+    Secondary,
+    DiskFailed,
+    Down,
+    StandAlone,
+    /// Primary on several hosts that are not connected, so each has data that the others lack.
+    SplitBrain,
+    Unknown,
+}
+
+impl<'a> Domu<'a> {
+    /// Each disk once: as the host sees it that has the domU, else as the first that has it up.
+    pub fn shown_disks(&self) -> Vec<(&DomuOnHost<'a>, &DiskOnHost<'a>)> {
+        let its_host = self.location.host().and_then(|host| self.on(host));
+        let mut shown: Vec<(&DomuOnHost<'a>, &DiskOnHost<'a>)> = Vec::new();
+        for on in its_host.into_iter().chain(&self.hosts) {
+            for disk in &on.disks {
+                match shown.iter_mut().find(|(_, it)| it.name() == disk.name()) {
+                    Some(first) if !first.1.replica.is_up() && disk.replica.is_up() => {
+                        *first = (on, disk);
+                    }
+                    Some(_) => {}
+                    None => shown.push((on, disk)),
+                }
+            }
+        }
+        shown
+    }
+
+    pub fn drbd_health(&self) -> DrbdHealth {
+        let shown = self.shown_disks();
+        if shown.is_empty() && self.here().is_partly_unseen() {
+            return DrbdHealth::Unknown;
+        }
+        let mut worst = DrbdHealth::NoDisks;
+        for (on, disk) in shown {
+            worst = worst.max(of_replica(disk.replica));
+            if self.is_split(disk) {
+                worst = worst.max(DrbdHealth::SplitBrain);
+            }
+            if !self.is_busy() && on.lacks(disk) {
+                worst = worst.max(DrbdHealth::Secondary);
+            }
+            if self.is_dual_primary_enabled() {
+                worst = worst.max(DrbdHealth::DualPrimary);
+            }
+        }
+        worst
+    }
+
+    fn is_split(&self, disk: &DiskOnHost<'_>) -> bool {
+        let primaries: Vec<_> = self
+            .disks()
+            .filter(|other| other.name() == disk.name() && other.is_primary())
+            .collect();
+        primaries.len() > 1 && primaries.iter().any(|it| !it.replica.is_connected())
+    }
+
+    /// For a migration, not by drbd.conf.
+    fn is_dual_primary_enabled(&self) -> bool {
+        self.hosts.iter().any(|on| match on.snapshot {
+            Some(snapshot) => snapshot.is_dual_primary_enabled(),
+            None => on.row.is_some_and(|row| !row.open.is_empty()),
+        })
+    }
+}
+
+impl DomuOnHost<'_> {
+    /// The domU runs here and writes to this disk, which is Secondary.
+    pub(super) fn lacks(&self, disk: &DiskOnHost<'_>) -> bool {
+        let is_written = self
+            .snapshot
+            .iter()
+            .flat_map(|snapshot| &snapshot.disks)
+            .any(|it| it.writable && it.resource.as_ref() == Some(disk.name()));
+        is_written && self.running().is_some() && disk.replica.role == Role::Secondary
+    }
+}
+
+fn of_replica(replica: &Replica) -> DrbdHealth {
+    let theirs: Vec<&Disk> = replica
+        .peers
+        .iter()
+        .flat_map(|peer| &peer.volumes)
+        .filter(|volume| !volume.client)
+        .map(|volume| &volume.disk)
+        .collect();
+    if replica.is_standalone() {
+        DrbdHealth::StandAlone
+    } else if !replica.is_up() {
+        DrbdHealth::Down
+    } else if replica.volumes.iter().any(|volume| volume.disk.is_lost())
+        || theirs.iter().any(|disk| disk.is_lost())
+    {
+        DrbdHealth::DiskFailed
+    } else if !replica.is_connected() {
+        DrbdHealth::NotConnected
+    } else if is_resyncing(replica) {
+        DrbdHealth::Resync
+    } else if replica.role == Role::Primary && replica.peer_is_primary() {
+        DrbdHealth::DualPrimary
+    } else if !replica.is_up_to_date() || theirs.iter().any(|disk| **disk != Disk::UpToDate) {
+        DrbdHealth::Outdated
+    } else {
+        DrbdHealth::Ok
+    }
+}
+
+pub fn is_resyncing(replica: &Replica) -> bool {
+    replica
+        .peers
+        .iter()
+        .flat_map(|peer| &peer.volumes)
+        .any(|volume| {
+            !matches!(
+                volume.replication,
+                Replication::Established
+                    | Replication::Off
+                    | Replication::Ahead
+                    | Replication::Behind
+                    | Replication::VerifySource
+                    | Replication::VerifyTarget
+            )
+        })
+}
+
+impl DrbdHealth {
+    pub fn cell(self) -> TableCell {
+        match self {
+            DrbdHealth::NoDisks => TableCell::plain("-"),
+            DrbdHealth::Ok => Color::Green.cell(msg!("ok")),
+            DrbdHealth::Outdated => Color::Yellow.cell(msg!("outdated")),
+            DrbdHealth::DualPrimary => Color::Yellow.cell(msg!("dual-primary")),
+            DrbdHealth::Resync => Color::Yellow.cell(msg!("resync")),
+            DrbdHealth::NotConnected => Color::Red.cell(msg!("not connected")),
+            DrbdHealth::Secondary => Color::Red.cell("Secondary"),
+            DrbdHealth::DiskFailed => Color::Red.cell(msg!("disk failed")),
+            DrbdHealth::Down => Color::Red.cell(msg!("down")),
+            DrbdHealth::StandAlone => Color::Red.cell("StandAlone"),
+            DrbdHealth::SplitBrain => Color::Red.cell(msg!("split brain")),
+            DrbdHealth::Unknown => Color::Red.cell(msg!("unknown")),
+        }
+    }
+
+    /// The label in the metrics. It stays the same if the table is worded differently one day.
+    pub fn label(self) -> &'static str {
+        match self {
+            DrbdHealth::NoDisks => "-",
+            DrbdHealth::Ok => "ok",
+            DrbdHealth::Outdated => "outdated",
+            DrbdHealth::DualPrimary => "dual-primary",
+            DrbdHealth::Resync => "resync",
+            DrbdHealth::NotConnected => "not connected",
+            DrbdHealth::Secondary => "Secondary",
+            DrbdHealth::DiskFailed => "disk failed",
+            DrbdHealth::Down => "down",
+            DrbdHealth::StandAlone => "StandAlone",
+            DrbdHealth::SplitBrain => "split brain",
+            DrbdHealth::Unknown => "unknown",
+        }
+    }
+}

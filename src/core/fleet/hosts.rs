@@ -1,0 +1,311 @@
+//! The hosts of a fleet, and what each has answered.
+
+use crate::core::advice::Advice;
+use crate::core::drbd::Replica;
+use crate::core::inventory::{Inventory, Reachability};
+use crate::core::message::{Message, ToMessage};
+use crate::core::names::{HostName, add_host, join};
+use crate::core::similar::did_you_mean;
+use crate::msg;
+use std::collections::HashSet;
+use std::fmt;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Fleet {
+    pub here: Inventory,
+    /// The hosts that were asked.
+    pub others: Vec<HostAnswer>,
+    /// Hosts that only other hosts know, that nothing here depends on, and that gave no answer.
+    /// They need not accept the key of this host, so they count as not asked.
+    pub strangers: Vec<HostAnswer>,
+    /// What the hosts that answer say about the silent ones.
+    pub testimony: Vec<Testimony>,
+}
+
+/// What a host answered when it was asked for its inventory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HostAnswer {
+    /// The name under which it was contacted. The host itself may have another one.
+    pub host: HostName,
+    pub answer: Result<Inventory, NoAnswer>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NoAnswer {
+    pub kind: NoAnswerKind,
+    /// The error of ssh, or of the program on that host.
+    pub said: String,
+    pub advice: Option<Advice>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NoAnswerKind {
+    /// It was called and did not react, so it may be dead.
+    NoReaction,
+    /// This host has no network to it.
+    NoNetwork,
+    /// Its name has no address.
+    NoAddress,
+    /// The same, and the name is similar to that of a known host.
+    Mistyped,
+    /// Something has responded: it refused the login, gave an error, or is another host.
+    Responded,
+    /// It was not called, because this host has no migration key.
+    NoKey,
+}
+
+/// Whether `witness` can reach `host`. A cut link looks like a dead host from both of its ends.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Testimony {
+    pub witness: HostName,
+    pub host: HostName,
+    pub reachability: Reachability,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reach<'a> {
+    Answered,
+    NotAsked,
+    /// It was asked in vain.
+    Missing,
+    /// It does not answer here, but this other host reaches it.
+    ReachedBy(&'a HostName),
+}
+
+impl Fleet {
+    /// This host, with no other one asked.
+    pub fn local(here: Inventory) -> Fleet {
+        Fleet::new(here, Vec::new())
+    }
+
+    pub fn new(here: Inventory, answers: Vec<HostAnswer>) -> Fleet {
+        let here = with_down_replicas(here);
+        let mut others = Vec::new();
+        for HostAnswer { host, answer } in answers {
+            match answer.map(with_down_replicas) {
+                Ok(inventory) if inventory.host.same_host(&here.host) => {
+                    others.push(wrong_host(host, "this name leads to this host".to_string()));
+                }
+                Ok(inventory) if !host.is_address() && !inventory.host.same_host(&host) => {
+                    let said = format!(
+                        "it answers that it is {}; is the name right in the table and in /etc/hosts?",
+                        inventory.host
+                    );
+                    others.push(wrong_host(host, said));
+                    // What it shows is true of the host that it is.
+                    others.push(HostAnswer {
+                        host: inventory.host.clone(),
+                        answer: Ok(inventory),
+                    });
+                }
+                answer => others.push(HostAnswer { host, answer }),
+            }
+        }
+        Fleet {
+            here,
+            others,
+            strangers: Vec::new(),
+            testimony: Vec::new(),
+        }
+    }
+
+    /// Of each host that has answered, this one first. A host that was asked under two names is
+    /// there once.
+    pub fn inventories(&self) -> Vec<&Inventory> {
+        let mut inventories = vec![&self.here];
+        for inventory in self.others.iter().flat_map(|other| &other.answer) {
+            if !inventories.iter().any(|known| known.host == inventory.host) {
+                inventories.push(inventory);
+            }
+        }
+        inventories
+    }
+
+    /// The hosts that were asked and have not answered, under this name or another.
+    pub fn missing(&self) -> impl Iterator<Item = (&HostName, &NoAnswer)> {
+        self.others
+            .iter()
+            .filter_map(|other| Some((&other.host, other.answer.as_ref().err()?)))
+            .filter(|(host, _)| !self.has_answered(host))
+    }
+
+    pub fn is_complete(&self) -> bool {
+        self.missing().next().is_none()
+    }
+
+    pub fn has_answered(&self, host: &HostName) -> bool {
+        self.here.host.same_host(host)
+            || self.others.iter().any(|other| match &other.answer {
+                Ok(inventory) => inventory.host.same_host(host) || other.host.same_host(host),
+                Err(_) => false,
+            })
+    }
+
+    pub fn no_answer(&self, host: &HostName) -> Option<&NoAnswer> {
+        self.missing()
+            .find(|(missing, _)| missing.same_host(host))
+            .map(|(_, no_answer)| no_answer)
+    }
+
+    pub fn reach(&self, host: &HostName) -> Reach<'_> {
+        if self.has_answered(host) {
+            Reach::Answered
+        } else if self.no_answer(host).is_none() {
+            Reach::NotAsked
+        } else if let Some((witness, _)) = self.reached_by(host) {
+            Reach::ReachedBy(witness)
+        } else {
+            Reach::Missing
+        }
+    }
+
+    /// It is silent, and neither DRBD nor another host shows that it is up.
+    pub fn may_be_dead(&self, host: &HostName) -> bool {
+        self.no_answer(host)
+            .is_some_and(|it| !it.may_have_responded())
+            && self.here.connected_to(host).is_none()
+            && self.reached_by(host).is_none()
+    }
+
+    /// The other hosts that have answered, by the names under which they were reached.
+    pub fn witnesses(&self) -> Vec<&HostName> {
+        let mut witnesses: Vec<(&HostName, &HostName)> = Vec::new();
+        for other in &self.others {
+            if let Ok(inventory) = &other.answer
+                && !witnesses.iter().any(|(_, own)| **own == inventory.host)
+            {
+                witnesses.push((&other.host, &inventory.host));
+            }
+        }
+        witnesses.into_iter().map(|(asked, _)| asked).collect()
+    }
+
+    pub fn testimony_about(&self, host: &HostName) -> impl Iterator<Item = &Testimony> + use<'_> {
+        let host = host.clone();
+        self.testimony
+            .iter()
+            .filter(move |it| it.host.same_host(&host))
+    }
+
+    /// Another host that reaches this one, and how it knows.
+    pub fn reached_by(&self, host: &HostName) -> Option<(&HostName, &str)> {
+        self.testimony_about(host)
+            .find_map(|testimony| match &testimony.reachability {
+                Reachability::Alive(how) => Some((&testimony.witness, how.as_str())),
+                _ => None,
+            })
+    }
+}
+
+/// An inventory has only the resources that are up. The model needs the others, too.
+fn with_down_replicas(mut inventory: Inventory) -> Inventory {
+    let up: HashSet<_> = inventory.replicas.iter().map(|it| &it.resource).collect();
+    let down: Vec<Replica> = inventory
+        .configured
+        .iter()
+        .filter(|file| !up.contains(&file.resource))
+        .map(|file| Replica::unseen(&file.resource))
+        .collect();
+    inventory.replicas.extend(down);
+    inventory
+}
+
+/// The hosts without which it cannot be told where the domUs of this inventory are: those of its
+/// state file, and those that may use one of its disks.
+pub fn hosts_to_follow(inventory: &Inventory) -> Vec<HostName> {
+    let mut hosts = Vec::new();
+    for row in &inventory.rows {
+        add_host(&mut hosts, &row.host);
+    }
+    for link in inventory.links() {
+        if link.peer.is_some() && !link.is_secondary() {
+            for host in &link.hosts {
+                add_host(&mut hosts, host);
+            }
+        }
+    }
+    for (_, host) in &inventory.unshown {
+        if let Some(Ok(host)) = host.as_deref().map(str::parse) {
+            add_host(&mut hosts, &host);
+        }
+    }
+    hosts
+}
+
+fn wrong_host(host: HostName, said: String) -> HostAnswer {
+    HostAnswer {
+        host,
+        answer: Err(NoAnswer {
+            kind: NoAnswerKind::Responded,
+            said,
+            advice: None,
+        }),
+    }
+}
+
+impl NoAnswer {
+    /// Nothing came back, so the host may be down.
+    pub fn is_silence(&self) -> bool {
+        matches!(
+            self.kind,
+            NoAnswerKind::NoReaction | NoAnswerKind::NoNetwork | NoAnswerKind::NoAddress
+        )
+    }
+
+    /// Nothing shows that the host is silent.
+    pub fn may_have_responded(&self) -> bool {
+        matches!(self.kind, NoAnswerKind::Responded | NoAnswerKind::NoKey)
+    }
+
+    pub fn in_one_line(&self) -> String {
+        join(self.said.lines().map(str::trim), "; ")
+    }
+
+    /// `unreachable (No route to host)`.
+    pub fn in_words(&self) -> Message {
+        if self.is_silence() {
+            msg!("unreachable ({})", self.in_one_line())
+        } else {
+            Message::plain(self.in_one_line())
+        }
+    }
+
+    /// The advice for a host that is up. A silent host may be dead, and then ssh cannot be fixed.
+    pub fn fix(&self) -> Option<Advice> {
+        if self.is_silence() {
+            return None;
+        }
+        self.advice.clone()
+    }
+}
+
+impl fmt::Display for NoAnswer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.said)?;
+        match &self.advice {
+            Some(advice) => write!(f, "; {}", advice.to_message().english()),
+            None => Ok(()),
+        }
+    }
+}
+
+/// A name without an address that only the table has may be mistyped. Then nothing is known about a
+/// host, and there is no advice for a dead one.
+pub fn find_mistyped(here: &Inventory, answers: &mut [HostAnswer]) {
+    let mut known = here.hosts_of_disks();
+    known.extend(here.rows.iter().map(|row| row.host.clone()));
+    for HostAnswer { host, answer } in answers.iter() {
+        if !matches!(answer, Err(none) if none.kind == NoAnswerKind::NoAddress) {
+            known.push(host.clone());
+        }
+    }
+    for HostAnswer { host, answer } in answers {
+        if let Err(none) = answer
+            && !known.iter().any(|known| known.same_host(host))
+            && let Some(advice) = did_you_mean(host.as_str(), &known)
+        {
+            none.advice = Some(advice);
+            none.kind = NoAnswerKind::Mistyped;
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Which host a DRBD peer is.
+//!
+//! DRBD 8 does not name its only peer. DRBD 9 names each connection: after its host, unless
+//! drbd.conf gives it another name. So only drbd.conf can tell.
+
+use crate::core::drbd::{Configured, ConfiguredPeer, Connection, Peer, Replica, Role};
+use crate::core::inventory::Inventory;
+use crate::core::names::{HostName, ResourceName, add_host};
+use std::collections::HashMap;
+
+/// Another host of a resource, as one host sees it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DrbdLink<'a> {
+    /// Mostly one. Several: a section `on alpha beta`, of which one has the disk. None: drbd.conf
+    /// names no host (`floating`), or is not known.
+    pub hosts: Vec<HostName>,
+    /// `None`: only drbd.conf has it.
+    pub peer: Option<&'a Peer>,
+    /// The two should be connected. DRBD 9 allows replicas without a connection between them.
+    pub is_wanted: bool,
+    /// It has no disk on purpose. Such a tiebreaker need not be a Dom0.
+    pub is_diskless: bool,
+}
+
+/// The peers that the kernel shows, and then those that only drbd.conf has.
+pub fn links<'a>(replica: &'a Replica, file: Option<&Configured>) -> Vec<DrbdLink<'a>> {
+    let mut links: Vec<DrbdLink<'a>> = replica
+        .peers
+        .iter()
+        .map(|peer| DrbdLink::of(peer, file))
+        .collect();
+    for section in file.iter().flat_map(|file| file.unshown_peers(replica)) {
+        links.push(DrbdLink {
+            hosts: hosts_of_section(section),
+            peer: None,
+            is_wanted: section.connected,
+            is_diskless: section.diskless,
+        });
+    }
+    links
+}
+
+/// A resource that is connected to this host, which proves that the host is up.
+pub fn connected_to<'a>(
+    replicas: &'a [Replica],
+    files: &[Configured],
+    host: &HostName,
+) -> Option<&'a ResourceName> {
+    all_links(replicas, files)
+        .into_iter()
+        .find(|(_, link)| link.is_connected() && link.host().is_some_and(|it| it.same_host(host)))
+        .map(|(resource, _)| resource)
+}
+
+fn all_links<'a>(
+    replicas: &'a [Replica],
+    files: &[Configured],
+) -> Vec<(&'a ResourceName, DrbdLink<'a>)> {
+    let files: HashMap<&ResourceName, &Configured> =
+        files.iter().map(|file| (&file.resource, file)).collect();
+    let mut all = Vec::new();
+    for replica in replicas {
+        for link in links(replica, files.get(&replica.resource).copied()) {
+            all.push((&replica.resource, link));
+        }
+    }
+    all
+}
+
+impl Inventory {
+    /// Of all its resources.
+    pub fn links(&self) -> impl Iterator<Item = DrbdLink<'_>> {
+        let all = all_links(&self.replicas, &self.configured);
+        all.into_iter().map(|(_, link)| link)
+    }
+
+    pub fn connected_to(&self, host: &HostName) -> Option<&ResourceName> {
+        connected_to(&self.replicas, &self.configured, host)
+    }
+
+    /// The other hosts of its resources.
+    pub fn hosts_of_disks(&self) -> Vec<HostName> {
+        let sections = self.configured.iter().flat_map(|file| &file.peers);
+        let mut hosts = Vec::new();
+        for host in sections.flat_map(hosts_of_section) {
+            add_host(&mut hosts, &host);
+        }
+        hosts
+    }
+}
+
+fn hosts_of_section(section: &ConfiguredPeer) -> Vec<HostName> {
+    // Snapshots of the first release have only the name.
+    let names = if section.hosts.is_empty() {
+        section.name.as_slice()
+    } else {
+        &section.hosts
+    };
+    names.iter().filter_map(|name| name.parse().ok()).collect()
+}
+
+impl<'a> DrbdLink<'a> {
+    pub fn of(peer: &'a Peer, file: Option<&Configured>) -> DrbdLink<'a> {
+        let sections = file.map(|file| &file.peers[..]).unwrap_or_default();
+        let section = match sections {
+            [only] if !peer.is_named() => Some(only),
+            _ => sections
+                .iter()
+                .find(|section| section.name.as_ref() == Some(&peer.name)),
+        };
+        let hosts = match section {
+            Some(section) => hosts_of_section(section),
+            None if peer.is_named() => peer.name.parse().into_iter().collect(),
+            None => Vec::new(),
+        };
+        DrbdLink {
+            hosts,
+            peer: Some(peer),
+            is_wanted: true,
+            is_diskless: peer.is_client() || section.is_some_and(|section| section.diskless),
+        }
+    }
+
+    /// The host, if it is certain which.
+    pub fn host(&self) -> Option<&HostName> {
+        match &self.hosts[..] {
+            [only] => Some(only),
+            _ => None,
+        }
+    }
+
+    pub fn leads_to(&self, host: &HostName) -> bool {
+        self.hosts.iter().any(|own| own.same_host(host))
+    }
+
+    /// The same, or nothing says to which host it leads.
+    pub fn may_lead_to(&self, host: &HostName) -> bool {
+        self.hosts.is_empty() || self.leads_to(host)
+    }
+
+    /// For messages.
+    pub fn called(&self) -> String {
+        match (self.host(), self.peer) {
+            (Some(host), _) => host.to_string(),
+            (None, Some(peer)) if peer.is_named() => peer.name.clone(),
+            (None, _) => "the peer".to_string(),
+        }
+    }
+
+    pub fn connection(&self) -> Option<&'a Connection> {
+        self.peer.map(|peer| &peer.connection)
+    }
+
+    pub fn is_connected(&self) -> bool {
+        self.connection() == Some(&Connection::Connected)
+    }
+
+    pub fn is_standalone(&self) -> bool {
+        self.connection() == Some(&Connection::StandAlone)
+    }
+
+    /// DRBD tries to connect, in vain so far.
+    pub fn is_lost(&self) -> bool {
+        self.peer.is_some() && !self.is_connected() && !self.is_standalone()
+    }
+
+    pub fn is_primary(&self) -> bool {
+        self.peer.is_some_and(|peer| peer.role == Role::Primary)
+    }
+
+    /// That host is known not to use the disk.
+    pub fn is_secondary(&self) -> bool {
+        self.is_connected() && self.peer.is_some_and(|peer| peer.role == Role::Secondary)
+    }
+}

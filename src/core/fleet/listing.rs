@@ -1,0 +1,224 @@
+//! Which domUs a fleet has, and what each host has of them.
+
+use super::hosts::Fleet;
+use super::links::DrbdLink;
+use super::location::Domu;
+use super::on_host::{Activity, DiskOnHost, DomuCopy, DomuOnHost};
+use crate::core::drbd::{Configured, Replica};
+use crate::core::inventory::{Config, Inventory, domu_of};
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::snapshot::{CopyName, DomuSnapshot, copy_name};
+use crate::core::status_file::StatusRow;
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+impl Fleet {
+    /// Those of the table and the state file here, then all others on DRBD by name.
+    pub fn domus(&self) -> Vec<Domu<'_>> {
+        self.domus_with(&[])
+    }
+
+    /// The same, and those of `named` that only a config file knows.
+    pub fn domus_with(&self, named: &[DomuName]) -> Vec<Domu<'_>> {
+        let indexes = self.indexes();
+        let mut others = BTreeSet::new();
+        for index in &indexes {
+            others.extend(index.entries());
+            others.extend(index.configs_on_drbd());
+            for (domu, copies) in &index.copies {
+                let migrates = copies.iter().any(|copy| copy.called != CopyName::Plain);
+                if migrates || !has_only_local_disks(domu, &indexes) {
+                    others.insert(domu);
+                }
+            }
+        }
+        let with_config = named
+            .iter()
+            .filter(|domu| indexes.iter().any(|index| index.configs.contains_key(domu)));
+        let mut seen = HashSet::new();
+        indexes[0]
+            .entries()
+            .chain(others)
+            .chain(with_config)
+            .filter(|domu| seen.insert(*domu))
+            .map(|domu| self.assemble(domu, &indexes))
+            .collect()
+    }
+
+    /// These domUs, whether or not a host knows them.
+    pub fn named<'n>(&self, names: impl IntoIterator<Item = &'n DomuName>) -> Vec<Domu<'_>> {
+        let indexes = self.indexes();
+        names
+            .into_iter()
+            .map(|domu| self.assemble(domu, &indexes))
+            .collect()
+    }
+
+    /// For several, [`Fleet::named`] is faster.
+    pub fn domu(&self, name: &DomuName) -> Domu<'_> {
+        self.assemble(name, &self.indexes())
+    }
+
+    fn indexes(&self) -> Vec<InventoryIndex<'_>> {
+        self.inventories()
+            .into_iter()
+            .map(InventoryIndex::new)
+            .collect()
+    }
+
+    fn assemble<'a>(&'a self, domu: &DomuName, indexes: &[InventoryIndex<'a>]) -> Domu<'a> {
+        let mut hosts: Vec<DomuOnHost<'a>> = indexes.iter().map(|it| it.on_host(domu)).collect();
+        // A host without a config, or with an old one, does not know which disks are the domU's.
+        let known: Vec<DiskOnHost<'a>> = hosts.iter().flat_map(|on| on.disks.clone()).collect();
+        for (on, index) in hosts.iter_mut().zip(indexes) {
+            for disk in &known {
+                if on.disk(disk.name()).is_none() && disk.may_be_on(on.host) {
+                    on.disks.extend(index.disk(disk.name()));
+                }
+            }
+        }
+        Domu::new(domu.clone(), hosts, Some(self))
+    }
+}
+
+/// Its configs say so. Without a config it may be on DRBD.
+fn has_only_local_disks(domu: &DomuName, indexes: &[InventoryIndex<'_>]) -> bool {
+    let configs: Vec<_> = indexes
+        .iter()
+        .filter_map(|index| index.configs.get(domu))
+        .collect();
+    !configs.is_empty() && configs.iter().all(|config| config.resources.is_empty())
+}
+
+/// An inventory by names, so that the time grows linearly with the number of domUs.
+struct InventoryIndex<'a> {
+    inventory: &'a Inventory,
+    copies: HashMap<DomuName, Vec<DomuCopy<'a>>>,
+    rows: HashMap<&'a DomuName, &'a StatusRow>,
+    listed: HashMap<&'a DomuName, &'a [HostName]>,
+    configs: HashMap<&'a DomuName, &'a Config>,
+    snapshots: HashMap<&'a DomuName, &'a DomuSnapshot>,
+    activities: HashMap<&'a DomuName, Activity>,
+    awaited: HashSet<&'a DomuName>,
+    replicas: HashMap<&'a ResourceName, &'a Replica>,
+    files: HashMap<&'a ResourceName, &'a Configured>,
+    unshown: HashMap<&'a ResourceName, Vec<Option<HostName>>>,
+}
+
+impl<'a> InventoryIndex<'a> {
+    fn new(inventory: &'a Inventory) -> InventoryIndex<'a> {
+        let mut copies: HashMap<DomuName, Vec<DomuCopy<'a>>> = HashMap::new();
+        for domain in &inventory.domains {
+            if let Some(domu) = domu_of(&domain.name)
+                && let Some(called) = copy_name(&domu, &domain.name)
+            {
+                let copy = DomuCopy { called, domain };
+                copies.entry(domu).or_default().push(copy);
+            }
+        }
+        let mut unshown: HashMap<&ResourceName, Vec<Option<HostName>>> = HashMap::new();
+        for (resource, host) in &inventory.unshown {
+            let host = host.as_ref().and_then(|host| host.parse().ok());
+            unshown.entry(resource).or_default().push(host);
+        }
+        let mut activities = HashMap::new();
+        activities.extend(inventory.working.iter().map(|it| (it, Activity::Working)));
+        for domu in &inventory.receiving {
+            activities.insert(domu, Activity::Receiving);
+        }
+        let checked = inventory.health.iter().flat_map(|health| &health.ends);
+        let snapshots = inventory.ends.iter().chain(checked);
+        InventoryIndex {
+            inventory,
+            copies,
+            rows: inventory.rows.iter().map(|it| (&it.domu, it)).collect(),
+            listed: inventory
+                .listed
+                .iter()
+                .map(|entry| (&entry.domu, &entry.hosts[..]))
+                .collect(),
+            configs: inventory.configs.iter().map(|it| (&it.domu, it)).collect(),
+            snapshots: snapshots.map(|it| (&it.domu, it)).collect(),
+            activities,
+            awaited: inventory.waiting.iter().collect(),
+            replicas: inventory
+                .replicas
+                .iter()
+                .map(|it| (&it.resource, it))
+                .collect(),
+            files: inventory
+                .configured
+                .iter()
+                .map(|file| (&file.resource, file))
+                .collect(),
+            unshown,
+        }
+    }
+
+    /// The domUs of the table and of the state file.
+    fn entries(&self) -> impl Iterator<Item = &DomuName> {
+        let listed = self.inventory.listed.iter().map(|entry| &entry.domu);
+        listed.chain(self.inventory.rows.iter().map(|row| &row.domu))
+    }
+
+    /// One that is stopped and in no table would be missed by nobody: the table that had it may be
+    /// lost with its host.
+    fn configs_on_drbd(&self) -> impl Iterator<Item = &DomuName> {
+        let is_up = |name| self.replicas.get(name).is_some_and(|it| it.is_up());
+        self.inventory
+            .configs
+            .iter()
+            .filter(move |config| config.resources.iter().any(is_up))
+            .map(|config| &config.domu)
+    }
+
+    fn on_host(&self, domu: &DomuName) -> DomuOnHost<'a> {
+        let inventory = self.inventory;
+        let is_awaited = self.awaited.contains(domu);
+        if let Some(snapshot) = self.snapshots.get(domu) {
+            return DomuOnHost {
+                is_awaited,
+                unseen: &inventory.unseen,
+                ..DomuOnHost::of(snapshot)
+            };
+        }
+        let config = self.configs.get(domu);
+        DomuOnHost {
+            host: &inventory.host,
+            toolstack: inventory.toolstack,
+            copies: self.copies.get(domu).cloned().unwrap_or_default(),
+            row: self.rows.get(domu).copied(),
+            listed: self.listed.get(domu).copied(),
+            has_config: config.is_some(),
+            disks: config
+                .iter()
+                .flat_map(|config| &config.resources)
+                .filter_map(|name| self.disk(name))
+                .collect(),
+            activity: *self.activities.get(domu).unwrap_or(&Activity::Idle),
+            is_awaited,
+            unseen: &inventory.unseen,
+            snapshot: None,
+        }
+    }
+
+    fn disk(&self, name: &ResourceName) -> Option<DiskOnHost<'a>> {
+        let mut disk = DiskOnHost::new(self.replicas.get(name)?, self.files.get(name).copied());
+        if disk.file.is_some() {
+            return Some(disk);
+        }
+        // Older releases send, instead of drbd.conf, the hosts that the kernel does not name.
+        for host in self.unshown.get(name).into_iter().flatten() {
+            let hosts = host.iter().cloned().collect();
+            match disk.links.iter_mut().find(|link| link.hosts.is_empty()) {
+                Some(unnamed) => unnamed.hosts = hosts,
+                None => disk.links.push(DrbdLink {
+                    hosts,
+                    peer: None,
+                    is_wanted: false,
+                    is_diskless: false,
+                }),
+            }
+        }
+        Some(disk)
+    }
+}

@@ -1,0 +1,327 @@
+//! Where a domU is, and where its home is.
+
+use super::hosts::{Fleet, Reach};
+use super::links::DrbdLink;
+use super::on_host::{Activity, DiskOnHost, DomuOnHost};
+use crate::core::names::{DomuName, HostName};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::xen::Domain;
+
+/// One domU on all hosts that have answered.
+#[derive(Debug, Clone)]
+pub struct Domu<'a> {
+    pub name: DomuName,
+    /// This host first.
+    pub hosts: Vec<DomuOnHost<'a>>,
+    pub location: Location<'a>,
+    /// `None`: there are only the snapshots in `hosts`.
+    fleet: Option<&'a Fleet>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Location<'a> {
+    /// A host that has answered has this domain. It need not run.
+    On(&'a HostName, &'a Domain),
+    /// It runs on each of these hosts.
+    Twice(Vec<&'a HostName>),
+    /// DRBD shows its disks Primary on a host that has not answered, or was not asked. `None`:
+    /// nothing names that host.
+    Primary(Option<HostName>),
+    /// A state file has it on a host that has not answered, or was not asked, and DRBD cannot tell.
+    Recorded(&'a HostName),
+    /// There are only copies under other names, left by a migration. The first is on this host.
+    LeftOver(&'a HostName),
+    /// On none of the hosts that have answered. It may be on one of these, or, if there are none,
+    /// on a host that nothing names.
+    Unknown(Vec<HostName>),
+    /// On no host.
+    Stopped,
+    /// No host has more of it than an entry in its table.
+    NotFound,
+}
+
+impl Location<'_> {
+    /// The one host that has the domU, as far as that is known.
+    pub fn host(&self) -> Option<&HostName> {
+        match self {
+            Location::On(host, _) | Location::Recorded(host) => Some(host),
+            Location::Primary(host) => host.as_ref(),
+            _ => None,
+        }
+    }
+
+    /// The same, or the only host on which it can be.
+    pub fn likely_host(&self) -> Option<&HostName> {
+        match self {
+            Location::Unknown(hosts) if hosts.len() == 1 => hosts.first(),
+            location => location.host(),
+        }
+    }
+}
+
+impl<'a> Domu<'a> {
+    pub(super) fn new(
+        name: DomuName,
+        hosts: Vec<DomuOnHost<'a>>,
+        fleet: Option<&'a Fleet>,
+    ) -> Domu<'a> {
+        let mut domu = Domu {
+            name,
+            hosts,
+            location: Location::NotFound,
+            fleet,
+        };
+        domu.location = domu.locate();
+        domu
+    }
+
+    /// The domU as one host sees it.
+    pub fn of(here: &'a DomuSnapshot) -> Domu<'a> {
+        Domu::of_several(here, [])
+    }
+
+    /// The same with the snapshots of other hosts.
+    pub fn of_several(
+        here: &'a DomuSnapshot,
+        others: impl IntoIterator<Item = &'a DomuSnapshot>,
+    ) -> Domu<'a> {
+        let hosts = [here].into_iter().chain(others).map(DomuOnHost::of);
+        Domu::new(here.domu.clone(), hosts.collect(), None)
+    }
+
+    pub fn here(&self) -> &DomuOnHost<'a> {
+        &self.hosts[0]
+    }
+
+    pub fn on(&self, host: &HostName) -> Option<&DomuOnHost<'a>> {
+        self.hosts.iter().find(|on| on.host.same_host(host))
+    }
+
+    pub fn reach(&self, host: &HostName) -> Reach<'a> {
+        match self.fleet {
+            Some(fleet) => fleet.reach(host),
+            None if self.on(host).is_some() => Reach::Answered,
+            None => Reach::NotAsked,
+        }
+    }
+
+    /// By a state file, else the only host whose table has it as its own.
+    pub fn home(&self) -> Option<&'a HostName> {
+        if let Some(on) = self.hosts.iter().find(|on| on.row.is_some()) {
+            return on.home();
+        }
+        match self.claimants()[..] {
+            [only] => Some(only),
+            _ => None,
+        }
+    }
+
+    /// A host or DRBD shows it on its home. A state file alone does not count.
+    pub(super) fn is_at_home(&self) -> bool {
+        let is_seen = matches!(self.location, Location::On(..) | Location::Primary(_));
+        match (self.location.host(), self.home()) {
+            (Some(host), Some(home)) => is_seen && host.same_host(home),
+            _ => false,
+        }
+    }
+
+    /// The hosts whose tables have it as their own.
+    pub(super) fn claimants(&self) -> Vec<&'a HostName> {
+        self.hosts
+            .iter()
+            .filter(|on| on.lists_as_own())
+            .map(|on| on.host)
+            .collect()
+    }
+
+    /// The entry that tells since when it is where it is: that of the host that has sent it.
+    pub fn row(&self) -> Option<&'a StatusRow> {
+        self.rows()
+            .find(|row| matches!(row.state, MigrationState::Away | MigrationState::Leaving))
+            .or_else(|| self.rows().next())
+    }
+
+    pub(super) fn rows(&self) -> impl Iterator<Item = &'a StatusRow> {
+        self.hosts.iter().filter_map(|on| on.row)
+    }
+
+    /// A migration has not ended, or has left a copy.
+    pub fn is_in_migration(&self) -> bool {
+        self.hosts.iter().any(DomuOnHost::is_in_migration)
+    }
+
+    /// A process migrates, recovers or starts it.
+    pub fn is_busy(&self) -> bool {
+        self.hosts.iter().any(|on| match on.activity {
+            Activity::Idle => false,
+            Activity::Working => true,
+            Activity::Receiving => !self.has_sender_ended(on),
+        })
+    }
+
+    /// A receiver keeps waiting for a while after its sender has ended.
+    fn has_sender_ended(&self, receiver: &DomuOnHost<'_>) -> bool {
+        let Some(sender) = receiver.row.and_then(|row| self.on(&row.host)) else {
+            return false;
+        };
+        sender.activity == Activity::Idle && sender.row.is_some_and(StatusRow::is_unfinished)
+    }
+
+    /// The link leads to a host that has not answered, or was not asked.
+    pub fn is_hidden(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {
+        if link.hosts.is_empty() {
+            // Hosts without names can only be counted.
+            let answered = self.hosts.iter().filter_map(|on| on.disk(disk.name()));
+            return answered.count() <= disk.links.len();
+        }
+        link.hosts
+            .iter()
+            .all(|host| self.reach(host) != Reach::Answered)
+    }
+
+    /// The links to hidden hosts that may use a disk: no host sees them Secondary.
+    pub(super) fn suspect_links(&self) -> Vec<&DrbdLink<'a>> {
+        let mut suspects = Vec::new();
+        for disk in self.disks() {
+            for link in &disk.links {
+                if self.is_hidden(disk, link) && !self.is_seen_secondary(disk, link) {
+                    suspects.push(link);
+                }
+            }
+        }
+        suspects
+    }
+
+    fn is_seen_secondary(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {
+        if link.is_secondary() {
+            return disk.is_fully_shown();
+        }
+        let Some(host) = link.host().filter(|_| !link.is_primary()) else {
+            return false;
+        };
+        self.disks()
+            .filter(|other| other.name() == disk.name() && other.is_fully_shown())
+            .any(|other| other.link_to(host).is_some_and(DrbdLink::is_secondary))
+    }
+
+    /// The hosts that may run the domU without being seen.
+    pub fn suspects(&self) -> Vec<HostName> {
+        let mut suspects: Vec<HostName> = Vec::new();
+        for host in self.suspect_links().iter().flat_map(|link| &link.hosts) {
+            if !suspects.iter().any(|known| known.same_host(host)) {
+                suspects.push(host.clone());
+            }
+        }
+        suspects
+    }
+
+    /// On all hosts.
+    pub fn disks(&self) -> impl Iterator<Item = &DiskOnHost<'a>> {
+        self.hosts.iter().flat_map(|on| &on.disks)
+    }
+
+    fn locate(&self) -> Location<'a> {
+        let running: Vec<_> = self
+            .hosts
+            .iter()
+            .filter_map(|on| Some((on.host, on.running()?)))
+            .collect();
+        match running[..] {
+            [] => {}
+            [(host, domain)] => return Location::On(host, domain),
+            _ => return Location::Twice(running.iter().map(|(host, _)| *host).collect()),
+        }
+        for on in &self.hosts {
+            if let Some(domain) = on.domain() {
+                return Location::On(on.host, domain);
+            }
+        }
+        self.locate_without_domain()
+    }
+
+    fn locate_without_domain(&self) -> Location<'a> {
+        let suspects = self.suspect_links();
+        let recorded = self.recorded_host(&suspects);
+        let left_over = self.hosts.iter().find(|on| !on.copies.is_empty());
+        let primary = suspects.iter().find(|link| link.is_primary());
+        // Beside a copy here, a Primary may be the other half of that migration.
+        if let (Some(link), None) = (primary, left_over) {
+            let host = link.host().or(recorded).or_else(|| self.only_missing());
+            return Location::Primary(host.cloned());
+        }
+        if let Some(host) = recorded {
+            return Location::Recorded(host);
+        }
+        if let Some(on) = left_over {
+            return Location::LeftOver(on.host);
+        }
+        if !suspects.is_empty() {
+            return Location::Unknown(self.suspects());
+        }
+        if self.disks().any(|disk| !disk.links.is_empty()) {
+            return Location::Stopped;
+        }
+        // No disk tells which hosts could have it.
+        let missing = self.missing();
+        if !missing.is_empty() || self.hosts.len() == 1 && self.here().is_partly_unseen() {
+            Location::Unknown(missing.into_iter().cloned().collect())
+        } else if self.hosts.iter().any(DomuOnHost::has_any_part) {
+            Location::Stopped
+        } else {
+            Location::NotFound
+        }
+    }
+
+    /// The hidden host on which a state file has the domU, unless DRBD contradicts that.
+    fn recorded_host(&self, suspects: &[&DrbdLink<'_>]) -> Option<&'a HostName> {
+        let host = self
+            .rows()
+            .filter(|row| !matches!(row.state, MigrationState::Visiting | MigrationState::Here))
+            .map(|row| &row.host)
+            .find(|host| self.reach(host) != Reach::Answered)?;
+        if suspects.is_empty() {
+            return self.disks().next().is_none().then_some(host);
+        }
+        // It may have been forwarded to a host to which DRBD here has no connection.
+        let is_possible = suspects
+            .iter()
+            .any(|link| link.may_lead_to(host) || !link.is_wanted);
+        let is_secondary = self
+            .disks()
+            .any(|disk| disk.link_to(host).is_some_and(DrbdLink::is_secondary));
+        (is_possible || !is_secondary).then_some(host)
+    }
+
+    fn missing(&self) -> Vec<&'a HostName> {
+        let missing = self.fleet.into_iter().flat_map(Fleet::missing);
+        missing.map(|(host, _)| host).collect()
+    }
+
+    fn only_missing(&self) -> Option<&'a HostName> {
+        match self.missing()[..] {
+            [only] => Some(only),
+            _ => None,
+        }
+    }
+
+    /// Its host has not answered, but DRBD is connected to it and shows it Primary.
+    pub fn is_shown_by_drbd(&self) -> bool {
+        matches!(self.location, Location::Primary(_))
+            && self
+                .suspect_links()
+                .iter()
+                .any(|link| link.is_primary() && link.is_connected())
+    }
+
+    /// This host only has its disks: it runs on the one that is returned, and has its home
+    /// elsewhere.
+    pub fn standby_for(&self) -> Option<String> {
+        let here = self.here();
+        if !here.copies.is_empty() || here.home().is_some() {
+            return None;
+        }
+        let link = here.links().find(|link| link.is_primary())?;
+        Some(link.called())
+    }
+}

@@ -1,0 +1,50 @@
+//! Where each domU is, where its home is, and what is wrong with it. Every command that shows a
+//! domU, or chooses a host for one, reads this model.
+//!
+//! A [`Fleet`] is the inventory of this host and the answers of those that were asked. `status`
+//! without `--fleet` asks none, and is otherwise the same.
+//!
+//! | question | answer | file |
+//! | --- | --- | --- |
+//! | which hosts have answered | [`Reach`] | `hosts.rs` |
+//! | which host is this DRBD peer | [`DrbdLink`] | `links.rs` |
+//! | what one host has of a domU | [`DomuOnHost`] | `on_host.rs` |
+//! | which domUs there are | [`Fleet::domus`] | `listing.rs` |
+//! | where it is, and its home | [`Location`], [`Domu::home`] | `location.rs` |
+//! | the columns STATE and DRBD | [`DomuState`], [`DrbdHealth`] | `state_column.rs`, `drbd_column.rs` |
+//! | what is wrong | [`Problem`] | `diagnosis.rs`; its words and advice: `problem.rs` |
+//! | with which host `recover` works | [`Domu::recovery_peer`] | `recovery.rs` |
+//! | what a dead host leaves behind | [`Orphans`] | `orphans.rs` |
+//!
+//! The inventories are a few seconds apart, so a domU that migrates meanwhile may be seen on both
+//! hosts or on neither. The model alone never permits to start one.
+
+mod diagnosis;
+mod drbd_column;
+mod hosts;
+mod links;
+mod listing;
+mod location;
+mod on_host;
+mod orphans;
+mod problem;
+mod recovery;
+mod state_column;
+
+#[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
+mod tests;
+
+pub use diagnosis::twice_warning;
+pub use drbd_column::{DrbdHealth, is_resyncing};
+pub use hosts::{
+    Fleet, HostAnswer, NoAnswer, NoAnswerKind, Reach, Testimony, find_mistyped, hosts_to_follow,
+};
+pub use links::{DrbdLink, connected_to, links};
+pub use location::{Domu, Location};
+pub use on_host::{Activity, DiskOnHost, DomuCopy, DomuOnHost, is_left_over};
+pub use orphans::{Orphan, Orphans};
+pub use problem::{DomuProblem, Problem};
+pub use recovery::EntryCorrection;
+pub use state_column::DomuState;

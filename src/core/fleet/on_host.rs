@@ -1,0 +1,288 @@
+//! What one host has of one domU, whether that was read from an inventory or from a snapshot.
+
+use super::links::{DrbdLink, links};
+use crate::core::drbd::{Configured, Replica, Role};
+use crate::core::lock_holder::Holder;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::snapshot::{CopyName, DomuSnapshot, ReplicaSeen};
+use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::xen::{Domain, Toolstack};
+
+#[derive(Debug, Clone)]
+pub struct DomuOnHost<'a> {
+    pub host: &'a HostName,
+    pub toolstack: Toolstack,
+    pub copies: Vec<DomuCopy<'a>>,
+    /// Its entry in the state file.
+    pub row: Option<&'a StatusRow>,
+    /// The hosts of its entry in the table.
+    pub listed: Option<&'a [HostName]>,
+    pub has_config: bool,
+    pub disks: Vec<DiskOnHost<'a>>,
+    pub activity: Activity,
+    /// `xen-drbd-auto` waits to start it.
+    pub is_awaited: bool,
+    /// What the host could not find out about itself.
+    pub unseen: &'a [String],
+    /// The details. A host sends them only where its inventory does not tell everything.
+    pub snapshot: Option<&'a DomuSnapshot>,
+}
+
+/// A domain under one of the domU's names.
+#[derive(Debug, Clone, Copy)]
+pub struct DomuCopy<'a> {
+    pub called: CopyName,
+    pub domain: &'a Domain,
+}
+
+/// One DRBD resource of the domU.
+#[derive(Debug, Clone)]
+pub struct DiskOnHost<'a> {
+    pub replica: &'a Replica,
+    /// `None`: the host has a release that does not send its drbd.conf.
+    pub file: Option<&'a Configured>,
+    pub links: Vec<DrbdLink<'a>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Activity {
+    Idle,
+    /// A process migrates, recovers or starts the domU.
+    Working,
+    /// A process waits for its memory.
+    Receiving,
+}
+
+impl<'a> DomuOnHost<'a> {
+    pub fn of(snapshot: &'a DomuSnapshot) -> DomuOnHost<'a> {
+        let activity = match (&snapshot.busy, snapshot.worker()) {
+            (Some(_), _) => Activity::Working,
+            (None, Some(_)) => Activity::Receiving,
+            (None, None) => Activity::Idle,
+        };
+        DomuOnHost {
+            host: &snapshot.host,
+            toolstack: snapshot.toolstack,
+            copies: snapshot
+                .copies
+                .iter()
+                .map(|copy| DomuCopy {
+                    called: copy.called,
+                    domain: &copy.domain,
+                })
+                .collect(),
+            row: snapshot.row.as_ref(),
+            listed: snapshot.listed.as_deref(),
+            has_config: snapshot.config.is_some(),
+            disks: snapshot
+                .replicas
+                .iter()
+                .map(|seen| DiskOnHost::new(&seen.replica, Some(&seen.configured)))
+                .collect(),
+            activity,
+            is_awaited: false,
+            unseen: &[],
+            snapshot: Some(snapshot),
+        }
+    }
+
+    /// The domain under the domU's own name.
+    pub fn domain(&self) -> Option<&'a Domain> {
+        let copy = self.copies.iter().find(|it| it.called == CopyName::Plain)?;
+        Some(copy.domain)
+    }
+
+    pub fn running(&self) -> Option<&'a Domain> {
+        self.domain().filter(|domain| domain.state.executes())
+    }
+
+    pub fn row_is(&self, state: MigrationState) -> bool {
+        self.row.is_some_and(|row| row.state == state)
+    }
+
+    /// The host to which the domU went from here, by the state file.
+    pub fn sent_to(&self) -> Option<&'a HostName> {
+        let row = self.row?;
+        matches!(row.state, MigrationState::Away | MigrationState::Passed).then_some(&row.host)
+    }
+
+    pub fn in_flight(&self) -> bool {
+        self.row.is_some_and(|row| row.state.in_flight())
+    }
+
+    /// A migration has not ended, or has left a copy.
+    pub fn is_in_migration(&self) -> bool {
+        self.in_flight() || self.copies.iter().any(|it| it.called != CopyName::Plain)
+    }
+
+    /// The table here sends the domU to other hosts. An entry that names this host was copied from
+    /// the table of its home.
+    pub fn lists_as_own(&self) -> bool {
+        self.listed
+            .is_some_and(|hosts| !hosts.iter().any(|host| host.same_host(self.host)))
+    }
+
+    /// Its home as far as this host knows: by the state file, else by the table.
+    pub fn home(&self) -> Option<&'a HostName> {
+        match self.row {
+            Some(row) => Some(row.home_seen_from(self.host)),
+            None => self.lists_as_own().then_some(self.host),
+        }
+    }
+
+    pub fn is_home(&self) -> bool {
+        self.home().is_some_and(|home| home.same_host(self.host))
+    }
+
+    pub fn disk(&self, name: &ResourceName) -> Option<&DiskOnHost<'a>> {
+        self.disks.iter().find(|disk| disk.name() == name)
+    }
+
+    /// Of all its disks.
+    pub fn links(&self) -> impl Iterator<Item = &DrbdLink<'a>> {
+        self.disks.iter().flat_map(|disk| &disk.links)
+    }
+
+    /// No domain is here, and DRBD shows that no host is Primary.
+    pub fn is_stopped_everywhere(&self) -> bool {
+        self.copies.is_empty()
+            && !self.disks.is_empty()
+            && self.disks.iter().all(DiskOnHost::is_secondary_everywhere)
+    }
+
+    /// Something could not be found out, so there may be more of the domU than is shown.
+    pub fn is_partly_unseen(&self) -> bool {
+        !self.unseen.is_empty() || self.snapshot.is_some_and(|it| !it.unseen.is_empty())
+    }
+
+    /// The host has more of the domU than an entry in its table.
+    pub fn has_any_part(&self) -> bool {
+        !self.copies.is_empty() || self.row.is_some() || self.has_config || !self.disks.is_empty()
+    }
+}
+
+impl<'a> DiskOnHost<'a> {
+    pub fn new(replica: &'a Replica, file: Option<&'a Configured>) -> DiskOnHost<'a> {
+        DiskOnHost {
+            replica,
+            file,
+            links: links(replica, file),
+        }
+    }
+
+    pub fn name(&self) -> &'a ResourceName {
+        &self.replica.resource
+    }
+
+    pub fn is_primary(&self) -> bool {
+        self.replica.role == Role::Primary
+    }
+
+    pub fn link_to(&self, host: &HostName) -> Option<&DrbdLink<'a>> {
+        self.links.iter().find(|link| link.leads_to(host))
+    }
+
+    /// A resource of the same name can be another one: two pairs of hosts may each have an `r0`.
+    pub fn may_be_on(&self, host: &HostName) -> bool {
+        self.links.is_empty() || self.links.iter().any(|link| link.may_lead_to(host))
+    }
+
+    /// DRBD's output was understood, and has every volume of drbd.conf.
+    pub fn is_fully_shown(&self) -> bool {
+        self.replica.strange.is_none()
+            && self
+                .file
+                .is_none_or(|file| file.unshown_volumes(self.replica).is_empty())
+    }
+
+    pub fn is_secondary_elsewhere(&self) -> bool {
+        self.is_fully_shown()
+            && !self.links.is_empty()
+            && self.links.iter().all(DrbdLink::is_secondary)
+    }
+
+    pub fn is_secondary_everywhere(&self) -> bool {
+        self.replica.role == Role::Secondary && self.is_secondary_elsewhere()
+    }
+}
+
+/// The copy is useless once the other host of that migration is dead, and `failover` removes it.
+/// The caller must hold the domU's lock, so that no `xl migrate` continues with it.
+pub fn is_left_over(copy: &Domain, row: &StatusRow) -> bool {
+    row.state.comes() && has_never_run(&row.domu, copy) || has_left(copy, row)
+}
+
+/// `xl` renames a copy and lets it run only when its memory is complete and the sender has
+/// permitted it.
+pub(super) fn has_never_run(domu: &DomuName, copy: &Domain) -> bool {
+    let state = &copy.state;
+    copy.name == domu.incoming() && state.paused && state.shutdown.is_none() && !state.dying
+}
+
+/// The copy that is left here when the target of a migration dies at the end. `xl` gives it this
+/// name when the target has received everything, and then the target runs: so this copy is older
+/// than the disks.
+pub(super) fn has_left(copy: &Domain, row: &StatusRow) -> bool {
+    row.state == MigrationState::Leaving
+        && copy.name == row.domu.migrated_away()
+        && copy.state.is_suspended()
+        && !copy.state.dying
+}
+
+impl DomuSnapshot {
+    /// The process that migrates, recovers or starts the domU.
+    pub fn holder(&self) -> Option<&Holder> {
+        self.busy.as_ref().or(self.receiving.as_ref())
+    }
+
+    /// Like `holder`, but a receiver does not count if DRBD is not connected to its sender: that
+    /// migration cannot succeed any more.
+    pub fn worker(&self) -> Option<&Holder> {
+        if let Some(row) = &self.row
+            && row.state.in_flight()
+            && self.replicas.iter().any(|it| it.is_cut_off_from(&row.host))
+        {
+            return self.busy.as_ref();
+        }
+        self.holder()
+    }
+
+    /// Dual-primary mode is enabled for a migration, not by drbd.conf.
+    pub fn is_dual_primary_enabled(&self) -> bool {
+        self.replicas.iter().any(ReplicaSeen::is_open)
+    }
+
+    pub fn is_in_migration(&self) -> bool {
+        DomuOnHost::of(self).is_in_migration()
+    }
+
+    pub fn is_at_home(&self) -> bool {
+        DomuOnHost::of(self).is_home()
+    }
+
+    pub fn is_stopped_everywhere(&self) -> bool {
+        DomuOnHost::of(self).is_stopped_everywhere()
+    }
+}
+
+impl ReplicaSeen {
+    pub fn links(&self) -> Vec<DrbdLink<'_>> {
+        links(&self.replica, Some(&self.configured))
+    }
+
+    /// The connections to that host. If none is known to lead there, any of them may: the table
+    /// can have the host under another name than drbd.conf.
+    pub fn links_towards(&self, host: &HostName) -> Vec<DrbdLink<'_>> {
+        let mut links = self.links();
+        links.retain(|link| link.peer.is_some());
+        if links.iter().any(|link| link.leads_to(host)) {
+            links.retain(|link| link.leads_to(host));
+        }
+        links
+    }
+
+    fn is_cut_off_from(&self, host: &HostName) -> bool {
+        let links = self.links_towards(host);
+        self.replica.is_up() && (links.is_empty() || !links.iter().all(DrbdLink::is_connected))
+    }
+}

@@ -1,0 +1,154 @@
+//! Which domUs a dead host leaves behind, and where each can start.
+
+use super::location::{Domu, Location};
+use super::on_host::{DiskOnHost, DomuOnHost, has_left, has_never_run};
+use crate::core::drbd::Disk;
+use crate::core::names::{DomuName, HostName};
+use serde::Serialize;
+
+/// The domUs that share a disk or a migration with a dead host, and run on no host that answers.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Orphans {
+    /// Those that may have run there, and then those that their home waits to start.
+    pub to_start: Vec<Orphan>,
+    /// Their home answers and does not wait to start them. They may have been stopped on purpose.
+    pub stopped_at_home: Vec<Orphan>,
+    /// They may be running on these hosts, which do not answer either.
+    pub elsewhere: Vec<(DomuName, Vec<HostName>)>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Orphan {
+    pub domu: DomuName,
+    /// A host that has its config and its disks, first one where they are UpToDate, then its home;
+    /// `None`: no host that answers has both.
+    pub start_on: Option<HostName>,
+    /// The state of its disk there, unless that is UpToDate. Its last writes may be missing, so it
+    /// is only started if it is named.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk: Option<Disk>,
+}
+
+impl Orphans {
+    /// `also_dead`: other hosts that the operator calls dead.
+    pub fn of<'a: 'd, 'd>(
+        domus: impl IntoIterator<Item = &'d Domu<'a>>,
+        dead: &HostName,
+        also_dead: &[HostName],
+    ) -> Orphans {
+        let is_dead =
+            |host: &HostName| host.same_host(dead) || also_dead.iter().any(|it| it.same_host(host));
+        let mut orphans = Orphans::default();
+        let mut awaited = Vec::new();
+        for domu in domus {
+            if !domu.depends_on(dead) || domu.is_alive_without(dead) {
+                continue;
+            }
+            let mut others = domu.suspects();
+            others.retain(|host| !is_dead(host));
+            let was_sent = domu.rows().any(|row| is_dead(&row.host));
+            let home = domu.hosts.iter().find(|on| on.is_home());
+            if let Location::Recorded(host) = domu.location
+                && !is_dead(host)
+            {
+                let hosts = vec![host.clone()];
+                orphans.elsewhere.push((domu.name.clone(), hosts));
+            } else if was_sent || home.is_none() {
+                orphans.to_start.push(domu.orphan());
+            } else if home.is_some_and(|home| home.is_awaited) {
+                awaited.push(domu.orphan());
+            } else if others.is_empty() {
+                orphans.stopped_at_home.push(domu.orphan());
+            } else {
+                orphans.elsewhere.push((domu.name.clone(), others));
+            }
+        }
+        orphans.to_start.extend(awaited);
+        orphans
+    }
+
+    pub fn names(&self) -> impl Iterator<Item = &DomuName> {
+        let startable = self.to_start.iter().chain(&self.stopped_at_home);
+        startable
+            .map(|orphan| &orphan.domu)
+            .chain(self.elsewhere.iter().map(|(domu, _)| domu))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.names().next().is_none()
+    }
+}
+
+impl Orphan {
+    /// `failover ALL` starts it on this host.
+    pub fn is_ready_on(&self, host: &HostName) -> bool {
+        self.start_on.as_ref() == Some(host) && self.disk.is_none()
+    }
+
+    /// It can start on this host, but its data there may be old.
+    pub fn may_be_old_on(&self, host: &HostName) -> bool {
+        self.start_on.as_ref() == Some(host) && self.disk.is_some()
+    }
+}
+
+impl Domu<'_> {
+    /// A state file names that host, or a disk has a replica there and is not connected to it.
+    fn depends_on(&self, dead: &HostName) -> bool {
+        self.rows().any(|row| row.host.same_host(dead))
+            || self
+                .hosts
+                .iter()
+                .filter(|on| on.has_config)
+                .flat_map(DomuOnHost::links)
+                .any(|link| link.leads_to(dead) && !link.is_connected())
+    }
+
+    /// Another host has a copy that runs or can go on, or is Primary.
+    fn is_alive_without(&self, dead: &HostName) -> bool {
+        if let Location::Primary(host) = &self.location {
+            return host.as_ref().is_none_or(|host| !host.same_host(dead));
+        }
+        self.hosts.iter().any(|on| {
+            let row = on.row.filter(|row| row.host.same_host(dead));
+            on.copies.iter().any(|copy| {
+                !has_never_run(&self.name, copy.domain)
+                    && !row.is_some_and(|row| has_left(copy.domain, row))
+            })
+        })
+    }
+
+    fn orphan(&self) -> Orphan {
+        let best = self
+            .hosts
+            .iter()
+            .filter(|on| on.can_start())
+            .map(|on| (on, on.disks.iter().find_map(old_data)))
+            .min_by_key(|(on, old)| (old.is_some(), !on.is_home()));
+        Orphan {
+            domu: self.name.clone(),
+            start_on: best.as_ref().map(|(on, _)| on.host.clone()),
+            disk: best.and_then(|(_, old)| old),
+        }
+    }
+}
+
+impl DomuOnHost<'_> {
+    /// It has the config and every disk, if only with old data.
+    pub fn can_start(&self) -> bool {
+        let is_usable = |disk: &DiskOnHost<'_>| {
+            let volumes = &disk.replica.volumes;
+            disk.replica.is_up() && !volumes.iter().any(|volume| volume.disk.is_unusable())
+        };
+        self.has_config && !self.disks.is_empty() && self.disks.iter().all(is_usable)
+    }
+}
+
+/// The state of the disk, unless it is UpToDate.
+fn old_data(disk: &DiskOnHost<'_>) -> Option<Disk> {
+    if disk.replica.is_up_to_date() {
+        return None;
+    }
+    let volumes = &disk.replica.volumes;
+    let old = volumes.iter().find(|volume| volume.disk != Disk::UpToDate);
+    Some(old.map_or(Disk::Unknown, |volume| volume.disk.clone()))
+}

@@ -1,0 +1,499 @@
+//! What can be wrong with a domU: the words for it, and the advice.
+
+use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
+use crate::core::drbd::Connection;
+use crate::core::lock_holder::Holder;
+use crate::core::message::Message;
+use crate::core::migration::by_hand::pause_all;
+use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::status_file::StatusRow;
+use crate::core::xen::{Domain, Toolstack};
+use crate::msg;
+
+/// A problem, and the host on which it is seen. Its advice is typed there.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DomuProblem {
+    pub domu: DomuName,
+    pub host: HostName,
+    pub toolstack: Toolstack,
+    pub problem: Problem,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Problem {
+    // Where it is.
+    RunningTwice(Vec<RunningCopy>),
+    /// The same, but a migration may have ended between the answers of the two hosts.
+    SeenTwiceWhileMigrating(Vec<RunningCopy>),
+    /// It runs here, where it should not, and a host that was not seen uses its disks.
+    ProbablyRunningTwice(PeerName),
+    /// It runs here, and DRBD is StandAlone towards a host that was not seen.
+    MayRunTwice(PeerName),
+    SecondCopy(Domain),
+    TwoHomes(HostName, HostName),
+    NotFound,
+    Stopped,
+    /// It was migrated to this host, and runs nowhere.
+    StoppedAway(HostName),
+    /// The same, but that host was not asked. DRBD looks the same while a domU reboots.
+    StoppedOrRebootingAway(HostName),
+    /// It runs on another host than its home, and no migration took it there.
+    StartedElsewhere,
+
+    // The state file.
+    Interrupted(HostName, Interruption),
+    CleanupPending {
+        open: Vec<ResourceName>,
+        /// The host without which `recover` can do nothing.
+        waits_for: Option<HostName>,
+    },
+    /// It was started here while this host was dead.
+    PeerNotTold(HostName),
+    RunsHereButRecordedOn(HostName),
+    /// It was forwarded from here, and went home from there.
+    BackHome {
+        home: HostName,
+        recorded: HostName,
+    },
+    /// It is on another host than this entry says.
+    OutdatedEntry(StatusRow),
+    /// It came from this host, and is not here any more.
+    VisitorGone(HostName),
+
+    // Its domain, and the process that works on it.
+    LeftCopy(Domain),
+    Crashed(u32),
+    Paused,
+    /// Unpausing it might make it run twice.
+    PausedAndMayRunElsewhere,
+    /// Suspended, without a migration in the state file.
+    Frozen,
+    /// Up to Xen 4.19 this follows a migration that failed at its end.
+    Unwatched,
+    WorkerSuspended(Holder, u32),
+    WorkerKilled,
+
+    // Its disks.
+    DrbdDown(ResourceName),
+    /// It runs, and this disk is Secondary.
+    WithoutDisk(ResourceName),
+    DiskUsedBy(ResourceName, DomuName),
+    PrimaryWithoutDomu(ResourceName, PrimaryFix),
+    DualPrimary(ResourceName, PrimaryFix),
+    DualPrimaryLeftEnabled(ResourceName),
+    StandAlone,
+    StandAloneAfterMigration,
+    NotConnected {
+        peer: PeerName,
+        effect: LinkEffect,
+        fix: LinkFix,
+    },
+    /// With the peer whose disk is used instead.
+    LocalDiskFailed(ResourceName, Option<PeerName>),
+    PeerDiskFailed(ResourceName, PeerName),
+    /// drbd.conf(5), `on-congestion pull-ahead`: DRBD copies the rest when the guest writes less.
+    Behind(PeerName),
+    /// An online verify has found blocks that differ.
+    OutOfSync(Note),
+    /// drbd.conf has a host that the kernel does not know.
+    NotAdjusted(ResourceName, PeerName),
+
+    // What could not be seen.
+    Unseen(String),
+    UnreadableConfig {
+        path: String,
+        why: String,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RunningCopy {
+    pub host: HostName,
+    pub toolstack: Toolstack,
+    pub id: u32,
+}
+
+/// The other end of a DRBD connection.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PeerName {
+    pub host: Option<HostName>,
+    pub called: String,
+}
+
+/// What an interrupted migration has left on one of its hosts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Interruption {
+    RunningOnSource,
+    FrozenOnSource,
+    /// The source has no copy that runs, and the target is Primary.
+    HandedOver,
+    NotOnSource,
+    RunningOnTarget,
+    NotOnTarget,
+}
+
+/// What helps against a Primary too many.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PrimaryFix {
+    Recover,
+    /// This is safe: DRBD does not demote a disk that is in use.
+    DemoteHere,
+    /// The domU is here, and may be running there as well.
+    LookAt(PeerName),
+}
+
+/// What a lost connection means on one of its hosts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LinkEffect {
+    /// The domU runs here.
+    NotReplicated(Connection),
+    /// This is its home, and it has not left by a migration.
+    NotAtHome,
+    Other,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LinkFix {
+    /// The domU may have run on the peer, and the peer may be dead.
+    Failover,
+    /// Both hosts are up, and try to connect.
+    RepairLink,
+    /// Nothing is known, or the peer has a problem of its own.
+    Nothing,
+}
+
+impl Problem {
+    /// `recover` solves it, or says how; a migration would be refused before that.
+    pub fn is_for_recover(&self) -> bool {
+        match self {
+            Problem::CleanupPending { .. } | Problem::PeerNotTold(_) => true,
+            Problem::ProbablyRunningTwice(_) | Problem::MayRunTwice(_) => true,
+            problem => problem.only_needs_recover(),
+        }
+    }
+
+    fn only_needs_recover(&self) -> bool {
+        matches!(
+            self,
+            Problem::SecondCopy(_)
+                | Problem::Interrupted(..)
+                | Problem::RunsHereButRecordedOn(_)
+                | Problem::BackHome { .. }
+                | Problem::OutdatedEntry(_)
+                | Problem::VisitorGone(_)
+                | Problem::LeftCopy(_)
+                | Problem::WorkerKilled
+                | Problem::PrimaryWithoutDomu(_, PrimaryFix::Recover)
+                | Problem::DualPrimary(_, PrimaryFix::Recover)
+                | Problem::StandAlone
+                | Problem::StandAloneAfterMigration
+        )
+    }
+
+    pub fn is_running_twice(&self) -> bool {
+        matches!(
+            self,
+            Problem::RunningTwice(_) | Problem::SeenTwiceWhileMigrating(_)
+        )
+    }
+
+    /// Its words are true on every host.
+    fn is_general(&self) -> bool {
+        self.is_running_twice()
+            || matches!(
+                self,
+                Problem::SecondCopy(_)
+                    | Problem::TwoHomes(..)
+                    | Problem::Stopped
+                    | Problem::StoppedAway(_)
+                    | Problem::OutdatedEntry(_)
+            )
+    }
+}
+
+impl DomuProblem {
+    /// For a person on `reader`.
+    pub fn note(&self, reader: &HostName) -> Note {
+        let what = if self.host.same_host(reader) || self.problem.is_general() {
+            self.what()
+        } else {
+            msg!("{}: {}", self.host, self.what())
+        };
+        let advice = self
+            .advice()
+            .into_iter()
+            .map(|advice| advice.on(&self.host).read_on(reader));
+        Note::new(what, advice)
+    }
+
+    fn what(&self) -> Message {
+        match &self.problem {
+            Problem::RunningTwice(copies) | Problem::SeenTwiceWhileMigrating(copies) => {
+                let hosts = copies
+                    .iter()
+                    .map(|it| format!("{} (id {})", it.host, it.id));
+                msg!("RUNNING TWICE on {}", join(hosts, " and "))
+            }
+            Problem::ProbablyRunningTwice(peer) => msg!(
+                "probably RUNNING TWICE: it runs here, and {} uses its disks",
+                peer.called
+            ),
+            Problem::MayRunTwice(peer) => {
+                msg!("split brain, may be RUNNING on {} as well", peer.called)
+            }
+            Problem::SecondCopy(domain) => {
+                msg!("second copy on {}: {}", self.host, domain.in_words())
+            }
+            Problem::TwoHomes(one, other) => {
+                msg!("both {} and {} list it as their own", one, other)
+            }
+            Problem::NotFound => msg!("no domU, config or DRBD resource here has this name"),
+            Problem::Stopped => msg!("stopped"),
+            Problem::StoppedAway(host) => msg!("stopped on {}", host),
+            Problem::StoppedOrRebootingAway(host) => {
+                msg!("stopped on {}, or rebooting there", host)
+            }
+            Problem::StartedElsewhere => msg!("started on the peer, not migrated"),
+            Problem::Interrupted(host, interruption) => interruption.in_words(host),
+            Problem::CleanupPending { open, .. } => msg!(
+                "cleanup pending, dual-primary mode of {} is still enabled",
+                join(open, ", ")
+            ),
+            Problem::PeerNotTold(host) => msg!("{} has not been told yet that it runs here", host),
+            Problem::RunsHereButRecordedOn(host) => {
+                msg!("running here, but the state file says it is on {}", host)
+            }
+            Problem::BackHome { home, recorded } => msg!(
+                "running on {}, but the state file says it is on {}",
+                home,
+                recorded
+            ),
+            Problem::OutdatedEntry(row) => msg!(
+                "the state file of {} is outdated ({} {})",
+                self.host,
+                row.state,
+                row.host
+            ),
+            Problem::VisitorGone(host) => {
+                msg!("migrated here from {}, no longer running here", host)
+            }
+            Problem::LeftCopy(domain) => {
+                msg!("a migration has left a copy here: {}", domain.in_words())
+            }
+            Problem::Crashed(_) => msg!("crashed, its disks are still in use"),
+            Problem::Paused | Problem::PausedAndMayRunElsewhere => msg!("paused"),
+            Problem::Frozen => msg!("down, frozen (suspended)"),
+            Problem::Unwatched => {
+                msg!("its xl process has ended, so it will not restart when it reboots")
+            }
+            Problem::WorkerSuspended(holder, _) => msg!("{} is suspended", holder),
+            Problem::WorkerKilled => msg!("xen-migrate was killed, and xl continues the migration"),
+            Problem::DrbdDown(name) => msg!("DRBD {} is down", name),
+            Problem::WithoutDisk(name) => {
+                msg!("running without its disk: DRBD {} is Secondary here", name)
+            }
+            Problem::DiskUsedBy(name, user) => msg!("its disk {} is in use by {}", name, user),
+            Problem::PrimaryWithoutDomu(name, _) => {
+                msg!("DRBD {} is Primary here without a domU", name)
+            }
+            Problem::DualPrimary(name, _) => {
+                msg!("DRBD {} is Primary on both hosts without a migration", name)
+            }
+            Problem::DualPrimaryLeftEnabled(name) => {
+                msg!("dual-primary mode of {} was left enabled", name)
+            }
+            Problem::StandAlone => msg!("DRBD is StandAlone, probably a split brain"),
+            Problem::StandAloneAfterMigration => {
+                msg!("DRBD is StandAlone after an interrupted migration")
+            }
+            Problem::NotConnected { peer, effect, .. } => effect.in_words(&peer.called),
+            Problem::LocalDiskFailed(name, Some(peer)) => msg!(
+                "local disk of {} failed, running on the disk of {}",
+                name,
+                peer.called
+            ),
+            Problem::LocalDiskFailed(name, None) => {
+                msg!("no disk of {} is left, neither here nor connected", name)
+            }
+            Problem::PeerDiskFailed(_, peer) => {
+                msg!("not replicated, its disk on {} failed", peer.called)
+            }
+            Problem::Behind(peer) => msg!(
+                "replication to {} is behind (Ahead), the link is too slow",
+                peer.called
+            ),
+            Problem::NotAdjusted(_, peer) => msg!(
+                "not replicated to {}, which only drbd.conf knows",
+                peer.called
+            ),
+            Problem::OutOfSync(note) => note.what.clone(),
+            Problem::Unseen(what) => Message::plain(what),
+            Problem::UnreadableConfig { path, why } => msg!("cannot read {}: {}", path, why),
+        }
+    }
+
+    /// As it is typed on `self.host`.
+    fn advice(&self) -> Vec<Advice> {
+        let (domu, tool) = (&self.domu, self.toolstack);
+        let recover = OwnCommand::Recover(domu).fix();
+        let look = OwnCommand::Where(domu).see();
+        match &self.problem {
+            Problem::RunningTwice(copies) => {
+                pause_all(domu, copies.iter().map(|it| (&it.host, it.toolstack)))
+            }
+            Problem::SeenTwiceWhileMigrating(_) => vec![look],
+            Problem::ProbablyRunningTwice(peer) | Problem::MayRunTwice(peer) => {
+                let mut advice = self.pause_if_twice(peer);
+                advice.push(recover);
+                advice
+            }
+            Problem::TwoHomes(..) => vec![Advice::Do(msg!(
+                "Delete its line on the one that is not its home."
+            ))],
+            Problem::NotFound => vec![OwnCommand::Check.see()],
+            Problem::Stopped => vec![OwnCommand::Start(domu).fix()],
+            Problem::StoppedAway(host) => vec![Advice::start_after_stop_on(host, domu)],
+            Problem::StoppedOrRebootingAway(host) => {
+                vec![look, Advice::start_after_stop_on(host, domu)]
+            }
+            Problem::StartedElsewhere => {
+                vec![OwnCommand::Reverse(domu).when(msg!("{} should run at home", domu))]
+            }
+            Problem::CleanupPending {
+                waits_for: Some(host),
+                ..
+            }
+            | Problem::PeerNotTold(host) => vec![recover.once(host)],
+            Problem::Crashed(id) => vec![Advice::If(
+                msg!("its memory need not be examined"),
+                format!("{tool} destroy {id}"),
+            )],
+            Problem::WithoutDisk(_) => vec![Advice::restart_with_disks(tool, domu)],
+            Problem::Paused => vec![Advice::If(
+                msg!("it was not paused on purpose"),
+                format!("{tool} unpause {domu}"),
+            )],
+            Problem::Frozen => vec![Advice::If(
+                msg!("it is not being saved or migrated by hand"),
+                format!("{tool} destroy {domu}"),
+            )],
+            Problem::Unwatched => vec![Advice::Do(msg!(
+                "Migrate it once, or shut it down and start it again."
+            ))],
+            Problem::WorkerSuspended(_, pid) => vec![Advice::Fix(format!("kill -CONT {pid}"))],
+            Problem::DrbdDown(name) => vec![Advice::Fix(format!("drbdadm up {name}"))],
+            Problem::DiskUsedBy(_, user) => vec![Advice::If(
+                msg!("{} was renamed to {}", domu, user),
+                format!("{tool} rename {user} {domu}"),
+            )],
+            Problem::PrimaryWithoutDomu(name, fix) | Problem::DualPrimary(name, fix) => {
+                self.against_primary(name, fix)
+            }
+            Problem::DualPrimaryLeftEnabled(name) | Problem::NotAdjusted(name, _) => {
+                vec![Advice::Fix(format!("drbdadm adjust {name}"))]
+            }
+            Problem::NotConnected { peer, fix, .. } => match fix {
+                LinkFix::Failover => vec![Advice::failover_if_dead(&peer.called, domu)],
+                LinkFix::RepairLink => vec![Advice::Do(msg!(
+                    "Both hosts are up: repair the link, start nothing."
+                ))],
+                LinkFix::Nothing => vec![],
+            },
+            Problem::LocalDiskFailed(name, peer) => {
+                let attach = format!("drbdadm attach {name}");
+                let otherwise = match peer {
+                    Some(_) => Advice::replace_disk(name),
+                    None => Advice::Do(msg!(
+                        "Else shut the domU down, and restore its disk from a backup."
+                    )),
+                };
+                vec![Advice::If(msg!("the disk is in order"), attach), otherwise]
+            }
+            Problem::PeerDiskFailed(name, peer) => peer
+                .host
+                .iter()
+                .map(|host| Advice::replace_disk(name).on(host))
+                .collect(),
+            Problem::OutOfSync(note) => note.advice.clone(),
+            Problem::Behind(_) | Problem::Unseen(_) | Problem::UnreadableConfig { .. } => vec![],
+            Problem::SecondCopy(_)
+            | Problem::Interrupted(..)
+            | Problem::CleanupPending { .. }
+            | Problem::RunsHereButRecordedOn(_)
+            | Problem::BackHome { .. }
+            | Problem::OutdatedEntry(_)
+            | Problem::VisitorGone(_)
+            | Problem::LeftCopy(_)
+            | Problem::PausedAndMayRunElsewhere
+            | Problem::WorkerKilled
+            | Problem::StandAlone
+            | Problem::StandAloneAfterMigration => vec![recover],
+        }
+    }
+
+    fn against_primary(&self, name: &ResourceName, fix: &PrimaryFix) -> Vec<Advice> {
+        let demote = format!("drbdadm secondary {name}");
+        match fix {
+            PrimaryFix::Recover => vec![OwnCommand::Recover(&self.domu).fix()],
+            PrimaryFix::DemoteHere => vec![Advice::Fix(demote)],
+            PrimaryFix::LookAt(peer) => {
+                let mut advice = self.pause_if_twice(peer);
+                if let Some(host) = &peer.host {
+                    advice.push(Advice::If(msg!("it is running only here"), demote).on(host));
+                }
+                advice
+            }
+        }
+    }
+
+    /// The domU is on this host, and may be running on `peer` as well.
+    fn pause_if_twice(&self, peer: &PeerName) -> Vec<Advice> {
+        let pause = Advice::If(
+            msg!("it is running on both hosts"),
+            format!("{} pause {}", self.toolstack, self.domu),
+        );
+        let mut advice = vec![OwnCommand::Where(&self.domu).see(), pause.clone()];
+        if let Some(host) = &peer.host {
+            advice.push(pause.on(host));
+        }
+        advice
+    }
+}
+
+impl Interruption {
+    /// `host`: the other host of the migration.
+    fn in_words(self, host: &HostName) -> Message {
+        match self {
+            Interruption::RunningOnSource => msg!("interrupted migration to {}", host),
+            Interruption::FrozenOnSource => msg!(
+                "down, frozen (suspended) by an interrupted migration to {}",
+                host
+            ),
+            Interruption::HandedOver => {
+                msg!("interrupted migration to {}, which uses its disks", host)
+            }
+            Interruption::NotOnSource => {
+                msg!("not running here: interrupted migration to {}", host)
+            }
+            Interruption::RunningOnTarget => msg!("interrupted migration from {}", host),
+            Interruption::NotOnTarget => {
+                msg!("not running here: interrupted migration from {}", host)
+            }
+        }
+    }
+}
+
+impl LinkEffect {
+    fn in_words(&self, peer: &str) -> Message {
+        match self {
+            LinkEffect::NotReplicated(state) => {
+                msg!("not replicated, DRBD is {} to {}", state, peer)
+            }
+            LinkEffect::NotAtHome => {
+                msg!("not running here, and DRBD is not connected to {}", peer)
+            }
+            LinkEffect::Other => msg!("DRBD is not connected to {}", peer),
+        }
+    }
+}

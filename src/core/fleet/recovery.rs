@@ -1,0 +1,76 @@
+//! With which hosts `recover` works.
+
+use super::location::{Domu, Location};
+use crate::core::names::HostName;
+use crate::core::status_file::{MigrationState, StatusRow};
+
+/// The domU was started on another host than the one to which it was migrated.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EntryCorrection {
+    /// The entry of this host, as it should be.
+    pub row: StatusRow,
+    /// The hosts whose state files still have it as their visitor.
+    pub former_hosts: Vec<HostName>,
+}
+
+impl Domu<'_> {
+    /// The other host of an unfinished migration, else the one whose copy matters, else the one
+    /// that the domU went to or would go to.
+    pub fn recovery_peer(&self) -> Option<HostName> {
+        let (here, others) = (self.here(), &self.hosts[1..]);
+        let recorded = here.row.map(|row| &row.host);
+        if here.row.is_some_and(StatusRow::is_unfinished) {
+            return recorded.cloned();
+        }
+        let with_copy = others.iter().find(|on| !on.copies.is_empty());
+        // Two copies come before everything else: one of them must not be unpaused.
+        let second_copy = with_copy.filter(|_| here.domain().is_some());
+        let waiting = others.iter().find(|on| {
+            on.row
+                .is_some_and(|row| row.is_unfinished() && row.host.same_host(here.host))
+        });
+        // A standby has no part in the domU's migrations.
+        let visited = with_copy.filter(|_| here.listed.is_some());
+        let only_other = || match &here.snapshot?.hosts_with_all_disks()[..] {
+            [only] => Some(only.clone()),
+            _ => None,
+        };
+        second_copy
+            .map(|on| on.host)
+            .or(recorded)
+            .or(waiting.or(visited).map(|on| on.host))
+            .or(here.listed.and_then(<[HostName]>::first))
+            .cloned()
+            .or_else(only_other)
+    }
+
+    /// `None`: the entry of this host is right, or more is wrong than the host that it names.
+    pub fn correction(&self) -> Option<EntryCorrection> {
+        let here = self.here();
+        let row = here.row.filter(|row| !row.is_unfinished())?;
+        let host = self.location.host()?;
+        let copies: usize = self.hosts.iter().map(|on| on.copies.len()).sum();
+        let is_settled = match self.location {
+            Location::On(_, domain) => domain.state.executes() && copies == 1,
+            _ => self.is_shown_by_drbd(),
+        };
+        if here.sent_to().is_none() || !is_settled || self.is_in_migration() || self.is_at_home() {
+            return None;
+        }
+        if !self.is_outdated(here, row) {
+            return None;
+        }
+        let former_hosts = self
+            .hosts
+            .iter()
+            .filter(|on| on.row_is(MigrationState::Visiting) && on.copies.is_empty())
+            .map(|on| on.host.clone());
+        Some(EntryCorrection {
+            row: StatusRow {
+                host: host.clone(),
+                ..row.clone()
+            },
+            former_hosts: former_hosts.collect(),
+        })
+    }
+}

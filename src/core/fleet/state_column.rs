@@ -1,0 +1,142 @@
+//! The column STATE of `status`, and the label `state` of the metrics.
+
+use super::hosts::Reach;
+use super::location::{Domu, Location};
+use crate::core::names::HostName;
+use crate::core::table_cell::{Color, TableCell};
+use crate::core::xen::DomainState;
+use crate::msg;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DomuState {
+    Running,
+    /// It is running, and `recover` has something left to do.
+    RunningAfterInterruption,
+    /// Its domain exists, and is paused, crashed or shut down.
+    Halted(DomainState),
+    /// It has left this host for one that was not asked.
+    Away,
+    Migrating,
+    /// A migration has ended halfway, and the domU is not known to run.
+    Interrupted,
+    Stopped,
+    RunningTwice,
+    /// Its host does not answer.
+    Unreachable,
+    /// Its host does not answer here, but another host reaches it.
+    CutOff,
+    Unknown,
+    NotFound,
+}
+
+impl Domu<'_> {
+    pub fn state(&self) -> DomuState {
+        match &self.location {
+            Location::Twice(_) => DomuState::RunningTwice,
+            _ if self.is_in_migration() => self.state_in_migration(),
+            Location::On(_, domain) if domain.state.executes() => DomuState::Running,
+            Location::On(_, domain) => DomuState::Halted(domain.state.clone()),
+            Location::Primary(host) => self.state_on_primary(host.as_ref()),
+            Location::Recorded(host) => match self.reach(host) {
+                Reach::NotAsked => DomuState::Away,
+                Reach::ReachedBy(_) => DomuState::CutOff,
+                _ => DomuState::Unreachable,
+            },
+            Location::Unknown(hosts) => self.state_on_one_of(hosts),
+            Location::Stopped => DomuState::Stopped,
+            Location::NotFound => DomuState::NotFound,
+            Location::LeftOver(_) => DomuState::Interrupted,
+        }
+    }
+
+    fn state_in_migration(&self) -> DomuState {
+        if self.is_busy() {
+            return DomuState::Migrating;
+        }
+        match &self.location {
+            Location::On(_, domain) if domain.state.executes() => {
+                DomuState::RunningAfterInterruption
+            }
+            // A source gives up its copy only when the target runs. But a source that is still
+            // Primary may have a frozen one.
+            Location::Primary(host) if !self.rows().any(|row| row.state.comes()) => {
+                self.state_on_primary(host.as_ref())
+            }
+            _ => DomuState::Interrupted,
+        }
+    }
+
+    fn state_on_primary(&self, host: Option<&HostName>) -> DomuState {
+        let here = self.here();
+        let was_asked = host.is_some_and(|host| self.reach(host) != Reach::NotAsked);
+        if was_asked && !self.is_shown_by_drbd() {
+            DomuState::Unreachable
+        } else if !was_asked && !self.is_at_home() && (here.is_home() || here.sent_to().is_some()) {
+            DomuState::Away
+        } else {
+            DomuState::Running
+        }
+    }
+
+    fn state_on_one_of(&self, hosts: &[HostName]) -> DomuState {
+        let reaches: Vec<Reach<'_>> = hosts.iter().map(|host| self.reach(host)).collect();
+        if reaches.contains(&Reach::Missing) {
+            DomuState::Unreachable
+        } else if reaches.iter().any(|it| matches!(it, Reach::ReachedBy(_))) {
+            DomuState::CutOff
+        } else {
+            DomuState::Unknown
+        }
+    }
+
+    /// The column HOST.
+    pub fn shown_hosts(&self) -> Vec<&HostName> {
+        match &self.location {
+            Location::Twice(hosts) => hosts.clone(),
+            // A host that was not asked is no more than a guess.
+            Location::Recorded(host) if self.is_in_migration() => match self.reach(host) {
+                Reach::NotAsked => Vec::new(),
+                _ => vec![host],
+            },
+            Location::Unknown(_) if self.state() == DomuState::Unknown => Vec::new(),
+            location => location.likely_host().into_iter().collect(),
+        }
+    }
+}
+
+impl DomuState {
+    /// Alerts and scripts depend on the English words.
+    pub fn cell(&self) -> TableCell {
+        match self {
+            DomuState::Running => Color::Green.cell(msg!("running")),
+            DomuState::RunningAfterInterruption => Color::Yellow.cell(msg!("running")),
+            DomuState::Halted(state) => Color::Yellow.cell(state.to_message()),
+            DomuState::Away => Color::Green.cell(msg!("away")),
+            DomuState::Migrating => Color::Yellow.cell(msg!("migrating")),
+            DomuState::Interrupted => Color::Red.cell(msg!("interrupted")),
+            DomuState::Stopped => Color::Yellow.cell(msg!("stopped")),
+            DomuState::RunningTwice => Color::Red.cell(msg!("RUNNING TWICE")),
+            DomuState::Unreachable => Color::Red.cell(msg!("unreachable")),
+            DomuState::CutOff => Color::Yellow.cell(msg!("cut off")),
+            DomuState::Unknown => Color::Red.cell(msg!("unknown")),
+            DomuState::NotFound => Color::Red.cell(msg!("not found")),
+        }
+    }
+
+    /// The label in the metrics. It stays the same if the table is worded differently one day.
+    pub fn label(&self) -> &'static str {
+        match self {
+            DomuState::Running | DomuState::RunningAfterInterruption => "running",
+            DomuState::Halted(state) => state.in_words(),
+            DomuState::Away => "away",
+            DomuState::Migrating => "migrating",
+            DomuState::Interrupted => "interrupted",
+            DomuState::Stopped => "stopped",
+            DomuState::RunningTwice => "RUNNING TWICE",
+            DomuState::Unreachable => "unreachable",
+            DomuState::CutOff => "cut off",
+            DomuState::Unknown => "unknown",
+            DomuState::NotFound => "not found",
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Gathers what [`crate::core::failover`] decides by.
+
+use super::unfinished;
+use crate::autostart::round;
+use crate::cli::xen_migrate::FailoverArgs;
+use crate::core::exit::CommandResult;
+use crate::core::failover::{
+    self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts, OldData,
+};
+use crate::core::fleet::Fleet;
+use crate::core::inventory::Scope;
+use crate::core::snapshot::{DomuSnapshot, ReplicaSeen, resources_of};
+use crate::fleet::{self, FleetRequest, WithoutKey};
+use crate::host::autostart_files::{self, PlannedStart};
+use crate::host::context::Context;
+use crate::host::inspect::HostState;
+use crate::host::inventory;
+
+/// This host, at one moment.
+pub(super) struct LocalLook {
+    pub host_state: HostState,
+    pub snapshot: DomuSnapshot,
+    pub facts: LocalFacts,
+}
+
+impl LocalLook {
+    pub fn new(
+        context: Context<'_>,
+        host_state: HostState,
+        planned: &PlannedStart,
+        args: &FailoverArgs,
+    ) -> LocalLook {
+        let domu = &planned.domu;
+        let mut history = autostart_files::history(context.system, context.console);
+        if let Some(row) = host_state.status_file.row(domu)
+            && row.state.in_flight()
+        {
+            for name in &row.open {
+                history.guard(name, domu);
+            }
+        }
+        let mut without = unfinished::as_if_removed(&host_state, domu);
+        without.status_file.forget(domu);
+        let facts = LocalFacts {
+            disks: resources_of(&planned.disks).into_iter().cloned().collect(),
+            boot_decision: round::decision(&without, planned, &history, None),
+            promoted: history.guarded_for(domu),
+            old_data: if args.only_up_to_date {
+                OldData::Refused
+            } else {
+                OldData::Accepted
+            },
+        };
+        LocalLook {
+            snapshot: host_state.end_to_permit(context.system, domu, &facts.disks),
+            host_state,
+            facts,
+        }
+    }
+}
+
+/// Asks every host that this one knows, and decides.
+pub(super) fn plan(
+    context: Context<'_>,
+    local: &LocalLook,
+    args: &FailoverArgs,
+) -> CommandResult<(FailoverPlan, Fleet)> {
+    let name = &local.snapshot.domu;
+    let mut here =
+        inventory::survey_of(context, local.host_state.clone(), &Scope::default(), None)?;
+    here.ends = vec![local.snapshot.clone()];
+    let request = FleetRequest {
+        scopes: vec![Scope {
+            domus: vec![(name.clone(), local.facts.disks.clone())],
+            health: false,
+        }],
+        without_key: WithoutKey::CallAnyway,
+    };
+    let mut hosts = args.dead.clone();
+    for link in local.snapshot.replicas.iter().flat_map(ReplicaSeen::links) {
+        // A tiebreaker may have no xen-drbd, and DRBD shows that it does not run the domU.
+        if !(link.is_diskless && link.is_secondary()) {
+            hosts.extend(link.hosts);
+        }
+    }
+    let mut fleet = fleet::ask(context.system, here, &request, &hosts);
+    loop {
+        let decision = failover::decide(&FailoverFacts {
+            fleet: &fleet,
+            domu: &fleet.domu(name),
+            local: &local.facts,
+            named_dead: &args.dead,
+        });
+        match decision.map_err(|refusal| refusal.failure(name, &args.dead))? {
+            FailoverDecision::Start(plan) => return Ok((plan, fleet)),
+            FailoverDecision::AskWitnesses(dead) => {
+                fleet::ask_witnesses(context.system, &mut fleet, &dead);
+            }
+        }
+    }
+}

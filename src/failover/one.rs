@@ -1,0 +1,240 @@
+//! The failover of one domU: the checks, the question, the start, and the state files afterwards.
+
+use super::facts::{self, LocalLook};
+use super::start::{self, StartResult};
+use crate::autostart::single;
+use crate::cli::xen_migrate::FailoverArgs;
+use crate::core::action::{Action, Step};
+use crate::core::advice::Advice;
+use crate::core::autostart::history::LookResult;
+use crate::core::command::OwnCommand;
+use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::failover::{FailoverPlan, LocalCopies, local_copies};
+use crate::core::fleet::Fleet;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::fleet;
+use crate::host::context::Context;
+use crate::host::hostname;
+use crate::migration::session::{self, Session};
+use crate::msg;
+use crate::system::To;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    First,
+    AfterConfirmation,
+}
+
+enum AttemptEnd {
+    Done,
+    /// All checks have passed, and the operator must confirm that these hosts are off.
+    Confirm(Vec<HostName>),
+}
+
+/// No lock is held while the operator answers, so all checks are repeated afterwards.
+pub(super) fn run(context: Context<'_>, domu: &DomuName, args: &FailoverArgs) -> CommandResult {
+    if let AttemptEnd::Confirm(dead) = attempt(context, domu, args, Pass::First)? {
+        context.confirm(&match &dead[..] {
+            [] => msg!("Is its host switched off? [y/N]"),
+            [host] => msg!("Is {} switched off? [y/N]", host),
+            hosts => msg!(
+                "Are all of these switched off: {}? [y/N]",
+                join(hosts, ", ")
+            ),
+        })?;
+        attempt(context, domu, args, Pass::AfterConfirmation)?;
+    }
+    Ok(Exit::Done)
+}
+
+fn attempt(
+    context: Context<'_>,
+    domu: &DomuName,
+    args: &FailoverArgs,
+    pass: Pass,
+) -> CommandResult<AttemptEnd> {
+    let (system, console) = (context.system, context.console);
+    let us = hostname::host(system)?;
+    let mut session = Session::start(context, &us, domu, &format!("xen-migrate failover {domu}"))?;
+    let host_state = session::host_state(context)?;
+    let here = host_state.end_to_permit(system, domu, &[]);
+    let copies = local_copies(&here).map_err(|refusal| refusal.failure(domu, &args.dead))?;
+    if copies == LocalCopies::AlreadyRunning {
+        tell_already_running(context, &here);
+        return Ok(AttemptEnd::Done);
+    }
+    let planned = single::find_config(context, &host_state, domu)
+        .map_err(|failure| on_another_host(context, domu).unwrap_or(failure))?;
+    let local = LocalLook::new(context, host_state, &planned, args);
+    let (plan, fleet) = facts::plan(context, &local, args)?;
+
+    if pass == Pass::First {
+        for warning in &plan.warnings {
+            console.tell(To::Warning, warning);
+        }
+    }
+    if args.dry_run {
+        let text = msg!("Dry run: no changes made. {} could be started here.", domu);
+        console.tell(To::Out, &text);
+        return Ok(AttemptEnd::Done);
+    }
+    if pass == Pass::First && !args.yes && console.is_attended() && !plan.by_force.is_empty() {
+        return Ok(AttemptEnd::Confirm(plan.dead));
+    }
+
+    let now = Moment::from(system.now());
+    let entry = plan
+        .returns_from
+        .as_ref()
+        .map(|host| StatusRow::new(domu, MigrationState::Returning, host, now));
+    let StartResult { result, left } =
+        start::start(&session, args, &local, &planned, &plan, entry.as_ref())?;
+    let LookResult::Started(warning) = &result else {
+        let failure = single::not_started(domu, Exit::Failed, result.evidence().clone());
+        let Some(entry) = &entry else {
+            return Err(failure);
+        };
+        restore_row(&session, &here, entry, &left)?;
+        if left.is_empty() {
+            return Err(failure);
+        }
+        return Err(failure.advise(Advice::recover(domu)));
+    };
+    let reminder = match &entry {
+        Some(entry) => record_at_home(&mut session, &fleet, entry, &left)?,
+        None => record_as_guest(&session, &here, &plan)?,
+    };
+    if !warning.is_empty() {
+        console.tell(To::Err, &msg!("{}: {}", domu, warning));
+    }
+    console.tell(To::Out, &msg!("{} is now running on {}.", domu, us));
+    if let Some(reminder) = reminder {
+        console.tell(To::Warning, &reminder);
+    }
+    Ok(AttemptEnd::Done)
+}
+
+fn tell_already_running(context: Context<'_>, here: &DomuSnapshot) {
+    let text = msg!("{} is already running on {}.", here.domu, here.host);
+    context.console.tell(To::Out, &text);
+    if let Some(row) = &here.row
+        && row.state != MigrationState::Visiting
+    {
+        context.console.tell(To::Err, &recover_later(row));
+    }
+}
+
+fn recover_later(row: &StatusRow) -> Message {
+    msg!(
+        "When {} is back: xen-migrate recover {}",
+        row.host,
+        row.domu
+    )
+}
+
+/// The failure for a domU that has no config or disk here, if another host has them.
+fn on_another_host(context: Context<'_>, name: &DomuName) -> Option<Failure> {
+    let fleet = fleet::ask_all(context, std::slice::from_ref(name)).ok()?;
+    let domu = fleet.domu(name);
+    if domu.hosts.iter().any(|on| !on.copies.is_empty()) {
+        return None;
+    }
+    let host = domu.hosts[1..].iter().find(|on| on.can_start())?.host;
+    let text = msg!("{} cannot start here, but {} has its disks.", name, host);
+    let advice = OwnCommand::failover(name).fix().on(host);
+    Some(Failure::new(Exit::Usage, text).advise(advice))
+}
+
+/// What is left for `recover` at the domU's home.
+fn pending(entry: &StatusRow, left: &[ResourceName]) -> StatusRow {
+    StatusRow {
+        state: MigrationState::Here,
+        open: left.to_vec(),
+        ..entry.clone()
+    }
+}
+
+/// After a start that failed.
+fn restore_row(
+    session: &Session<'_>,
+    before: &DomuSnapshot,
+    entry: &StatusRow,
+    left: &[ResourceName],
+) -> CommandResult<()> {
+    let action = match before.row.clone() {
+        None if left.is_empty() => Action::ClearStatus,
+        None => Action::WriteStatus(pending(entry, left)),
+        Some(row) if left.is_empty() => Action::WriteStatus(row),
+        Some(row) => Action::WriteStatus(StatusRow {
+            open: left.to_vec(),
+            ..row
+        }),
+    };
+    start::save(session, entry, action)
+}
+
+/// If the host that had the domU does not answer, the entry stays as a reminder.
+fn record_at_home(
+    session: &mut Session<'_>,
+    fleet: &Fleet,
+    entry: &StatusRow,
+    left: &[ResourceName],
+) -> CommandResult<Option<Message>> {
+    if release(session, fleet, entry) && left.is_empty() {
+        start::save(session, entry, Action::ClearStatus)?;
+        return Ok(None);
+    }
+    start::save(session, entry, Action::WriteStatus(pending(entry, left)))?;
+    Ok(Some(recover_later(entry)))
+}
+
+/// Ends an interrupted migration of a guest to or from this host, which only a failover can do if
+/// the other host is dead.
+fn record_as_guest(
+    session: &Session<'_>,
+    before: &DomuSnapshot,
+    plan: &FailoverPlan,
+) -> CommandResult<Option<Message>> {
+    if let Some(row) = &before.row {
+        match row.state {
+            MigrationState::Passed => {
+                start::save(session, row, Action::WriteStatus(row.here_again()))?;
+            }
+            MigrationState::Arriving | MigrationState::Leaving => {
+                start::save(session, row, Action::Arrived)?;
+            }
+            _ => {}
+        }
+    }
+    if plan.by_force.is_empty() || plan.dead.is_empty() {
+        return Ok(None);
+    }
+    let dead = join(&plan.dead, ", ");
+    Ok(Some(msg!("When {} is back: xen-migrate rebalance", dead)))
+}
+
+/// Removes the entry of the domU on every host that answers and still has it as a guest from here.
+/// Returns whether the host of `entry` answers and has no such entry any more.
+fn release(session: &mut Session<'_>, fleet: &Fleet, entry: &StatusRow) -> bool {
+    let us = &fleet.here.host;
+    let mut is_released = false;
+    for there in &fleet.domu(&entry.domu).hosts[1..] {
+        let is_guest = there.row.is_some_and(|row| {
+            matches!(row.state, MigrationState::Visiting | MigrationState::Passed)
+                && (row.host.same_host(us) || row.home_seen_from(there.host).same_host(us))
+        });
+        if is_guest {
+            session.connect_peer(there.host);
+            let steps = [Step::there(Action::CancelIncoming)];
+            if let Err(why) = session.execute(there.host, &steps) {
+                session.context.err(msg!("  failed: {}", why));
+                continue;
+            }
+        }
+        is_released |= there.host.same_host(&entry.host);
+    }
+    is_released
+}

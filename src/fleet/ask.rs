@@ -1,0 +1,233 @@
+//! Asks other hosts for their inventories, and then the hosts that their answers name.
+//!
+//! The hosts of one round are asked in parallel, so those that are down cost one time limit
+//! together. A request that a busy sshd turns away is repeated.
+
+use super::local;
+use crate::core::advice::Advice;
+use crate::core::fleet::{
+    Fleet, HostAnswer, NoAnswer, NoAnswerKind, Testimony, find_mistyped, hosts_to_follow,
+};
+use crate::core::inventory::{Inventory, Reachability, Scope};
+use crate::core::names::{DomuName, HostName, add_host};
+use crate::host::context::Context;
+use crate::host::inspect::LookError;
+use crate::host::inventory::AT_ONCE;
+use crate::msg;
+use crate::peer::ssh::{self, Trouble};
+use crate::peer::{PeerError, PeerFault, RemoteHost, printable, retry};
+use crate::system::System;
+
+/// Answers can name any number of hosts. No more than these are added to the first ones.
+const MOST_FOLLOWED: usize = 100;
+
+/// What is asked of each host.
+pub struct FleetRequest {
+    /// One request each. Their answers are joined.
+    pub scopes: Vec<Scope>,
+    pub without_key: WithoutKey,
+}
+
+/// What happens if this host has no migration key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WithoutKey {
+    AskNobody,
+    /// A host that is up refuses the login, and a dead one does not respond.
+    CallAnyway,
+}
+
+impl FleetRequest {
+    /// About these domUs, or about all if there are none.
+    pub fn about(here: &Inventory, domus: &[DomuName], without_key: WithoutKey) -> FleetRequest {
+        // A peer that has no config of a domU does not know its resources.
+        let domus = domus.iter().map(|domu| {
+            let resources = here.config(domu).map(|config| config.resources.clone());
+            (domu.clone(), resources.unwrap_or_default())
+        });
+        let scope = Scope {
+            domus: domus.collect(),
+            health: false,
+        };
+        FleetRequest {
+            scopes: vec![scope],
+            without_key,
+        }
+    }
+}
+
+/// What all hosts show of these domUs, or of all domUs if there are no names.
+pub fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet, LookError> {
+    let scope = Scope {
+        domus: domus.iter().map(|domu| (domu.clone(), vec![])).collect(),
+        health: false,
+    };
+    let here = local::survey(context, &scope, None)?;
+    let request = FleetRequest::about(&here, domus, WithoutKey::AskNobody);
+    let mut fleet = ask(context.system, here, &request, &[]);
+    let silent: Vec<HostName> = fleet
+        .missing()
+        .filter(|(_, no_answer)| no_answer.is_silence())
+        .map(|(host, _)| host.clone())
+        .collect();
+    ask_witnesses(context.system, &mut fleet, &silent);
+    Ok(fleet)
+}
+
+/// Asks the hosts that this one knows, those in `also`, and the peers of all that answer.
+pub fn ask(
+    system: &dyn System,
+    here: Inventory,
+    request: &FleetRequest,
+    also: &[HostName],
+) -> Fleet {
+    let mut needed = here.peers.clone();
+    for host in hosts_to_follow(&here).iter().chain(also) {
+        add_host(&mut needed, host);
+    }
+    let answers = follow(system, &here, needed.clone(), request, |inventory| {
+        let depended_on = hosts_to_follow(inventory);
+        for host in &depended_on {
+            add_host(&mut needed, host);
+        }
+        [depended_on, inventory.known_hosts()].concat()
+    });
+    let (answers, strangers) = answers.into_iter().partition(|asked: &HostAnswer| {
+        asked.answer.is_ok() || needed.iter().any(|host| host.same_host(&asked.host))
+    });
+    Fleet {
+        strangers,
+        ..Fleet::new(here, answers)
+    }
+}
+
+/// Asks `hosts`, and then those that `next` finds in each answer, until no new one is left.
+pub fn follow(
+    system: &dyn System,
+    here: &Inventory,
+    mut hosts: Vec<HostName>,
+    request: &FleetRequest,
+    mut next: impl FnMut(&Inventory) -> Vec<HostName>,
+) -> Vec<HostAnswer> {
+    let us = &here.host;
+    hosts.retain(|host| !host.same_host(us));
+    if request.without_key == WithoutKey::AskNobody && !ssh::has_key(system, us) {
+        return hosts.iter().map(no_key).collect();
+    }
+    let limit = hosts.len() + MOST_FOLLOWED;
+    let mut answers: Vec<HostAnswer> = Vec::new();
+    while answers.len() < hosts.len() {
+        let round = ask_round(system, us, &hosts[answers.len()..], &request.scopes);
+        answers.extend(round);
+        let inventories: Vec<&Inventory> = answers.iter().flat_map(|it| &it.answer).collect();
+        for host in inventories.iter().flat_map(|inventory| next(inventory)) {
+            // A host that was asked by its address is known to the others by its name.
+            let has_answered = inventories.iter().any(|it| it.host.same_host(&host));
+            if !has_answered && !host.same_host(us) && hosts.len() < limit {
+                add_host(&mut hosts, &host);
+            }
+        }
+    }
+    find_mistyped(here, &mut answers);
+    answers
+}
+
+fn ask_round(
+    system: &dyn System,
+    us: &HostName,
+    hosts: &[HostName],
+    scopes: &[Scope],
+) -> Vec<HostAnswer> {
+    let peers: Vec<RemoteHost<'_>> = hosts
+        .iter()
+        .map(|host| RemoteHost::new(system, us, host))
+        .collect();
+    let calls: Vec<_> = peers
+        .iter()
+        .flat_map(|peer| scopes.iter().map(|scope| peer.survey_call(scope)))
+        .collect();
+    let mut outputs = retry::run_all(system, &calls, AT_ONCE).into_iter();
+    let mut answers = Vec::new();
+    for peer in &peers {
+        let parts = outputs
+            .by_ref()
+            .take(scopes.len())
+            .map(|output| peer.surveyed(output));
+        if let Some(answer) = parts.reduce(|all, more| Ok(all?.joined_with(more?))) {
+            answers.push(HostAnswer {
+                host: peer.host.clone(),
+                answer: answer.map_err(no_answer),
+            });
+        }
+    }
+    answers
+}
+
+/// Asks each host that has answered whether it can reach the `silent` ones.
+pub fn ask_witnesses(system: &dyn System, fleet: &mut Fleet, silent: &[HostName]) {
+    if silent.is_empty() {
+        return;
+    }
+    let witnesses: Vec<RemoteHost<'_>> = fleet
+        .witnesses()
+        .into_iter()
+        .map(|host| RemoteHost::new(system, &fleet.here.host, host))
+        .collect();
+    let calls: Vec<_> = witnesses.iter().map(|it| it.hear_call(silent)).collect();
+    for (witness, output) in witnesses
+        .iter()
+        .zip(retry::run_all(system, &calls, AT_ONCE))
+    {
+        let heard = witness.heard(output);
+        for host in silent {
+            let reachability = match &heard {
+                Ok(heard) => match heard.iter().find(|(about, _)| about.same_host(host)) {
+                    Some((_, reachability)) => reachability.clone(),
+                    None => Reachability::Unknown(format!("{} does not say", witness.host)),
+                },
+                Err(error) => Reachability::Unknown(printable(&error.reason())),
+            };
+            fleet.testimony.push(Testimony {
+                witness: witness.host.clone(),
+                host: host.clone(),
+                reachability,
+            });
+        }
+    }
+}
+
+fn no_key(host: &HostName) -> HostAnswer {
+    HostAnswer {
+        host: host.clone(),
+        answer: Err(NoAnswer {
+            kind: NoAnswerKind::NoKey,
+            said: "no migration key here".to_string(),
+            advice: Some(Advice::Fix(format!("xen-migrate setup {host}"))),
+        }),
+    }
+}
+
+/// Without the name of the host, which the caller prints.
+fn no_answer(error: PeerError) -> NoAnswer {
+    if error.is_unknown_request() {
+        return NoAnswer {
+            kind: NoAnswerKind::Responded,
+            said: printable(&format!("has an older xen-migrate ({})", error.said)),
+            advice: Some(Advice::Do(msg!("Install the same version on all hosts."))),
+        };
+    }
+    let kind = match error.fault {
+        PeerFault::Unreachable(Trouble::Unreachable) => NoAnswerKind::NoReaction,
+        PeerFault::Unreachable(Trouble::NoNetwork) => NoAnswerKind::NoNetwork,
+        PeerFault::Unreachable(Trouble::NoSuchHost) => NoAnswerKind::NoAddress,
+        _ => NoAnswerKind::Responded,
+    };
+    let said = match error.fault {
+        PeerFault::Unreachable(_) => error.said.clone(),
+        _ => error.reason(),
+    };
+    NoAnswer {
+        kind,
+        said: printable(&said),
+        advice: error.advice,
+    }
+}

@@ -1,0 +1,290 @@
+//! What this host shows of its domUs: for `status` here, and for the other hosts.
+
+use super::table_faults::table_faults;
+use crate::core::command::OwnCommand;
+use crate::core::drbd::{Replica, Role};
+use crate::core::fleet::{Domu, Fleet, links};
+use crate::core::inventory::{HostProblem, Inventory, Scope, domu_of};
+use crate::core::migrate_tab;
+use crate::core::migration::split_brain::{self, Split};
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::MigrationState;
+use crate::host::context::Context;
+use crate::host::inspect::{self, HostState, LookError, Purpose};
+use crate::host::inventory;
+use crate::msg;
+use crate::system::{SleepEnd, System};
+use std::collections::{BTreeMap, HashSet};
+use std::time::Duration;
+
+/// This host as a fleet whose other hosts were not asked.
+pub struct LocalStatus {
+    pub host_state: HostState,
+    pub fleet: Fleet,
+    /// The domUs that were looked at.
+    names: Vec<DomuName>,
+    /// Why a domU could not be looked at closely. The inventory tells the rest.
+    error: Option<LookError>,
+}
+
+impl LocalStatus {
+    /// Looks at these domUs, or at all that `status` lists if there are no names.
+    pub fn look(context: Context<'_>, named: &[DomuName]) -> Result<LocalStatus, LookError> {
+        at_rest(context, |host_state| {
+            LocalStatus::of(context, host_state, named)
+        })
+    }
+
+    /// The same, without waiting for a migration that is about to begin or to end.
+    pub fn of(
+        context: Context<'_>,
+        host_state: HostState,
+        named: &[DomuName],
+    ) -> Result<LocalStatus, LookError> {
+        let host_state = host_state.for_many(context.system);
+        let names = if named.is_empty() {
+            known_domus(context, &host_state)
+        } else {
+            named.to_vec()
+        };
+        let mut status = LocalStatus::new(context, host_state, names, &Scope::default())?;
+        match status.error.take() {
+            Some(error) => Err(error),
+            None => Ok(status),
+        }
+    }
+
+    fn new(
+        context: Context<'_>,
+        host_state: HostState,
+        names: Vec<DomuName>,
+        scope: &Scope,
+    ) -> Result<LocalStatus, LookError> {
+        let mut inventory = inventory::survey_of(context, host_state.clone(), scope, None)?;
+        let mut error = None;
+        for domu in &names {
+            match host_state.snapshot_for(context.system, domu, &[], Purpose::General) {
+                Ok(snapshot) => inventory.ends.push(snapshot),
+                Err(why) => error = error.or(Some(why)),
+            }
+        }
+        Ok(LocalStatus {
+            host_state,
+            fleet: Fleet::local(inventory),
+            names,
+            error,
+        })
+    }
+
+    pub fn domus(&self) -> Vec<Domu<'_>> {
+        self.fleet.named(&self.names)
+    }
+
+    /// The name is more than one that the user has made up.
+    pub fn knows(&self, domu: &Domu<'_>) -> bool {
+        let here = domu.here();
+        here.has_any_part()
+            || here.listed.is_some()
+            || self.host_state.table.faulty_line(&domu.name).is_some()
+    }
+
+    /// Problems with the resources of domUs that `status` does not list: a replica that is
+    /// StandAlone, of a domU that migrates between other hosts, and one that is still Primary
+    /// although its domU has gone.
+    pub fn stray_replicas(&self, system: &dyn System) -> Vec<Split> {
+        let HostState { host, drbd, .. } = &self.host_state;
+        let unlisted = self.unlisted_replicas();
+        let mut found: Vec<Split> = unlisted
+            .iter()
+            .filter(|replica| replica.is_standalone())
+            .filter_map(|replica| drbd.replica(system, &replica.resource))
+            .filter_map(|seen| split_brain::stray(&seen, host))
+            .collect();
+        let primary = unlisted.into_iter().filter(|it| it.role == Role::Primary);
+        let working: HashSet<&DomuName> = self.fleet.here.working.iter().collect();
+        for (name, domu) in owners(system, &self.host_state, primary) {
+            if !working.contains(&domu) {
+                found.push(split_brain::left_primary(&name, &domu, drbd.file(&name)));
+            }
+        }
+        found
+    }
+
+    /// The hosts that DRBD is not connected to, with the resources of domUs that `status` does not
+    /// list. Most of these domUs run there.
+    pub fn unconnected_hosts(&self) -> BTreeMap<String, Vec<&ResourceName>> {
+        let mut hosts: BTreeMap<String, Vec<&ResourceName>> = BTreeMap::new();
+        for replica in self.unlisted_replicas() {
+            for link in links(replica, self.host_state.drbd.file(&replica.resource)) {
+                if link.is_lost() {
+                    let resources = hosts.entry(link.called()).or_default();
+                    resources.push(&replica.resource);
+                }
+            }
+        }
+        hosts
+    }
+
+    fn unlisted_replicas(&self) -> Vec<&Replica> {
+        let snapshots = &self.fleet.here.ends;
+        let listed: HashSet<_> = snapshots.iter().flat_map(DomuSnapshot::resources).collect();
+        self.host_state
+            .drbd
+            .replicas
+            .iter()
+            .filter(|replica| !listed.contains(&replica.resource))
+            .collect()
+    }
+
+    /// Those that belong to no domU.
+    fn host_problems(&self, system: &dyn System) -> Vec<HostProblem> {
+        let mut problems = Vec::new();
+        for split in self.stray_replicas(system) {
+            problems.push(HostProblem {
+                resource: Some(split.resource),
+                what: split.what,
+                fix: Some(OwnCommand::RecoverAll.to_string()),
+            });
+        }
+        for fault in table_faults(system, &self.host_state, None) {
+            problems.push(HostProblem {
+                resource: None,
+                what: msg!("{} line {}: {}", migrate_tab::PATH, fault.line, fault.what),
+                fix: None,
+            });
+        }
+        problems
+    }
+
+    /// The snapshots that tell more than the inventory.
+    fn telling_snapshots(&self) -> Vec<DomuSnapshot> {
+        let here = &self.fleet.here;
+        let configured: HashSet<_> = here
+            .configs
+            .iter()
+            .flat_map(|config| config.resources.iter().map(|name| (&config.domu, name)))
+            .collect();
+        let mut snapshots = Vec::new();
+        for domu in self.domus() {
+            let Some(snapshot) = domu.here().snapshot else {
+                continue;
+            };
+            let has_other_disks = snapshot
+                .resources()
+                .any(|name| !configured.contains(&(&domu.name, name)));
+            if has_other_disks || !domu.problems().is_empty() {
+                snapshots.push(snapshot.clone());
+            }
+        }
+        snapshots
+    }
+}
+
+/// The answer of this host to `status --fleet`, `where`, `failover` and `check`. `asker`: the peer
+/// that has sent the request, or `None` on the host where the command runs.
+pub fn survey(
+    context: Context<'_>,
+    scope: &Scope,
+    asker: Option<&HostName>,
+) -> Result<Inventory, LookError> {
+    // Older peers want the block devices of the domUs that `check` asks about.
+    if scope.health {
+        return inventory::survey(context, scope, asker);
+    }
+    let status = at_rest(context, |host_state| {
+        let host_state = host_state.for_many(context.system);
+        let mut names = known_domus(context, &host_state);
+        names.retain(|domu| scope.has(domu));
+        LocalStatus::new(context, host_state, names, scope)
+    })?;
+    let ends = status.telling_snapshots();
+    let problems = if scope.domus.is_empty() {
+        status.host_problems(context.system)
+    } else {
+        Vec::new()
+    };
+    let mut inventory = status.fleet.here;
+    inventory.replicas.retain(Replica::is_up);
+    Ok(Inventory {
+        ends,
+        problems,
+        ..inventory
+    })
+}
+
+/// Looks until no domU is about to arrive or has just arrived. A moment passes between the
+/// announcement of a migration to this host and its memory, and between its end and the source's
+/// last request. So it counts as interrupted only after three seconds without a process.
+fn at_rest(
+    context: Context<'_>,
+    look: impl Fn(HostState) -> Result<LocalStatus, LookError>,
+) -> Result<LocalStatus, LookError> {
+    let mut status = look(inspect::host_state(context.system, context.toolstack)?)?;
+    for _ in 0..3 {
+        let is_pausing = status.fleet.here.ends.iter().any(|snapshot| {
+            let state = snapshot.row.as_ref().map(|row| row.state);
+            state == Some(MigrationState::Arriving) && snapshot.worker().is_none()
+        });
+        if !is_pausing || context.sleep(Duration::from_secs(1)) == SleepEnd::Stopped {
+            break;
+        }
+        status = look(inspect::host_state(context.system, context.toolstack)?)?;
+    }
+    Ok(status)
+}
+
+/// The domUs that `status` lists: those of the table and of the state file, every stale copy, and
+/// every domU on DRBD that runs here.
+pub fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
+    let HostState {
+        table, status_file, ..
+    } = host_state;
+    let mut domus: Vec<DomuName> = table.entries.iter().map(|it| it.domu.clone()).collect();
+    domus.extend(table.faulty_domus());
+    domus.extend(status_file.rows.iter().map(|row| row.domu.clone()));
+    let with_entry: HashSet<DomuName> = domus.iter().cloned().collect();
+    for domain in &host_state.domains {
+        if let Some(domu) = domu_of(&domain.name)
+            && !with_entry.contains(&domu)
+            && (domain.name != domu.as_str() || may_be_on_drbd(context.system, host_state, &domu))
+        {
+            domus.push(domu);
+        }
+    }
+    // A standby is listed only if its replica is StandAlone, because of a possible split brain.
+    // `stray_replicas` reports those with more than one peer.
+    let standalone = host_state
+        .drbd
+        .replicas
+        .iter()
+        .filter(|replica| replica.is_standalone() && replica.peers.len() == 1);
+    for (_, domu) in owners(context.system, host_state, standalone) {
+        domus.push(domu);
+    }
+    let mut seen = HashSet::new();
+    domus.retain(|domu| seen.insert(domu.clone()));
+    domus
+}
+
+fn may_be_on_drbd(system: &dyn System, host_state: &HostState, domu: &DomuName) -> bool {
+    host_state
+        .snapshot_for(system, domu, &[], Purpose::General)
+        .is_ok_and(|snapshot| !snapshot.replicas.is_empty() || !snapshot.unseen.is_empty())
+}
+
+/// The domUs whose configs have these resources. Reading the configs takes time, so without any
+/// resource they are not read.
+fn owners<'a>(
+    system: &dyn System,
+    host_state: &HostState,
+    replicas: impl Iterator<Item = &'a Replica>,
+) -> Vec<(ResourceName, DomuName)> {
+    let names: HashSet<&ResourceName> = replicas.map(|replica| &replica.resource).collect();
+    if names.is_empty() {
+        return Vec::new();
+    }
+    let mut owners = host_state.owners(system);
+    owners.retain(|(name, _)| names.contains(name));
+    owners
+}

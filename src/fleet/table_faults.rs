@@ -1,0 +1,63 @@
+//! The errors in migrate-tab.txt, also those that only show on this host.
+
+use crate::core::file_error::{self, Fault};
+use crate::core::migrate_options;
+use crate::core::migrate_tab::TableEntry;
+use crate::core::names::DomuName;
+use crate::host::inspect::HostState;
+use crate::system::System;
+use std::path::Path;
+
+/// In the order of its lines. `of`: only those in the entries of these domUs.
+pub fn table_faults(
+    system: &dyn System,
+    host_state: &HostState,
+    of: Option<&[DomuName]>,
+) -> Vec<Fault> {
+    let table = &host_state.table;
+    let mut faults: Vec<Fault> = match of {
+        Some(domus) => domus
+            .iter()
+            .flat_map(|domu| table.faults_of(domu))
+            .cloned()
+            .collect(),
+        None => table.faults.clone(),
+    };
+    for entry in &table.entries {
+        if of.is_none_or(|domus| domus.contains(&entry.domu)) {
+            faults.extend(entry_faults(system, host_state, entry));
+        }
+    }
+    file_error::in_order(&mut faults);
+    faults
+}
+
+/// Errors in an entry with correct syntax: this host as the peer, options that the toolstack does
+/// not accept, a config file that is missing.
+fn entry_faults(system: &dyn System, host_state: &HostState, entry: &TableEntry) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    for (host, column) in entry.hosts.iter().zip(&entry.host_columns) {
+        if host.same_host(&host_state.host) {
+            let found = format!("{host} is this host");
+            faults.push(Fault::new(entry.line, *column, found, "another host"));
+        }
+    }
+    let column = |place: usize| entry.columns.get(place).copied().unwrap_or(1);
+    match migrate_options::check(host_state.toolstack, &entry.options) {
+        Err(bad) => faults.push(Fault::new(
+            entry.line,
+            column(bad.place),
+            bad.to_string(),
+            "",
+        )),
+        Ok(checked) => {
+            if let Some((path, place)) = checked.config
+                && let Err(why) = system.read(Path::new(&path))
+            {
+                let (found, expected) = (format!("{path}: {why}"), "a file that can be read");
+                faults.push(Fault::new(entry.line, column(place), found, expected));
+            }
+        }
+    }
+    faults
+}

@@ -1,0 +1,77 @@
+//! Looks beyond the two hosts of a migration: with three replicas the domU can be on any of them.
+
+use crate::core::action::{Action, Step};
+use crate::core::advice::Advice;
+use crate::core::drbd::Role;
+use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::fleet::{EntryCorrection, Problem};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::StatusRow;
+use crate::fleet::LocalStatus;
+use crate::host::context::Context;
+use crate::host::inventory;
+use crate::migration::session::{self, Session};
+use crate::msg;
+use crate::peer::ssh;
+
+/// The snapshots of the hosts that have its disks and answer. None is asked if it is clear which
+/// one matters: there is only one, or a migration is unfinished.
+pub(super) fn look_at_others(context: Context<'_>, here: &DomuSnapshot) -> Vec<DomuSnapshot> {
+    let hosts = here.hosts_with_all_disks();
+    let is_unfinished = here.row.as_ref().is_some_and(StatusRow::is_unfinished);
+    if hosts.len() < 2 || is_unfinished || !ssh::has_key(context.system, &here.host) {
+        return Vec::new();
+    }
+    let domus = [(here.domu.clone(), here.resources().cloned().collect())];
+    let requests: Vec<_> = hosts.iter().map(|host| (host, &domus[..])).collect();
+    inventory::looks(context.system, &here.host, &requests)
+        .into_iter()
+        .flat_map(Result::unwrap_or_default)
+        .filter(|there| there.host != here.host)
+        .collect()
+}
+
+pub(super) fn correct(session: &mut Session<'_>, correction: &EntryCorrection) -> CommandResult {
+    let (context, row) = (session.context, &correction.row);
+    let write = Step::here(Action::WriteStatus(row.clone()));
+    session.execute(&row.host, &[write]).map_err(failed)?;
+    context.out(msg!(
+        "{} is running on {}; state file corrected.",
+        row.domu,
+        row.host
+    ));
+    let mut exit = Exit::Done;
+    for host in &correction.former_hosts {
+        session.connect_peer(host);
+        if let Err(why) = session.execute(host, &[Step::there(Action::CancelIncoming)]) {
+            let recover = Advice::recover(&row.domu).on(host);
+            context.err(msg!("Cleanup pending: {}\n  {}", why, recover));
+            exit = Exit::Failed;
+        }
+    }
+    Ok(exit)
+}
+
+/// A domU that was renamed looks as if it had gone and left its disks Primary.
+pub(super) fn refuse_if_disks_are_taken(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+) -> CommandResult<()> {
+    let has_primary = here
+        .replicas
+        .iter()
+        .any(|seen| seen.replica.role == Role::Primary);
+    if !here.copies.is_empty() || !has_primary {
+        return Ok(());
+    }
+    let named = std::slice::from_ref(&here.domu);
+    let status = LocalStatus::of(context, session::host_state(context)?, named)?;
+    let domu = status.fleet.domu(&here.domu);
+    let Some((resource, user)) = domu.here().snapshot.and_then(|it| it.shared.first()) else {
+        return Ok(());
+    };
+    let problem = Problem::DiskUsedBy(resource.clone(), user.clone());
+    let note = domu.seen_on(domu.here(), problem).note(&here.host);
+    let failure = Failure::new(Exit::Undecided, msg!("{}: {}", here.domu, note.what));
+    Err(note.advice.into_iter().fold(failure, Failure::advise))
+}

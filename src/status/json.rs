@@ -1,0 +1,339 @@
+//! `--json` of `status` and `where`. Programs read its keys and words, so they never change: each
+//! is mapped here from the model. `status` and `status --fleet` have a vocabulary each.
+
+use super::missing_hosts::MissingHosts;
+use crate::core::advice::{Advice, Note};
+use crate::core::drbd::{Replica, Role};
+use crate::core::exit::{Failure, failed};
+use crate::core::file_error;
+use crate::core::fleet::{Domu, DomuState, Fleet, Location, Orphan, Reach};
+use crate::core::inventory::{HostProblem, Inventory};
+use crate::core::message::Message;
+use crate::core::migrate_tab;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::status_file::MigrationState;
+use crate::fleet::{LocalStatus, table_faults};
+use crate::host::context::Context;
+use crate::msg;
+use crate::system::To;
+use serde::Serialize;
+use std::collections::HashSet;
+
+pub(super) fn print(context: Context<'_>, report: &impl Serialize) -> Result<(), Failure> {
+    let text = serde_json::to_string_pretty(report).map_err(|e| failed(e.to_string()))?;
+    context.console.say(To::Machine, &text);
+    Ok(())
+}
+
+#[derive(Serialize)]
+struct StatusJson<'a> {
+    version: u32,
+    host: &'a HostName,
+    toolstack: &'a str,
+    domus: Vec<LocalDomuJson<'a>>,
+    faults: Vec<String>,
+    unseen: &'a [String],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    maintenance: Option<&'a str>,
+}
+
+#[derive(Serialize)]
+struct LocalDomuJson<'a> {
+    domu: &'a DomuName,
+    host: Option<&'a HostName>,
+    state: String,
+    /// The hosts of its entry in the table.
+    partners: &'a [HostName],
+    resources: Vec<ResourceJson<'a>>,
+    since: Option<String>,
+    record: Option<MigrationState>,
+    notes: Vec<Note>,
+    standby: Option<Message>,
+}
+
+#[derive(Serialize)]
+struct ResourceJson<'a> {
+    name: &'a ResourceName,
+    role: &'a Role,
+    peers: Vec<PeerJson<'a>>,
+    disks: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct PeerJson<'a> {
+    name: &'a str,
+    role: &'a Role,
+    connection: String,
+    disks: Vec<String>,
+}
+
+pub(super) fn print_local(
+    context: Context<'_>,
+    status: &LocalStatus,
+    domus: &[Domu<'_>],
+) -> Result<(), Failure> {
+    let (here, table) = (&status.fleet.here, &status.host_state.table);
+    let faults = table_faults(context.system, &status.host_state, None);
+    let faulty_lines: HashSet<u32> = faults.iter().map(|fault| fault.line).collect();
+    let report = StatusJson {
+        version: 1,
+        host: &here.host,
+        toolstack: here.toolstack.program(),
+        domus: domus
+            .iter()
+            .map(|domu| local_domu(status, domu, &faulty_lines))
+            .collect(),
+        faults: file_error::render_all(&faults, migrate_tab::PATH, &table.text),
+        unseen: &here.unseen,
+        maintenance: here.maintenance.as_deref(),
+    };
+    print(context, &report)
+}
+
+fn local_domu<'a>(
+    status: &LocalStatus,
+    domu: &'a Domu<'a>,
+    faulty_lines: &HashSet<u32>,
+) -> LocalDomuJson<'a> {
+    let here = domu.here();
+    let (state, host) = match (&domu.location, here.row) {
+        (Location::On(host, domain), _) => (domain.state.in_words().to_string(), Some(*host)),
+        (_, Some(row)) if row.state.in_flight() => (row.state.to_string(), None),
+        _ if domu.state() == DomuState::Away => ("away".to_string(), domu.location.host()),
+        _ if !here.copies.is_empty() => ("left over".to_string(), None),
+        _ if status.knows(domu) => ("absent".to_string(), None),
+        _ => ("unknown".to_string(), None),
+    };
+    let mut notes = notes(domu);
+    for fact in local_facts(status, domu, faulty_lines) {
+        notes.push(Note::new(fact, None));
+    }
+    LocalDomuJson {
+        domu: &domu.name,
+        host,
+        state,
+        partners: here.listed.unwrap_or_default(),
+        resources: here.disks.iter().map(|it| resource(it.replica)).collect(),
+        since: here.row.map(|row| row.since.to_string()),
+        record: here.row.map(|row| row.state),
+        notes,
+        standby: domu.standby_for().map(|host| msg!("running on {}", host)),
+    }
+}
+
+fn notes(domu: &Domu<'_>) -> Vec<Note> {
+    let reader = domu.here().host;
+    domu.problems().iter().map(|it| it.note(reader)).collect()
+}
+
+/// Notes that are no problem.
+fn local_facts(status: &LocalStatus, domu: &Domu<'_>, faulty_lines: &HashSet<u32>) -> Vec<Message> {
+    let (here, table) = (domu.here(), &status.host_state.table);
+    let mut facts = Vec::new();
+    if let Some(snapshot) = here.snapshot {
+        facts.extend(snapshot.worker().map(|it| msg!("locked by {}", it)));
+        for disk in snapshot.disks.iter().filter(|disk| disk.is_local()) {
+            let (vdev, target) = (&disk.vdev, &disk.target);
+            facts.push(msg!("disk {} ({}) is not replicated by DRBD", vdev, target));
+        }
+    }
+    if here.row_is(MigrationState::Visiting) && here.running().is_some() {
+        facts.extend(here.home().map(|home| msg!("its home is {}", home)));
+    }
+    let line = table.entry(&domu.name).map(|entry| entry.line);
+    let line = table.faulty_line(&domu.name).or(line);
+    match line {
+        Some(line) if faulty_lines.contains(&line) => {
+            let path = migrate_tab::PATH;
+            facts.push(msg!("{} line {}: error, entry ignored", path, line));
+        }
+        None if here.row.is_none() && here.domain().is_some() => {
+            facts.push(msg!("no entry in {}", migrate_tab::PATH));
+        }
+        _ => {}
+    }
+    facts
+}
+
+fn resource(replica: &Replica) -> ResourceJson<'_> {
+    let peers = replica.peers.iter().map(|peer| PeerJson {
+        name: &peer.name,
+        role: &peer.role,
+        connection: peer.connection.to_string(),
+        disks: peer.volumes.iter().map(|it| it.disk.to_string()).collect(),
+    });
+    ResourceJson {
+        name: &replica.resource,
+        role: &replica.role,
+        peers: peers.collect(),
+        disks: replica
+            .volumes
+            .iter()
+            .map(|it| it.disk.to_string())
+            .collect(),
+    }
+}
+
+#[derive(Serialize)]
+struct FleetJson<'a> {
+    version: u32,
+    host: &'a HostName,
+    hosts: Vec<HostJson<'a>>,
+    domus: Vec<FleetDomuJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct HostJson<'a> {
+    host: &'a HostName,
+    answered: bool,
+    why: Option<String>,
+    version: Option<&'a str>,
+    running: usize,
+    unseen: &'a [String],
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    problems: &'a [HostProblem],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    domus: Vec<Orphan>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    maintenance: Option<&'a str>,
+}
+
+#[derive(Serialize)]
+struct FleetDomuJson<'a> {
+    domu: &'a DomuName,
+    host: Option<&'a HostName>,
+    state: &'static str,
+    copies: Vec<CopyJson<'a>>,
+    resources: Vec<SeenResourceJson<'a>>,
+    home: Option<&'a HostName>,
+    since: Option<String>,
+    notes: Vec<Note>,
+}
+
+#[derive(Serialize)]
+struct CopyJson<'a> {
+    host: &'a HostName,
+    name: &'a str,
+    id: u32,
+    state: &'static str,
+}
+
+#[derive(Serialize)]
+struct SeenResourceJson<'a> {
+    name: &'a ResourceName,
+    seen_on: &'a HostName,
+    words: String,
+    role: &'a Role,
+}
+
+pub(super) fn print_fleet(
+    context: Context<'_>,
+    fleet: &Fleet,
+    domus: &[Domu<'_>],
+    missing: &MissingHosts<'_>,
+) -> Result<(), Failure> {
+    let mut hosts: Vec<HostJson<'_>> = fleet.inventories().into_iter().map(answered).collect();
+    for (host, no_answer) in fleet.missing() {
+        hosts.push(HostJson {
+            host,
+            answered: false,
+            why: Some(no_answer.to_string()),
+            version: None,
+            running: 0,
+            unseen: &[],
+            problems: &[],
+            domus: missing.orphans(host),
+            maintenance: None,
+        });
+    }
+    let report = FleetJson {
+        version: 1,
+        host: &fleet.here.host,
+        hosts,
+        domus: domus.iter().map(fleet_domu).collect(),
+    };
+    print(context, &report)
+}
+
+fn answered(inventory: &Inventory) -> HostJson<'_> {
+    let domains = &inventory.domains;
+    HostJson {
+        host: &inventory.host,
+        answered: true,
+        why: None,
+        version: Some(&inventory.version),
+        running: domains.iter().filter(|it| it.state.executes()).count(),
+        unseen: &inventory.unseen,
+        problems: &inventory.problems,
+        domus: Vec::new(),
+        maintenance: inventory.maintenance.as_deref(),
+    }
+}
+
+fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
+    let location = &domu.location;
+    let (state, host) = match location {
+        Location::On(host, domain) => (domain.state.in_words(), Some(*host)),
+        Location::Twice(_) => ("twice", None),
+        Location::LeftOver(host) => ("left over", Some(*host)),
+        Location::Primary(_) | Location::Recorded(_) => ("unseen", location.host()),
+        Location::Unknown(_) if domu.state() == DomuState::CutOff => {
+            ("unseen", location.likely_host())
+        }
+        Location::Unknown(_) => ("unknown", None),
+        Location::Stopped | Location::NotFound => ("absent", None),
+    };
+    let mut copies = Vec::new();
+    for on in &domu.hosts {
+        copies.extend(on.copies.iter().map(|copy| CopyJson {
+            host: on.host,
+            name: &copy.domain.name,
+            id: copy.domain.id,
+            state: copy.domain.state.in_words(),
+        }));
+    }
+    let resources = domu
+        .shown_disks()
+        .into_iter()
+        .filter(|(_, disk)| disk.replica.is_up())
+        .map(|(on, disk)| SeenResourceJson {
+            name: disk.name(),
+            seen_on: on.host,
+            words: disk.replica.in_words(),
+            role: &disk.replica.role,
+        });
+    FleetDomuJson {
+        domu: &domu.name,
+        host,
+        state,
+        copies,
+        resources: resources.collect(),
+        home: domu.home(),
+        since: domu.row().map(|row| row.since.to_string()),
+        notes: on_missing_host(domu)
+            .into_iter()
+            .chain(notes(domu))
+            .collect(),
+    }
+}
+
+/// The table has this once for the host, and not for each domU.
+fn on_missing_host(domu: &Domu<'_>) -> Option<Note> {
+    if !matches!(
+        domu.location,
+        Location::Primary(_) | Location::Recorded(_) | Location::Unknown(_)
+    ) {
+        return None;
+    }
+    let Some(host) = domu.location.likely_host() else {
+        return Some(Note::new(msg!("its host is unreachable"), None));
+    };
+    Some(match domu.reach(host) {
+        _ if domu.is_shown_by_drbd() => Note::new(msg!("running on {}, as DRBD shows", host), None),
+        Reach::ReachedBy(other) => Note::new(msg!("on {}, which {} can reach", host, other), None),
+        _ => Note::new(
+            msg!("on {}, which is unreachable", host),
+            [Advice::failover_if_dead(host, &domu.name)],
+        ),
+    })
+}

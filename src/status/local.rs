@@ -1,0 +1,102 @@
+//! `xen-migrate status [ALL|DOMU…]`: the domUs of this host. No other host is asked.
+
+use super::json;
+use super::report::ProblemReport;
+use super::table::{self, StatusLine};
+use crate::cli::status::StatusArgs;
+use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
+use crate::core::exit::{CommandResult, Exit};
+use crate::core::file_error;
+use crate::core::fleet::{Domu, is_resyncing};
+use crate::core::lock_holder::HolderState;
+use crate::core::message::Message;
+use crate::core::migrate_tab;
+use crate::core::names::join;
+use crate::core::status_file::MigrationState;
+use crate::drbd;
+use crate::fleet::{LocalStatus, not_found, table_faults};
+use crate::host::context::Context;
+use crate::host::last_migration;
+use crate::msg;
+use crate::system::{System, To};
+
+pub(super) fn run(
+    context: Context<'_>,
+    args: &StatusArgs,
+    report: &mut ProblemReport,
+) -> CommandResult {
+    let (system, console) = (context.system, context.console);
+    let named = super::named(&args.domus)?;
+    let status = LocalStatus::look(context, &named)?;
+    let (host_state, here) = (&status.host_state, &status.fleet.here);
+    let domus = status.domus();
+    let (known, unknown): (Vec<_>, Vec<_>) = domus.iter().partition(|it| status.knows(it));
+    let faults = table_faults(system, host_state, (!named.is_empty()).then_some(&named));
+
+    report.add_unseen(&here.host, &here.unseen);
+    for domu in &known {
+        report.add_problems(&domu.problems(), &here.host);
+    }
+    if named.is_empty() {
+        add_unlisted_resources(system, &status, report);
+    }
+    if args.json {
+        json::print_local(context, &status, &domus)?;
+    } else {
+        table::begin_screen(context, args);
+        if named.is_empty() && host_state.table.missing {
+            let text = msg!("No {}; showing what is running on DRBD.", migrate_tab::PATH);
+            console.tell(To::Err, &text);
+        }
+        if !known.is_empty() || unknown.is_empty() {
+            let lines: Vec<_> = known.iter().map(|domu| line(system, domu)).collect();
+            table::print(context, args, &lines);
+        }
+        table::print_maintenance(context, here);
+        for text in file_error::render_all(&faults, migrate_tab::PATH, &host_state.table.text) {
+            console.say(To::Err, &text);
+        }
+        report.print(context);
+    }
+    // Only for `--notify`: they were printed above, with the line in question.
+    for fault in &faults {
+        let place = format!("{}:{}:{}", migrate_tab::PATH, fault.line, fault.column);
+        report.add(place, Note::new(Message::plain(&fault.what), None));
+    }
+    if let Some(domu) = unknown.first() {
+        return Err(not_found(context, host_state, &domu.name));
+    }
+    if !faults.is_empty() {
+        return Ok(Exit::Usage);
+    }
+    Ok(report.exit(args))
+}
+
+/// With the progress of a resync and of a migration, which only this host can see.
+fn line<'a>(system: &dyn System, domu: &'a Domu<'a>) -> StatusLine<'a> {
+    let here = domu.here();
+    let mut line = StatusLine::of(domu);
+    if let Some(disk) = here.disks.iter().find(|disk| is_resyncing(disk.replica)) {
+        line.drbd.percent = drbd::resync_done(system, disk.name()).map(Into::into);
+    }
+    if here.row_is(MigrationState::Leaving)
+        && let Some(holder) = here.snapshot.and_then(|snapshot| snapshot.busy.as_ref())
+        && holder.state != HolderState::Gone
+    {
+        line.state.percent = last_migration::percent(system, &domu.name);
+    }
+    line
+}
+
+fn add_unlisted_resources(system: &dyn System, status: &LocalStatus, report: &mut ProblemReport) {
+    for split in status.stray_replicas(system) {
+        let advice = OwnCommand::RecoverAll.fix();
+        report.add("DRBD", Note::new(split.what, [advice]));
+    }
+    for (host, resources) in status.unconnected_hosts() {
+        let what = msg!("not connected to {}: {}", host, join(resources, ", "));
+        let advice = Advice::Do(msg!("All hosts: {}", "xen-migrate status --fleet"));
+        report.add("DRBD", Note::new(what, [advice]));
+    }
+}

@@ -1,0 +1,164 @@
+//! What `status --fleet` and `where` say about a host that does not answer.
+
+use crate::core::advice::{self, Advice, Note};
+use crate::core::command::OwnCommand;
+use crate::core::fleet::{Domu, Fleet, Location, NoAnswer, Orphan, Orphans};
+use crate::core::names::{DomuName, HostName, join};
+use crate::host::conflicts::ClusterDomus;
+use crate::msg;
+use crate::system::System;
+
+pub(super) struct MissingHosts<'a> {
+    fleet: &'a Fleet,
+    domus: &'a [Domu<'a>],
+    /// Pacemaker starts these when their host was fenced.
+    cluster: ClusterDomus,
+}
+
+impl<'a> MissingHosts<'a> {
+    pub fn new(system: &dyn System, fleet: &'a Fleet, domus: &'a [Domu<'a>]) -> MissingHosts<'a> {
+        let cluster = if fleet.is_complete() {
+            ClusterDomus::default()
+        } else {
+            ClusterDomus::started_after_fencing(system)
+        };
+        MissingHosts {
+            fleet,
+            domus,
+            cluster,
+        }
+    }
+
+    pub fn note(&self, host: &HostName, no_answer: &NoAnswer) -> Note {
+        if !no_answer.is_silence() {
+            return Note::new(no_answer.in_words(), no_answer.fix());
+        }
+        let said = no_answer.in_one_line();
+        let just_died = advice::just_died(host.as_str());
+        if let Some((witness, _)) = self.fleet.reached_by(host) {
+            let what = msg!("no answer ({}), but {} can reach it", said, witness);
+            let check = Advice::Do(msg!("Check the link from {}.", self.fleet.here.host));
+            Note::new(what, [just_died, check])
+        } else if self.fleet.here.connected_to(host).is_some() {
+            let what = msg!("no answer by ssh ({}), but DRBD is connected to it", said);
+            Note::new(
+                what,
+                [just_died].into_iter().chain(no_answer.advice.clone()),
+            )
+        } else {
+            Note::new(no_answer.in_words(), self.if_dead(host))
+        }
+    }
+
+    /// What `failover ALL` would start. Nothing, if the host shows any sign of life.
+    pub fn orphans(&self, host: &HostName) -> Vec<Orphan> {
+        if !self.fleet.may_be_dead(host) {
+            return Vec::new();
+        }
+        self.all_orphans(host).to_start
+    }
+
+    fn all_orphans(&self, dead: &HostName) -> Orphans {
+        let domus = self.domus.iter().filter(|it| !self.cluster.has(&it.name));
+        Orphans::of(domus, dead, &[])
+    }
+
+    /// Where its domUs can start, and the command that starts them.
+    fn if_dead(&self, dead: &HostName) -> Vec<Advice> {
+        let mut advice = Vec::new();
+        let clustered = self
+            .domus
+            .iter()
+            .filter(|domu| self.cluster.has(&domu.name) && may_be_on(domu, dead));
+        let clustered = join(clustered.map(|domu| &domu.name), ", ");
+        if !clustered.is_empty() {
+            advice.push(Advice::Do(msg!(
+                "Pacemaker starts these when {} is fenced: {}",
+                dead,
+                clustered
+            )));
+        }
+        let orphans = self.all_orphans(dead);
+        advice.extend(self.places(&orphans.to_start));
+        let us = &self.fleet.here.host;
+        for command in self.commands(dead, &orphans) {
+            advice.push(command.read_on(us));
+        }
+        advice
+    }
+
+    fn places(&self, orphans: &[Orphan]) -> Vec<Advice> {
+        let mut lines = Vec::new();
+        for inventory in self.fleet.inventories() {
+            let host = &inventory.host;
+            if let Some(domus) = names(orphans, |orphan| orphan.is_ready_on(host)) {
+                lines.push(msg!("Can start on {}: {}", host, domus));
+            }
+            if let Some(domus) = names(orphans, |orphan| orphan.may_be_old_on(host)) {
+                lines.push(msg!(
+                    "Can start on {} with data that may be old: {}",
+                    host,
+                    domus
+                ));
+            }
+        }
+        if let Some(domus) = names(orphans, |orphan| orphan.start_on.is_none()) {
+            lines.push(msg!(
+                "No host that answers has the config and usable disks of: {}",
+                domus
+            ));
+        }
+        lines.into_iter().map(Advice::Do).collect()
+    }
+
+    fn commands(&self, dead: &HostName, orphans: &Orphans) -> Vec<Advice> {
+        let startable: Vec<(&Orphan, &HostName)> = orphans
+            .to_start
+            .iter()
+            .chain(&orphans.stopped_at_home)
+            .filter_map(|orphan| Some((orphan, orphan.start_on.as_ref()?)))
+            .collect();
+        // `failover ALL` starts nothing from data that may be old.
+        if startable.iter().all(|(orphan, _)| orphan.disk.is_some()) {
+            let condition = msg!("{} is dead and its last writes may be lost", dead);
+            return startable
+                .iter()
+                .map(|(orphan, host)| {
+                    let command = OwnCommand::failover(&orphan.domu);
+                    command.when(condition.clone()).on(host)
+                })
+                .collect();
+        }
+        let command = match startable[..] {
+            [(only, _)] => OwnCommand::failover(&only.domu),
+            _ => OwnCommand::FailoverAll {
+                host: dead,
+                reason: None,
+            },
+        };
+        // Here, if one of them can start here.
+        let first = self.fleet.inventories().into_iter().find(|inventory| {
+            let host = &inventory.host;
+            startable.iter().any(|(orphan, _)| orphan.is_ready_on(host))
+        });
+        let host = &first.unwrap_or(&self.fleet.here).host;
+        vec![command.when(msg!("{} is dead", dead)).on(host)]
+    }
+}
+
+fn may_be_on(domu: &Domu<'_>, host: &HostName) -> bool {
+    match &domu.location {
+        Location::Unknown(hosts) => hosts.iter().any(|it| it.same_host(host)),
+        location => location.host().is_some_and(|it| it.same_host(host)),
+    }
+}
+
+/// `None` if there are none.
+fn names(orphans: &[Orphan], is_wanted: impl Fn(&Orphan) -> bool) -> Option<String> {
+    let domus: Vec<&DomuName> = orphans
+        .iter()
+        .filter(|orphan| is_wanted(orphan))
+        .map(|orphan| &orphan.domu)
+        .collect();
+    (!domus.is_empty()).then(|| join(domus, ", "))
+}

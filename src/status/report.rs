@@ -1,0 +1,91 @@
+//! The problems below the table of `status`, which are also those of `--exit-code` and `--notify`.
+
+use crate::cli::status::StatusArgs;
+use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
+use crate::core::exit::Exit;
+use crate::core::fleet::{DomuProblem, Problem};
+use crate::core::message::{Message, ToMessage};
+use crate::core::names::HostName;
+use crate::host::context::Context;
+use crate::msg;
+use crate::system::To;
+
+#[derive(Default)]
+pub(super) struct ProblemReport {
+    pub entries: Vec<ReportEntry>,
+}
+
+pub(super) struct ReportEntry {
+    /// A host, a domU, or `DRBD`.
+    pub about: String,
+    pub note: Note,
+    /// One `rebalance` solves all of these.
+    is_for_rebalance: bool,
+}
+
+impl ProblemReport {
+    pub fn add(&mut self, about: impl ToString, note: Note) {
+        self.entries.push(ReportEntry {
+            about: about.to_string(),
+            note,
+            is_for_rebalance: false,
+        });
+    }
+
+    pub fn add_unseen(&mut self, host: &HostName, unseen: &[String]) {
+        for what in unseen {
+            self.add(host, Note::new(Message::plain(what), None));
+        }
+    }
+
+    /// `reader`: the host on which they are printed.
+    pub fn add_problems(&mut self, problems: &[DomuProblem], reader: &HostName) {
+        for found in problems {
+            self.entries.push(ReportEntry {
+                about: found.domu.to_string(),
+                note: found.note(reader),
+                is_for_rebalance: found.problem == Problem::StartedElsewhere,
+            });
+        }
+    }
+
+    pub fn print(&self, context: Context<'_>) {
+        let console = context.console;
+        if self.entries.is_empty() {
+            return;
+        }
+        console.say(To::Err, "");
+        let wants_rebalance = self.entries.iter().filter(|it| it.is_for_rebalance).count() > 1;
+        for (n, entry) in self.entries.iter().enumerate() {
+            // The same advice for several problems is printed below the last of them.
+            let is_repeated = self.entries.get(n + 1).is_some_and(|next| {
+                next.about == entry.about && next.note.advice == entry.note.advice
+            });
+            let advice: &[Advice] = if is_repeated || wants_rebalance && entry.is_for_rebalance {
+                &[]
+            } else {
+                &entry.note.advice
+            };
+            let text = msg!("{}: {}", entry.about, entry.note.what);
+            console.advise(To::Err, &text, advice, entry.about.chars().count() + 2);
+        }
+        if wants_rebalance {
+            let advice = OwnCommand::Rebalance.when(msg!("they should run at home"));
+            console.tell(To::Err, &advice.to_message());
+        }
+        let count = match self.entries.len() {
+            1 => msg!("1 problem"),
+            n => msg!("{} problems", n),
+        };
+        console.tell(To::Err, &count);
+    }
+
+    pub fn exit(&self, args: &StatusArgs) -> Exit {
+        if args.exit_code && !self.entries.is_empty() {
+            Exit::Failed
+        } else {
+            Exit::Done
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! The table of `status`. `--help` promises that its columns do not change.
+
+use crate::cli::status::{StatusArgs, StatusColumns};
+use crate::core::fleet::Domu;
+use crate::core::inventory::Inventory;
+use crate::core::names::join;
+use crate::core::table_cell::TableCell;
+use crate::host::context::Context;
+use crate::msg;
+use crate::system::To;
+
+/// One line of the table.
+pub(super) struct StatusLine<'a> {
+    domu: &'a Domu<'a>,
+    pub state: TableCell,
+    pub drbd: TableCell,
+}
+
+impl<'a> StatusLine<'a> {
+    pub fn of(domu: &'a Domu<'a>) -> StatusLine<'a> {
+        StatusLine {
+            domu,
+            state: domu.state().cell(),
+            drbd: domu.drbd_health().cell(),
+        }
+    }
+
+    fn cells(&self, columns: Option<StatusColumns>) -> Vec<TableCell> {
+        let domu = self.domu;
+        let mut cells = vec![
+            TableCell::plain(&domu.name),
+            self.state.clone(),
+            list(domu.shown_hosts(), ","),
+            TableCell::or_dash(domu.home()),
+            self.drbd.clone(),
+        ];
+        if columns == Some(StatusColumns::Wide) {
+            cells.push(TableCell::or_dash(domu.row().map(|row| row.since)));
+            let disks = domu.shown_disks().into_iter();
+            cells.push(list(disks.map(|(_, disk)| disk.replica.in_words()), ", "));
+        }
+        cells
+    }
+}
+
+fn list<T: std::fmt::Display>(items: impl IntoIterator<Item = T>, between: &str) -> TableCell {
+    let text = join(items, between);
+    TableCell::or_dash((!text.is_empty()).then_some(text))
+}
+
+/// Clears the terminal for `--watch`; without a terminal, separates the tables by an empty line.
+pub(super) fn begin_screen(context: Context<'_>, args: &StatusArgs) {
+    if args.watch {
+        let has_terminal = context.console.has_colors();
+        let clear = if has_terminal { "\x1b[H\x1b[2J" } else { "" };
+        context.console.say(To::Out, clear);
+    }
+}
+
+pub(super) fn print(context: Context<'_>, args: &StatusArgs, lines: &[StatusLine<'_>]) {
+    let console = context.console;
+    if args.output == Some(StatusColumns::Name) {
+        for line in lines {
+            console.say(To::Out, line.domu.name.as_str());
+        }
+        return;
+    }
+    if lines.is_empty() {
+        return console.tell(To::Err, &msg!("No domUs here."));
+    }
+    let mut rows = Vec::new();
+    if !args.no_header {
+        let mut header = vec![
+            msg!("DOMU"),
+            msg!("STATE"),
+            msg!("HOST"),
+            msg!("HOME"),
+            msg!("DRBD"),
+        ];
+        if args.output == Some(StatusColumns::Wide) {
+            header.extend([msg!("SINCE"), msg!("DISKS")]);
+        }
+        rows.push(header.into_iter().map(TableCell::plain).collect());
+    }
+    rows.extend(lines.iter().map(|line| line.cells(args.output)));
+    console.columns(&rows, console.wants_colors(args.color.when), false);
+}
+
+pub(super) fn print_maintenance(context: Context<'_>, inventory: &Inventory) {
+    if let Some(mark) = &inventory.maintenance {
+        let text = msg!("{} is {}.", inventory.host, mark);
+        context.console.tell(To::Err, &text);
+    }
+}
