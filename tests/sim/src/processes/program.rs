@@ -127,6 +127,10 @@ fn perform(
         "xl" if receives && programs::xl_receive::understands(&words) => {
             receiver::receive(session, folder, host, caller)
         }
+        // This link only hides the xm of the real machine. Without xend, xen-migrate uses xl.
+        "xm" if session.lab.with(|f| f.host(host).xm.is_none()) => {
+            Printed::fail(1, "Error: Unable to connect to xend\n")
+        }
         "logger" => {
             session
                 .lab
