@@ -280,6 +280,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         also: vec![],
     };
     Inventory {
+        marks: Default::default(),
         protocol: PROTOCOL,
         version: env!("CARGO_PKG_VERSION").into(),
         host: host.parse().expect("a name"),

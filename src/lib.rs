@@ -12,6 +12,7 @@ pub mod failover;
 mod fleet;
 pub mod host;
 pub mod hotplug;
+pub mod lifecycle;
 pub mod messages;
 pub mod migration;
 pub mod pacemaker;

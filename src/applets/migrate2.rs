@@ -10,6 +10,8 @@ use crate::cli::migrate::Reverse;
 use crate::cli::xen_migrate::{Migrate2, MigrateFlags};
 use crate::core::action::Action;
 use crate::core::exit::CommandResult;
+use crate::core::exit::Exit;
+use crate::core::history::Operation;
 use crate::core::message::Message;
 use crate::core::migrate_options;
 use crate::core::migration::{arrival, authorize::permit};
@@ -19,16 +21,18 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::fleet;
 use crate::host::actions::{self, Cause};
 use crate::host::context::Context;
-use crate::host::domu_lock::receive_lock_name;
+use crate::host::domu_lock::{lock_name, receive_lock_name};
+use crate::host::history::Recording;
 use crate::host::inspect::{self, HostState, Purpose};
 use crate::host::{
     config_copies, details, hostname, maintenance, outdate, reachability, status_file,
 };
+use crate::lifecycle;
 use crate::migration::{self, receive, recover};
 use crate::msg;
 use crate::peer::{Answer, Pong};
 use crate::system::console::Redirected;
-use crate::system::{Call, Console, System, To};
+use crate::system::{Call, Console, To};
 use std::time::Duration;
 
 /// Answers one request. Returns the exit code.
@@ -119,8 +123,11 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
         (RequestKind::Do { domu, actions }, Some(peer)) => act(context, peer, &domu, &actions)?,
         (RequestKind::Send { domu, options }, Some(peer)) => send(context, peer, &domu, &options)?,
         (RequestKind::Settle { domu }, Some(peer)) => settle(context, peer, &domu)?,
-        (RequestKind::Keep { domu, text }, Some(_)) => {
-            config_copies::keep(system, &domu, &text)?;
+        (RequestKind::Lifecycle { domu, request }, Some(peer)) => {
+            lifecycle::serve::answer(context, peer, &domu, &request)?
+        }
+        (RequestKind::Keep { domu, text }, Some(peer)) => {
+            config_copies::keep(context, peer, &domu, text)?;
             Answer::Ended(0)
         }
         (RequestKind::Reverse { domu }, Some(_)) => {
@@ -241,7 +248,7 @@ fn finish(
             replicas: end.replicas.clone(),
         };
         let done = permit(&action, &end, peer).and_then(|()| actions::act(system, &cause, &action));
-        if logged(system, domu, peer, &action, done).is_err() {
+        if logged(context, domu, peer, &action, done).is_err() {
             return look_at(context, domu, resources);
         }
         // The action has checked its result, so the options need not be read again.
@@ -303,7 +310,7 @@ fn act(
             before = is_light(action).then_some(now);
             actions::act(system, &cause, action)
         });
-        if let Err(why) = logged(system, domu, peer, action, ended) {
+        if let Err(why) = logged(context, domu, peer, action, ended) {
             let failed = Some(format!("{action}: {why}"));
             return Ok(Answer::Done { done, failed });
         }
@@ -314,7 +321,7 @@ fn act(
 
 /// Logs an action, and returns why it failed.
 fn logged(
-    system: &dyn System,
+    context: Context<'_>,
     domu: &DomuName,
     peer: &HostName,
     action: &Action,
@@ -323,7 +330,17 @@ fn logged(
     let done = done.map_err(|why| why.english());
     let why = done.as_ref().err().map(|why| format!(": {why}"));
     let why = why.unwrap_or_default();
+    let system = context.system;
     system.log(&format!("migrate2: {domu}, for {peer}: {action}{why}"));
+    // A `reverse` on this host holds the lock, and writes an entry of its own.
+    if *action == Action::Arrived
+        && done.is_ok()
+        && system.lock_holder(&lock_name(domu)).is_none()
+        && let Ok(us) = hostname::host(system)
+    {
+        let recording = Recording::begin(context, Operation::Receive, domu);
+        recording.source(peer).target(&us).end(Exit::Done);
+    }
     done
 }
 

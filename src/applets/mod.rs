@@ -2,6 +2,7 @@
 
 mod arguments;
 pub mod completion;
+pub mod history;
 pub mod init;
 mod install;
 pub mod lock_keeper;
@@ -162,6 +163,7 @@ fn start(
         asked_by: None,
         events: None,
         until: None,
+        reason: None,
     };
     let (name, ended) = match &applet {
         Applet::XenMigrate(cli) => ("xen-migrate", xen_migrate::run(context, &cli.verb)),

@@ -1,6 +1,7 @@
 //! xen-drbd-auto: a function for each verb.
 
 use crate::applets::{lock_keeper, lsb_header};
+use crate::autostart::peers::StartCause;
 use crate::autostart::round::Trigger;
 use crate::autostart::{metrics, poll, service, single, status};
 use crate::cli::xen_drbd_auto::XenDrbdAutoVerb;
@@ -17,7 +18,7 @@ pub fn run(context: Context<'_>, verb: &XenDrbdAutoVerb) -> CommandResult<i32> {
             options,
         } => {
             conflicts::refuse_where_clustered(context.system, domu)?;
-            single::start(context, domu, *options)
+            single::start(context, domu, *options, StartCause::Asked)
         }
         XenDrbdAutoVerb::Start { options, .. } => service::start(context, Trigger::Start(*options)),
         XenDrbdAutoVerb::Stop => service::stop(context),

@@ -1,10 +1,12 @@
 //! xen-migrate: a function for each verb.
 
+use crate::applets::history;
 use crate::applets::{init, maintenance, migrate2, ping, setup};
 use crate::cli::migrate::DomuWord;
 use crate::cli::xen_migrate::XenMigrateVerb;
 use crate::core::exit::CommandResult;
 use crate::host::context::Context;
+use crate::lifecycle;
 use crate::migration::recover;
 use crate::status::{check, where_is};
 use crate::{batch, failover, status};
@@ -13,10 +15,17 @@ pub fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<i32> {
     verb.makes_sense()?;
     let exit = match verb {
         XenMigrateVerb::Status(args) => status::run(context, args),
+        XenMigrateVerb::Check(args) if args.replace_config => {
+            lifecycle::replace_config::run(context, &args.domus)
+        }
         XenMigrateVerb::Check(args) => check::run(context, args),
         XenMigrateVerb::Where(args) => where_is::run(context, args),
         XenMigrateVerb::Migrate(asked) => batch::migrate(context, asked),
         XenMigrateVerb::Reverse(asked) => batch::reverse(context, asked),
+        XenMigrateVerb::Stop(args) => lifecycle::stop::run(context, args),
+        XenMigrateVerb::Start(args) => lifecycle::start::run(context, args),
+        XenMigrateVerb::Forget(args) => lifecycle::forget::run(context, args),
+        XenMigrateVerb::History(args) => history::run(context, args),
         XenMigrateVerb::Init(args) => init::run(context, args),
         XenMigrateVerb::Maintenance(args) => maintenance::run(context, args),
         XenMigrateVerb::Rebalance(args) => batch::rebalance::run(context, args),

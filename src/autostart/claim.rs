@@ -11,12 +11,16 @@ use crate::core::autostart::Decision;
 use crate::core::autostart::claim::{ClaimStep, Proof, fenced, has_runtime_options, holds, proof};
 use crate::core::autostart::history::{History, LookResult};
 use crate::core::drbd::Role;
+use crate::core::history::Operation;
+use crate::core::lifecycle::cold;
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::{ReplicaSeen, resources_of};
 use crate::core::xen::Domain;
 use crate::drbd::{self, Why};
 use crate::host::autostart_files::{self, PlannedStart};
+use crate::host::context::Context;
+use crate::host::history::Recording;
 use crate::host::inspect::{DrbdState, HostState};
 use crate::host::{actions, domu_lock, maintenance};
 use crate::msg;
@@ -92,6 +96,8 @@ pub struct Claim<'a> {
     /// `None`: the caller holds the domU's lock, because a person, or the cluster, wants the domU
     /// here. That counts also during a maintenance.
     lock: Option<Box<dyn LockGuard>>,
+    can_be_cancelled: bool,
+    needs_own_disks: bool,
 }
 
 impl<'a> Claim<'a> {
@@ -158,7 +164,27 @@ impl<'a> Claim<'a> {
             warning: None,
             errors: vec![],
             lock: None,
+            can_be_cancelled: true,
+            needs_own_disks: true,
         }
+    }
+
+    /// For a domU that this command has shut down: SIGINT and SIGTERM do not keep it off.
+    pub fn even_if_cancelled(mut self) -> Self {
+        self.can_be_cancelled = false;
+        self
+    }
+
+    /// For a domU that has just run here although a disk had failed, on the disk of a peer.
+    pub fn even_if_diskless(mut self) -> Self {
+        self.needs_own_disks = false;
+        self
+    }
+
+    /// Begins the entry of this start in `xen-migrate history`.
+    pub fn recording<'c>(&self, context: Context<'c>) -> Recording<'c> {
+        Recording::begin(context, Operation::Start, &self.planned.domu)
+            .target(&self.host_state.host)
     }
 
     pub fn promote(mut self, history: &mut History) -> Result<Claim<'a>, LookResult> {
@@ -291,14 +317,18 @@ impl<'a> Claim<'a> {
             let replica = replica.ok_or_else(|| msg!("{} is gone", name))?;
             let file = drbd.file(name);
             let file = file.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
-            holds(replica, file, *proof)
+            if self.needs_own_disks {
+                holds(replica, file, *proof)
+            } else {
+                holds(&cold::with_data_of_peers(replica), file, *proof)
+            }
         })
     }
 
     /// Prepares the creation, unless something has changed since the decision.
     fn prepare(&mut self) -> Result<Creation<'a>, Message> {
         let system = self.system;
-        if system.stopping() {
+        if system.stopping() && self.can_be_cancelled {
             return Err(msg!("cancelled"));
         }
         if let Some(why) = maintenance::closed(system).filter(|_| self.lock.is_some()) {

@@ -213,6 +213,7 @@ mod tests {
             config: DomuConfig {
                 name: "web".to_string(),
                 disks: vec![],
+                settings: Default::default(),
             },
             bytes: vec![],
         };

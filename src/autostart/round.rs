@@ -2,7 +2,7 @@
 
 use crate::autostart::claim::{self, Claim};
 use crate::autostart::pause::StartPause;
-use crate::autostart::peers::Peers;
+use crate::autostart::peers::{Peers, StartCause};
 use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::autostart::history::{History, HistoryEntry, LookResult};
 use crate::core::autostart::{Decision, DomuFacts, decide};
@@ -14,6 +14,7 @@ use crate::core::status_file::Moment;
 use crate::core::xen::Domain;
 use crate::host::autostart_files::{self, NamedConfig, PlannedStart};
 use crate::host::context::Context;
+use crate::host::history::Recording;
 use crate::host::inspect::{self, HostState, KnownHost, LookError};
 use crate::host::{actions, conflicts, domu_lock, maintenance};
 use crate::msg;
@@ -209,7 +210,12 @@ impl Round {
     ) {
         let system = context.system;
         let mut claims = Vec::new();
-        let peers = &mut Peers::default();
+        let cause = if all {
+            StartCause::Asked
+        } else {
+            StartCause::Waited
+        };
+        let peers = &mut Peers::new(cause);
         let pause = &mut StartPause::read(context);
         for (file, planned) in configs {
             let last = self.history.last(file);
@@ -238,11 +244,22 @@ impl Round {
             }
         }
         self.create(context, claims, pause);
+        if all && !system.stopping() {
+            let planned: Vec<_> = configs.iter().flat_map(|(_, planned)| planned).collect();
+            peers.catch_up(system, host_state, &planned);
+        }
     }
 
     fn create(&mut self, context: Context<'_>, claims: Vec<Claim<'_>>, pause: &mut StartPause) {
-        for (planned, result) in claim::create(context.system, claims, &mut self.history) {
+        let recordings: Vec<Recording<'_>> = claims
+            .iter()
+            .map(|claim| claim.recording(context).at_boot(context))
+            .collect();
+        let results = claim::create(context.system, claims, &mut self.history);
+        for ((planned, result), recording) in results.into_iter().zip(recordings) {
+            // A start that fails is tried again and again, and would fill the history.
             if matches!(result, LookResult::Started(_)) {
+                recording.end(Exit::Done);
                 pause.note_start(context);
             }
             let file = planned.file().unwrap_or(&planned.path);
@@ -327,6 +344,7 @@ pub(super) fn check_domu<'a>(
 ) -> Result<Claim<'a>, LookResult> {
     let busy = worker(system, &planned.domu);
     let decided = decision_with(host_state, planned, history, options, busy);
+    let decided = peers.unless_kept_off(system, host_state, planned, decided);
     let two_primaries = resources_of(&planned.disks).into_iter().any(|name| {
         let file = host_state.drbd.file(name);
         file.is_some_and(|file| file.options.two_primaries)

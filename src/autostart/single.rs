@@ -2,7 +2,7 @@
 //! daemon waits for it.
 
 use crate::autostart::claim::Claim;
-use crate::autostart::peers::Peers;
+use crate::autostart::peers::{Peers, StartCause};
 use crate::autostart::{round, service};
 use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::advice::Advice;
@@ -21,7 +21,12 @@ use crate::system::{SleepEnd, To};
 use crate::xen::ConfigError;
 use std::time::Duration;
 
-pub fn start(context: Context<'_>, domu: &DomuName, options: StartOptions) -> CommandResult<i32> {
+pub fn start(
+    context: Context<'_>,
+    domu: &DomuName,
+    options: StartOptions,
+    cause: StartCause,
+) -> CommandResult<i32> {
     let system = context.system;
     let _lock = service::lock_round(context, "xen-drbd-auto start")?;
     let host_state = inspect::host_state(system, context.toolstack)
@@ -30,7 +35,7 @@ pub fn start(context: Context<'_>, domu: &DomuName, options: StartOptions) -> Co
 
     let mut history = autostart_files::history_to_continue(system, context.console);
     history.version = 1;
-    let result = check_and_start(context, &host_state, planned, &mut history, options)?;
+    let result = check_and_start(context, &host_state, planned, &mut history, options, cause)?;
     // The domU may also be waiting for a start by the daemon, which must see that it runs.
     if let (LookResult::Started(_), Some(file)) = (&result, planned.file()) {
         let now = Moment::from(system.now());
@@ -97,10 +102,11 @@ fn check_and_start(
     planned: &PlannedStart,
     history: &mut History,
     options: StartOptions,
+    cause: StartCause,
 ) -> Result<LookResult, Failure> {
     let system = context.system;
     let file = planned.file().unwrap_or(&planned.path);
-    let peers = &mut Peers::default();
+    let peers = &mut Peers::new(cause);
     let claim = match round::check_domu(system, host_state, planned, history, options, peers) {
         Err(LookResult::Decided(Decision::Wait(why))) if history.rebooting.remove(file) => {
             let text = msg!("Waiting a minute ({}) ...", why);
@@ -113,5 +119,13 @@ fn check_and_start(
         }
         claim => claim,
     };
-    Ok(claim.map_or_else(|ended| ended, |claim| claim.finish(history)))
+    let claim = match claim {
+        Ok(claim) => claim,
+        Err(ended) => return Ok(ended),
+    };
+    let recording = claim.recording(context);
+    let result = claim.finish(history);
+    let is_started = matches!(result, LookResult::Started(_));
+    recording.end(if is_started { Exit::Done } else { Exit::Failed });
+    Ok(result)
 }

@@ -1,6 +1,6 @@
 //! `status` and `explain`: the decisions and the evidence for them.
 
-use crate::autostart::peers::Peers;
+use crate::autostart::peers::{self, Peers};
 use crate::autostart::round;
 use crate::core::advice::{Advice, Note};
 use crate::core::autostart::Decision;
@@ -105,6 +105,9 @@ fn changes(context: Context<'_>, input: &StatusInput) -> Option<BTreeMap<String,
         }
         let worker = round::worker(system, &planned.domu);
         let mut now = round::decision(&host_state, &planned, history, worker);
+        if now.finds_no_domu() {
+            now = peers::kept_off(system, &planned.domu).unwrap_or(now);
+        }
         // Only the other hosts can tell whether the config still names the wrong disks.
         if let (LookResult::Decided(Decision::Fault(_)), Decision::Claim(_)) = (&last.outcome, &now)
             && let Some(objection) = peers.objection(system, &host_state, &planned)

@@ -5,6 +5,7 @@
 //! `xen-migrate reverse DOMU` that a person could type.
 
 mod candidates;
+mod cold;
 mod evacuation;
 pub mod json;
 mod lock;
@@ -22,6 +23,7 @@ pub mod returning;
 mod run;
 mod workers;
 
+use crate::batch::cold::ColdCommand;
 use crate::batch::request::BatchRequest;
 use crate::batch::run::BatchEnd;
 use crate::cli::migrate::{DomuSelection, DomuWord, Migrate, Reverse};
@@ -39,7 +41,18 @@ use crate::msg;
 pub fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
     let args = &with_target(context, args);
     args.which.makes_sense()?;
+    let at_shutdown = args.shutdown.then_some("the host shuts down");
+    let context = Context {
+        reason: args.how.reason.as_deref().or(at_shutdown),
+        ..context
+    };
     with_options(context, &args.which, &|context| match args.which.one() {
+        _ if args.how.cold => cold::run(
+            context,
+            ColdCommand::Migrate(args.to.as_ref()),
+            &args.which,
+            &args.how,
+        ),
         Some(domu) if !args.shutdown => outgoing::one(context, domu, args),
         _ => run::run(context, &BatchRequest::Migrate(args)).map(|end| end.exit),
     })
@@ -80,11 +93,18 @@ pub fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
     if args.evacuated && !args.how.dry_run {
         shutdown_mark::stays_up(context.system, context.console);
     }
+    let after_boot = args.evacuated.then_some("the host has booted");
+    let context = Context {
+        reason: args.how.reason.as_deref().or(after_boot),
+        ..context
+    };
     let attempt = |context: Context<'_>| {
         if !args.how.dry_run {
             refuse_while_closed(context)?;
         }
         match args.which.one() {
+            _ if args.how.cold => cold::run(context, ColdCommand::Reverse, &args.which, &args.how)
+                .map(BatchEnd::of_one),
             Some(domu) if !args.evacuated => {
                 reverse_one::run(context, domu, &args.how).map(BatchEnd::of_one)
             }

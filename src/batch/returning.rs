@@ -105,7 +105,10 @@ impl Run<'_> {
             migrations.push((source, here));
         }
         let answers = inquiries.ask(system, us, None);
-        let migration = Migration::to(us, Moment::from(system.now()));
+        let migration = Migration {
+            home: Some(us.clone()),
+            ..Migration::to(us, Moment::from(system.now()))
+        };
         let mut requests = Vec::new();
         for (mut source, mut here) in migrations {
             answers.fill(&mut source, &mut here);

@@ -117,6 +117,7 @@ impl Run<'_> {
         for check in &request.flags().ignore {
             option("--ignore", check.to_string());
         }
+        words.extend(context.reason.map(|reason| format!("--reason={reason}")));
         words.extend(context.common_options());
         words
     }

@@ -12,6 +12,7 @@ Examples:
   xen-migrate migrate web
   xen-migrate migrate web dom0-gamma
   xen-migrate migrate web --dry-run
+  xen-migrate migrate web --cold
   xen-migrate migrate ALL            empty this host, or change nothing
   xen-migrate migrate ALL --except db --jobs 4
   xen-migrate migrate ALL --partial  migrate what can be migrated
@@ -30,7 +31,7 @@ pub struct Migrate {
     #[command(flatten)]
     pub which: DomuSelection,
     /// Evacuate this host before it shuts down; it accepts no domUs until it has booted
-    #[arg(long)]
+    #[arg(long, conflicts_with = "cold")]
     pub shutdown: bool,
     /// Target host (must be in the entry of the domU)
     #[arg(long, value_name = "HOST", value_parser = host, display_order = 0)]
@@ -44,10 +45,10 @@ pub struct Reverse {
     #[command(flatten)]
     pub which: DomuSelection,
     /// Only what `migrate --shutdown` has evacuated
-    #[arg(long, alias = "return")]
+    #[arg(long, alias = "return", conflicts_with = "cold")]
     pub evacuated: bool,
     /// Retry every minute for TIME, while a host is down or DRBD resyncs
-    #[arg(long, value_name = "TIME", value_parser = time, conflicts_with = "dry_run")]
+    #[arg(long, value_name = "TIME", value_parser = time, conflicts_with_all = ["dry_run", "cold"])]
     pub wait: Option<Duration>,
     #[command(flatten)]
     pub how: MigrateFlags,

@@ -3,6 +3,7 @@
 pub mod block_drbd;
 pub mod common;
 pub mod drbd_handler;
+pub mod lifecycle;
 pub mod migrate;
 pub mod resource_agent;
 pub mod status;

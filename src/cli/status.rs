@@ -133,9 +133,12 @@ pub struct CheckArgs {
     /// Only this host, and the domUs that may go there
     #[arg(long, value_name = "HOST", value_parser = host)]
     pub peer: Option<HostName>,
-    /// Copy configs to peers that have none for a domU
+    /// Bring the peers up to date: send configs, and tell them of stop and start
     #[arg(long)]
     pub sync: bool,
+    /// Replace the config on this host by the one that --sync has sent; keeps a backup
+    #[arg(long, requires = "domus", conflicts_with_all = ["sync", "peer", "json"])]
+    pub replace_config: bool,
     /// Exit 1 if there is a warning
     #[arg(long)]
     pub exit_code: bool,

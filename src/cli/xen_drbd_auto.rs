@@ -44,6 +44,9 @@ A domU is started when DRBD is connected and Secondary on all hosts, and its
 disks here are UpToDate. The others are waited for in the background. Running
 domUs are not affected, so start can be repeated at any time.
 
+The order is that of the file names. For a pause between two starts, write
+PAUSE=10s into /etc/default/xen-drbd-auto.
+
 Exit codes:
   0 every domU is started, left alone or waited for
   1 failed
@@ -74,6 +77,7 @@ States:
   force-started    here, by xen-migrate failover
   running on peer  its disk is in use there
   away             migrated by xen-migrate
+  off              kept off by xen-migrate stop
   waiting          checked again when DRBD changes, every 5 minutes at least
   not running      manual action needed
   config error     xen-drbd-auto explain DOMU shows the place

@@ -1,6 +1,9 @@
 //! The command line of xen-migrate.
 
-use crate::cli::common::{Everywhere, Verbosity, all_or_names, domu, host, time};
+use crate::cli::common::{Everywhere, Verbosity, all_or_names, domu, host, reason, time};
+use crate::cli::lifecycle::{
+    FORGET_HELP, ForgetArgs, HISTORY_HELP, HistoryArgs, START_HELP, STOP_HELP, StartArgs, StopArgs,
+};
 use crate::cli::migrate::{self, DomuWord};
 use crate::cli::status::{CHECK_HELP, CheckArgs, STATUS_HELP, StatusArgs, WHERE_HELP, WhereArgs};
 use crate::core::exit::Failure;
@@ -34,6 +37,8 @@ Examples:
   xen-migrate migrate ALL          empty this host for maintenance
   xen-migrate reverse ALL          bring everything back
   xen-migrate rebalance            every domU of all hosts goes home
+  xen-migrate stop web             shut it down, and keep it off
+  xen-migrate history              who moved what, and when
   xen-migrate recover              after an interrupted migration
   xen-migrate failover web --reason 'dom0-beta: power supply burnt'
 
@@ -84,6 +89,9 @@ pub struct FailoverArgs {
     /// Refuse unless its disks here are UpToDate: what ALL starts
     #[arg(long, hide = true)]
     pub only_up_to_date: bool,
+    /// Start it after the failover of this domU has ended: the order of ALL
+    #[arg(long, hide = true, value_name = "DOMU", value_parser = domu)]
+    pub after: Vec<DomuName>,
     #[command(flatten)]
     pub verbosity: Verbosity,
 }
@@ -168,6 +176,18 @@ pub enum XenMigrateVerb {
     /// Bring migrated domUs back to this host
     #[command(after_help = migrate::REVERSE_EXAMPLES, visible_alias = "return")]
     Reverse(migrate::Reverse),
+    /// Shut a domU down, and keep it off
+    #[command(after_help = STOP_HELP)]
+    Stop(StopArgs),
+    /// Start a domU that is stopped
+    #[command(after_help = START_HELP)]
+    Start(StartArgs),
+    /// Remove what the hosts keep of a domU that no longer exists
+    #[command(after_help = FORGET_HELP)]
+    Forget(ForgetArgs),
+    /// Show what was done to domUs, when and by whom
+    #[command(after_help = HISTORY_HELP)]
+    History(HistoryArgs),
     /// Keep domUs away from this host for a while
     #[command(after_help = MAINTENANCE_HELP)]
     Maintenance(MaintenanceArgs),
@@ -230,6 +250,15 @@ pub struct MigrateFlags {
     /// Ignore a failed check: versions, memory, config, bridges, disks, cpu
     #[arg(long, alias = "despite", value_name = "CHECK")]
     pub ignore: Vec<Ignored>,
+    /// Not live: shut the domU down, and start it on the other host
+    #[arg(long, conflicts_with = "jobs")]
+    pub cold: bool,
+    /// How long to wait for the guest to shut down [default: 5m]
+    #[arg(long, value_name = "TIME", value_parser = time, requires = "cold")]
+    pub timeout: Option<Duration>,
+    /// Why, for the history
+    #[arg(long, value_name = "TEXT", value_parser = reason)]
+    pub reason: Option<String>,
 }
 
 /// The arguments of the forced command in authorized_keys.
@@ -257,15 +286,6 @@ pub struct Setup {
     /// The kind of key, for peers too old for ed25519
     #[arg(long, value_name = "ed25519|rsa", default_value = "ed25519", value_parser = ["ed25519", "rsa"])]
     pub key_type: String,
-}
-
-fn reason(text: &str) -> Result<String, String> {
-    match text.trim() {
-        text if text.is_empty() || text.chars().any(char::is_control) => {
-            Err("a few words on one line are expected".to_string())
-        }
-        text => Ok(text.to_string()),
-    }
 }
 
 fn address(word: &str) -> Result<String, String> {
@@ -309,6 +329,10 @@ mod tests {
             REBALANCE_HELP,
             MAINTENANCE_HELP,
             INIT_HELP,
+            STOP_HELP,
+            START_HELP,
+            FORGET_HELP,
+            HISTORY_HELP,
         ]
         .join("\n");
         let lines: Vec<&str> = examples

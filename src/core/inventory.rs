@@ -4,12 +4,14 @@
 
 use crate::core::drbd::{Configured, DrbdVersion, Replica};
 use crate::core::fleet::hosts_to_follow;
+use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::{Moment, StatusRow};
 use crate::core::xen::{Domain, Toolstack};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// What is asked for.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -77,6 +79,9 @@ pub struct Inventory {
     /// `in maintenance until …`: no domU is migrated to this host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<String>,
+    /// The last `stop` or `start` of each domU that had one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub marks: BTreeMap<DomuName, StopMark>,
     /// `None`: not asked for.
     #[serde(default)]
     pub health: Option<Box<Health>>,

@@ -5,6 +5,7 @@
 
 use crate::core::action::{Action, ReceiveChecks};
 use crate::core::inventory::Scope;
+use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::needs::Inquiry;
 use crate::core::snapshot::PROTOCOL;
@@ -77,6 +78,11 @@ pub enum RequestKind {
     /// Migrate a domU back here, to its home.
     Reverse {
         domu: DomuName,
+    },
+    /// A part of `stop`, `start`, `forget` or a cold move. Older versions refuse this verb.
+    Lifecycle {
+        domu: DomuName,
+        request: LifecycleRequest,
     },
     /// Run the receiving side of `xl migrate`.
     Receive {
@@ -162,6 +168,9 @@ impl fmt::Display for Request {
                 format!("do {domu}{}", all(&words))
             }
             RequestKind::Send { domu, options } => format!("send {domu}{}", all(options)),
+            RequestKind::Lifecycle { domu, request } => {
+                format!("lifecycle {domu} {}", request.words())
+            }
             RequestKind::Settle { domu } => format!("settle {domu}"),
             RequestKind::Reverse { domu } => format!("reverse {domu}"),
             RequestKind::Keep { domu, text } => format!("keep {domu} {}", hex(text)),
@@ -305,6 +314,10 @@ fn of_domu(verb: &str, domu: DomuName, words: &[&str]) -> Option<RequestKind> {
             let options = words.iter().map(|option| option.to_string()).collect();
             RequestKind::Send { domu, options }
         }
+        ("lifecycle", _) => {
+            let request = LifecycleRequest::from_words(words)?;
+            RequestKind::Lifecycle { domu, request }
+        }
         ("settle", []) => RequestKind::Settle { domu },
         ("reverse", []) => RequestKind::Reverse { domu },
         ("keep", [text]) => {
@@ -429,12 +442,12 @@ pub fn without_config(text: &str) -> String {
     format!("{before} keep {domu} CONFIG{after}")
 }
 
-fn hex(bytes: &[u8]) -> String {
+pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Two hexadecimal digits for each byte.
-fn bytes(text: &str) -> Option<Vec<u8>> {
+pub(crate) fn bytes(text: &str) -> Option<Vec<u8>> {
     let digits = text.as_bytes().chunks(2);
     let byte = |two: &[u8]| match two {
         [_, _] => u8::from_str_radix(str::from_utf8(two).ok()?, 16).ok(),
@@ -490,6 +503,7 @@ mod tests {
             "xen-migrate/1 from=dom0-alpha do web expect=r0,r1 open=r0 open=r1 primary=r0",
             "xen-migrate/1 from=dom0-alpha send web --live",
             "xen-migrate/1 from=dom0-alpha settle web",
+            "xen-migrate/1 from=dom0-alpha lifecycle web stop 300",
             "xen-migrate/1 from=dom0-alpha receive web dom0-beta xl -t migrate-receive -e",
             "xen-migrate/1 from=dom0-alpha receive web promote=r0 primary=r0,r1 dom0-beta xl migrate-receive",
             "xen-migrate/1 from=dom0-alpha receive web primary=r1 dom0-beta xl migrate-receive",

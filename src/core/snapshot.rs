@@ -5,7 +5,9 @@
 
 use crate::core::advice::Advice;
 use crate::core::domu_config::COPIES;
+use crate::core::domu_config::settings::Settings;
 use crate::core::drbd::{Configured, DrbdVersion, Options, Replica, Role};
+use crate::core::lifecycle::notes::DomuNotes;
 use crate::core::lock_holder::Holder;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
@@ -77,6 +79,12 @@ pub struct DomuSnapshot {
     /// There is no migration key, so a domU can be sent from here only over root's own ssh.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_key: bool,
+    /// `None`: an older version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notes: Option<DomuNotes>,
+    /// This host is its home and has run it since the boot, and it has ended without a migration.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_shut_down: bool,
     /// What the running copy needs on another host.
     #[serde(default, skip_serializing_if = "Needs::is_empty")]
     pub needs: Needs,
@@ -199,6 +207,9 @@ pub struct ConfigSeen {
     /// Why the file, which has the domU's name, could not be read or understood.
     #[serde(default)]
     pub trouble: Option<String>,
+    /// `None`: it could not be read, or the host has an older version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings: Option<Settings>,
 }
 
 impl ConfigSeen {
@@ -352,6 +363,10 @@ impl DomuSnapshot {
     /// How to start a domU that is stopped and whose disks are Primary on no host.
     pub fn start_advice(&self) -> Advice {
         match self.config {
+            Some(_) if self.is_kept_off() => {
+                let command = format!("xen-migrate start {}", self.domu);
+                Advice::If(msg!("{} should run", self.domu), command).on(&self.host)
+            }
             Some(_) => {
                 let command = format!("xen-drbd-auto start {}", self.domu);
                 Advice::Fix(command).on(&self.host)

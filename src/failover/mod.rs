@@ -101,6 +101,7 @@ pub(crate) fn after_fencing(
         dead: fenced,
         dry_run: false,
         only_up_to_date: true,
+        after: vec![],
         verbosity: console.verbosity,
     };
     one::run(context, domu, &args)

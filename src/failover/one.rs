@@ -11,16 +11,22 @@ use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::failover::{FailoverPlan, LocalCopies, local_copies};
 use crate::core::fleet::Fleet;
+use crate::core::history::Operation;
+use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::fleet;
 use crate::host::context::Context;
+use crate::host::history::Recording;
 use crate::host::hostname;
+use crate::host::{config_copies, domu_lock, domu_notes, history};
 use crate::migration::session::{self, Session};
 use crate::msg;
+use crate::system::SleepEnd;
 use crate::system::To;
+use std::time::Duration;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Pass {
@@ -75,6 +81,16 @@ fn attempt(
         for warning in &plan.warnings {
             console.tell(To::Warning, warning);
         }
+        // `failover ALL` runs this with `--quiet`.
+        if let Some(origin) = config_copies::origin(context, domu, &planned.path) {
+            console.tell(To::Err, &origin);
+        }
+        if let Some(mark) = fleet.domu(domu).mark().filter(|mark| mark.off) {
+            console.tell(
+                To::Warning,
+                &msg!("Warning: {} was {}", domu, mark.in_words()),
+            );
+        }
     }
     if args.dry_run {
         let text = msg!("Dry run: no changes made. {} could be started here.", domu);
@@ -85,6 +101,13 @@ fn attempt(
         return Ok(AttemptEnd::Confirm(plan.dead));
     }
 
+    wait_for_turn(context, &args.after);
+    let reason = Some(args.reason.trim());
+    let context = Context { reason, ..context };
+    let mut recording = Recording::begin(context, Operation::Failover, domu).target(&us);
+    if let Some(dead) = plan.returns_from.as_ref().or(plan.dead.first()) {
+        recording = recording.source(dead);
+    }
     let now = Moment::from(system.now());
     let entry = plan
         .returns_from
@@ -93,6 +116,7 @@ fn attempt(
     let StartResult { result, left } =
         start::start(&session, args, &local, &planned, &plan, entry.as_ref())?;
     let LookResult::Started(warning) = &result else {
+        recording.end(Exit::Failed);
         let failure = single::not_started(domu, Exit::Failed, result.evidence().clone());
         let Some(entry) = &entry else {
             return Err(failure);
@@ -103,6 +127,8 @@ fn attempt(
         }
         return Err(failure.advise(Advice::recover(domu)));
     };
+    recording.end(Exit::Done);
+    take_back_stop(context, &fleet, domu);
     let reminder = match &entry {
         Some(entry) => record_at_home(&mut session, &fleet, entry, &left)?,
         None => record_as_guest(&session, &here, &plan)?,
@@ -115,6 +141,33 @@ fn attempt(
         console.tell(To::Warning, &reminder);
     }
     Ok(AttemptEnd::Done)
+}
+
+/// Waits until the failovers of these domUs have ended, which hold their locks. One that hangs must
+/// not keep the others down.
+fn wait_for_turn(context: Context<'_>, earlier: &[DomuName]) {
+    let system = context.system;
+    let until = system.clock() + Duration::from_secs(120);
+    let is_locked = |domu| system.lock_holder(&domu_lock::lock_name(domu)).is_some();
+    while earlier.iter().any(is_locked) && system.clock() < until {
+        if context.sleep(Duration::from_millis(200)) == SleepEnd::Stopped {
+            return;
+        }
+    }
+}
+
+/// A domU that was stopped on purpose and is started by name is wanted again. The other hosts learn
+/// that when they boot.
+fn take_back_stop(context: Context<'_>, fleet: &Fleet, domu: &DomuName) {
+    let Some(stop) = fleet.domu(domu).mark().filter(|mark| mark.off) else {
+        return;
+    };
+    let by = history::who(context).unwrap_or_else(|| fleet.here.host.to_string());
+    let now = Moment::from(context.system.now());
+    let mark = StopMark::after(Some(stop), false, now, &by, context.reason);
+    if let Err(why) = domu_notes::save_mark(context.system, domu, &mark) {
+        context.warn(msg!("Warning: {}", why));
+    }
 }
 
 fn tell_already_running(context: Context<'_>, here: &DomuSnapshot) {

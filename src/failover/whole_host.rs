@@ -1,6 +1,7 @@
 //! `failover ALL --host HOST`: starts every domU of a dead host that can start here, after one
 //! question.
 
+use crate::autostart::pause::StartPause;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -17,6 +18,7 @@ use crate::host::inventory;
 use crate::migration::recover;
 use crate::msg;
 use crate::system::{To, WorkerEvent, quoted};
+use std::collections::HashMap;
 
 /// Each failover logs in to every other host, and sshd there refuses more than ten logins at once
 /// (`MaxStartups 10`).
@@ -32,13 +34,21 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
     let (clustered, ours): (Vec<_>, Vec<_>) = domus.iter().partition(|it| cluster.has(&it.name));
     let clustered = Orphans::of(clustered, dead, &args.dead);
     let orphans = Orphans::of(ours, dead, &args.dead);
+    if !orphans.kept_off.is_empty() {
+        let text = msg!(
+            "Stopped on purpose, and not started: {}",
+            join(&orphans.kept_off, ", ")
+        );
+        console.tell(To::Out, &text);
+    }
     if orphans.is_empty() && clustered.is_empty() {
         let text = msg!("Nothing to start: no domU of {} is down.", dead);
         console.tell(To::Out, &text);
         return Ok(Exit::Done);
     }
 
-    let (ready, all) = (ready_on(&orphans, us), orphans.to_start.len());
+    let (mut ready, all) = (ready_on(&orphans, us), orphans.to_start.len());
+    sort_as_at_boot(&mut ready, &fleet);
     let mut exit = Exit::Partly;
     if !ready.is_empty() {
         confirm(context, args, dead, us, &ready)?;
@@ -98,6 +108,17 @@ fn ready_on(orphans: &Orphans, host: &HostName) -> Vec<DomuName> {
         .filter(|orphan| orphan.is_ready_on(host))
         .map(|orphan| orphan.domu.clone())
         .collect()
+}
+
+/// By the names of their config files on this host.
+fn sort_as_at_boot(domus: &mut [DomuName], fleet: &Fleet) {
+    let file_names: HashMap<&DomuName, Option<&str>> = fleet
+        .here
+        .configs
+        .iter()
+        .map(|config| (&config.domu, config.path.rsplit('/').next()))
+        .collect();
+    domus.sort_by_key(|domu| file_names.get(domu).copied());
 }
 
 fn confirm(
@@ -182,8 +203,8 @@ fn tell_the_rest(
     }
 }
 
-/// Runs one `failover` for each domU, which asks every host again. xl creates one domU after the
-/// other, and refuses those for which there is no memory. `all`: the number of
+/// Runs one `failover` for each domU, which asks every host again. They ask side by side, and start
+/// their domUs in order; xl refuses those for which there is no memory. `all`: the number of
 /// domUs that the dead host has left, also for other hosts.
 fn start(
     context: Context<'_>,
@@ -194,24 +215,40 @@ fn start(
     all: usize,
 ) -> Exit {
     let console = context.console;
+    let mut pause = StartPause::read(context);
+    // What a failover has found out must not grow old during the pauses of others.
+    let at_once = if pause.is_set() && !args.dry_run {
+        1
+    } else {
+        AT_ONCE
+    };
     let mut waiting = domus.iter();
     let mut exits: Vec<Exit> = Vec::new();
-    let mut running = 0;
+    let mut running: Vec<&DomuName> = Vec::new();
     context.system.run_workers(&mut |event| match event {
-        WorkerEvent::Free if running == AT_ONCE || context.system.stopping() => None,
+        WorkerEvent::Free if running.len() == at_once || context.system.stopping() => None,
         WorkerEvent::Free => {
             let domu = waiting.next()?;
-            running += 1;
-            Some(argv(context, args, dead, domu))
+            pause.wait(context);
+            if context.stopping() {
+                return None;
+            }
+            let mut argv = argv(context, args, dead, domu);
+            argv.extend(running.iter().map(|earlier| format!("--after={earlier}")));
+            running.push(domu);
+            Some(argv)
         }
         WorkerEvent::Line { to, line, .. } => {
             console.say(to, line);
             None
         }
         WorkerEvent::Ended { who, code } => {
-            running -= 1;
             let exit = code.map_or(Exit::Failed, Exit::of_code);
             let domu = &domus[who];
+            running.retain(|other| *other != domu);
+            if exit == Exit::Done && !args.dry_run {
+                pause.note_start(context);
+            }
             if exit == Exit::Done && !args.verbosity.verbose {
                 let text = if args.dry_run {
                     msg!("Dry run: no changes made. {} could be started here.", domu)

@@ -67,7 +67,7 @@ pub fn copy_config(
         .map_err(|why| msg!("{}: {}", path, why))?;
     let path = system.real_path(&path);
     let config = xen::config(system, toolstack, &path)?;
-    if config != planned.config {
+    if config.name != planned.config.name || config.disks != planned.config.disks {
         return Err(msg!(
             "{} has changed: {} now reads another name or other disks",
             path,

@@ -35,6 +35,7 @@ impl HostState {
                         path,
                         digest: String::new(),
                         trouble: Some(why),
+                        settings: None,
                     });
                 }
                 Ok(None) | Err(_) => {}
@@ -117,6 +118,7 @@ impl HostState {
             path: file.path.clone(),
             digest: file.digest(),
             trouble: None,
+            settings: Some(config.settings),
         };
         Ok(Some((seen, self.standby_disks(&config.disks))))
     }
@@ -154,6 +156,19 @@ impl HostState {
             });
         }
         found
+    }
+
+    /// The files of the operator that define the domU, or should and cannot be read.
+    pub fn config_files(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
+        let mut paths = config_paths(system, &[domu]);
+        paths.retain(|path| {
+            let defines = match self.config_in(system, path, domu) {
+                Ok(found) => found.is_some(),
+                Err(_) => stem(path) == domu.as_str(),
+            };
+            defines && !path.starts_with(domu_config::COPIES)
+        });
+        paths
     }
 
     /// Each DRBD resource that a config uses, with its domU.

@@ -3,6 +3,7 @@
 use crate::core::advice::Advice;
 use crate::core::event::Event;
 use crate::core::exit::{Exit, Failure};
+use crate::core::history;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::HostName;
 use crate::core::xen::Toolstack;
@@ -25,6 +26,8 @@ pub struct Environment {
     pub drbd: BTreeMap<String, String>,
     /// `XENBUS_PATH`: the disk for which Xen runs a hotplug script.
     pub xenbus_path: Option<String>,
+    /// Who has typed the command, see [`history::user`].
+    pub user: Option<String>,
 }
 
 impl Environment {
@@ -41,6 +44,7 @@ impl Environment {
             ocf: begins("OCF_"),
             drbd: begins("DRBD_"),
             xenbus_path: var("XENBUS_PATH"),
+            user: history::user(var),
         }
     }
 }
@@ -64,6 +68,8 @@ pub struct Context<'a> {
     /// When the time of `--deadline` is over, by [`System::clock`]. The command then stops as with
     /// SIGTERM.
     pub until: Option<Duration>,
+    /// `--reason`, for the history.
+    pub reason: Option<&'a str>,
 }
 
 impl Context<'_> {

@@ -10,6 +10,7 @@ use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
 use crate::host::domu_lock::{lock_name, receive_lock_name};
 use crate::host::inspect::{HostState, LookError};
+use crate::host::{autostart_files, domu_notes};
 use crate::host::{details, hostname, inventory, maintenance, shutdown_mark};
 use crate::peer::ssh;
 use crate::system::{Call, System};
@@ -84,6 +85,10 @@ impl HostState {
         let replicas =
             names.filter_map(|name| self.drbd.replica_by(system, name, self.options.get()));
         seen.replicas = replicas.collect();
+        if seen.row.is_none() && seen.is_at_home() && seen.is_stopped_everywhere() {
+            let history = autostart_files::try_history(system);
+            seen.was_shut_down = history.is_ok_and(|history| history.has_run_here(domu));
+        }
         // If the domU migrated, another domU here would lose these resources. Without a copy here
         // there is nothing to migrate.
         if is_there && purpose != Purpose::Arrival || self.is_for_many {
@@ -202,6 +207,8 @@ impl HostState {
             receiving: system.lock_holder(&receive_lock_name(domu)),
             unseen: self.drbd.unseen.clone(),
             maintenance: maintenance::mark(system),
+            notes: Some(domu_notes::read(system, domu).unwrap_or_default()),
+            was_shut_down: false,
             has_no_key: !ssh::has_key(system, &self.host),
             needs: Needs::default(),
             offers: None,

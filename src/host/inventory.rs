@@ -8,6 +8,7 @@ use crate::core::snapshot::{DomuSnapshot, PROTOCOL};
 use crate::core::status_file::{Moment, StatusFile};
 use crate::host::context::Context;
 use crate::host::domu_lock;
+use crate::host::domu_notes;
 use crate::host::inspect::{self, HostState, LookError};
 use crate::host::{autostart_files, health, maintenance};
 use crate::peer::{self, Meant, PeerError, RemoteHost};
@@ -79,7 +80,10 @@ pub fn survey_of(
         domu: entry.domu,
         hosts: entry.hosts,
     };
+    let mut marks = domu_notes::marks(system);
+    marks.retain(|domu, _| asked(domu));
     Ok(Inventory {
+        marks,
         working,
         receiving,
         waiting,

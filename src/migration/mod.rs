@@ -15,6 +15,8 @@ use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::twice_warning;
+use crate::core::history::Operation;
+use crate::core::lifecycle::cold;
 use crate::core::message::Message;
 use crate::core::migrate_options::Checked;
 use crate::core::migration::outcome::Outcome;
@@ -24,6 +26,7 @@ use crate::core::names::{DomuName, HostName, join};
 use crate::core::snapshot::{DomuSnapshot, Promoter};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::host::context::Context;
+use crate::host::history::Recording;
 use crate::host::inspect::KnownHost;
 use crate::host::{config_copies, details, hostname, last_migration, shutdown_list};
 use crate::migration::progress::Progress;
@@ -121,14 +124,20 @@ fn send_seen(
     shutdown_list::went_for_another_reason(context, domu);
     context.step(msg!("{}: {} -> {}", domu, us, to));
     let began = context.system.clock();
+    let recording = Recording::begin(context, Operation::Migrate, domu)
+        .source(us)
+        .target(to);
     let mut progress = Progress::new(context, domu);
     let sent = transfer::run(&session, &here, &migration, options, &plan, &mut progress);
-    let outcome = settle(&mut session, &migration, &sent)?;
+    let outcome = match settle(&mut session, &migration, &sent) {
+        Ok(outcome) => outcome,
+        Err(failure) => return recording.end_with(Err(failure)),
+    };
     let took = progress.took();
     if let (Some(before), Some(after)) = (&there, &session.last_there) {
         let look = || session.look_there()?.ok();
         if crash::watch(context, &here, before, after, look) {
-            return after_crash(&mut session, &migration, &here, before);
+            return recording.end_with(after_crash(&mut session, &migration, &here, before));
         }
     }
     let arrived = matches!(outcome.0.ending, Outcome::Arrived(_));
@@ -152,10 +161,10 @@ fn send_seen(
         context.err(msg!("Log on {}: /run/xen-migrate/{}.log", us, domu));
         session::tell_unwatched(context, &session.look_here()?);
     }
-    Ok(match outcome.0.ending {
+    recording.end_with(Ok(match outcome.0.ending {
         Outcome::Stayed(_) => exit.max(Exit::Failed),
         _ => exit,
-    })
+    }))
 }
 
 /// Reports a crash on the target, and what `on_crash` has made of the domU.
@@ -268,6 +277,13 @@ pub(crate) fn check(
         if !is_older_home {
             failure.text += precheck::ignoring(&found);
         }
+        // A drbd.conf that rules out dual-primary mode is better corrected than worked around.
+        let is_in_drbd_conf = found.iter().all(|o| o.check == Check::DualPrimary);
+        if !is_in_drbd_conf
+            && there.is_some_and(|there| cold::would_help(here, there, migration, &ignored))
+        {
+            failure.text += msg!("\nTo shut it down and start it on {}, add: --cold", to);
+        }
         return Err(failure);
     }
     for warning in warnings(context, here, there, to) {
@@ -346,7 +362,12 @@ pub(crate) fn dry_run(
 }
 
 /// The failure that lists the failed checks.
-fn refusal(context: Context<'_>, domu: &DomuName, to: &HostName, found: &[Objection]) -> Failure {
+pub(crate) fn refusal(
+    context: Context<'_>,
+    domu: &DomuName,
+    to: &HostName,
+    found: &[Objection],
+) -> Failure {
     let us = hostname::host(context.system).ok();
     let reader = context.asked_by.or(us.as_ref()).unwrap_or(to);
     let mut text = msg!("Cannot migrate {} to {} (no changes made):", domu, to);

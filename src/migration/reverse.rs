@@ -5,6 +5,7 @@ use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::twice_warning;
+use crate::core::history::Operation;
 use crate::core::message::Message;
 use crate::core::migration::by_hand::go_on;
 use crate::core::migration::outcome::third_primary;
@@ -16,6 +17,7 @@ use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::core::{migrate_options, migrate_tab};
 use crate::fleet;
 use crate::host::context::Context;
+use crate::host::history::Recording;
 use crate::host::inspect::{HostState, Purpose};
 use crate::host::{conflicts, details, hostname, login_scope};
 use crate::migration::progress::Progress;
@@ -66,7 +68,10 @@ pub fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> Command
         events::plan(context, there, us, &[]);
     }
     migration::not_cancelled(context)?;
-    let exit = fetch(&mut session, &here, &found, &options)?;
+    let recording = Recording::begin(context, Operation::Reverse, domu)
+        .source(&there.host)
+        .target(us);
+    let exit = recording.end_with(fetch(&mut session, &here, &found, &options))?;
     // The hosts that had forwarded the domU still have that in their state files.
     let has_trail = exit == Exit::Done && here.row.is_some();
     for host in found.passed.iter().filter(|_| has_trail) {
@@ -350,7 +355,7 @@ fn ask_to_send(session: &Session<'_>, peer: &RemoteHost<'_>, options: &[String])
 }
 
 /// `Some` if the domU runs here already. Fails if it is here in another state.
-fn at_home(context: Context<'_>, here: &DomuSnapshot) -> Result<Option<Exit>, Failure> {
+pub(crate) fn at_home(context: Context<'_>, here: &DomuSnapshot) -> Result<Option<Exit>, Failure> {
     let domu = &here.domu;
     if let Some(failure) = session::being_received(here) {
         return Err(failure);

@@ -482,9 +482,6 @@ impl<'a> Session<'a> {
         if failed.is_some() || verdict.waits {
             advise(&recover(domu));
         }
-        let (ending, code) = (&verdict.ending, exit.code());
-        let text = format!("{domu}: {ending:?}, exit {code}");
-        context.system.log(&text);
         exit
     }
 }

@@ -1,5 +1,6 @@
 //! The action `start`: starts the domU as soon as it is certain that no other host runs it.
 
+use crate::autostart::peers::StartCause;
 use crate::autostart::single;
 use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
@@ -49,7 +50,12 @@ fn attempt(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
         Some(_) => forget(context, domu)?,
         None => {}
     }
-    let Err(refused) = single::start(context, domu, StartOptions::default()) else {
+    let Err(refused) = single::start(
+        context,
+        domu,
+        StartOptions::default(),
+        StartCause::Overruling,
+    ) else {
         return Ok(());
     };
     let host_state = inspect::host_state(context.system, context.toolstack).map_err(failed)?;
@@ -83,7 +89,7 @@ fn attempt(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
             peers_are_outdated: true,
             ..StartOptions::default()
         };
-        return single::start(context, domu, options).map(drop);
+        return single::start(context, domu, options, StartCause::Overruling).map(drop);
     }
     let mut hosts: Vec<HostName> = missing.into_iter().map(|(host, _)| host).collect();
     hosts.sort();

@@ -13,6 +13,7 @@ use crate::core::advice::Advice;
 use crate::core::exit::{Exit, Failure};
 use crate::core::fencing::{DataState, data_state};
 use crate::core::inventory::{Inventory, Reachability, Scope};
+use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::needs::{Details, Inquiry};
@@ -438,6 +439,20 @@ impl<'a> RemoteHost<'a> {
     /// Recovers an interrupted migration that began on the peer. Returns the exit code.
     pub fn settle(&self, console: &dyn Console, domu: &DomuName) -> Result<i32, PeerError> {
         self.follow(console, domu, RequestKind::Settle { domu: domu.clone() })
+    }
+
+    pub fn lifecycle(&self, domu: &DomuName, request: &LifecycleRequest) -> Result<(), PeerError> {
+        let kind = RequestKind::Lifecycle {
+            domu: domu.clone(),
+            request: request.clone(),
+        };
+        match self.ask(kind, request.limit())? {
+            Answer::Done { failed: None, .. } => Ok(()),
+            Answer::Done {
+                failed: Some(why), ..
+            } => Err(self.error(PeerFault::Failed, why)),
+            other => Err(self.unexpected(&other)),
+        }
     }
 
     /// Stores a copy of a domU's config on the peer.

@@ -58,7 +58,7 @@ pub fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
     let began = Moment::from(context.system.now()).0;
     let mut asked = ask_peers(context, &host_state, &here, &domus, args, everything);
     if args.sync {
-        sync(context, &here, &mut asked);
+        sync(context, &mut here, &mut asked);
     }
     add_details(context, &mut here, &mut asked);
     let checked = domus.len();
@@ -141,19 +141,19 @@ fn for_each_migration(
     }
 }
 
-/// Sends the configs of domUs to the peers that have the disks, but no config.
-fn sync(context: Context<'_>, here: &Inventory, asked: &mut [HostAnswer]) {
-    let answers = asked
-        .iter_mut()
-        .filter_map(|host| host.answer.as_mut().ok());
-    let health = answers.filter_map(|answer| answer.health.as_mut());
-    for there in health.flat_map(|health| &mut health.ends) {
-        let mut ours = here.health.iter().flat_map(|health| &health.ends);
-        let Some(end) = ours.find(|end| end.domu == there.domu) else {
-            continue;
-        };
-        if let Err(why) = config_copies::send(context.system, end, there) {
-            context.console.tell(To::Err, &msg!("{}", why));
+/// Brings the peers up to date.
+fn sync(context: Context<'_>, here: &mut Inventory, asked: &mut [HostAnswer]) {
+    let Some(ours) = &mut here.health else { return };
+    for HostAnswer { host, answer } in asked {
+        let theirs = answer.iter_mut().flat_map(|it| &mut it.health);
+        for there in theirs.flat_map(|health| &mut health.ends) {
+            if let Some(here) = ours.ends.iter_mut().find(|it| it.domu == there.domu)
+                && let Err(why) = config_copies::sync(context.system, here, there, host)
+            {
+                context
+                    .console
+                    .tell(To::Err, &msg!("{}: {}", here.domu, why));
+            }
         }
     }
 }

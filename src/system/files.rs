@@ -138,10 +138,15 @@ impl OpenedFolder {
     /// Creates an empty file (mode 0600). An old one is deleted, so a process that still writes to
     /// it does not write to the new one.
     pub(crate) fn renew(&self) -> io::Result<File> {
+        self.remove()?;
+        self.create(&self.name)
+    }
+
+    pub(crate) fn remove(&self) -> io::Result<()> {
         if self.stat()?.is_some() {
             rustix::fs::unlinkat(&self.folder, &self.name, AtFlags::empty())?;
         }
-        self.create(&self.name)
+        Ok(())
     }
 
     /// It is an error if the file exists.

@@ -137,6 +137,12 @@ pub trait System {
     /// not replaced.
     fn replace(&self, path: &Path, text: &[u8]) -> io::Result<()>;
 
+    /// Removes a regular file. It is no error if there is none.
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        let _ = path;
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Takes a lock without waiting for its holder. `purpose` (one line) is shown to others that
     /// try to take it.
     fn lock(&self, name: &str, purpose: &str) -> Result<Box<dyn LockGuard>, LockError>;

@@ -186,6 +186,13 @@ impl System for RealSystem {
         files::replace(&files::OpenedFolder::made(self, path)?, text)
     }
 
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        match files::OpenedFolder::new(self, path) {
+            Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(()),
+            file => file?.remove(),
+        }
+    }
+
     fn lock(&self, name: &str, purpose: &str) -> Result<Box<dyn LockGuard>, LockError> {
         lock::take(self, name, purpose)
     }

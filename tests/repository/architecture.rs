@@ -14,7 +14,7 @@ const LONGER: [(&str, &str); 0] = [];
 const LAYERS: [&[&str]; 11] = [
     &["applets"],
     &["pacemaker"],
-    &["batch", "failover", "hotplug", "status"],
+    &["batch", "failover", "hotplug", "lifecycle", "status"],
     &["migration", "autostart"],
     &["fleet"],
     &["host"],

@@ -65,9 +65,22 @@ pub struct LeftAlone {
     pub evidence: Message,
     /// As far as this host knows, the domU runs, and nothing needs to be repaired.
     pub well: bool,
+    /// Somebody has stopped it, so it is left alone although it runs nowhere. Older versions read
+    /// the history, too, so this is no decision of its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stopped: bool,
 }
 
 impl Decision {
+    /// Nothing shows that the domU runs on any host.
+    pub fn finds_no_domu(&self) -> bool {
+        match self {
+            Decision::Claim(_) | Decision::Wait(_) => true,
+            Decision::Migrated(seen) => !seen.well,
+            Decision::Fault(_) | Decision::Exists(_) | Decision::Ignored(_) => false,
+        }
+    }
+
     /// The name in `status --json` and in the metrics; whether the domU runs somewhere, as far as
     /// this host knows, and needs no admin; and the evidence.
     pub fn parts(&self) -> (&'static str, bool, &Message) {
@@ -98,6 +111,7 @@ pub fn decide(facts: &DomuFacts<'_>) -> Decision {
         return Decision::Exists(LeftAlone {
             evidence: Message::join(copies.clone().map(|d| d.in_words()), ", "),
             well: copies.all(|d| d.name == facts.domu.as_str() && d.state.executes()),
+            stopped: false,
         });
     }
     let replica = |name: &ResourceName| {
@@ -223,6 +237,7 @@ fn migrated(facts: &DomuFacts<'_>, row: &StatusRow, replicas: &Replicas<'_>) -> 
     LeftAlone {
         evidence,
         well: !is_stopped,
+        stopped: false,
     }
 }
 
@@ -249,6 +264,7 @@ fn primary_elsewhere(facts: &DomuFacts<'_>, replicas: &Replicas<'_>) -> Option<L
     Some(LeftAlone {
         evidence,
         well: !is_double,
+        stopped: false,
     })
 }
 

@@ -2,6 +2,10 @@
 
 use crate::core::advice::{self, Advice};
 use crate::core::autostart::Decision;
+use crate::core::autostart::decide::LeftAlone;
+use crate::core::lifecycle::notes::StopMark;
+use crate::core::message::Message;
+use crate::core::names::DomuName;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::{DomuSnapshot, resources_of};
 use crate::core::xen::{Domain, ShutdownReason};
@@ -34,6 +38,39 @@ pub fn objection(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option<Deci
         .find(|there| there.holder().is_some() && has_other_disks(ours, there))?;
     let what = msg!("{} may be starting it, with other disks", starting.host);
     Some(Decision::Wait(what))
+}
+
+/// The decision about a domU that `xen-migrate stop` has stopped.
+pub fn kept_off(domu: &DomuName, mark: Option<&StopMark>) -> Option<Decision> {
+    let mark = mark.filter(|mark| mark.off)?;
+    Some(Decision::Ignored(LeftAlone {
+        evidence: with_start_advice(mark.in_words(), domu),
+        well: true,
+        stopped: true,
+    }))
+}
+
+/// `why` it is not known whether the domU was stopped.
+pub fn may_be_kept_off(domu: &DomuName, why: Message) -> Decision {
+    Decision::Wait(with_start_advice(why, domu))
+}
+
+/// A domU that somebody has shut down at its home is not for a daemon to start elsewhere.
+pub fn shut_down_at_home(others: &[DomuSnapshot]) -> Option<Decision> {
+    let home = others.iter().find(|there| there.was_shut_down)?;
+    Some(Decision::Ignored(LeftAlone {
+        evidence: with_start_advice(msg!("shut down on {}", home.host), &home.domu),
+        well: false,
+        stopped: true,
+    }))
+}
+
+fn with_start_advice(what: Message, domu: &DomuName) -> Message {
+    let start = Advice::If(
+        msg!("{} should run", domu),
+        format!("xen-migrate start {domu}"),
+    );
+    msg!("{}{}", what, advice::lines(&[start]))
 }
 
 /// The guest runs, or can go on running.

@@ -129,6 +129,7 @@ impl HistoryEntry {
         match &self.outcome {
             LookResult::Decided(Decision::Wait(_) | Decision::Claim(_))
             | LookResult::SteppedBack(_) => false,
+            LookResult::Decided(Decision::Ignored(seen)) if seen.stopped => true,
             LookResult::Decided(Decision::Ignored(seen)) if seen.well => {
                 self.stood >= PRIMARY_FOR_GOOD
             }
@@ -186,6 +187,7 @@ impl LookResult {
             _ if !self.is_well() => Color::Red.cell(msg!("not running")),
             Decision::Exists(_) => Color::Green.cell(msg!("running")),
             Decision::Migrated(_) => Color::Green.cell(msg!("away")),
+            Decision::Ignored(seen) if seen.stopped => Color::Green.cell(msg!("off")),
             Decision::Ignored(_) => Color::Green.cell(msg!("running on peer")),
         }
     }
@@ -269,7 +271,7 @@ impl History {
         let is_delayed = self.rebooting.contains(file);
         let last = self.last(file);
         let may_be_rebooting = last.map_or(two_primaries, |last| match &last.outcome {
-            LookResult::Decided(Decision::Ignored(_)) => true,
+            LookResult::Decided(Decision::Ignored(seen)) if !seen.stopped => true,
             LookResult::Decided(Decision::Wait(_)) if is_delayed => {
                 last.stood_at(now) < REBOOTS_WITHIN
             }
@@ -302,6 +304,15 @@ impl History {
         waiting.any(|last| {
             matches!(&last.outcome, LookResult::Decided(Decision::Ignored(seen)) if seen.well)
         })
+    }
+
+    /// Whether the last decision found the domU running on this host, or started it.
+    pub fn has_run_here(&self, domu: &DomuName) -> bool {
+        self.domus
+            .values()
+            .filter(|known| known.domu.as_deref() == Some(domu.as_str()))
+            .filter_map(|known| known.entries.last())
+            .any(|last| last.outcome.runs_here() || matches!(last.outcome, LookResult::Forced(_)))
     }
 
     pub fn last(&self, file: &str) -> Option<&HistoryEntry> {
@@ -388,6 +399,7 @@ mod tests {
             Decision::Ignored(LeftAlone {
                 evidence: msg!("r0 is Primary there"),
                 well: true,
+                stopped: false,
             })
         };
         assert_eq!(
@@ -429,6 +441,7 @@ mod tests {
         let ignored = LookResult::Decided(Decision::Ignored(LeftAlone {
             evidence: msg!("r0 is Primary there"),
             well: true,
+            stopped: false,
         }));
         let mut history = History::default();
         for (now, waits) in [(1000, true), (1059, true), (1060, false)] {
@@ -444,6 +457,7 @@ mod tests {
             LookResult::Decided(Decision::Ignored(LeftAlone {
                 evidence: msg!("r0 is Primary here and there"),
                 well: false,
+                stopped: false,
             }))
         };
         let mut history = History::default();

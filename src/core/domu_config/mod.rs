@@ -3,11 +3,13 @@
 //! [`disks`] tells which DRBD resources its disks use, and why they could not be started.
 
 pub mod disks;
+pub mod settings;
 
 pub use crate::core::domu_config::disks::{
     DrbdUse, is_directory, is_drbd_device, left_out, resolve, resources,
 };
 
+use crate::core::domu_config::settings::Settings;
 use crate::core::xen::DomainDisk;
 
 /// The configs that peers have sent.
@@ -19,6 +21,7 @@ pub struct DomuConfig {
     pub name: String,
     /// In the order of the file.
     pub disks: Vec<DomainDisk>,
+    pub settings: Settings,
 }
 
 /// Whether a file in a directory of configs is a config, by its name.

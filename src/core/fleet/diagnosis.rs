@@ -51,6 +51,7 @@ impl<'a> Domu<'a> {
         // Whatever else is true of it, a domU that is down is never passed over in silence.
         if found.is_empty()
             && !is_busy
+            && !self.is_kept_off()
             && self.location == Location::Stopped
             && let Some(home) = self.home().and_then(|home| self.on(home))
             && !home.disks.is_empty()
@@ -104,6 +105,10 @@ impl<'a> Domu<'a> {
             problems.extend(self.of_disk(on, disk));
         }
         problems.extend(self.absent(on));
+        if self.is_kept_off() {
+            problems.retain(|problem| !problem.is_only_a_stop());
+            problems.extend(on.running().map(|_| Problem::RunningButKeptOff));
+        }
         problems
     }
 
@@ -314,7 +319,8 @@ impl<'a> Domu<'a> {
         disk: &DiskOnHost<'a>,
         link: &DrbdLink<'a>,
     ) -> Option<Problem> {
-        let is_home_without_it = on.is_home() && on.copies.is_empty() && !on.in_flight();
+        let is_home_without_it =
+            on.is_home() && on.copies.is_empty() && !on.in_flight() && !self.is_kept_off();
         let fix = match link.host().map(|host| (host, self.reach(host))) {
             // That host is the problem, and is reported once for all domUs.
             Some((_, Reach::Missing | Reach::ReachedBy(_))) => return None,

@@ -3,6 +3,7 @@
 use super::hosts::{Fleet, Reach};
 use super::links::DrbdLink;
 use super::on_host::{Activity, DiskOnHost, DomuOnHost};
+use crate::core::lifecycle::notes::{self, StopMark};
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, StatusRow};
@@ -96,6 +97,19 @@ impl<'a> Domu<'a> {
 
     pub fn on(&self, host: &HostName) -> Option<&DomuOnHost<'a>> {
         self.hosts.iter().find(|on| on.host.same_host(host))
+    }
+
+    /// The last `stop` or `start` that a host knows of.
+    pub fn mark(&self) -> Option<&'a StopMark> {
+        let inventories = self.fleet.into_iter().flat_map(Fleet::inventories);
+        let of_hosts = inventories.filter_map(|inventory| inventory.marks.get(&self.name));
+        let of_snapshots = self.hosts.iter().filter_map(|on| on.snapshot?.mark());
+        notes::newest(of_hosts.chain(of_snapshots))
+    }
+
+    /// `xen-migrate stop` has stopped it, and no `start` has followed.
+    pub fn is_kept_off(&self) -> bool {
+        self.mark().is_some_and(|mark| mark.off)
     }
 
     pub fn reach(&self, host: &HostName) -> Reach<'a> {

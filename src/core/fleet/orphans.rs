@@ -15,6 +15,8 @@ pub struct Orphans {
     pub stopped_at_home: Vec<Orphan>,
     /// They may be running on these hosts, which do not answer either.
     pub elsewhere: Vec<(DomuName, Vec<HostName>)>,
+    /// `xen-migrate stop` has stopped them, so they are not missed.
+    pub kept_off: Vec<DomuName>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -42,6 +44,10 @@ impl Orphans {
         let mut awaited = Vec::new();
         for domu in domus {
             if !domu.depends_on(dead) || domu.is_alive_without(dead) {
+                continue;
+            }
+            if domu.is_kept_off() {
+                orphans.kept_off.push(domu.name.clone());
                 continue;
             }
             let mut others = domu.suspects();

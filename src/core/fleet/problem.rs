@@ -34,6 +34,8 @@ pub enum Problem {
     TwoHomes(HostName, HostName),
     NotFound,
     Stopped,
+    /// It has not shut down after `stop`, or was created by hand since.
+    RunningButKeptOff,
     /// It was migrated to this host, and runs nowhere.
     StoppedAway(HostName),
     /// The same, but that host was not asked. DRBD looks the same while a domU reboots.
@@ -164,6 +166,18 @@ pub enum LinkFix {
 }
 
 impl Problem {
+    /// It says no more than that the domU is not running.
+    pub(super) fn is_only_a_stop(&self) -> bool {
+        matches!(
+            self,
+            Problem::Stopped
+                | Problem::NotFound
+                | Problem::StoppedAway(_)
+                | Problem::StoppedOrRebootingAway(_)
+                | Problem::VisitorGone(_)
+        )
+    }
+
     /// `recover` solves it, or says how; a migration would be refused before that.
     pub fn is_for_recover(&self) -> bool {
         match self {
@@ -249,6 +263,9 @@ impl DomuProblem {
                 msg!("both {} and {} list it as their own", one, other)
             }
             Problem::NotFound => msg!("no domU, config or DRBD resource here has this name"),
+            Problem::RunningButKeptOff => {
+                msg!("running, but marked as stopped: nothing would start it again")
+            }
             Problem::Stopped => msg!("stopped"),
             Problem::StoppedAway(host) => msg!("stopped on {}", host),
             Problem::StoppedOrRebootingAway(host) => {
@@ -352,6 +369,10 @@ impl DomuProblem {
                 "Delete its line on the one that is not its home."
             ))],
             Problem::NotFound => vec![OwnCommand::Check.see()],
+            Problem::RunningButKeptOff => vec![
+                Advice::If(msg!("it should run"), format!("xen-migrate start {domu}")),
+                Advice::If(msg!("it should be off"), format!("xen-migrate stop {domu}")),
+            ],
             Problem::Stopped => vec![OwnCommand::Start(domu).fix()],
             Problem::StoppedAway(host) => vec![Advice::start_after_stop_on(host, domu)],
             Problem::StoppedOrRebootingAway(host) => {

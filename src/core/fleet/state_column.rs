@@ -20,6 +20,8 @@ pub enum DomuState {
     /// A migration has ended halfway, and the domU is not known to run.
     Interrupted,
     Stopped,
+    /// Stopped on purpose.
+    Off,
     RunningTwice,
     /// Its host does not answer.
     Unreachable,
@@ -42,6 +44,9 @@ impl Domu<'_> {
                 Reach::ReachedBy(_) => DomuState::CutOff,
                 _ => DomuState::Unreachable,
             },
+            Location::Unknown(_) | Location::Stopped | Location::NotFound if self.is_kept_off() => {
+                DomuState::Off
+            }
             Location::Unknown(hosts) => self.state_on_one_of(hosts),
             Location::Stopped => DomuState::Stopped,
             Location::NotFound => DomuState::NotFound,
@@ -98,7 +103,9 @@ impl Domu<'_> {
                 Reach::NotAsked => Vec::new(),
                 _ => vec![host],
             },
-            Location::Unknown(_) if self.state() == DomuState::Unknown => Vec::new(),
+            Location::Unknown(_) if matches!(self.state(), DomuState::Unknown | DomuState::Off) => {
+                Vec::new()
+            }
             location => location.likely_host().into_iter().collect(),
         }
     }
@@ -115,6 +122,7 @@ impl DomuState {
             DomuState::Migrating => Color::Yellow.cell(msg!("migrating")),
             DomuState::Interrupted => Color::Red.cell(msg!("interrupted")),
             DomuState::Stopped => Color::Yellow.cell(msg!("stopped")),
+            DomuState::Off => Color::Green.cell(msg!("off")),
             DomuState::RunningTwice => Color::Red.cell(msg!("RUNNING TWICE")),
             DomuState::Unreachable => Color::Red.cell(msg!("unreachable")),
             DomuState::CutOff => Color::Yellow.cell(msg!("cut off")),
@@ -132,6 +140,7 @@ impl DomuState {
             DomuState::Migrating => "migrating",
             DomuState::Interrupted => "interrupted",
             DomuState::Stopped => "stopped",
+            DomuState::Off => "off",
             DomuState::RunningTwice => "RUNNING TWICE",
             DomuState::Unreachable => "unreachable",
             DomuState::CutOff => "cut off",

@@ -7,6 +7,7 @@ use crate::core::advice::Advice;
 use crate::core::batch::{Choice, PlacementRequest, Plan, Target};
 use crate::core::fleet::{Domu, Location, Problem, twice_warning};
 use crate::core::health::{Finding, HostFacts, KeyState, Wanted};
+use crate::core::lifecycle::configs;
 use crate::core::migrate_tab;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Check, Objection};
@@ -40,6 +41,7 @@ fn one(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot, found: &mut 
             _ => {}
         }
     }
+    found.extend(lost_at_start(facts, &whole, here));
     // The direction of a migration depends on where the domU is.
     if here.copies.is_empty()
         && let Some(on) = whole.hosts.iter().find(|on| on.running().is_some())
@@ -67,6 +69,7 @@ fn one(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot, found: &mut 
     }
     if let Some(line) = wanted.line
         && whole.location == Location::NotFound
+        && !whole.is_kept_off()
     {
         let path = migrate_tab::PATH;
         let what = msg!("{}:{}: no domU or config named \"{}\"", path, line, domu);
@@ -76,6 +79,23 @@ fn one(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot, found: &mut 
         return found.push(Finding::fault("table", "table", what, advice));
     }
     to_partners(facts, wanted, here, &whole, found);
+}
+
+/// The warning for a running domU that has more than its config here.
+fn lost_at_start(facts: &HostFacts<'_>, whole: &Domu<'_>, here: &DomuSnapshot) -> Option<Finding> {
+    let running = whole
+        .hosts
+        .iter()
+        .find(|on| on.running().is_some())?
+        .snapshot?;
+    let (config, defined) = (here.config.as_ref()?, facts.here.config(&here.domu)?);
+    let lost = configs::lost_at_start(running, config, &defined.resources)?;
+    let what = msg!(
+        "a restart or a failover would lose what it has now: {}",
+        lost
+    );
+    let advice = Advice::Do(msg!("Correct {} on {}.", config.path, here.host));
+    Some(Finding::warning(&here.domu, "config", what, advice))
 }
 
 /// From here to each host of its entry.
@@ -100,7 +120,9 @@ fn to_partners(
         _ => vec![],
     };
     found.extend(common.iter().map(|o| finding(domu.as_str(), o)));
-    let is_lost = whole.here().row_is(MigrationState::Away) && whole.location == Location::Stopped;
+    let is_lost = whole.here().row_is(MigrationState::Away)
+        && whole.location == Location::Stopped
+        && !whole.is_kept_off();
     if let Some(row) = &here.row
         && is_lost
     {
@@ -118,8 +140,7 @@ fn to_partners(
         let Some(there) = partner.there else {
             continue;
         };
-        if there.config.is_none() && here.copies_config_to(there) {
-            let what = msg!("without its config {} cannot start it", partner.host);
+        for what in configs::missed_changes(here, there) {
             let fix = Advice::Fix("xen-migrate check --sync".to_string());
             found.push(Finding::warning(&about, "config", what, fix));
         }
@@ -206,6 +227,10 @@ fn back(
         home: Some(us.clone()),
         ..Migration::to(us, facts.here.now)
     };
+    for what in configs::missed_changes(here, there) {
+        let fix = Advice::Fix("xen-migrate check --sync".to_string());
+        found.push(Finding::warning(&about, "config", what, fix));
+    }
     let objections = objections(there, Some(here), &migration);
     for objection in &objections {
         // The messages say "here" and "there" as seen from the sending host.

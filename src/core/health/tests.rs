@@ -47,6 +47,7 @@ fn no_answer(said: &str, advice: Option<&str>) -> NoAnswer {
 
 fn survey(end: DomuSnapshot) -> Inventory {
     Inventory {
+        marks: Default::default(),
         protocol: PROTOCOL,
         version: "1".into(),
         host: end.host.clone(),

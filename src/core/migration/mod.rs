@@ -106,8 +106,13 @@ impl Migration {
         }
     }
 
+    /// The row on the source before a cold move, which changes no options.
+    pub fn row_when_leaving(&self, domu: &DomuName) -> StatusRow {
+        self.row(domu, MigrationState::Leaving, &self.to)
+    }
+
     /// The row on the source when the domU is on the target. `None`: the target is its home.
-    fn row_when_arrived(&self, domu: &DomuName) -> Option<StatusRow> {
+    pub fn row_when_arrived(&self, domu: &DomuName) -> Option<StatusRow> {
         match &self.home {
             None => Some(self.row(domu, MigrationState::Away, &self.to)),
             Some(home) if home.same_host(&self.to) => None,

@@ -12,6 +12,7 @@ use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::Domu;
+use crate::core::history::Operation;
 use crate::core::migrate_tab;
 use crate::core::migration::outcome::Outcome;
 use crate::core::migration::split_brain::{self, Split};
@@ -21,6 +22,7 @@ use crate::core::snapshot::{CopyName, CopySeen, DomuSnapshot};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::fleet::{self, LocalStatus};
 use crate::host::context::Context;
+use crate::host::history::Recording;
 use crate::host::inspect::HostState;
 use crate::host::{domu_lock, hostname};
 use crate::migration::session::{self, Session};
@@ -156,7 +158,7 @@ pub fn one(context: Context<'_>, domu: &DomuName) -> CommandResult {
         Some(row) => Migration::of_row(row, now),
         None => Migration::to(&peer, now),
     };
-    settle(session, &here, migration)
+    Recording::begin(context, Operation::Recover, domu).end_with(settle(session, &here, migration))
 }
 
 /// Looks at the peer, which may be the source. `None`: this host has to settle something.

@@ -3,6 +3,7 @@
 use crate::core::domu_config::DomuConfig;
 use crate::core::xen::{DEFAULT_BRIDGE, DomainDisk};
 use crate::xen::parse::needs::needs;
+use crate::xen::parse::settings;
 use crate::xen::parse::{Long, Misread, add_bridge, misread, script_name};
 use serde_json::Value;
 
@@ -25,7 +26,11 @@ pub fn config(text: &str) -> Result<DomuConfig, Misread> {
     // Older versions put it into an object with the id, as in `xl list -l`.
     let config = value.get("config").unwrap_or(&value);
     match (name(config), disks(config)) {
-        (Some(name), Some(disks)) => Ok(DomuConfig { name, disks }),
+        (Some(name), Some(disks)) => Ok(DomuConfig {
+            settings: settings::of_xl(config, &disks),
+            name,
+            disks,
+        }),
         _ => Err(misread(&config.to_string())),
     }
 }

@@ -9,6 +9,7 @@ pub mod info;
 pub mod json;
 pub mod list;
 mod needs;
+mod settings;
 pub mod sxp;
 #[cfg(test)]
 pub mod tests;

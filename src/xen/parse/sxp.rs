@@ -2,6 +2,7 @@
 //! `sxp.py`).
 
 use crate::core::domu_config::DomuConfig;
+use crate::core::domu_config::settings::Settings;
 use crate::core::needs::Needs;
 use crate::core::xen::DomainDisk;
 use crate::xen::parse::needs::disk_files;
@@ -26,6 +27,8 @@ pub fn config(text: &str) -> Result<DomuConfig, Misread> {
         let mut found = all.iter().filter(|sexp| head(sexp) == Some("vm"));
         let vm = found.next().filter(|_| found.next().is_none())?;
         Some(DomuConfig {
+            // They are read from the text, which does not have to be run for that.
+            settings: Settings::default(),
             name: value(vm, "name")?.to_string(),
             disks: devices(vm).filter_map(disk).collect::<Option<_>>()?,
         })

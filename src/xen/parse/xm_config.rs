@@ -5,6 +5,7 @@
 //! enough to look for `name = "…"` and for strings like `"drbd:web,xvda,w"`.
 
 use crate::core::domu_config::DomuConfig;
+use crate::xen::parse::settings;
 use crate::xen::parse::sxp::disk_of;
 
 /// The program may compute another name or other disks, so no domU may be started on this alone.
@@ -33,6 +34,7 @@ pub fn config(text: &str) -> Option<DomuConfig> {
     Some(DomuConfig {
         name: name?.to_string(),
         disks,
+        settings: settings::of_xm(text),
     })
 }
 

@@ -108,6 +108,7 @@ impl Lab {
                 asked_by: None,
                 events: None,
                 until: None,
+                reason: None,
             };
             if daemon.state.is_none() {
                 match Daemon::new(&system) {

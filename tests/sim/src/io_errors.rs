@@ -170,6 +170,9 @@ impl System for WithErrors<'_> {
     fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
         self.system.list(folder)
     }
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        self.system.remove(path)
+    }
     fn lock_holder(&self, name: &str) -> Option<Holder> {
         self.system.lock_holder(name)
     }

@@ -70,6 +70,7 @@ impl Lab {
             asked_by: None,
             events: None,
             until: None,
+            reason: None,
         };
         self.catch_kill(pid, || leftovers.map(|it| it.clean_up(context)));
         self.with(|f| f.end_process(host, pid));

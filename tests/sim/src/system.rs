@@ -409,6 +409,16 @@ impl System for SimSystem<'_> {
         done
     }
 
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        let path = path.to_string_lossy();
+        let what = format!("remove {path}");
+        let number = self.lab.begin(&self.host, self.pid, &what);
+        self.lab
+            .with(|f| f.host_mut(&self.host).files.remove(&path));
+        self.lab.finish(number, &self.host, self.pid, &what);
+        Ok(())
+    }
+
     fn lock(&self, name: &str, purpose: &str) -> Result<Box<dyn LockGuard>, LockError> {
         let what = format!("lock {name}");
         let number = self.lab.begin(&self.host, self.pid, &what);

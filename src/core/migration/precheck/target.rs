@@ -1,10 +1,12 @@
 //! Checks of the target: it is the right host, has no copy of the domU, and has the same config.
 
 use crate::core::advice::Advice;
+use crate::core::lifecycle::configs;
 use crate::core::migrate_tab;
 use crate::core::migration::precheck::{
     Check, Checks, does_not_end, fix_that, no_config, try_later,
 };
+use crate::core::names::join;
 use crate::core::snapshot::{CopyName, DomuSnapshot, PROTOCOL, Promoter};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::Toolstack;
@@ -157,12 +159,34 @@ impl Checks<'_> {
             None => self.found.push(no_config(here, ours, &there.host)),
             // A copy that xen-migrate has made may be old; it is replaced.
             Some(theirs) if ours.is_copy() || theirs.is_copy() => {}
-            Some(theirs) if theirs.trouble.is_none() && ours.digest != theirs.digest => {
-                let seen = msg!("config of {} differs on {}", here.domu, there.host);
-                let compare = msg!("Compare {} with {} there.", ours.path, theirs.path);
-                self.object(Check::Config, seen, Advice::Do(compare));
-            }
-            Some(_) => {}
+            Some(_) => self.differences(there),
         }
+    }
+
+    /// A running domU takes its configuration along, so the file on the target counts only for its
+    /// next start. The file at its home is the one that is meant, unless it lacks a disk.
+    fn differences(&mut self, there: &DomuSnapshot) {
+        let (here, to) = (self.here, &there.host);
+        let Some(how) = configs::difference(here, there) else {
+            return;
+        };
+        let missing = configs::missing_disks(here, there);
+        let seen = if !self
+            .migration
+            .home
+            .as_ref()
+            .is_some_and(|home| home.same_host(to))
+        {
+            msg!("config of {} differs ({})", here.domu, how)
+        } else if missing.is_empty() {
+            return;
+        } else {
+            msg!("the config on {} lacks {}", to, join(missing, ", "))
+        };
+        self.object(
+            Check::Config,
+            seen,
+            configs::advice_for_difference(here, there),
+        );
     }
 }

@@ -230,6 +230,7 @@ impl Lab {
             asked_by: None,
             events: None,
             until: None,
+            reason: None,
         };
         background::step(context, task).unwrap_or(Flow::Stop)
     }

@@ -24,6 +24,8 @@ pub struct DomuConfig {
     #[serde(default)]
     pub bootloader: Option<String>,
     #[serde(default)]
+    pub vncpasswd: Option<String>,
+    #[serde(default)]
     pub kernel: Option<String>,
     #[serde(default)]
     pub pool: Option<String>,
@@ -45,6 +47,7 @@ pub fn parse(text: &str) -> Result<DomuConfig, String> {
         uuid: one("uuid"),
         on_crash: one("on_crash"),
         bootloader: one("bootloader"),
+        vncpasswd: one("vncpasswd"),
         kernel: one("kernel"),
         pool: one("pool"),
         pinned_to: one("cpus").and_then(|cpu| cpu.parse().ok()),

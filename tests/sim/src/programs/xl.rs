@@ -416,7 +416,7 @@ pub fn disks_json(disks: &[DomDisk], stored: bool) -> Value {
 /// The output of `xl create -n`.
 pub fn config_json(config: &DomuConfig) -> String {
     let kib = config.memory * 1024;
-    let config = json!({
+    let mut json = json!({
         "c_info": { "type": config.kind, "name": config.name, "uuid": "00000000-0000-4000-8000-000000000000", "run_hotplug_scripts": "True" },
         "b_info": { "max_memkb": kib, "target_memkb": kib, "claim_mode": "True", "kernel": "/root/domu/vmlinuz" },
         "disks": disks_json(&config.disks, false),
@@ -424,7 +424,13 @@ pub fn config_json(config: &DomuConfig) -> String {
         "on_reboot": "restart",
         "on_soft_reset": "soft_reset",
     });
-    four_blanks(&serde_json::to_string_pretty(&config).unwrap_or_default()) + "\n"
+    json["b_info"]["max_vcpus"] = json!(config.vcpus);
+    json["b_info"]["avail_vcpus"] = (0..config.vcpus).collect();
+    if let Some(password) = &config.vncpasswd {
+        json["vfbs"] = json!([{ "vnc": { "passwd": password } }]);
+    }
+    add_settings(&mut json, config);
+    four_blanks(&serde_json::to_string_pretty(&json).unwrap_or_default()) + "\n"
 }
 
 fn nics_json(bridges: &[String]) -> Value {

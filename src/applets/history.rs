@@ -1,0 +1,93 @@
+//! `xen-migrate history [DOMU]`: what was done to domUs on this host, oldest first.
+
+use crate::cli::lifecycle::HistoryArgs;
+use crate::core::exit::{CommandResult, Exit, failed};
+use crate::core::history::{self, HistoryRecord};
+use crate::core::message::Message;
+use crate::core::names::{HostName, join};
+use crate::core::table_cell::{Color, TableCell};
+use crate::host::context::Context;
+use crate::host::history::{PATH, read};
+use crate::host::hostname;
+use crate::msg;
+use crate::system::To;
+use serde::Serialize;
+
+#[derive(Serialize)]
+struct HistoryJson<'a> {
+    version: u32,
+    host: &'a HostName,
+    entries: &'a [HistoryRecord],
+}
+
+pub fn run(context: Context<'_>, args: &HistoryArgs) -> CommandResult {
+    let us = hostname::host(context.system)?;
+    let text = read(context.system).map_err(|why| failed(msg!("{}: {}", PATH, why)))?;
+    let (mut records, damaged) = history::parse(&text);
+    if let Some(domu) = &args.domu {
+        records.retain(|record| record.domu == *domu);
+    }
+    // An entry is written when its operation ends, and those of `migrate ALL` overlap.
+    records.sort_by_key(|record| record.time);
+    if damaged > 0 {
+        context.warn(msg!("Warning: damaged lines in {}: {}", PATH, damaged));
+    }
+
+    if args.json {
+        let report = HistoryJson {
+            version: 1,
+            host: &us,
+            entries: &records,
+        };
+        let text = serde_json::to_string_pretty(&report).map_err(failed)?;
+        context.console.say(To::Machine, &text);
+    } else if !records.is_empty() {
+        let mut rows = vec![header()];
+        rows.extend(records.iter().map(|record| row(context, record)));
+        let colors = context.console.wants_colors(args.color.when);
+        context.console.columns(&rows, colors, true);
+    } else if let Some(domu) = &args.domu {
+        context.out(msg!("No history of {} on {}.", domu, us));
+    } else {
+        context.out(msg!("No history on {}.", us));
+    }
+    Ok(Exit::Done)
+}
+
+fn header() -> Vec<TableCell> {
+    let titles = [
+        msg!("WHEN"),
+        msg!("DOMU"),
+        msg!("ACTION"),
+        msg!("OUTCOME"),
+        msg!("DETAILS"),
+    ];
+    titles.map(TableCell::plain).into()
+}
+
+fn row(context: Context<'_>, record: &HistoryRecord) -> Vec<TableCell> {
+    let color = if record.exit == 0 {
+        Color::Green
+    } else {
+        Color::Red
+    };
+    vec![
+        TableCell::plain(context.console.time(record.time)),
+        TableCell::plain(&record.domu),
+        TableCell::plain(&record.action),
+        color.cell(&record.outcome),
+        TableCell::plain(details(record)),
+    ]
+}
+
+/// `dom0-alpha -> dom0-beta, by admin (sudo), 12 s: new fan`.
+fn details(record: &HistoryRecord) -> Message {
+    let hosts = join(record.from.iter().chain(&record.to), " -> ");
+    let mut parts = Vec::from_iter((!hosts.is_empty()).then(|| Message::plain(hosts)));
+    parts.push(msg!("by {}, {} s", record.who, record.seconds));
+    let mut text = Message::join(parts, ", ");
+    if let Some(reason) = &record.reason {
+        text += msg!(": {}", reason);
+    }
+    text
+}

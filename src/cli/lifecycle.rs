@@ -1,0 +1,94 @@
+//! The arguments of `stop`, `start`, `forget` and `history`.
+
+use crate::cli::common::{Verbosity, domu, host, reason, time};
+use crate::cli::status::ColorOption;
+use crate::core::names::{DomuName, HostName};
+use clap::Args;
+use std::time::Duration;
+
+pub const STOP_HELP: &str = "\
+Works at the domU's home, and where it is running. The domU is never
+destroyed. It stays off through boots, reload and failover ALL on every host
+that was told, until xen-migrate start. Hosts that were not told are named.
+
+Examples:
+  xen-migrate stop web
+  xen-migrate stop web --reason 'disk check' --timeout 20m";
+
+#[derive(Debug, Clone, Args)]
+pub struct StopArgs {
+    /// The domU
+    #[arg(value_parser = domu)]
+    pub domu: DomuName,
+    /// Why, for the history
+    #[arg(long, value_name = "TEXT", value_parser = reason)]
+    pub reason: Option<String>,
+    /// How long to wait for the guest to shut down [default: 5m]
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub timeout: Option<Duration>,
+    #[command(flatten)]
+    pub verbosity: Verbosity,
+}
+
+pub const START_HELP: &str = "\
+Starts it on this host if DRBD confirms that no other host is running it.
+From then on it is started at boot and by failover ALL again.
+
+Examples:
+  xen-migrate start web";
+
+#[derive(Debug, Clone, Args)]
+pub struct StartArgs {
+    /// The domU
+    #[arg(value_parser = domu)]
+    pub domu: DomuName,
+    /// Why, for the history
+    #[arg(long, value_name = "TEXT", value_parser = reason)]
+    pub reason: Option<String>,
+    #[command(flatten)]
+    pub verbosity: Verbosity,
+}
+
+pub const FORGET_HELP: &str = "\
+Removes its migration state and the copies of its config, on all hosts.
+Refused while it is running. Its disks, your own files and its history stay;
+the files that still name it are listed.
+
+Examples:
+  xen-migrate forget web
+  xen-migrate forget web --dead dom0-gamma";
+
+#[derive(Debug, Clone, Args)]
+pub struct ForgetArgs {
+    /// The domU
+    #[arg(value_parser = domu)]
+    pub domu: DomuName,
+    /// A host that is gone and cannot be asked; may be repeated
+    #[arg(long, value_name = "HOST", value_parser = host)]
+    pub dead: Vec<HostName>,
+    /// Why, for the history
+    #[arg(long, value_name = "TEXT", value_parser = reason)]
+    pub reason: Option<String>,
+    #[command(flatten)]
+    pub verbosity: Verbosity,
+}
+
+pub const HISTORY_HELP: &str = "\
+Migrations, starts, stops and failovers on this host, oldest first. About 3000
+entries are kept. Each is by a user, a peer, the boot, Pacemaker or the system.
+
+Examples:
+  xen-migrate history
+  xen-migrate history web --json";
+
+#[derive(Debug, Clone, Args)]
+pub struct HistoryArgs {
+    /// Only this domU
+    #[arg(value_parser = domu)]
+    pub domu: Option<DomuName>,
+    /// JSON output
+    #[arg(long)]
+    pub json: bool,
+    #[command(flatten)]
+    pub color: ColorOption,
+}

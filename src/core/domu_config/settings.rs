@@ -1,0 +1,172 @@
+//! What a config means to the toolstack, key by key, so that two of them can be compared.
+//!
+//! Settings are sent to peers and printed. So only the values of a few keys are kept; of all others,
+//! which may be passwords, there is only a checksum.
+
+use crate::core::message::Message;
+use crate::core::names::HostName;
+use crate::msg;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The keys whose values are no secret. `disk xvda` and `vif 0 bridge` count by their first word.
+const SHOWN: [&str; 14] = [
+    "type",
+    "builder",
+    "memory",
+    "maxmem",
+    "vcpus",
+    "maxvcpus",
+    "kernel",
+    "ramdisk",
+    "bootloader",
+    "disk",
+    "vif",
+    "on_poweroff",
+    "on_reboot",
+    "on_crash",
+];
+
+/// In front of a checksum.
+const HIDDEN: char = '#';
+
+/// How many differences a message lists.
+const MOST_LISTED: usize = 6;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Settings(BTreeMap<String, String>);
+
+impl Settings {
+    pub fn set(&mut self, key: &str, value: &str) {
+        let first_word = key.split(' ').next().unwrap_or(key);
+        // The target of a network disk can have credentials, behind `=` or before `@`.
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:, ".contains(c);
+        let value = if SHOWN.contains(&first_word) && value.chars().all(is_plain) {
+            value.to_string()
+        } else {
+            // Two bytes tell values apart, and are too few to find a password by trying.
+            let digest = Sha256::digest(value);
+            format!("{HIDDEN}{:02x}{:02x}", digest[0], digest[1])
+        };
+        self.0.insert(key.to_string(), value);
+    }
+
+    /// In MiB.
+    pub fn memory(&self) -> Option<u64> {
+        self.0.get("memory")?.parse().ok()
+    }
+
+    /// Whether a network card is on this bridge, or may be because it names none.
+    pub fn may_use_bridge(&self, bridge: &str) -> bool {
+        let cards: BTreeSet<&str> = self
+            .0
+            .keys()
+            .filter(|key| key.starts_with("vif"))
+            .map(|key| key.split(' ').nth(1).unwrap_or_default())
+            .collect();
+        cards.iter().any(|card| {
+            let named = self.0.get(&format!("vif {card} bridge"));
+            named.is_none_or(|named| named == bridge)
+        })
+    }
+
+    /// The keys with another value in `other`, or with none. A device that only one has is one key.
+    pub fn differing_keys<'a>(&'a self, other: &'a Settings) -> Vec<&'a str> {
+        let keys: BTreeSet<&String> = self.0.keys().chain(other.0.keys()).collect();
+        let mut differing: Vec<&str> = Vec::new();
+        for key in keys {
+            let is_part_of_last = differing
+                .last()
+                .and_then(|last| key.strip_prefix(last))
+                .is_some_and(|rest| rest.starts_with(' '));
+            if self.0.get(key) != other.0.get(key) && !is_part_of_last {
+                differing.push(key);
+            }
+        }
+        differing
+    }
+
+    fn value_in_words(&self, key: &str) -> Message {
+        match self.0.get(key) {
+            None => msg!("not set"),
+            Some(value) if value.starts_with(HIDDEN) => msg!("set"),
+            Some(value) => Message::plain(value),
+        }
+    }
+}
+
+/// `memory: 1024 on dom0-alpha, 512 on dom0-beta; vncpasswd differs`.
+pub fn differences_in_words(one: (&HostName, &Settings), other: (&HostName, &Settings)) -> Message {
+    let keys = one.1.differing_keys(other.1);
+    let mut listed = Vec::new();
+    for key in keys.iter().take(MOST_LISTED) {
+        let (first, second) = (one.1.value_in_words(key), other.1.value_in_words(key));
+        listed.push(if first == second {
+            msg!("{} differs", key)
+        } else {
+            msg!("{}: {} on {}, {} on {}", key, first, one.0, second, other.0)
+        });
+    }
+    if keys.len() > MOST_LISTED {
+        listed.push(msg!("{} more", keys.len() - MOST_LISTED));
+    }
+    Message::join(listed, "; ")
+}
+
+#[cfg(test)]
+pub(crate) fn settings_of(pairs: &[(&str, &str)]) -> Settings {
+    let mut settings = Settings::default();
+    for (key, value) in pairs {
+        settings.set(key, value);
+    }
+    settings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn told(one: &[(&str, &str)], other: &[(&str, &str)]) -> String {
+        let (a, b) = ("a".parse().unwrap(), "b".parse().unwrap());
+        differences_in_words((&a, &settings_of(one)), (&b, &settings_of(other))).english()
+    }
+
+    #[test]
+    fn a_difference_is_told_by_key_and_host() {
+        assert_eq!(
+            told(
+                &[("memory", "1024"), ("vcpus", "2"), ("disk xvdb", "db,w")],
+                &[("memory", "512"), ("vcpus", "2")]
+            ),
+            "disk xvdb: db,w on a, not set on b; memory: 1024 on a, 512 on b"
+        );
+    }
+
+    #[test]
+    fn a_secret_is_neither_kept_nor_told() {
+        for (key, secret) in [
+            ("vncpasswd", "sesame"),
+            ("extra", "sesame"),
+            ("a_key_of_a_later_xen", "sesame"),
+            ("disk xvda", "rbd:pool/image:key=sesame,w"),
+            ("disk xvda", "iscsi://user:sesame@host/iqn,w"),
+        ] {
+            let sent = serde_json::to_string(&settings_of(&[(key, secret)])).unwrap();
+            assert!(!sent.contains("sesame"), "{sent}");
+            let changed = secret.replace("sesame", "other");
+            let differs = format!("{key} differs");
+            assert_eq!(told(&[(key, secret)], &[(key, &changed)]), differs);
+            let is_set = format!("{key}: set on a, not set on b");
+            assert_eq!(told(&[(key, secret)], &[]), is_set);
+        }
+    }
+
+    #[test]
+    fn a_card_without_a_bridge_may_be_on_any() {
+        let named = settings_of(&[("vif 0", "present"), ("vif 0 bridge", "br0")]);
+        assert!(named.may_use_bridge("br0") && !named.may_use_bridge("br1"));
+        assert!(settings_of(&[("vif 0", "present")]).may_use_bridge("br1"));
+        assert!(!Settings::default().may_use_bridge("br1"));
+    }
+}

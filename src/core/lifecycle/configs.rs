@@ -1,0 +1,263 @@
+//! Compares the configs of a domU on two hosts, and decides what brings a peer up to date.
+
+use crate::core::advice::Advice;
+use crate::core::domu_config::settings::differences_in_words;
+use crate::core::message::Message;
+use crate::core::names::{ResourceName, join};
+use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
+use crate::core::xen::Toolstack;
+use crate::msg;
+
+/// `xl list` shows a few MiB more than the config has, for the video memory and the like.
+const MEMORY_TOLERANCE: u64 = 32;
+
+/// How the configs on two hosts differ in meaning. `None`: they do not, or one host has none that
+/// can be read. An older version tells only whether the bytes are the same.
+pub fn difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Option<Message> {
+    let (first, second) = (readable(one)?, readable(other)?);
+    if first.digest == second.digest {
+        return None;
+    }
+    match (&first.settings, &second.settings) {
+        (Some(first), Some(second)) if one.toolstack == other.toolstack => (first != second)
+            .then(|| differences_in_words((&one.host, first), (&other.host, second))),
+        _ => Some(msg!(
+            "compare {} on {} with {} on {}",
+            first.path,
+            one.host,
+            second.path,
+            other.host
+        )),
+    }
+}
+
+fn readable(host: &DomuSnapshot) -> Option<&ConfigSeen> {
+    host.config
+        .as_ref()
+        .filter(|config| config.trouble.is_none())
+}
+
+/// The DRBD disks of the domU on `source` that the config on `target` does not have. Started from
+/// that config it would run without them, or on their predecessors.
+pub fn missing_disks<'a>(source: &'a DomuSnapshot, target: &DomuSnapshot) -> Vec<&'a ResourceName> {
+    let has = |name: &ResourceName| {
+        let mut disks = target.disks.iter();
+        disks.any(|disk| disk.resource.as_ref() == Some(name))
+    };
+    let used = source.disks.iter().filter_map(|d| d.resource.as_ref());
+    used.filter(|name| !has(name)).collect()
+}
+
+/// What the running domU has and its config has not, so that it is lost at the next start.
+/// `resources`: those of that config.
+pub fn lost_at_start(
+    running: &DomuSnapshot,
+    config: &ConfigSeen,
+    resources: &[ResourceName],
+) -> Option<Message> {
+    let (copy, settings) = (running.running()?, config.settings.as_ref()?);
+    let mut lost = Vec::new();
+    for disk in &running.disks {
+        if let Some(name) = disk.resource.as_ref().filter(|r| !resources.contains(r)) {
+            lost.push(msg!("disk {} ({})", disk.vdev, name));
+        }
+    }
+    let mut bridges = running.bridges_used.clone();
+    bridges.retain(|bridge| !settings.may_use_bridge(bridge));
+    if !bridges.is_empty() {
+        lost.push(msg!("a network card on {}", join(bridges, ", ")));
+    }
+    let memory = copy.domain.memory;
+    if let Some(less) = settings.memory().filter(|m| m + MEMORY_TOLERANCE < memory) {
+        lost.push(msg!("{} MiB instead of {}", memory, less));
+    }
+    (!lost.is_empty()).then(|| Message::join(lost, ", "))
+}
+
+/// What `check --sync` does about the config on a peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConfigUpdate {
+    /// The peer has no config, or a copy that is not the file here.
+    Copy,
+    /// The peer has a file of the operator that differs. The config is sent, and waits there for
+    /// `check --replace-config`.
+    Offer,
+    /// The home has no config any more, so the copy must not start the domU either.
+    Hide,
+}
+
+pub fn update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<ConfigUpdate> {
+    if here.copies_config_to(there) {
+        return Some(ConfigUpdate::Copy);
+    }
+    if !here.is_at_home() || there.is_older_version() {
+        return None;
+    }
+    let theirs = there.config.as_ref()?;
+    if here.config.is_none() {
+        let is_unused = theirs.is_copy() && there.copies.is_empty() && here.row.is_none();
+        return is_unused.then_some(ConfigUpdate::Hide);
+    }
+    let ours = readable(here).filter(|ours| !ours.is_copy())?;
+    // `xm` would run the file as a program.
+    let is_xl = [here.toolstack, there.toolstack] == [Toolstack::Xl; 2];
+    let is_wrong = theirs.trouble.is_some() || difference(here, there).is_some();
+    (is_xl && is_wrong && !has_received(there, ours)).then_some(ConfigUpdate::Offer)
+}
+
+fn has_received(there: &DomuSnapshot, ours: &ConfigSeen) -> bool {
+    let received = there.notes.as_ref().and_then(|notes| notes.config.as_ref());
+    received.is_some_and(|received| received.digest == ours.digest)
+}
+
+/// The next step to make two files of the operator the same.
+pub fn advice_for_difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Advice {
+    let (home, peer) = if one.is_at_home() {
+        (one, other)
+    } else {
+        (other, one)
+    };
+    let is_right = msg!("the config on {} is right", home.host);
+    let domu = &home.domu;
+    if update(home, peer) == Some(ConfigUpdate::Offer) {
+        Advice::If(is_right, format!("xen-migrate check {domu} --sync")).on(&home.host)
+    } else if readable(home).is_some_and(|ours| has_received(peer, ours)) {
+        let command = format!("xen-migrate check {domu} --replace-config");
+        Advice::If(is_right, command).on(&peer.host)
+    } else {
+        Advice::Do(msg!("Make its config the same on both hosts."))
+    }
+}
+
+/// What `there` has missed of the changes here, all of which `check --sync` makes up for.
+pub fn missed_changes(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Message> {
+    let host = &there.host;
+    let mut missed = Vec::new();
+    match update(here, there) {
+        Some(ConfigUpdate::Copy) if there.config.is_none() => {
+            missed.push(msg!("without its config {} cannot start it", host));
+        }
+        Some(ConfigUpdate::Copy) => {
+            let unreadable = || readable(there).is_none().then(|| msg!("not readable"));
+            if let Some(how) = difference(here, there).or_else(unreadable) {
+                missed.push(msg!("the copy of its config is outdated ({})", how));
+            }
+        }
+        Some(ConfigUpdate::Hide) => {
+            missed.push(msg!(
+                "it has no config here, but {} could start it from a copy",
+                host
+            ));
+        }
+        Some(ConfigUpdate::Offer) | None => {}
+    }
+    if there.config.is_some()
+        && !there.is_older_version()
+        && here.is_kept_off() != there.is_kept_off()
+    {
+        let keeper = if here.is_kept_off() { here } else { there };
+        missed.push(msg!("only {} keeps it off", keeper.host));
+    }
+    missed
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::domu_config::COPIES;
+    use crate::core::domu_config::settings::settings_of;
+    use crate::core::lifecycle::notes::{DomuNotes, ReceivedConfig};
+    use crate::core::migration::testing::{disk, pair};
+    use crate::core::status_file::Moment;
+
+    fn config(folder: &str, digest: &str, memory: &str) -> Option<ConfigSeen> {
+        Some(ConfigSeen {
+            path: format!("{folder}/web.cfg"),
+            digest: digest.to_string(),
+            trouble: None,
+            settings: Some(settings_of(&[("memory", memory)])),
+        })
+    }
+
+    /// The home with 1024 MiB in its config, and its peer with this config.
+    fn hosts(theirs: Option<ConfigSeen>) -> (DomuSnapshot, DomuSnapshot) {
+        let (mut here, mut there) = pair();
+        here.listed = Some(vec![there.host.clone()]);
+        here.config = config("/etc/xen", "a", "1024");
+        (there.listed, there.config) = (None, theirs);
+        (here, there)
+    }
+
+    #[test]
+    fn other_bytes_with_the_same_meaning_are_no_difference() {
+        let (here, mut there) = hosts(config("/etc/xen", "b", "1024"));
+        assert_eq!(
+            (difference(&here, &there), update(&here, &there)),
+            (None, None)
+        );
+        there.config.as_mut().unwrap().settings = None;
+        assert!(difference(&here, &there).is_some(), "an older version");
+    }
+
+    #[test]
+    fn an_outdated_copy_is_found_and_replaced() {
+        let (here, there) = hosts(config(COPIES, "b", "512"));
+        assert_eq!(update(&here, &there), Some(ConfigUpdate::Copy));
+        assert_eq!(
+            missed_changes(&here, &there)[0].english(),
+            "the copy of its config is outdated (memory: 1024 on dom0-a, 512 on dom0-b)"
+        );
+        let (here, there) = hosts(config(COPIES, "b", "1024"));
+        assert_eq!(missed_changes(&here, &there), []);
+    }
+
+    #[test]
+    fn a_file_of_the_operator_is_offered_the_config_of_the_home_once() {
+        let (here, mut there) = hosts(config("/etc/xen", "b", "512"));
+        assert_eq!(update(&here, &there), Some(ConfigUpdate::Offer));
+        assert_eq!(update(&there, &here), None, "only the home offers");
+        let received = ReceivedConfig {
+            from: here.host.clone(),
+            since: Moment(1),
+            digest: "a".to_string(),
+        };
+        there.notes = Some(DomuNotes {
+            mark: None,
+            config: Some(received),
+        });
+        assert_eq!(update(&here, &there), None);
+        assert_eq!(
+            advice_for_difference(&there, &here).command(),
+            Some("xen-migrate check web --replace-config")
+        );
+        there.notes = None;
+        assert_eq!(update(&here, &there), None, "an older version");
+    }
+
+    #[test]
+    fn only_a_copy_is_hidden_with_the_config_of_the_home() {
+        for (folder, hidden) in [(COPIES, Some(ConfigUpdate::Hide)), ("/etc/xen", None)] {
+            let (mut here, there) = hosts(config(folder, "a", "1024"));
+            here.config = None;
+            assert_eq!(update(&here, &there), hidden);
+            here.listed = None;
+            assert_eq!(update(&here, &there), None, "not its home");
+        }
+    }
+
+    #[test]
+    fn what_was_added_to_a_running_domu_is_lost_at_its_next_start() {
+        let (mut here, _) = hosts(None);
+        let (config, resources) = (here.config.clone().unwrap(), ["r0".parse().unwrap()]);
+        here.bridges_used.clear();
+        here.copies[0].domain.memory = 1024 + 16;
+        assert_eq!(lost_at_start(&here, &config, &resources), None);
+        here.disks.push(disk(Some("r1")));
+        here.bridges_used.push("br1".to_string());
+        here.copies[0].domain.memory = 2048;
+        assert_eq!(
+            lost_at_start(&here, &config, &resources).unwrap().english(),
+            "disk xvda (r1), a network card on br1, 2048 MiB instead of 1024"
+        );
+    }
+}

@@ -1,0 +1,154 @@
+//! What a host keeps of a domU beside the state file, whose words are fixed.
+
+use crate::core::message::Message;
+use crate::core::names::HostName;
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::Moment;
+use crate::msg;
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DomuNotes {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mark: Option<StopMark>,
+    /// The last config that a peer has sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub config: Option<ReceivedConfig>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReceivedConfig {
+    pub from: HostName,
+    pub since: Moment,
+    /// As in [`crate::core::snapshot::ConfigSeen`].
+    pub digest: String,
+}
+
+/// The last `stop` or `start` of a domU. A `start` leaves one, too, so that a host that has missed
+/// it does not spread the `stop` again.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StopMark {
+    pub off: bool,
+    /// Of two marks, that with the higher number counts.
+    pub serial: u64,
+    pub since: Moment,
+    /// The user, or the host on which it was typed.
+    pub by: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}
+
+/// Of the texts in a mark, in characters: it has to fit into a request.
+const LONGEST_TEXT: usize = 200;
+
+impl StopMark {
+    /// A mark that replaces the newest one that is known. Its number is the time, unless a wrong
+    /// clock has made that too low; so it also replaces the marks of hosts that could not be asked.
+    pub fn after(
+        newest: Option<&StopMark>,
+        off: bool,
+        now: Moment,
+        by: &str,
+        reason: Option<&str>,
+    ) -> StopMark {
+        let short = |text: &str| text.chars().take(LONGEST_TEXT).collect();
+        let next = newest.map_or(0, |mark| mark.serial.saturating_add(1));
+        StopMark {
+            off,
+            serial: next.max(now.0),
+            since: now,
+            by: short(by),
+            reason: reason.map(short),
+        }
+    }
+
+    /// Of two that were made in the same second, `stop` counts.
+    pub fn replaces(&self, other: Option<&StopMark>) -> bool {
+        other.is_none_or(|other| self.rank() > other.rank())
+    }
+
+    fn rank(&self) -> (u64, bool) {
+        (self.serial, self.off)
+    }
+
+    /// Its texts can be printed. They come from a peer.
+    pub fn is_well_formed(&self) -> bool {
+        [&self.by]
+            .into_iter()
+            .chain(&self.reason)
+            .all(|text| text.chars().count() <= LONGEST_TEXT && !text.contains(char::is_control))
+    }
+
+    /// `stopped by admin (sudo): disk check`.
+    pub fn in_words(&self) -> Message {
+        match &self.reason {
+            Some(reason) => msg!("stopped by {}: {}", self.by, reason),
+            None => msg!("stopped by {}", self.by),
+        }
+    }
+}
+
+pub fn newest<'a>(marks: impl IntoIterator<Item = &'a StopMark>) -> Option<&'a StopMark> {
+    marks.into_iter().max_by_key(|mark| mark.rank())
+}
+
+impl DomuSnapshot {
+    pub fn mark(&self) -> Option<&StopMark> {
+        self.notes.as_ref()?.mark.as_ref()
+    }
+
+    /// This host was told to keep the domU off.
+    pub fn is_kept_off(&self) -> bool {
+        self.mark().is_some_and(|mark| mark.off)
+    }
+
+    /// The host has a version without `stop`, `forget` and `--cold`.
+    pub fn is_older_version(&self) -> bool {
+        self.notes.is_none()
+    }
+
+    /// The state file has the domU as away or visiting, but it was stopped and runs nowhere. Without
+    /// that entry it is at home, and is started there next.
+    pub fn has_entry_of_stopped_domu(&self) -> bool {
+        self.is_kept_off()
+            && self.is_stopped_everywhere()
+            && self.row.as_ref().is_some_and(|row| !row.is_unfinished())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn mark(newest: Option<&StopMark>, off: bool, now: u64) -> StopMark {
+        StopMark::after(newest, off, Moment(now), "root", None)
+    }
+
+    #[test]
+    fn a_start_replaces_the_stop_although_its_clock_is_behind() {
+        let stop = mark(None, true, 1000);
+        for now in [1, 1000, 2000] {
+            let start = mark(Some(&stop), false, now);
+            assert!(start.replaces(Some(&stop)) && !stop.replaces(Some(&start)));
+            assert_eq!(newest([&start, &stop]), Some(&start));
+        }
+        assert!(!stop.replaces(Some(&stop)));
+    }
+
+    #[test]
+    fn of_marks_that_do_not_know_each_other_the_later_one_counts() {
+        let (stop, start) = (mark(None, true, 1000), mark(None, false, 1001));
+        assert_eq!(newest([&start, &stop]), Some(&start));
+        let at_once = mark(None, false, 1000);
+        assert_eq!(newest([&stop, &at_once]), Some(&stop));
+    }
+
+    #[test]
+    fn a_long_reason_is_cut_and_an_escape_is_refused() {
+        let long = "é".repeat(1000);
+        let mut mark = StopMark::after(None, true, Moment(1), "root", Some(&long));
+        assert!(mark.is_well_formed());
+        mark.by = "\x1b[2J".to_string();
+        assert!(!mark.is_well_formed());
+    }
+}

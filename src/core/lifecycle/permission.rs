@@ -1,0 +1,210 @@
+//! Which [`LifecycleRequest`] a peer may make here. It is judged by what this host shows, and not by
+//! what the peer says.
+
+use crate::core::fleet::DomuOnHost;
+use crate::core::lifecycle::request::LifecycleRequest;
+use crate::core::message::Message;
+use crate::core::names::HostName;
+use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
+use crate::core::status_file::MigrationState;
+use crate::msg;
+
+pub fn permit(
+    request: &LifecycleRequest,
+    here: &DomuSnapshot,
+    peer: &HostName,
+) -> Result<(), Message> {
+    let domu = &here.domu;
+    let moves_with_peer = |state: fn(MigrationState) -> bool| {
+        let row = here.row.as_ref();
+        row.is_some_and(|row| state(row.state) && row.host.same_host(peer))
+    };
+    let is_leaving = moves_with_peer(|state| state == MigrationState::Leaving);
+    let is_permitted = match request {
+        LifecycleRequest::Mark(mark) => !mark.replaces(here.mark()) || belongs_to(here, peer),
+        LifecycleRequest::Stop(_) => belongs_to(here, peer) && here.is_kept_off(),
+        LifecycleRequest::Halt(_) => belongs_to(here, peer),
+        LifecycleRequest::Forget | LifecycleRequest::HideConfig => {
+            if !here.copies.is_empty() {
+                return Err(here.copies_in_words());
+            }
+            // Without its DRBD resources, nothing shows whose it was, and it cannot run any more.
+            let is_gone = here.replicas.is_empty() && here.row.is_none() && !here.is_at_home();
+            is_gone && here.unseen.is_empty() || belongs_to(here, peer)
+        }
+        // Any peer can announce a migration, so that alone is not enough.
+        LifecycleRequest::Boot => {
+            is_leaving || moves_with_peer(MigrationState::comes) && may_come_from(here, peer)
+        }
+        LifecycleRequest::Left => is_leaving && here.copies.is_empty() && is_used_by(here, peer),
+    };
+    if is_permitted {
+        Ok(())
+    } else {
+        Err(msg!(
+            "permission denied: {} is not a domU of {}",
+            domu,
+            peer
+        ))
+    }
+}
+
+/// Whether the domU is the peer's own: the peer is its home, or runs it.
+fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
+    if !here.copies.is_empty() {
+        return !here.is_at_home() && here.may_be_fetched_by(peer);
+    }
+    if is_used_by(here, peer) {
+        return true;
+    }
+    match &here.row {
+        Some(row) => row.host.same_host(peer) || row.home_seen_from(&here.host).same_host(peer),
+        // A standby has no file that names the home. It is one of the hosts with the disks.
+        None => !here.is_at_home() && has_disks(here, peer),
+    }
+}
+
+/// The peer has the domU's disks, and could have run it: the table here does not send it elsewhere.
+fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
+    let returns = here.row.as_ref().map(|row| row.state) == Some(MigrationState::Returning);
+    let is_listed = here.listed.iter().flatten().any(|h| h.same_host(peer));
+    !here.is_kept_off()
+        && has_disks(here, peer)
+        && (returns || !DomuOnHost::of(here).lists_as_own() || is_listed)
+}
+
+fn has_disks(here: &DomuSnapshot, peer: &HostName) -> bool {
+    let hosts = here.hosts_with_all_disks();
+    hosts.iter().any(|host| host.same_host(peer))
+}
+
+/// DRBD shows that the peer is Primary.
+fn is_used_by(here: &DomuSnapshot, peer: &HostName) -> bool {
+    let mut links = here.replicas.iter().flat_map(ReplicaSeen::links);
+    links.any(|link| link.is_primary() && link.may_lead_to(peer))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::drbd::Role;
+    use crate::core::lifecycle::notes::{DomuNotes, StopMark};
+    use crate::core::lifecycle::request::DEFAULT_TIMEOUT;
+    use crate::core::migration::testing::{self, copy, pair};
+    use crate::core::snapshot::CopyName;
+    use crate::core::status_file::{Moment, StatusRow};
+
+    fn row(state: MigrationState) -> StatusRow {
+        StatusRow {
+            host: "dom0-a".parse().unwrap(),
+            ..testing::row(state)
+        }
+    }
+
+    fn stop_mark() -> StopMark {
+        StopMark::after(None, true, Moment(1), "root", None)
+    }
+
+    /// The requests that are permitted, by their first words.
+    fn permitted(here: &DomuSnapshot, peer: &str) -> String {
+        let later = StopMark::after(Some(&stop_mark()), true, Moment(1), "root", None);
+        let requests = [
+            LifecycleRequest::Mark(later),
+            LifecycleRequest::Stop(DEFAULT_TIMEOUT),
+            LifecycleRequest::Halt(DEFAULT_TIMEOUT),
+            LifecycleRequest::Forget,
+            LifecycleRequest::HideConfig,
+            LifecycleRequest::Boot,
+            LifecycleRequest::Left,
+        ];
+        let mut words = Vec::new();
+        for request in requests {
+            if permit(&request, here, &peer.parse().unwrap()).is_ok() {
+                words.extend(request.words().split(' ').next().map(String::from));
+            }
+        }
+        words.join(" ")
+    }
+
+    /// dom0-b, which shares the disk with dom0-a. The domU runs nowhere.
+    fn standby() -> DomuSnapshot {
+        let (_, mut there) = pair();
+        there.listed = None;
+        there.replicas[0].replica.peers[0].role = Role::Secondary;
+        let peer = r#"{"name": "dom0-a", "hosts": ["dom0-a"], "connected": true}"#;
+        there.replicas[0].configured.peers = vec![serde_json::from_str(peer).unwrap()];
+        there
+    }
+
+    fn home() -> DomuSnapshot {
+        DomuSnapshot {
+            listed: Some(vec!["dom0-a".parse().unwrap()]),
+            ..standby()
+        }
+    }
+
+    fn kept_off(mut here: DomuSnapshot) -> DomuSnapshot {
+        here.notes = Some(DomuNotes {
+            mark: Some(stop_mark()),
+            config: None,
+        });
+        here
+    }
+
+    #[test]
+    fn a_peer_has_no_power_over_a_domu_that_is_at_home_here() {
+        let mut here = kept_off(home());
+        assert_eq!(permitted(&here, "dom0-a"), "");
+        here.copies = vec![copy(CopyName::Plain, "-b----")];
+        assert_eq!(permitted(&here, "dom0-a"), "");
+    }
+
+    #[test]
+    fn the_home_believes_the_host_that_runs_its_domu() {
+        let mut away = home();
+        away.row = Some(row(MigrationState::Away));
+        let mut failed_over = home();
+        failed_over.replicas[0].replica.peers[0].role = Role::Primary;
+        for here in [away, failed_over] {
+            assert!(permitted(&here, "dom0-a").starts_with("mark"));
+            assert_eq!(permitted(&here, "dom0-x"), "");
+        }
+    }
+
+    #[test]
+    fn a_visitor_is_stopped_for_its_home_alone_and_is_not_forgotten() {
+        let mut here = standby();
+        here.row = Some(row(MigrationState::Visiting));
+        here.copies = vec![copy(CopyName::Plain, "-b----")];
+        assert_eq!(permitted(&here, "dom0-a"), "mark halt");
+        let here = kept_off(here);
+        assert_eq!(permitted(&here, "dom0-a"), "mark stop halt");
+        assert_eq!(permitted(&here, "dom0-x"), "");
+    }
+
+    #[test]
+    fn a_standby_believes_only_a_host_with_the_disks() {
+        let here = standby();
+        assert_eq!(permitted(&here, "dom0-a"), "mark halt forget hide-config");
+        assert_eq!(permitted(&here, "dom0-x"), "");
+    }
+
+    #[test]
+    fn an_announced_migration_starts_no_domu_of_another_host_and_none_that_is_off() {
+        let mut here = standby();
+        here.row = Some(row(MigrationState::Arriving));
+        assert!(permitted(&here, "dom0-a").contains("boot"));
+        assert!(!permitted(&kept_off(here.clone()), "dom0-a").contains("boot"));
+        here.row.as_mut().unwrap().host = "dom0-x".parse().unwrap();
+        assert!(!permitted(&here, "dom0-x").contains("boot"));
+    }
+
+    #[test]
+    fn the_source_believes_a_cold_move_when_drbd_shows_it() {
+        let mut here = standby();
+        here.row = Some(row(MigrationState::Leaving));
+        assert!(!permitted(&here, "dom0-a").contains("left"));
+        here.replicas[0].replica.peers[0].role = Role::Primary;
+        assert!(permitted(&here, "dom0-a").contains("left"));
+    }
+}

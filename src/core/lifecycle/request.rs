@@ -1,0 +1,133 @@
+//! The requests to a peer for `stop`, `start`, `forget` and `--cold`, and their words. Released
+//! versions refuse them as unknown.
+
+use crate::core::lifecycle::notes::StopMark;
+use crate::core::protocol::{bytes, hex};
+use std::time::Duration;
+
+/// How long a guest gets to shut down.
+pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// A longer time means this.
+const LONGEST_TIMEOUT: u64 = 86_400;
+
+/// Each can be repeated.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LifecycleRequest {
+    /// Note a `stop` or a `start`, unless a later one is known.
+    Mark(StopMark),
+    /// Shut the domU down within this time. It was marked before.
+    Stop(Duration),
+    /// Remove all that is kept of the domU.
+    Forget,
+    /// Hide the copy of its config: its home has none any more.
+    HideConfig,
+    /// On the source of a cold move: save that the domU leaves, and shut it down within this time.
+    Halt(Duration),
+    /// On the target of a cold move, or on its source after a failure: start the domU.
+    Boot,
+    /// On the source of a cold move: save that the domU runs on the target.
+    Left,
+}
+
+impl LifecycleRequest {
+    /// The words behind `lifecycle DOMU`.
+    pub fn words(&self) -> String {
+        let seconds = |time: &Duration| time.as_secs().min(LONGEST_TIMEOUT);
+        match self {
+            LifecycleRequest::Mark(mark) => {
+                let json = serde_json::to_string(mark).unwrap_or_default();
+                format!("mark {}", hex(json.as_bytes()))
+            }
+            LifecycleRequest::Stop(time) => format!("stop {}", seconds(time)),
+            LifecycleRequest::Forget => "forget".to_string(),
+            LifecycleRequest::HideConfig => "hide-config".to_string(),
+            LifecycleRequest::Halt(time) => format!("halt {}", seconds(time)),
+            LifecycleRequest::Boot => "boot".to_string(),
+            LifecycleRequest::Left => "left".to_string(),
+        }
+    }
+
+    pub fn from_words(words: &[&str]) -> Option<LifecycleRequest> {
+        let time = |word: &str| {
+            let seconds = word.parse().ok().filter(|n| *n <= LONGEST_TIMEOUT)?;
+            Some(Duration::from_secs(seconds))
+        };
+        Some(match words {
+            ["mark", digits] => {
+                let json = String::from_utf8(bytes(digits)?).ok()?;
+                let mark = serde_json::from_str(&json).ok();
+                LifecycleRequest::Mark(mark.filter(StopMark::is_well_formed)?)
+            }
+            ["stop", seconds] => LifecycleRequest::Stop(time(seconds)?),
+            ["forget"] => LifecycleRequest::Forget,
+            ["hide-config"] => LifecycleRequest::HideConfig,
+            ["halt", seconds] => LifecycleRequest::Halt(time(seconds)?),
+            ["boot"] => LifecycleRequest::Boot,
+            ["left"] => LifecycleRequest::Left,
+            _ => return None,
+        })
+    }
+
+    /// How many seconds the peer may take.
+    pub fn limit(&self) -> u64 {
+        match self {
+            // Each disk is demoted afterwards.
+            LifecycleRequest::Stop(time) | LifecycleRequest::Halt(time) => {
+                time.as_secs().min(LONGEST_TIMEOUT) + 300
+            }
+            // It may wait five minutes for other starts, and `xl create` may take as long.
+            LifecycleRequest::Boot => 900,
+            _ => 90,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::protocol::LONGEST;
+    use crate::core::status_file::Moment;
+
+    fn parsed(words: &str) -> Option<LifecycleRequest> {
+        LifecycleRequest::from_words(&words.split(' ').collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn requests_are_parsed_as_they_were_written() {
+        let longest = "𝄞".repeat(1000);
+        let mark = StopMark::after(None, true, Moment(7), &longest, Some(&longest));
+        for request in [
+            LifecycleRequest::Mark(mark),
+            LifecycleRequest::Stop(DEFAULT_TIMEOUT),
+            LifecycleRequest::Forget,
+            LifecycleRequest::HideConfig,
+            LifecycleRequest::Halt(Duration::ZERO),
+            LifecycleRequest::Boot,
+            LifecycleRequest::Left,
+        ] {
+            assert!(request.words().len() < LONGEST - 600);
+            assert_eq!(parsed(&request.words()), Some(request));
+        }
+    }
+
+    #[test]
+    fn anything_else_is_refused() {
+        let escape = hex(br#"{"off":true,"serial":1,"since":1,"by":"\u001b"}"#);
+        let escape = format!("mark {escape}");
+        for words in [
+            "",
+            "mark",
+            "mark 7b",
+            "mark zz",
+            &escape,
+            "stop",
+            "stop -1",
+            "halt 86401",
+            "boot web",
+            "destroy",
+        ] {
+            assert_eq!(parsed(words), None, "{words}");
+        }
+    }
+}

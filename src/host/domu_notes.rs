@@ -1,0 +1,88 @@
+//! The [`DomuNotes`] of this host: a small file for each domU that has any.
+
+use crate::core::lifecycle::notes::{DomuNotes, StopMark};
+use crate::core::message::Message;
+use crate::core::names::DomuName;
+use crate::core::snapshot::DomuSnapshot;
+use crate::host::brief_lock::brief_lock;
+use crate::host::status_file;
+use crate::msg;
+use crate::system::System;
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+const FOLDER: &str = "/var/lib/xen-migrate/domus";
+
+fn path(domu: &DomuName) -> PathBuf {
+    PathBuf::from(format!("{FOLDER}/{domu}.json"))
+}
+
+pub fn read(system: &dyn System, domu: &DomuName) -> Result<DomuNotes, Message> {
+    let path = path(domu);
+    let unreadable = |why: Message| msg!("{}: {}", path.display(), why);
+    match system.read(&path) {
+        Ok(bytes) => serde_json::from_str(&String::from_utf8_lossy(&bytes))
+            .map_err(|why| unreadable(why.into())),
+        Err(why) if why.kind() == ErrorKind::NotFound => Ok(DomuNotes::default()),
+        Err(why) => Err(unreadable(why.into())),
+    }
+}
+
+/// The marks of all domUs, as far as they can be read.
+pub fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
+    let mut marks = BTreeMap::new();
+    for name in system.list(Path::new(FOLDER)).unwrap_or_default() {
+        if let Some(Ok(domu)) = name.strip_suffix(".json").map(str::parse)
+            && let Some(mark) = read(system, &domu).ok().and_then(|notes| notes.mark)
+        {
+            marks.insert(domu, mark);
+        }
+    }
+    marks
+}
+
+/// Changes the notes under a lock. A file that cannot be read is replaced.
+pub fn update(
+    system: &dyn System,
+    domu: &DomuName,
+    change: impl FnOnce(&mut DomuNotes),
+) -> Result<(), Message> {
+    let _lock = brief_lock(system, "notes", "writing notes", Duration::from_secs(10))?;
+    let before = read(system, domu).ok();
+    let mut notes = before.clone().unwrap_or_default();
+    change(&mut notes);
+    if before.as_ref() == Some(&notes) {
+        return Ok(());
+    }
+    let path = path(domu);
+    let written = if notes == DomuNotes::default() {
+        system.remove(&path)
+    } else {
+        system.replace(&path, serde_json::to_string(&notes)?.as_bytes())
+    };
+    written.map_err(|why| msg!("{}: {}", path.display(), why))
+}
+
+/// Saves a mark, unless a later one is known.
+pub fn save_mark(system: &dyn System, domu: &DomuName, mark: &StopMark) -> Result<(), Message> {
+    update(system, domu, |notes| {
+        if mark.replaces(notes.mark.as_ref()) {
+            notes.mark = Some(mark.clone());
+        }
+    })
+}
+
+/// Takes a domU that is kept off and runs nowhere out of the state file: it is at home then.
+pub fn end_visit(system: &dyn System, here: &DomuSnapshot) -> Result<(), Message> {
+    if here.has_entry_of_stopped_domu() {
+        status_file::update(system, |file| {
+            // A migration may have begun since the snapshot.
+            if file.row(&here.domu) == here.row.as_ref() {
+                file.forget(&here.domu);
+            }
+        })?;
+    }
+    Ok(())
+}

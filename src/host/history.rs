@@ -1,0 +1,110 @@
+//! Writes and reads the history of this host. No decision depends on it, so an error in writing is
+//! only logged.
+
+use crate::core::exit::{CommandResult, Exit};
+use crate::core::history::{self, HistoryRecord, Operation};
+use crate::core::names::{DomuName, HostName};
+use crate::core::status_file::Moment;
+use crate::host::brief_lock::brief_lock;
+use crate::host::context::Context;
+use crate::system::System;
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+pub const PATH: &str = "/var/lib/xen-migrate/history.jsonl";
+
+/// An operation that has begun.
+#[must_use]
+pub struct Recording<'a> {
+    system: &'a dyn System,
+    record: HistoryRecord,
+    began: Duration,
+}
+
+impl<'a> Recording<'a> {
+    pub fn begin(context: Context<'a>, operation: Operation, domu: &DomuName) -> Recording<'a> {
+        let record = HistoryRecord {
+            time: Moment::from(context.system.now()),
+            domu: domu.clone(),
+            action: operation.word().to_string(),
+            from: None,
+            to: None,
+            who: who(context).unwrap_or_else(|| "system".to_string()),
+            seconds: 0,
+            outcome: String::new(),
+            exit: 0,
+            reason: context.reason.map(String::from),
+        };
+        Recording {
+            system: context.system,
+            record,
+            began: context.system.clock(),
+        }
+    }
+
+    /// The host on which the domU ran before.
+    pub fn source(mut self, host: &HostName) -> Self {
+        self.record.from = Some(host.clone());
+        self
+    }
+
+    /// The host on which it is to run.
+    pub fn target(mut self, host: &HostName) -> Self {
+        self.record.to = Some(host.clone());
+        self
+    }
+
+    /// For a start by the service `xen-drbd-auto`.
+    pub fn at_boot(mut self, context: Context<'_>) -> Self {
+        self.record.who = who(context).unwrap_or_else(|| "boot".to_string());
+        self
+    }
+
+    pub fn end(mut self, exit: Exit) {
+        let system = self.system;
+        self.record.seconds = system.clock().saturating_sub(self.began).as_secs();
+        self.record.outcome = history::outcome(exit).to_string();
+        self.record.exit = exit.code();
+        system.log(&self.record.to_string());
+        if let Err(why) = append(system, &self.record) {
+            system.log(&format!("{PATH}: could not be written: {why}"));
+        }
+    }
+
+    /// Ends it with the result of a command, and returns that.
+    pub fn end_with(self, result: CommandResult) -> CommandResult {
+        self.end(match &result {
+            Ok(exit) => *exit,
+            Err(failure) => failure.exit,
+        });
+        result
+    }
+}
+
+/// The peer, the cluster or the user that has asked for the command.
+pub fn who(context: Context<'_>) -> Option<String> {
+    if let Some(peer) = context.asked_by {
+        Some(peer.to_string())
+    } else if !context.environment.ocf.is_empty() {
+        Some("Pacemaker".to_string())
+    } else {
+        context.environment.user.clone()
+    }
+}
+
+pub fn read(system: &dyn System) -> io::Result<String> {
+    match system.read(Path::new(PATH)) {
+        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
+        Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(String::new()),
+        Err(why) => Err(why),
+    }
+}
+
+fn append(system: &dyn System, record: &HistoryRecord) -> io::Result<()> {
+    let limit = Duration::from_secs(5);
+    let _lock =
+        brief_lock(system, "history", "writing the history", limit).map_err(io::Error::other)?;
+    let text = history::appended(&read(system)?, record);
+    system.replace(Path::new(PATH), text.as_bytes())
+}

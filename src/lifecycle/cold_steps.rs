@@ -1,0 +1,172 @@
+//! The steps of a cold move on this host. The caller holds the domU's lock. The state files have the
+//! move like a live migration, so `recover` ends it if it is interrupted.
+
+use crate::autostart::claim::Claim;
+use crate::autostart::{service, single};
+use crate::core::action::Action;
+use crate::core::autostart::claim::{Proof, proof};
+use crate::core::autostart::history::LookResult;
+use crate::core::message::Message;
+use crate::core::migration::Migration;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::snapshot::{DomuSnapshot, resources_of};
+use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::host::actions::{self, Cause};
+use crate::host::autostart_files::{self, PlannedStart};
+use crate::host::context::Context;
+use crate::host::inspect::{self, HostState};
+use crate::host::{domu_lock, hostname, shutdown_list, status_file};
+use crate::lifecycle::shutdown::{OnSignal, shut_down};
+use crate::msg;
+use std::time::Duration;
+
+pub(super) fn way_to(context: Context<'_>, source: &DomuSnapshot, to: &HostName) -> Migration {
+    let mut migration = Migration::to(to, Moment::from(context.system.now()));
+    if let Some(row) = source.row.as_ref().filter(|_| source.is_visited()) {
+        migration.home = Some(row.home_seen_from(&source.host).clone());
+        migration.from = Some(row.host.clone());
+    }
+    migration
+}
+
+/// The move to a host that has asked for the domU. That is its home, unless the state file knows
+/// another one.
+pub(super) fn way_home(context: Context<'_>, source: &DomuSnapshot, to: &HostName) -> Migration {
+    let mut migration = way_to(context, source, to);
+    migration.home.get_or_insert_with(|| to.clone());
+    migration
+}
+
+/// On the source: saves that the domU leaves, and shuts it down.
+pub(super) fn halt(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    migration: &Migration,
+    timeout: Duration,
+) -> Result<(), Message> {
+    let domu = &here.domu;
+    if here.running().is_none() {
+        return Err(msg!("{} is not running on {}", domu, here.host));
+    }
+    shutdown_list::went_for_another_reason(context, domu);
+    write_row(context, domu, Some(migration.row_when_leaving(domu)))?;
+    shut_down(context, here, timeout, OnSignal::KeepWaiting)
+}
+
+/// Starts the domU unless it is running here, and saves that it has arrived or stayed.
+pub(super) fn boot(context: Context<'_>, domu: &DomuName) -> Result<(), Message> {
+    let system = context.system;
+    // By this lock `recover` on the other host knows that it has to wait.
+    let _receiving = system.lock(&domu_lock::receive_lock_name(domu), "xen-migrate --cold")?;
+    let host_state = inspect::host_state(system, context.toolstack)?;
+    let row = host_state.status_file.row(domu).cloned();
+    let row = row.ok_or_else(|| msg!("{} is not in the state file here", domu))?;
+    if !host_state.has_domain(domu) {
+        start(context, host_state, &row)?;
+    }
+    if row.state == MigrationState::Leaving {
+        let migration = Migration::of_row(&row, Moment::from(system.now()));
+        write_row(context, domu, migration.row_when_stayed(domu))
+    } else {
+        act(context, domu, &row.host, &Action::Arrived)
+    }
+}
+
+/// On the source: saves that the domU runs on the target.
+pub(super) fn left(context: Context<'_>, domu: &DomuName) -> Result<(), Message> {
+    let system = context.system;
+    let file = status_file::read(system, &hostname::host(system)?)?;
+    let Some(row) = file.row(domu) else {
+        return Ok(());
+    };
+    let migration = Migration::of_row(row, Moment::from(system.now()));
+    write_row(context, domu, migration.row_when_arrived(domu))
+}
+
+pub(super) fn act(
+    context: Context<'_>,
+    domu: &DomuName,
+    peer: &HostName,
+    action: &Action,
+) -> Result<(), Message> {
+    let cause = Cause {
+        domu: domu.clone(),
+        peer: peer.clone(),
+        toolstack: context.toolstack,
+        drbd: None,
+        replicas: vec![],
+    };
+    actions::act(context.system, &cause, action)
+}
+
+pub(super) fn write_row(
+    context: Context<'_>,
+    domu: &DomuName,
+    row: Option<StatusRow>,
+) -> Result<(), Message> {
+    Ok(status_file::update(context.system, |file| match row {
+        Some(row) => file.put(row),
+        None => file.forget(domu),
+    })?)
+}
+
+/// As at boot, DRBD has to confirm that no other host uses the disks. So it is safe to try this on
+/// the source without knowing what became of the start on the target.
+fn start(context: Context<'_>, host_state: HostState, row: &StatusRow) -> Result<(), Message> {
+    let (system, domu) = (context.system, &row.domu);
+    let planned =
+        single::find_config(context, &host_state, domu).map_err(|failure| failure.text)?;
+    let proofs = proofs(&host_state, &planned)?;
+    let _round =
+        service::lock_round(context, "xen-migrate --cold").map_err(|failure| failure.text)?;
+    // The start changes options of DRBD for a moment, which `recover` has to know after a crash.
+    let open = proofs.iter().map(|(name, _)| name.clone()).collect();
+    write_row(
+        context,
+        domu,
+        Some(StatusRow {
+            open,
+            ..row.clone()
+        }),
+    )?;
+    let mut history = autostart_files::history_to_continue(system, context.console);
+    history.version = 1;
+    let mut claim = Claim::new(system, host_state, &planned, proofs).even_if_cancelled();
+    if row.state == MigrationState::Leaving {
+        claim = claim.even_if_diskless();
+    }
+    let result = match claim.promote(&mut history) {
+        Ok(claim) => claim.finish(&mut history),
+        Err(ended) => ended,
+    };
+    if let Err(why) = autostart_files::save(system, &history) {
+        system.log(&why.english());
+    }
+    match result {
+        LookResult::Started(_) => Ok(()),
+        other => Err(other.evidence().clone()),
+    }
+}
+
+fn proofs(
+    host_state: &HostState,
+    planned: &PlannedStart,
+) -> Result<Vec<(ResourceName, Proof)>, Message> {
+    let drbd = &host_state.drbd;
+    let mut proofs = Vec::new();
+    for name in resources_of(&planned.disks) {
+        let seen = drbd.shown(name).zip(drbd.file(name));
+        let (replica, file) = seen.ok_or_else(|| msg!("DRBD {} is down", name))?;
+        if proof(replica, file) != Some(Proof::EveryPeer) {
+            return Err(msg!(
+                "another host may be using its disk: {}",
+                replica.in_words()
+            ));
+        }
+        proofs.push((name.clone(), Proof::EveryPeer));
+    }
+    if proofs.is_empty() {
+        return Err(msg!("no disk is on DRBD"));
+    }
+    Ok(proofs)
+}

@@ -1,0 +1,132 @@
+//! `xen-migrate check DOMU --replace-config`: replaces the operator's config on this host by the one
+//! that the domU's home has sent. Nothing else ever writes such a file.
+
+use crate::core::domu_config::settings::differences_in_words;
+use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::history::Operation;
+use crate::core::message::Message;
+use crate::core::names::DomuName;
+use crate::core::status_file::Moment;
+use crate::host::context::Context;
+use crate::host::history::Recording;
+use crate::host::{autostart_files, config_copies};
+use crate::lifecycle::LockedDomu;
+use crate::system::System;
+use crate::{fleet, msg};
+use std::path::Path;
+
+/// Not beside the config: `xendomains` starts every file of its directory.
+const BACKUPS: &str = "/var/lib/xen-migrate/replaced";
+
+pub fn run(context: Context<'_>, names: &[String]) -> CommandResult {
+    let domus: Result<Vec<DomuName>, _> = names.iter().map(|name| name.parse()).collect();
+    let domus = domus.map_err(|_| {
+        Failure::new(
+            Exit::Usage,
+            msg!("--replace-config needs the names of domUs"),
+        )
+    })?;
+    for domu in &domus {
+        replace_config(context, domu)?;
+    }
+    Ok(Exit::Done)
+}
+
+fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
+    let system = context.system;
+    let locked = LockedDomu::take(context, domu, "check --replace-config")?;
+    let (host_state, here) = (&locked.host_state, &locked.here);
+    if !host_state.knows(system, domu) {
+        return Err(fleet::not_found(context, host_state, domu));
+    }
+    let refused = |why: Message| Failure::new(Exit::Refused, msg!("No changes made: {}", why));
+    let received = here.notes.as_ref().and_then(|notes| notes.config.as_ref());
+    let ours = here.config.as_ref().filter(|config| !config.is_copy());
+    let offer = config_copies::received_path(system, domu);
+    let (Some(received), Some(ours), Some(offer)) = (received, ours, offer) else {
+        context.out(msg!(
+            "No new config of {} is waiting on {}.",
+            domu,
+            here.host
+        ));
+        context.warn(msg!(
+            "To send one, run on its home: xen-migrate check {} --sync",
+            domu
+        ));
+        return Ok(Exit::Done);
+    };
+    // Any peer can send a config.
+    if !here
+        .hosts_with_all_disks()
+        .iter()
+        .any(|host| host.same_host(&received.from))
+        && ours.trouble.is_none()
+    {
+        return Err(refused(msg!("{} is not a peer of {}", received.from, domu)));
+    }
+    let paths = host_state.config_files(system, domu);
+    let new = autostart_files::planned(system, host_state, &offer);
+    let new = new.map_err(|why| refused(why.into()))?;
+    if new.domu != *domu {
+        return Err(refused(msg!("{} is the config of {}", offer, new.domu)));
+    }
+
+    let recording = Recording::begin(context, Operation::ReplaceConfig, domu)
+        .source(&received.from)
+        .target(&here.host);
+    let date = context.console.time(received.since);
+    context.out(msg!(
+        "Using the config that {} sent at {}.",
+        received.from,
+        date
+    ));
+    if let Some(old) = ours
+        .settings
+        .as_ref()
+        .filter(|old| **old != new.config.settings)
+    {
+        let new = (&received.from, &new.config.settings);
+        context.out(msg!("  {}", differences_in_words(new, (&here.host, old))));
+    }
+    let replaced = replace_all(context, &paths, &new.bytes)
+        .and_then(|()| config_copies::remove_all(system, domu));
+    recording.end_with(replaced.map(|()| Exit::Done).map_err(failed))
+}
+
+/// Some of the files may be symbolic links to another one. They are not written, and have the new
+/// text at the end all the same.
+fn replace_all(context: Context<'_>, paths: &[String], text: &[u8]) -> Result<(), Message> {
+    let system = context.system;
+    let mut errors = Vec::new();
+    for path in paths {
+        match replace(system, path, text) {
+            Ok(Some(backup)) => context.out(msg!("Replaced {}, the old one is {}", path, backup)),
+            Ok(None) => {}
+            Err(why) => errors.push((path, why)),
+        }
+    }
+    errors.retain(|(path, _)| !system.read(Path::new(path)).is_ok_and(|now| now == text));
+    match errors.first() {
+        Some((path, why)) => Err(msg!("{}: {}", path, why)),
+        None => Ok(()),
+    }
+}
+
+/// Returns the path of the backup; `None` if the file has this text already.
+fn replace(system: &dyn System, path: &str, text: &[u8]) -> Result<Option<String>, Message> {
+    let old = system.read(Path::new(path))?;
+    if old == text {
+        return Ok(None);
+    }
+    let name = path.trim_start_matches("/etc/xen/").replace('/', "_");
+    let backup = format!("{BACKUPS}/{name}.{}", Moment::from(system.now()));
+    system.replace(Path::new(&backup), &old)?;
+    if let Err(why) = system.replace(Path::new(path), text) {
+        // After any other error the file may have been replaced.
+        if why.kind() == std::io::ErrorKind::InvalidInput {
+            let _ = system.remove(Path::new(&backup));
+        }
+        return Err(why.into());
+    }
+    Ok(Some(backup))
+}

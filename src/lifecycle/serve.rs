@@ -1,0 +1,109 @@
+//! Answers a [`LifecycleRequest`] of a peer, for `migrate2`.
+
+use crate::core::exit::{Exit, Failure};
+use crate::core::history::Operation;
+use crate::core::lifecycle::notes::StopMark;
+use crate::core::lifecycle::permission::permit;
+use crate::core::lifecycle::request::LifecycleRequest;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName};
+use crate::core::snapshot::DomuSnapshot;
+use crate::host::context::Context;
+use crate::host::history::Recording;
+use crate::host::{config_copies, domu_notes};
+use crate::lifecycle::shutdown::{OnSignal, shut_down};
+use crate::lifecycle::{LockedDomu, cold_steps, forget, look};
+use crate::peer::Answer;
+
+/// An error is a refusal: nothing was changed.
+pub fn answer(
+    context: Context<'_>,
+    peer: &HostName,
+    domu: &DomuName,
+    request: &LifecycleRequest,
+) -> Result<Answer, Message> {
+    let text = |failure: Failure| failure.text;
+    let done = if let LifecycleRequest::Mark(mark) = request {
+        // Without the lock: a daemon that is about to start the domU holds it, and must see the mark.
+        let here = look(context, domu).map_err(text)?;
+        if could_start(&here) {
+            permit(request, &here, peer)?;
+            save_mark(context, here, mark)
+        } else {
+            Ok(())
+        }
+    } else {
+        let locked = LockedDomu::take(context, domu, "migrate2").map_err(text)?;
+        permit(request, &locked.here, peer)?;
+        act(context, &locked, peer, request)
+    };
+    Ok(Answer::Done {
+        done: vec![],
+        failed: done.err().map(|why| why.english()),
+    })
+}
+
+/// Of any other domU there is nothing to keep off, and no file is created for it.
+fn could_start(here: &DomuSnapshot) -> bool {
+    here.config.is_some() || here.row.is_some() || here.mark().is_some() || !here.copies.is_empty()
+}
+
+fn save_mark(context: Context<'_>, mut here: DomuSnapshot, mark: &StopMark) -> Result<(), Message> {
+    let system = context.system;
+    domu_notes::save_mark(system, &here.domu, mark)?;
+    here.notes = Some(domu_notes::read(system, &here.domu)?);
+    domu_notes::end_visit(system, &here)
+}
+
+fn act(
+    context: Context<'_>,
+    locked: &LockedDomu,
+    peer: &HostName,
+    request: &LifecycleRequest,
+) -> Result<(), Message> {
+    let (system, here) = (context.system, &locked.here);
+    let recording = |operation| Recording::begin(context, operation, &here.domu);
+    let recorded = |recording: Recording<'_>, done: Result<(), Message>| {
+        recording.end(if done.is_ok() {
+            Exit::Done
+        } else {
+            Exit::Failed
+        });
+        done
+    };
+    match request {
+        LifecycleRequest::Mark(mark) => save_mark(context, here.clone(), mark),
+        LifecycleRequest::Stop(timeout) => {
+            let recording = recording(Operation::Stop).source(&here.host);
+            recorded(
+                recording,
+                shut_down(context, here, *timeout, OnSignal::GiveUp),
+            )
+        }
+        LifecycleRequest::Forget => recorded(
+            recording(Operation::Forget),
+            forget::forget_here(system, here),
+        ),
+        LifecycleRequest::HideConfig => config_copies::hide(system, &here.domu),
+        LifecycleRequest::Halt(timeout) => {
+            let migration = cold_steps::way_home(context, here, peer);
+            cold_steps::halt(context, here, &migration, *timeout)
+        }
+        LifecycleRequest::Boot => {
+            let recording = if here.row.as_ref().is_some_and(|row| row.state.comes()) {
+                recording(Operation::Receive).source(peer)
+            } else {
+                recording(Operation::Start)
+            };
+            let recording = recording.target(&here.host);
+            recorded(recording, cold_steps::boot(context, &here.domu))
+        }
+        LifecycleRequest::Left => {
+            let recording = recording(Operation::MigrateCold).source(&here.host);
+            recorded(
+                recording.target(peer),
+                cold_steps::left(context, &here.domu),
+            )
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Shuts a domU down cleanly on this host, and leaves its disks Secondary.
+
+use crate::core::drbd::Role;
+use crate::core::message::Message;
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::xen::ShutdownReason;
+use crate::host::actions;
+use crate::host::context::Context;
+use crate::{msg, xen};
+use std::time::Duration;
+
+/// A domain that was powered off and is still there after this time is kept by its config
+/// (`on_poweroff = "preserve"`), or has lost its monitor.
+const LINGERING: Duration = Duration::from_secs(10);
+
+/// What SIGINT or SIGTERM does while the guest shuts down, which cannot be called off.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum OnSignal {
+    GiveUp,
+    /// The domU is to be started again, so its end must be seen.
+    KeepWaiting,
+}
+
+/// The caller holds the domU's lock. A guest that does not shut down is left running.
+pub(super) fn shut_down(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    timeout: Duration,
+    on_signal: OnSignal,
+) -> Result<(), Message> {
+    let (system, domu, toolstack) = (context.system, &here.domu, here.toolstack);
+    let until = system.clock() + timeout;
+    let mut asked_id = None;
+    let mut powered_off_at = None;
+    loop {
+        // Asked first: when a reboot is over, its domain is in the list.
+        let is_rebooting = xen::is_restarting(system, domu.as_str());
+        let domains = xen::domains(system, toolstack)?;
+        match domains.iter().find(|domain| domain.name == domu.as_str()) {
+            None if !is_rebooting => break,
+            // A guest that has rebooted has a new id, and has not heard the request.
+            Some(domain) if domain.state.executes() && asked_id != Some(domain.id) => {
+                xen::shut_down(system, toolstack, domain.id, &domain.name)?;
+                asked_id = Some(domain.id);
+                continue;
+            }
+            Some(domain) if domain.state.shutdown == Some(ShutdownReason::Poweroff) => {
+                if system.clock() > *powered_off_at.get_or_insert(system.clock()) + LINGERING {
+                    actions::destroy(system, toolstack, domain.id, &domain.name)?;
+                    continue;
+                }
+            }
+            _ if system.clock() >= until => {
+                return Err(msg!("it has not shut down within {} s", timeout.as_secs()));
+            }
+            _ => {}
+        }
+        if on_signal == OnSignal::GiveUp && context.stopping() {
+            return Err(msg!("cancelled"));
+        }
+        system.sleep_uninterrupted(Duration::from_secs(1));
+    }
+
+    if asked_id.is_none() && here.copies.is_empty() {
+        return Ok(());
+    }
+    for seen in &here.replicas {
+        let name = &seen.replica.resource;
+        let is_shared = here.shared.iter().any(|(shared, _)| shared == name);
+        if seen.replica.role == Role::Primary && !is_shared {
+            actions::demote(system, name)?;
+        }
+    }
+    Ok(())
+}
