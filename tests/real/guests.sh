@@ -98,7 +98,7 @@ logins_end() { # a|b
 	on "$1" 'cd /sys/fs/cgroup/user.slice/user-0.slice && [ -d "session-$XDG_SESSION_ID.scope" ] &&
 		ls -d session-*.scope | grep -vx "session-$XDG_SESSION_ID.scope" | xargs -t systemctl stop'
 	gives 0
-	watch_beats "$1"
+	unwatched=yes
 }
 
 # Until its next boot, it evacuates its domUs at a shutdown, with the package's files.

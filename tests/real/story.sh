@@ -470,8 +470,8 @@ judge_one() {
 	born_from || exit 1
 	missing=$(comm -13 <(sort <<<"$all") <(seq $((from + 1)) "$last" | sort) | sort -n | tr '\n' ' ')
 	[ -z "$missing" ] || fail "these numbers were never said: $missing"
-	# The Dom0s watch one of them (guest/watch).
-	if [ "$lives" = 1 ] && [ "$domu" = web ]; then
+	# The Dom0s watch one of them (guest/watch), unless the story has ended that.
+	if [ "$lives" = 1 ] && [ "$domu" = web ] && [ -z "${unwatched:-}" ]; then
 		pause
 		both_primary
 	fi
