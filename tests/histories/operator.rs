@@ -158,12 +158,26 @@ fn type_advice(
         }
         typed.push(line);
         let ran = game.run(&advice.host, &command)?;
+        carry_key(game, &ran)?;
         game.play("wait 5s")?;
         if depth > 0 {
             follow(game, &ran, typed, depth - 1)?;
         }
     }
     Ok(())
+}
+
+/// Adds the line that `setup` prints to `authorized_keys` on the peer.
+fn carry_key(game: &mut Game<'_>, ran: &Ran) -> Verdict {
+    const KEYS: &str = "/root/.ssh/authorized_keys";
+    let peer = ran.command.strip_prefix("xen-migrate setup ");
+    let line = ran.out.lines().find(|line| line.starts_with("from="));
+    let Some((peer, line)) = peer.filter(|peer| HOSTS.contains(peer)).zip(line) else {
+        return Ok(());
+    };
+    let before = game.lab.file(peer, KEYS).unwrap_or_default();
+    let text = format!("{before}{line}\n").replace('\n', "\\n");
+    game.play(format!("write {peer} {KEYS}: {text}"))
 }
 
 /// The problems that have advice.
