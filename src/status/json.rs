@@ -49,6 +49,25 @@ struct LocalDomuJson<'a> {
     record: Option<MigrationState>,
     notes: Vec<Note>,
     standby: Option<Message>,
+    shown: ShownJson<'a>,
+}
+
+/// The line of the table. The older keys cannot tell a stopped domU from one that runs on a peer.
+#[derive(Serialize)]
+struct ShownJson<'a> {
+    state: &'static str,
+    hosts: Vec<&'a HostName>,
+    home: Option<&'a HostName>,
+    drbd: &'static str,
+}
+
+fn shown<'a>(domu: &'a Domu<'a>) -> ShownJson<'a> {
+    ShownJson {
+        state: domu.state().label(),
+        hosts: domu.shown_hosts(),
+        home: domu.home(),
+        drbd: domu.drbd_health().label(),
+    }
 }
 
 #[derive(Serialize)]
@@ -99,7 +118,9 @@ fn local_domu<'a>(
     let (state, host) = match (&domu.location, here.row) {
         (Location::On(host, domain), _) => (domain.state.in_words().to_string(), Some(*host)),
         (_, Some(row)) if row.state.in_flight() => (row.state.to_string(), None),
-        _ if domu.state() == DomuState::Away => ("away".to_string(), domu.location.host()),
+        _ if here.sent_to().is_some() && domu.state() == DomuState::Away => {
+            ("away".to_string(), domu.location.host())
+        }
         _ if !here.copies.is_empty() => ("left over".to_string(), None),
         _ if status.knows(domu) => ("absent".to_string(), None),
         _ => ("unknown".to_string(), None),
@@ -117,6 +138,7 @@ fn local_domu<'a>(
         since: here.row.map(|row| row.since.to_string()),
         record: here.row.map(|row| row.state),
         notes,
+        shown: shown(domu),
         standby: domu.standby_for().map(|host| msg!("running on {}", host)),
     }
 }
@@ -208,6 +230,7 @@ struct FleetDomuJson<'a> {
     home: Option<&'a HostName>,
     since: Option<String>,
     notes: Vec<Note>,
+    shown: ShownJson<'a>,
 }
 
 #[derive(Serialize)]
@@ -308,6 +331,7 @@ fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
         state,
         copies,
         resources: resources.collect(),
+        shown: shown(domu),
         home: domu.home(),
         since: domu.row().map(|row| row.since.to_string()),
         notes: on_missing_host(domu)

@@ -1,6 +1,6 @@
 //! The column DRBD of `status`, and the label `drbd` of the metrics.
 
-use super::location::Domu;
+use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::drbd::{Disk, Replica, Replication, Role};
 use crate::core::table_cell::{Color, TableCell};
@@ -29,7 +29,10 @@ pub enum DrbdHealth {
 impl<'a> Domu<'a> {
     /// Each disk once: as the host sees it that has the domU, else as the first that has it up.
     pub fn shown_disks(&self) -> Vec<(&DomuOnHost<'a>, &DiskOnHost<'a>)> {
-        let its_host = self.location.host().and_then(|host| self.on(host));
+        let its_host = match &self.location {
+            Location::LeftOver(host) => self.on(host),
+            location => location.host().and_then(|host| self.on(host)),
+        };
         let mut shown: Vec<(&DomuOnHost<'a>, &DiskOnHost<'a>)> = Vec::new();
         for on in its_host.into_iter().chain(&self.hosts) {
             for disk in &on.disks {

@@ -126,7 +126,10 @@ pub fn peer(facts: &HostFacts<'_>, one: &HostAnswer, found: &mut Vec<Finding>) {
     clock(facts, inventory, found);
     differences(facts, inventory, health, found);
     one_host(facts, inventory, health, found);
-    if found[before..].iter().all(|f| f.level == Level::Ok) {
+    // Another release is one warning, and no reason to doubt the peer.
+    let harmless = usize::from(inventory.version != facts.here.version);
+    let doubts = found[before..].iter().filter(|f| f.level != Level::Ok);
+    if doubts.count() == harmless {
         found.push(Finding::ok(host, "peer", versions(inventory)));
     }
 }

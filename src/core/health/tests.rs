@@ -349,6 +349,7 @@ fn an_entry_without_a_domu_is_a_typing_error() {
         end.copies.clear();
         end.config = None;
         end.row = None;
+        end.replicas.clear();
     }
     let found = fixture.findings();
     let said = found.iter().find(|f| f.level == Level::Fault).unwrap();
