@@ -26,8 +26,7 @@ use crate::peer::ssh;
 use crate::status::json;
 use crate::system::To;
 use serde::Serialize;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// The length of all names in one request. A request has at most 4096 characters, and other words
@@ -302,6 +301,7 @@ struct Group<'a> {
 
 fn tell(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, verbose: bool) {
     let mut groups: Vec<Group<'_>> = Vec::new();
+    let mut positions = BTreeMap::new();
     // Nothing is wrong with a domU whose home is another host, and still it is not ready.
     let is_well = |finding: &Finding| finding.level == Level::Ok && !finding.ready;
     let tells_why = found.iter().all(is_well);
@@ -309,10 +309,10 @@ fn tell(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, ve
         verbose || finding.level != Level::Ok || tells_why && finding.check == "domu"
     };
     for finding in found.iter().filter(is_shown) {
-        let is_same =
-            |g: &&mut Group<'_>| (g.first.level, &g.first.what) == (finding.level, &finding.what);
+        let key = (finding.level, finding.what.english());
+        let position = *positions.entry(key).or_insert(groups.len());
         let advice = finding.advice.as_ref().map(|advice| advice.read_on(us));
-        match groups.iter_mut().find(is_same) {
+        match groups.get_mut(position) {
             Some(group) => {
                 group.about.push(&finding.about);
                 group
