@@ -5,6 +5,7 @@ use crate::cli::block_drbd::BlockDrbdCli;
 use crate::cli::common::Everywhere;
 use crate::cli::drbd_handler::DrbdHandlerCli;
 use crate::cli::resource_agent::ResourceAgentCli;
+use crate::cli::send_stream::{self, SendStreamCli};
 use crate::cli::xen_drbd_auto::{XenDrbdAutoCli, XenDrbdAutoVerb};
 use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
 use crate::core::file_error::printable;
@@ -22,6 +23,7 @@ pub(super) enum Applet {
     ResourceAgent(ResourceAgentCli),
     DrbdHandler(DrbdHandlerCli),
     BlockDrbd(BlockDrbdCli),
+    SendStream(SendStreamCli),
 }
 
 /// The text of `--help` or `--version`, or an error in the command line, and the exit code.
@@ -32,6 +34,11 @@ impl Applet {
     pub(super) fn read(argv: &[String], language: &Language) -> Result<Applet, HelpOrError> {
         let name = argv.first().map(|a| applet_name(a)).unwrap_or_default();
         let args = argv.get(1..).unwrap_or_default();
+        if let [verb, args @ ..] = args
+            && verb == send_stream::VERB
+        {
+            return parse(verb, args, language).map(Applet::SendStream);
+        }
         match name.as_str() {
             "xen-migrate" => parse(&name, args, language).map(Applet::XenMigrate),
             // This is the verb of xen-migrate, whose options may follow.
@@ -74,6 +81,7 @@ impl Applet {
             Applet::ResourceAgent(cli) => &cli.everywhere,
             Applet::DrbdHandler(cli) => &cli.everywhere,
             Applet::BlockDrbd(cli) => &cli.everywhere,
+            Applet::SendStream(cli) => &cli.everywhere,
         }
     }
 
@@ -87,7 +95,7 @@ impl Applet {
     pub(super) fn speaks_to_a_person(&self) -> bool {
         match self {
             Applet::XenMigrate(_) => !self.is_forced_command(),
-            Applet::ResourceAgent(_) | Applet::DrbdHandler(_) => false,
+            Applet::ResourceAgent(_) | Applet::DrbdHandler(_) | Applet::SendStream(_) => false,
             Applet::BlockDrbd(_) => true,
             Applet::XenDrbdAuto(cli) => !matches!(
                 cli.verb,

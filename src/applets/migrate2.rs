@@ -18,6 +18,7 @@ use crate::core::migration::{arrival, authorize::permit};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::{self, BadRequest, REFUSAL, RequestKind};
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::wire::options::WireOptions;
 use crate::fleet;
 use crate::host::actions::{self, Cause};
 use crate::host::context::Context;
@@ -424,7 +425,9 @@ fn send(
             peer
         ));
     }
-    let options = migrate_options::check_from_peer(host_state.toolstack, words)?;
+    let (wire, words) = WireOptions::among(words);
+    let context = Context { wire, ..context };
+    let options = migrate_options::check_from_peer(host_state.toolstack, &words)?;
     let ended = migration::send(
         context,
         host_state.known_with_drbd(),

@@ -10,12 +10,14 @@ pub mod lsb_header;
 pub mod maintenance;
 pub mod migrate2;
 pub mod ping;
+mod send_stream;
 pub mod setup;
 pub mod xen_drbd_auto;
 pub mod xen_migrate;
 
 use crate::applets::arguments::{Applet, HelpOrError, applet_name};
 use crate::core::exit::Failure;
+use crate::core::wire::options::WireOptions;
 use crate::host::context::{Context, Environment};
 use crate::hotplug;
 use crate::messages::Language;
@@ -163,11 +165,13 @@ fn start(
         asked_by: None,
         events: None,
         until: None,
+        wire: WireOptions::default(),
         reason: None,
     };
     let (name, ended) = match &applet {
         Applet::XenMigrate(cli) => ("xen-migrate", xen_migrate::run(context, &cli.verb)),
         Applet::XenDrbdAuto(cli) => ("xen-drbd-auto", xen_drbd_auto::run(context, &cli.verb)),
+        Applet::SendStream(cli) => ("xen-drbd", Ok(send_stream::run(context, cli))),
         Applet::BlockDrbd(cli) => ("block-drbd", hotplug::run(context, &cli.verb)),
         Applet::ResourceAgent(cli) => ("domu", Ok(pacemaker::run(context, &cli.action))),
         Applet::DrbdHandler(cli) => ("xen-drbd", Ok(pacemaker::handler::run(context, cli.event))),

@@ -165,6 +165,7 @@ mod tests {
             partial: false,
             jobs: None,
             deadline: None,
+            wire: Default::default(),
             json: true,
             french: false,
             verbosity: Default::default(),

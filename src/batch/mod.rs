@@ -133,8 +133,8 @@ fn refuse_while_closed(context: Context<'_>) -> Result<(), Failure> {
     Err(Failure::new(Exit::Refused, msg!("No changes made: {}", why)).advise(advice))
 }
 
-/// Runs `body` with the options that `migrate` and `reverse` share: `--deadline`, `--json` and how
-/// much is printed.
+/// Runs `body` with the options that `migrate` and `reverse` share: `--deadline`, `--bwlimit`,
+/// `--compress`, `--json` and how much is printed.
 fn with_options(
     context: Context<'_>,
     which: &DomuSelection,
@@ -142,6 +142,7 @@ fn with_options(
 ) -> CommandResult {
     let context = Context {
         until: which.deadline.map(|time| context.system.clock() + time),
+        wire: which.wire.into(),
         ..context
     };
     if which.json {

@@ -8,10 +8,12 @@ use crate::core::batch::{Move, Plan};
 use crate::core::event::Event;
 use crate::core::exit::Exit;
 use crate::core::migration::precheck::Check;
+use crate::core::wire::options::WireOptions;
 use crate::host::context::Context;
 use crate::host::domu_lock;
 use crate::msg;
 use crate::system::{LockSignal, WorkerEvent};
+use std::collections::BTreeSet;
 
 impl Run<'_> {
     /// Runs the plan until all of it is done or the time of `--deadline` is over. A migration that
@@ -25,6 +27,7 @@ impl Run<'_> {
                 .insert((planned.domu.clone(), planned.to.clone()));
         }
         let mut queues = plan.queues(request.selection().jobs);
+        let wire = self.wire_options(plan);
         // The indices in `plan.moves`, in the order of the workers.
         let mut begun: Vec<usize> = Vec::new();
         let mut on_event = |event: WorkerEvent<'_>| match event {
@@ -37,7 +40,9 @@ impl Run<'_> {
                 let planned = &plan.moves[next];
                 progress.begin(planned);
                 begun.push(next);
-                Some(self.command_line(planned))
+                let mut words = self.command_line(planned);
+                words.extend(wire.arguments());
+                Some(words)
             }
             WorkerEvent::Line { who, to, line } => {
                 let planned = &plan.moves[begun[who]];
@@ -91,6 +96,19 @@ impl Run<'_> {
         }
         progress.expect_more(plan.moves.len());
         self.run_plan(plan, progress);
+    }
+
+    /// The migrations from one host share the limit by themselves. Each of several hosts that send
+    /// at the same time gets a part of it.
+    fn wire_options(&self, plan: &Plan) -> WireOptions {
+        let sources: BTreeSet<_> = plan.moves.iter().map(|planned| &planned.from).collect();
+        let jobs = self.request.selection().jobs.unwrap_or(u16::MAX);
+        let at_once = sources.len().min(jobs.into());
+        let wire = self.context.wire;
+        WireOptions {
+            bwlimit: wire.bwlimit.map(|rate| rate.shared_by(at_once)),
+            ..wire
+        }
     }
 
     /// The command of a worker: the same that a person could type for this domU.

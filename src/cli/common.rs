@@ -2,9 +2,11 @@
 
 use crate::core::exit::{Exit, Failure};
 use crate::core::names::{BadName, DomuName, HostName};
+use crate::core::wire::options::{Compression, Rate, WireOptions};
 use crate::core::xen::Toolstack;
 use crate::msg;
 use clap::Args;
+use std::str::FromStr;
 use std::time::Duration;
 
 /// A heading in `--help`, after the options of the verb. clap adds a colon.
@@ -94,4 +96,25 @@ pub struct Verbosity {
     /// Print errors only
     #[arg(short, long)]
     pub quiet: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default, Args)]
+pub struct WireFlags {
+    /// Limit all migrations together to RATE, as 50M (MiB/s) or 400Mbit; 0: no limit
+    #[arg(long, value_name = "RATE", value_parser = expected::<Rate>)]
+    pub bwlimit: Option<Rate>,
+    /// Compress memory: auto (while that is faster), always or never
+    #[arg(long, value_name = "WHEN", value_parser = expected::<Compression>)]
+    pub compress: Option<Compression>,
+}
+
+impl From<WireFlags> for WireOptions {
+    fn from(WireFlags { bwlimit, compress }: WireFlags) -> WireOptions {
+        WireOptions { compress, bwlimit }
+    }
+}
+
+/// For clap, where the error of a type says what is expected.
+fn expected<T: FromStr<Err = &'static str>>(word: &str) -> Result<T, String> {
+    word.parse().map_err(|what| format!("expected {what}"))
 }

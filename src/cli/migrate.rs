@@ -1,6 +1,6 @@
 //! The arguments of `migrate` and of `reverse`.
 
-use crate::cli::common::{Verbosity, all_or_names, domu, host, time};
+use crate::cli::common::{Verbosity, WireFlags, all_or_names, domu, host, time};
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::exit::Failure;
 use crate::core::names::{DomuName, HostName};
@@ -81,6 +81,8 @@ pub struct DomuSelection {
     /// Stop after TIME: start no more, cancel or finish the running ones
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub deadline: Option<Duration>,
+    #[command(flatten)]
+    pub wire: WireFlags,
     /// JSON output, one event per line
     #[arg(long)]
     pub json: bool,

@@ -35,6 +35,12 @@ pub enum Event {
         /// Since the migration began.
         seconds: f64,
     },
+    /// All memory is sent: so much of it, and so much on the wire after compression.
+    Copied {
+        domu: DomuName,
+        sent_mib: u64,
+        wire_mib: u64,
+    },
     /// The target has the whole memory, and both hosts have confirmed it. The rest needs no
     /// connection.
     Handed {

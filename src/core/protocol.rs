@@ -99,8 +99,12 @@ pub struct Coming {
     pub domu: DomuName,
     /// The host for which it is meant.
     pub host: HostName,
+    /// The stream comes in frames. Only for a peer that has announced them.
+    pub has_frames: bool,
     pub checks: ReceiveChecks,
 }
+
+const FRAMES: &str = "stream=frames";
 
 /// The beginning of a refusal on standard error, which `xl migrate` and ssh pass on. Released
 /// versions look for it.
@@ -176,10 +180,15 @@ impl fmt::Display for Request {
             RequestKind::Keep { domu, text } => format!("keep {domu} {}", hex(text)),
             RequestKind::Receive { what, words } => match what {
                 None => return write!(f, "xl{}", all(words)),
-                Some(Coming { domu, host, checks }) => {
+                Some(Coming {
+                    domu,
+                    host,
+                    has_frames,
+                    checks,
+                }) => {
                     format!(
                         "receive {domu}{} {host} xl{}",
-                        check_words(checks),
+                        receive_options(*has_frames, checks),
                         all(words)
                     )
                 }
@@ -198,20 +207,26 @@ impl fmt::Display for Request {
 pub fn receive_words_before_the_host(
     from: &HostName,
     domu: &DomuName,
+    has_frames: bool,
     checks: &ReceiveChecks,
 ) -> Vec<String> {
-    let checks = check_words(checks);
-    let request = format!("xen-migrate/{PROTOCOL} from={from} receive {domu}{checks}");
+    let options = receive_options(has_frames, checks);
+    let request = format!("xen-migrate/{PROTOCOL} from={from} receive {domu}{options}");
     request.split(' ').map(str::to_string).collect()
 }
 
-/// ` promote=r0 primary=r0,r1`.
-fn check_words(checks: &ReceiveChecks) -> String {
+/// ` stream=frames promote=r0 primary=r0,r1`.
+fn receive_options(has_frames: bool, checks: &ReceiveChecks) -> String {
     let word = |name: &str, resources: &[ResourceName]| match resources {
         [] => String::new(),
         _ => format!(" {name}={}", join(resources, ",")),
     };
-    word("promote", &checks.promote) + &word("primary", &checks.primary)
+    let frames = if has_frames {
+        format!(" {FRAMES}")
+    } else {
+        String::new()
+    };
+    frames + &word("promote", &checks.promote) + &word("primary", &checks.primary)
 }
 
 /// `web=r0,r1`, or `web` if its resources are not known.
@@ -352,7 +367,9 @@ fn meant(words: &[&str]) -> Option<Vec<(DomuName, Vec<ResourceName>)>> {
 }
 
 /// The arguments of `receive` after the domU.
-fn receive(domu: DomuName, mut words: &[&str]) -> Option<RequestKind> {
+fn receive(domu: DomuName, words: &[&str]) -> Option<RequestKind> {
+    let has_frames = words.first() == Some(&FRAMES);
+    let mut words = &words[usize::from(has_frames)..];
     let mut checked = |name: &str| match words.split_first() {
         Some((word, rest)) if word.starts_with(name) => {
             words = rest;
@@ -369,7 +386,12 @@ fn receive(domu: DomuName, mut words: &[&str]) -> Option<RequestKind> {
     };
     let host = host.parse().ok()?;
     Some(RequestKind::Receive {
-        what: Some(Coming { domu, host, checks }),
+        what: Some(Coming {
+            domu,
+            host,
+            has_frames,
+            checks,
+        }),
         words: receive_words(words)?,
     })
 }
@@ -507,6 +529,7 @@ mod tests {
             "xen-migrate/1 from=dom0-alpha receive web dom0-beta xl -t migrate-receive -e",
             "xen-migrate/1 from=dom0-alpha receive web promote=r0 primary=r0,r1 dom0-beta xl migrate-receive",
             "xen-migrate/1 from=dom0-alpha receive web primary=r1 dom0-beta xl migrate-receive",
+            "xen-migrate/1 from=dom0-alpha receive web stream=frames primary=r1 dom0-beta xl migrate-receive",
             "xl migrate-receive",
             "xl -t -T -vvv migrate-receive -e -d -p",
         ] {
@@ -569,6 +592,7 @@ mod tests {
         let mut words = receive_words_before_the_host(
             &"dom0-alpha".parse().unwrap(),
             &"web".parse().unwrap(),
+            true,
             &checks,
         );
         words.extend(["dom0-beta", "xl", "migrate-receive"].map(String::from));
@@ -576,6 +600,7 @@ mod tests {
         let what = Some(Coming {
             domu: "web".parse().unwrap(),
             host: "dom0-beta".parse().unwrap(),
+            has_frames: true,
             checks,
         });
         assert_eq!(
@@ -626,6 +651,7 @@ mod tests {
             "xen-migrate/1 receive web promote=r0;id dom0-beta xl migrate-receive",
             "xen-migrate/1 receive web primary=r0 promote=r0 dom0-beta xl migrate-receive",
             "xen-migrate/1 receive web dom0-beta xl migrate-receive web",
+            "xen-migrate/1 receive web stream=zstd dom0-beta xl migrate-receive",
             "xen-migrate/1\nping",
             "xen-migrate/1 ping\0",
             "xen-migrate/1 ping é",

@@ -14,6 +14,7 @@ use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::needs::{Needs, Offers};
 use crate::core::similar::did_you_mean;
 use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::wire::WireAbilities;
 use crate::core::xen::{BlockDevice, Domain, Toolstack};
 use crate::msg;
 use serde::{Deserialize, Serialize};
@@ -79,6 +80,9 @@ pub struct DomuSnapshot {
     /// There is no migration key, so a domU can be sent from here only over root's own ssh.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_key: bool,
+    /// `None`: an older version, which knows only the plain memory stream.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wire: Option<WireAbilities>,
     /// `None`: an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notes: Option<DomuNotes>,

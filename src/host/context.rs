@@ -6,6 +6,7 @@ use crate::core::exit::{Exit, Failure};
 use crate::core::history;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::HostName;
+use crate::core::wire::options::WireOptions;
 use crate::core::xen::Toolstack;
 use crate::msg;
 use crate::system::{Console, SleepEnd, System};
@@ -68,6 +69,8 @@ pub struct Context<'a> {
     /// When the time of `--deadline` is over, by [`System::clock`]. The command then stops as with
     /// SIGTERM.
     pub until: Option<Duration>,
+    /// `--bwlimit` and `--compress`.
+    pub wire: WireOptions,
     /// `--reason`, for the history.
     pub reason: Option<&'a str>,
 }

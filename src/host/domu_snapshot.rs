@@ -6,6 +6,7 @@ use crate::core::migrate_options;
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::needs::Needs;
 use crate::core::snapshot::{CopyName, CopySeen, DomuSnapshot, PROTOCOL, ReplicaSeen, copy_name};
+use crate::core::wire::WireAbilities;
 use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
 use crate::host::domu_lock::{lock_name, receive_lock_name};
@@ -210,6 +211,10 @@ impl HostState {
             notes: Some(domu_notes::read(system, domu).unwrap_or_default()),
             was_shut_down: false,
             has_no_key: !ssh::has_key(system, &self.host),
+            wire: Some(WireAbilities {
+                frames: true,
+                aes: system.has_aes(),
+            }),
             needs: Needs::default(),
             offers: None,
             ignored: self.ignored_checks(domu),

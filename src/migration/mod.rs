@@ -10,6 +10,7 @@ pub mod reverse;
 pub mod session;
 pub mod transfer;
 pub(crate) mod verbosity;
+pub mod wire;
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::advice::Advice;
@@ -128,7 +129,16 @@ fn send_seen(
         .source(us)
         .target(to);
     let mut progress = Progress::new(context, domu);
-    let sent = transfer::run(&session, &here, &migration, options, &plan, &mut progress);
+    let abilities = there.as_ref().and_then(|there| there.wire);
+    let sent = transfer::run(
+        &session,
+        &here,
+        abilities,
+        &migration,
+        options,
+        &plan,
+        &mut progress,
+    );
     let outcome = match settle(&mut session, &migration, &sent) {
         Ok(outcome) => outcome,
         Err(failure) => return recording.end_with(Err(failure)),

@@ -133,11 +133,22 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, words: &[Stri
     let mut call = Call::new("xl", words.iter().cloned());
     call.stdin = Input::Inherited;
     call.limit = None;
-    let ended = system.relay(&call, &mut |stage| {
+    let has_frames = receiver.as_ref().is_some_and(|it| it.coming.has_frames);
+    let mut gate = |stage| {
         receiver
             .as_mut()
             .map_or(Flow::On, |receiver| receiver.on_stage(stage))
-    });
+    };
+    let ended = if has_frames {
+        system.relay_frames(&call, &mut gate)
+    } else {
+        system.relay(&call, &mut gate)
+    };
+    if let Ok(output) = &ended
+        && !output.stderr.is_empty()
+    {
+        refuse(context, &Message::plain(output.stderr.clone()));
+    }
     let code = match ended.map(|output| output.ended) {
         Ok(ExitStatus::Exit(code)) => code,
         Ok(ExitStatus::Signal(signal)) => 128 + signal,

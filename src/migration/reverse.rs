@@ -22,7 +22,7 @@ use crate::host::inspect::{HostState, Purpose};
 use crate::host::{conflicts, details, hostname, login_scope};
 use crate::migration::progress::Progress;
 use crate::migration::session::{self, Session};
-use crate::migration::{self, crash, events, migrate};
+use crate::migration::{self, crash, events, migrate, wire};
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost, ssh};
 use crate::system::To;
@@ -193,7 +193,9 @@ fn fetch(
         });
     }
 
-    let reply = ask_to_send(session, &found.peer, options);
+    let mut options = options.to_vec();
+    options.extend(wire::options_for(context, &found.there).arguments());
+    let reply = ask_to_send(session, &found.peer, &options);
     if found.there.has_no_key {
         finish_alone(session, &found.peer)?;
     }
@@ -340,7 +342,10 @@ fn ask_to_send(session: &Session<'_>, peer: &RemoteHost<'_>, options: &[String])
                 console.say(to, line);
             }
         }
-        To::Step => console.say(to, line),
+        To::Step => {
+            console.say(to, line);
+            wire::tell_totals_of_peer(session.context, domu, line);
+        }
         _ => said.borrow_mut().push(line.to_string()),
     };
     let redirected = Redirected::new(console, &say);

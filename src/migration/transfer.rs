@@ -8,17 +8,17 @@ use crate::core::message::Message;
 use crate::core::migrate_options::Checked;
 use crate::core::migration::Migration;
 use crate::core::names::ResourceName;
-use crate::core::protocol;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::wire::{WireAbilities, WireTotals};
 use crate::core::xen::Toolstack;
 use crate::drbd;
 use crate::host::context::Context;
 use crate::host::{domu_lock, hotplug_script};
 use crate::migration::progress::{self, Progress};
 use crate::migration::session::{self, Session};
+use crate::migration::wire::{self, XlTransport};
 use crate::msg;
 use crate::peer::retry::PAUSES;
-use crate::peer::ssh;
 use crate::system::{Call, CallError, ExitStatus, Flow, Output, ProgramEvent, SleepEnd, To};
 use crate::xen;
 use std::time::Duration;
@@ -37,6 +37,7 @@ const QUEUED: Duration = Duration::from_secs(4 * 3600);
 pub fn run<'a>(
     session: &Session<'a>,
     here: &DomuSnapshot,
+    abilities: Option<WireAbilities>,
     migration: &Migration,
     options: &Checked,
     plan: &[Step],
@@ -59,16 +60,20 @@ pub fn run<'a>(
     context.step(session::line(last, &here.host, to));
 
     let is_xl = here.toolstack == Toolstack::Xl;
-    let transport = (session.peer.is_some() && is_xl && !options.own_transport).then(|| {
-        // This starts migrate2 on the target. xl appends the host and its own command:
-        // `... receive DOMU` `HOST` `xl migrate-receive`.
-        let mut words = vec!["ssh".to_string()];
-        words.extend(ssh::words(context.system, &here.host, to, None));
-        words.extend(protocol::receive_words_before_the_host(
-            &here.host, domu, checks,
-        ));
-        xen::argv::transport(words.iter().map(String::as_str))
-    });
+    let wire_options = wire::options(context);
+    let transport = if session.peer.is_some() && is_xl && !options.own_transport {
+        let transport = XlTransport {
+            from: &here.host,
+            to,
+            domu,
+            checks,
+            abilities,
+        };
+        Some(transport.command(context, wire_options))
+    } else {
+        wire::warn_if_bypassed(context, wire_options);
+        None
+    };
     let mut call = xen::argv::migrate(
         here.toolstack,
         &options.words,
@@ -88,6 +93,9 @@ pub fn run<'a>(
     let output = output.map_err(Message::from)?;
     let successful = xen::is_success(&output.stderr);
     if successful || output.ended == ExitStatus::Exit(0) {
+        if let Some(totals) = monitor.totals {
+            wire::tell_totals(context, &here.host, domu, totals);
+        }
         return Ok(successful);
     }
     // After a cancellation xl only reports that its ssh has ended, which is not the reason.
@@ -158,6 +166,8 @@ struct TransferMonitor<'a, 'p> {
     sends_again: bool,
     /// The domU is being handed over. From then on cancelling is less safe than going on.
     handed_over: bool,
+    /// What the transport has reported at the end of the stream.
+    totals: Option<WireTotals>,
     /// In seconds.
     ticks: u32,
     /// Why the migration was cancelled.
@@ -177,6 +187,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             tenths: 0,
             sends_again: false,
             handed_over: false,
+            totals: None,
             ticks: 0,
             stopped: None,
             resources: here.replicas.iter().map(|r| r.configured.clone()).collect(),
@@ -193,7 +204,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
                 }
                 self.handed_over = true;
             }
-            ProgramEvent::Line(_) => {}
+            ProgramEvent::Line(line) => self.totals = WireTotals::of_line(line).or(self.totals),
             ProgramEvent::Sent(bytes) => self.sent(bytes),
             ProgramEvent::Tick => {}
         }

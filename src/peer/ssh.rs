@@ -105,6 +105,36 @@ pub fn words(
     words
 }
 
+/// ssh's default ciphers, with those first that a processor with AES instructions runs faster than
+/// ChaCha20.
+const AES_FIRST: &str = "Ciphers=aes128-gcm@openssh.com,aes256-gcm@openssh.com,aes128-ctr,\
+    aes192-ctr,aes256-ctr,chacha20-poly1305@openssh.com";
+
+/// The options that make ssh prefer AES. None if [`CONFIG`] chooses the ciphers for this peer.
+pub fn prefer_aes(system: &dyn System, peer: &HostName) -> Vec<String> {
+    if chooses_ciphers(system, peer) {
+        return vec![];
+    }
+    vec!["-o".to_string(), AES_FIRST.to_string()]
+}
+
+fn chooses_ciphers(system: &dyn System, peer: &HostName) -> bool {
+    let config = system.read(Path::new(CONFIG)).unwrap_or_default();
+    let config = String::from_utf8_lossy(&config).to_ascii_lowercase();
+    if !config.contains("ciphers") && !config.contains("include") {
+        return false;
+    }
+    // Only ssh knows which lines apply to this peer.
+    let ciphers = |config: &str| {
+        let words = ["-F", config, "-l", "root", "-G", "--", peer.as_str()];
+        let shown = system.run(&Call::new("ssh", words)).ok()?.stdout;
+        let line = shown.lines().find(|line| line.starts_with("ciphers "));
+        line.map(str::to_string)
+    };
+    let chosen = ciphers(&system.real_path(CONFIG));
+    chosen.is_none() || chosen != ciphers("none")
+}
+
 /// With `LogLevel=ERROR` ssh does not say why the login failed (`log.c`, `sshlogdie`), and at the next
 /// level it prints the server's banner. So these messages are enabled alone.
 const WHY_NO_LOGIN: &str = "IgnoreUnknown=LogVerbose LogVerbose=packet.c:sshpkt_vfatal*";

@@ -21,9 +21,11 @@ pub mod tests;
 pub mod transport;
 pub mod wait;
 pub mod watch;
+mod wire;
 pub mod workers;
 
 pub use crate::core::lock_holder::{Holder, HolderState};
+use crate::core::wire::options::WireOptions;
 pub use console::{Console, To};
 use std::fmt;
 use std::io;
@@ -94,6 +96,36 @@ pub trait System {
         call: &Call,
         gate: &mut dyn FnMut(StreamStage) -> Flow,
     ) -> Result<Output, CallError>;
+
+    /// The same for a stream in frames ([`crate::core::wire`]). It ends before a bad frame, which
+    /// [`Output::stderr`] names.
+    ///
+    /// A simulated system carries no bytes, so frames make no difference to it.
+    fn relay_frames(
+        &self,
+        call: &Call,
+        gate: &mut dyn FnMut(StreamStage) -> Flow,
+    ) -> Result<Output, CallError> {
+        self.relay(call, gate)
+    }
+
+    /// Runs ssh between the standard streams of this process, which are those of a sending `xl`.
+    /// The memory stream goes to ssh in frames, unless the options forbid compression, and within
+    /// their limit. Its totals go to standard error. SIGINT and SIGTERM end ssh.
+    fn send_stream(&self, ssh: &Call, options: WireOptions) -> Result<Output, CallError> {
+        let _ = options;
+        self.run(ssh)
+    }
+
+    /// The path by which another program can start this one.
+    fn own_program(&self) -> String {
+        "xen-drbd".to_string()
+    }
+
+    /// Whether the processor has instructions for AES-GCM.
+    fn has_aes(&self) -> bool {
+        true
+    }
 
     /// The wall clock, for the state file and for people.
     fn now(&self) -> SystemTime;

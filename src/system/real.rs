@@ -4,13 +4,16 @@ pub use crate::system::service::{BROKE_ITS_LIMIT, become_bound, close_inherited_
 
 use crate::core::message::Message;
 use crate::core::status_file::Moment;
+use crate::core::wire::options::WireOptions;
 use crate::messages::Language;
 use crate::system::signals::{Signals, is_readable};
 use crate::system::{
     Access, Call, CallError, Console, Flow, Holder, LockError, LockGuard, LockSignal, Output,
     ProgramEvent, SleepEnd, StreamStage, System, To, WorkerEvent,
 };
-use crate::system::{files, lock, process, progress_bar, relay, service, wait, watch, workers};
+use crate::system::{
+    files, lock, process, progress_bar, relay, service, wait, watch, wire, workers,
+};
 use indicatif::ProgressDrawTarget;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::env;
@@ -136,7 +139,32 @@ impl System for RealSystem {
         call: &Call,
         gate: &mut dyn FnMut(StreamStage) -> Flow,
     ) -> Result<Output, CallError> {
-        relay::relay(self, call, gate)
+        let (input, answers) = relay::standard_streams(call)?;
+        relay::relay_between(self, call, input, answers, gate)
+    }
+
+    fn relay_frames(
+        &self,
+        call: &Call,
+        gate: &mut dyn FnMut(StreamStage) -> Flow,
+    ) -> Result<Output, CallError> {
+        let (input, answers) = relay::standard_streams(call)?;
+        relay::relay_frames_between(self, call, input, answers, gate)
+    }
+
+    fn send_stream(&self, ssh: &Call, options: WireOptions) -> Result<Output, CallError> {
+        wire::sender::send(self, ssh, options)
+    }
+
+    fn own_program(&self) -> String {
+        // After an upgrade the file is gone, and only this process still has it.
+        let file = env::current_exe().ok().filter(|file| file.exists());
+        file.and_then(|file| file.into_os_string().into_string().ok())
+            .unwrap_or_else(|| format!("/proc/{}/exe", std::process::id()))
+    }
+
+    fn has_aes(&self) -> bool {
+        wire::has_aes()
     }
 
     #[expect(

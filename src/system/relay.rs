@@ -5,9 +5,11 @@
 //! to the other (splice(2)).
 
 use crate::core::migration::stream::{Mark, Stream};
+use crate::core::wire::receipts::{PER_RECEIPT, RECEIPT};
 use crate::system::process;
 use crate::system::real::{RealSystem, now};
 use crate::system::signals::is_readable;
+use crate::system::wire::receiver;
 use crate::system::{Call, CallError, Flow, Output, StreamStage, System};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
@@ -25,19 +27,14 @@ const PIPE: usize = 1024 * 1024;
 
 type Gate<'a> = dyn FnMut(StreamStage) -> Flow + 'a;
 
-pub(crate) fn relay(
-    real: &RealSystem,
-    call: &Call,
-    gate: &mut Gate<'_>,
-) -> Result<Output, CallError> {
+/// The two directions of the connection to the source, without buffers.
+pub(crate) fn standard_streams(call: &Call) -> Result<(File, File), CallError> {
     let unbuffered = |stream: BorrowedFd<'_>| stream.try_clone_to_owned().map(File::from);
     let streams = unbuffered(io::stdin().as_fd())
         .and_then(|input| Ok((input, unbuffered(io::stdout().as_fd())?)));
-    let (input, answers) = streams.map_err(|why| process::not_started(call, &why))?;
-    relay_between(real, call, input, answers, gate)
+    streams.map_err(|why| process::not_started(call, &why))
 }
 
-/// `input` and `answers`: the two directions of the connection to the source.
 pub(crate) fn relay_between(
     real: &RealSystem,
     call: &Call,
@@ -45,16 +42,42 @@ pub(crate) fn relay_between(
     answers: File,
     gate: &mut Gate<'_>,
 ) -> Result<Output, CallError> {
+    relay(real, call, input, Answers::to(answers), gate)
+}
+
+pub(crate) fn relay_frames_between(
+    real: &RealSystem,
+    call: &Call,
+    frames: File,
+    answers: File,
+    gate: &mut Gate<'_>,
+) -> Result<Output, CallError> {
+    let (input, bad_frame) =
+        receiver::decode(frames).map_err(|why| process::not_started(call, &why))?;
+    let answers = Answers {
+        receipts: Some(0),
+        ..Answers::to(answers)
+    };
+    let mut output = relay(real, call, input, answers, gate)?;
+    if let Ok(bad) = bad_frame.try_recv() {
+        output.stderr = bad.to_string();
+    }
+    Ok(output)
+}
+
+fn relay(
+    real: &RealSystem,
+    call: &Call,
+    input: File,
+    mut answers: Answers,
+    gate: &mut Gate<'_>,
+) -> Result<Output, CallError> {
     let mut command = process::command(real, call)?;
     command.stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = process::spawn(real, call, &mut command)?;
     let exit = process::exit_fd(&child);
     let mut memory = child.stdin.take().map(|xl| MemoryStream::new(input, xl));
-    let mut answers = Answers {
-        from: child.stdout.take(),
-        to: answers,
-        next: ReceiverAnswer::Banner,
-    };
+    answers.from = child.stdout.take();
     let mut last_heard = now();
     let status = loop {
         // While xl takes nothing, as when it receives another domU first, the sender has to wait.
@@ -83,6 +106,9 @@ pub(crate) fn relay_between(
             real.log("migrate2: the sender has gone silent, ending the migration");
             answers.next = ReceiverAnswer::Discarded;
             memory = None;
+        }
+        if let Some(memory) = &memory {
+            answers.confirm(memory.passed);
         }
         if (has_ended || exit.is_none())
             && let Some(status) = process::exit_status(call, &mut child)?
@@ -134,6 +160,8 @@ struct MemoryStream {
     stream: Stream,
     progress: StreamProgress,
     room: Room,
+    /// How many bytes have gone to xl.
+    passed: u64,
 }
 
 /// Whether the pipe to xl takes at least a page. Headers are not written before that is known,
@@ -166,6 +194,7 @@ impl MemoryStream {
             stream: Stream::default(),
             progress: StreamProgress::Copying,
             room: Room::Unknown,
+            passed: 0,
         }
     }
 
@@ -194,6 +223,7 @@ impl MemoryStream {
                 Ok(count) => {
                     self.room = Room::Unknown;
                     self.stream.skip(count as u64);
+                    self.passed += count as u64;
                     return Some(());
                 }
                 Err(Errno::INTR) => return Some(()),
@@ -232,6 +262,7 @@ impl MemoryStream {
             };
             let (now, later) = rest.split_at(length);
             self.xl.write_all(now).ok()?;
+            self.passed += length as u64;
             match mark {
                 Some(Mark::Unknown) => may_go_on(StreamStage::Unknown)?,
                 Some(Mark::Complete) => {
@@ -268,9 +299,33 @@ struct Answers {
     from: Option<ChildStdout>,
     to: File,
     next: ReceiverAnswer,
+    /// How many receipts were sent. `None`: the source expects none.
+    receipts: Option<u64>,
 }
 
 impl Answers {
+    fn to(to: File) -> Answers {
+        Answers {
+            from: None,
+            to,
+            next: ReceiverAnswer::Banner,
+            receipts: None,
+        }
+    }
+
+    /// Sends the receipts that are due when so many bytes have gone to xl.
+    fn confirm(&mut self, passed: u64) {
+        while let Some(sent) = &mut self.receipts
+            && self.next == ReceiverAnswer::Ready
+            && *sent < passed / PER_RECEIPT
+        {
+            *sent += 1;
+            if self.to.write_all(&[RECEIPT]).is_err() {
+                self.next = ReceiverAnswer::Discarded;
+            }
+        }
+    }
+
     /// Copies what is there. [`Flow::Stop`]: the source must not hear that xl is ready.
     fn copy(&mut self, gate: &mut Gate<'_>) -> Flow {
         let mut buffer = [0; 4096];

@@ -2,12 +2,17 @@
 //! (proc(5)).
 //!
 //! `xl migrate` runs `sh -c "exec ssh HOST xl migrate-receive"` (`xl_migrate.c`), one process whose
-//! name becomes `ssh`. It has other children at the same time: `libxl-save-helper`, and hotplug
-//! scripts at the end.
+//! name becomes `ssh`, or [`SENDER`] if the stream passes through this program. It has other
+//! children at the same time: `libxl-save-helper`, and hotplug scripts at the end.
 
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal};
+use std::ffi::CStr;
 use std::fs;
+
+/// The name of the process between xl and its ssh. It is not `xen-migrate`, because `killall
+/// xen-migrate` must leave it to that process whether it is safe to cancel.
+pub(crate) const SENDER: &CStr = c"xen-drbd-send";
 
 pub(crate) struct Transport {
     /// The pid of the program.
@@ -23,15 +28,14 @@ impl Transport {
         }
     }
 
-    /// Looks for the child named ssh, or else for the eldest child.
+    /// Looks for the child with the name of a transport, or else for the eldest child.
     ///
-    /// The eldest is replaced only by one named ssh. After the memory has been copied, the youngest
+    /// The eldest is replaced only by such a one. After the memory has been copied, the youngest
     /// child may be a hotplug script that releases the disks.
     pub(crate) fn look(&mut self) {
-        let is_ssh = |process: &Process| process.name == "ssh";
-        if self.found.as_ref().is_none_or(|found| !is_ssh(found)) {
+        if !self.found.as_ref().is_some_and(Process::is_transport) {
             let new = transport(children(self.program));
-            if self.found.is_none() || new.as_ref().is_some_and(is_ssh) {
+            if self.found.is_none() || new.as_ref().is_some_and(Process::is_transport) {
                 self.found = new;
             }
         }
@@ -113,6 +117,10 @@ impl Process {
         })
     }
 
+    fn is_transport(&self) -> bool {
+        self.name == "ssh" || self.name.as_bytes() == SENDER.to_bytes()
+    }
+
     /// False if it has ended, or has another parent because its own has ended.
     fn is_there(&self) -> bool {
         Process::read(self.pid)
@@ -156,12 +164,12 @@ fn processes() -> Vec<Process> {
     pids.filter_map(Process::read).collect()
 }
 
-/// The child named ssh, or else the one that was started first and can be a transport.
+/// The child with the name of a transport, or else the one that was started first and can be one.
 fn transport(children: Vec<Process>) -> Option<Process> {
     // The kernel cuts the name after 15 characters.
     let children = children.into_iter();
     let children = children.filter(|child| child.name != "libxl-save-help");
-    children.min_by_key(|child| (child.name != "ssh", child.started, child.pid))
+    children.min_by_key(|child| (!child.is_transport(), child.started, child.pid))
 }
 
 #[cfg(test)]
@@ -216,6 +224,8 @@ mod tests {
         assert_eq!(pid(&children), Some(6));
         assert_eq!(pid(&children[1..2]), None);
         children.push(child(10, "ssh", 40));
+        assert_eq!(pid(&children), Some(10));
+        children[4].name = SENDER.to_string_lossy().into_owned();
         assert_eq!(pid(&children), Some(10));
     }
 }

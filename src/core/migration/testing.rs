@@ -174,6 +174,7 @@ pub fn end(host: &str) -> DomuSnapshot {
         unseen: vec![],
         maintenance: None,
         has_no_key: false,
+        wire: None,
         notes: Some(Default::default()),
         was_shut_down: false,
         needs: Default::default(),

@@ -46,6 +46,19 @@ impl WireOptions {
     pub fn arguments(self) -> impl Iterator<Item = String> {
         self.words().map(|word| format!("--{word}"))
     }
+
+    /// Reads what [`WireOptions::arguments`] wrote. Returns the other words as well.
+    pub fn among(arguments: &[String]) -> (WireOptions, Vec<String>) {
+        let mut options = WireOptions::default();
+        let mut others = Vec::new();
+        for word in arguments {
+            let option = word.strip_prefix("--").and_then(|it| it.split_once('='));
+            if option.and_then(|(name, value)| options.set(name, value)) != Some(Ok(())) {
+                others.push(word.clone());
+            }
+        }
+        (options, others)
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -195,6 +208,14 @@ mod tests {
         assert_eq!(share("90M", 3), "30M");
         assert_eq!(share("100K", 500), "100K");
         assert_eq!(share("0", 3), "0");
+    }
+
+    #[test]
+    fn words_that_are_no_valid_option_are_left_over() {
+        let words = ["--live", "--bwlimit=5M", "--compress=zip", "compress=never"];
+        let (options, others) = WireOptions::among(&words.map(String::from));
+        assert_eq!(options.arguments().collect::<Vec<_>>(), ["--bwlimit=5M"]);
+        assert_eq!(others, ["--live", "--compress=zip", "compress=never"]);
     }
 
     #[test]

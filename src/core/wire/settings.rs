@@ -2,14 +2,14 @@
 //!
 //! ```text
 //! # Leave half of the link to DRBD.
-//! bwlimit = 500Mbit
-//! compress = auto
+//! BWLIMIT=500Mbit
+//! COMPRESS=auto
 //! ```
 
 use crate::core::file_error::{Fault, quoted};
 use crate::core::wire::options::WireOptions;
 
-pub const PATH: &str = "/etc/xen/migrate-settings.txt";
+pub const PATH: &str = "/etc/default/xen-migrate";
 
 /// Lines with an error are left out. Of two lines with the same name, the later one counts.
 pub fn parse(text: &str) -> (WireOptions, Vec<Fault>) {
@@ -21,6 +21,7 @@ pub fn parse(text: &str) -> (WireOptions, Vec<Fault>) {
         // The column at which this end of the line begins.
         let column = |end: &str| (line.chars().count() - end.chars().count()) as u32 + 1;
         let setting = line.trim_start();
+        let setting = setting.strip_prefix("export ").unwrap_or(setting);
         if setting.is_empty() {
             continue;
         }
@@ -35,7 +36,7 @@ pub fn parse(text: &str) -> (WireOptions, Vec<Fault>) {
             }
             None => {
                 let what = format!("unknown setting {}", quoted(name));
-                let expected = "bwlimit or compress";
+                let expected = "BWLIMIT or COMPRESS";
                 faults.push(Fault::new(number, column(setting), what, expected));
             }
         }
@@ -50,6 +51,7 @@ mod tests {
     #[test]
     fn settings_are_read_in_the_usual_forms() {
         for text in [
+            "BWLIMIT=50M\nexport COMPRESS=never\n",
             "bwlimit = 50M\ncompress = never\n",
             "# ours\n\n  BWLIMIT=\"50M\"  # half\nCompress: off",
             "bwlimit 9M\n--bwlimit\t50 MiB/s\n--compress=no",
@@ -69,7 +71,7 @@ mod tests {
         assert_eq!(places, [(1, 11), (2, 3), (4, 8)]);
         assert_eq!(
             faults[1].to_string(),
-            "2:3: unknown setting `bwlimt`, expected bwlimit or compress"
+            "2:3: unknown setting `bwlimt`, expected BWLIMIT or COMPRESS"
         );
     }
 }

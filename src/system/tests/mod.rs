@@ -6,6 +6,7 @@ pub mod lock;
 pub mod process;
 pub mod relay;
 pub mod watch;
+pub mod wire;
 pub mod workers;
 
 use crate::system::real::{RealSystem, Timeouts};

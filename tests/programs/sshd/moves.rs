@@ -3,12 +3,14 @@
 //! `xl`, `drbdadm` and `drbdsetup` are small scripts (`tests/programs/sshd/programs`) that send
 //! real data through the real ssh.
 
-use super::dom0::{Dom0, Fleet, LIMIT, Ran, finish, run, wait_for};
+use super::dom0::{Dom0, Fleet, LIMIT, Ran, find, finish, run, wait_for};
 use std::fs;
 use std::io::{Read, Write};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::thread;
+use xen_drbd::system::System;
+use xen_drbd::system::real::RealSystem;
 
 const PROGRAMS: [(&str, &str); 3] = [
     ("xl", include_str!("programs/xl")),
@@ -231,6 +233,75 @@ fn there_and_back_again() {
     }
     let ran = alpha.xen_migrate(&["reverse", "web"]).code(0);
     assert_eq!(ran.out, "web is already running on dom0-alpha.\n");
+}
+
+#[test]
+#[ignore = "needs root and OpenSSH"]
+fn memory_is_compressed_in_both_directions_and_goes_by_the_cipher_that_is_chosen() {
+    let pair = Pair::new();
+    let mut memory = bytes(2 << 20);
+    memory.resize(16 << 20, 0);
+    fs::write(pair.state.join("memory"), &memory).unwrap();
+    let log = pair.state.join("ssh.log");
+    for dom0 in [pair.alpha(), pair.beta()] {
+        wrap_the_transport(dom0, &format!("set -- -v -E {} \"$@\"", log.display()));
+    }
+    let config = pair.beta().read("/root/.ssh/xen-migrate.config");
+    let config = format!("Ciphers aes256-ctr\n{config}");
+    pair.beta().write("/root/.ssh/xen-migrate.config", &config);
+    let ours = if RealSystem::new(None).has_aes() {
+        "aes128-gcm"
+    } else {
+        "chacha20"
+    };
+
+    for (verb, target, cipher) in [
+        ("migrate", "dom0-beta", ours),
+        ("reverse", "dom0-alpha", "aes256-ctr"),
+    ] {
+        let words = [verb, "web", "--json", "--bwlimit", "20M"];
+        let ran = pair.alpha().xen_migrate(&words).code(0);
+        let copied = r#"{"event":"copied","domu":"web","sent_mib":17,"wire_mib":3}"#;
+        assert!(ran.out.contains(copied), "{ran:?}");
+        pair.runs_on(target);
+        assert!(fs::read(pair.state.join(target).join("received")).unwrap() == memory);
+        let said = fs::read_to_string(&log).unwrap();
+        assert!(said.contains(&format!("server cipher: {cipher}")), "{said}");
+        fs::remove_file(&log).unwrap();
+    }
+    for source in [pair.alpha(), pair.beta()] {
+        assert!(source.at("/run/xen-migrate/bandwidth").exists());
+    }
+}
+
+#[test]
+#[ignore = "needs root and OpenSSH"]
+fn a_damaged_frame_leaves_the_domu_on_the_source() {
+    let pair = Pair::new();
+    let fifo = pair.state.join("fifo");
+    let one_byte_more = format!(
+        "mkfifo {0}; exec 3<&0; {{ head -c 1000000; echo; cat; }} <&3 >{0} & exec <{0} 3<&-",
+        fifo.display()
+    );
+    wrap_the_transport(pair.alpha(), &one_byte_more);
+    let ran = pair.alpha().xen_migrate(&["migrate", "web"]).code(1);
+    ran.reports(&[
+        "a frame of the memory stream is damaged",
+        "web is still running on dom0-alpha.",
+    ]);
+    pair.runs_on("dom0-alpha");
+    fs::remove_file(pair.alpha().bin.join("ssh")).unwrap();
+    alone_and_well(&pair);
+}
+
+/// Runs these commands of a shell before the ssh that carries the memory.
+fn wrap_the_transport(dom0: &Dom0, commands: &str) {
+    let ssh = find("ssh").unwrap();
+    let script = format!(
+        "case \"$*\" in *migrate-receive) {commands} ;; esac\nexec {} \"$@\"",
+        ssh.display()
+    );
+    dom0.write_program("ssh", &script);
 }
 
 /// A migration logs in once for all questions and steps, and once for the memory. No connection is

@@ -9,6 +9,7 @@ use crate::programs::{self, Ctx};
 use crate::system::SimSystem;
 use xen_drbd::autostart::poll::{Daemon, Turn};
 use xen_drbd::core::names::ResourceName;
+use xen_drbd::core::wire::options::WireOptions;
 use xen_drbd::core::xen::Toolstack;
 use xen_drbd::host::context::{Context, Environment};
 
@@ -108,6 +109,7 @@ impl Lab {
                 asked_by: None,
                 events: None,
                 until: None,
+                wire: WireOptions::default(),
                 reason: None,
             };
             if daemon.state.is_none() {

@@ -7,6 +7,7 @@ use crate::model::domu_config::resource_behind;
 use crate::model::{Fleet, Millis, Pid};
 use crate::{Lab, SimSystem, Stage};
 use xen_drbd::core::drbd::Role;
+use xen_drbd::core::wire::options::WireOptions;
 use xen_drbd::host::context::{Context, Environment};
 use xen_drbd::migration::receive::Leftovers;
 use xen_drbd::system::SENDER_SILENCE;
@@ -70,6 +71,7 @@ impl Lab {
             asked_by: None,
             events: None,
             until: None,
+            wire: WireOptions::default(),
             reason: None,
         };
         self.catch_kill(pid, || leftovers.map(|it| it.clean_up(context)));

@@ -14,6 +14,7 @@ use crate::{Lab, Phase};
 use clap::Parser;
 use serde::{Deserialize, Serialize};
 use xen_drbd::cli::block_drbd::{BlockDrbdCli, BlockDrbdVerb};
+use xen_drbd::core::wire::options::WireOptions;
 use xen_drbd::host::context::{Context, Environment};
 use xen_drbd::hotplug::background;
 use xen_drbd::system::Flow;
@@ -230,6 +231,7 @@ impl Lab {
             asked_by: None,
             events: None,
             until: None,
+            wire: WireOptions::default(),
             reason: None,
         };
         background::step(context, task).unwrap_or(Flow::Stop)

@@ -35,6 +35,13 @@ impl RealProcess {
         RealProcess::of(std::os::unix::process::parent_id())
     }
 
+    /// Its parent.
+    pub fn started_by(self) -> Option<RealProcess> {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.pid)).ok()?;
+        let pid = status.lines().find_map(|line| line.strip_prefix("PPid:"))?;
+        RealProcess::of(pid.trim().parse().ok()?)
+    }
+
     pub fn lives(self) -> bool {
         RealProcess::of(self.pid) == Some(self)
     }

@@ -18,7 +18,13 @@ use xen_drbd::applets::NAMES;
 const LATE: Duration = Duration::from_secs(2);
 
 pub(crate) fn run(ctx: &Ctx<'_>, session: &Session, folder: &Folder, args: &[&str]) -> Printed {
-    let stream = RealProcess::parent().and_then(|xl| session.driven_by(xl));
+    // xl starts it, or the xen-drbd that xl has started.
+    let parent = RealProcess::parent();
+    let ancestors = [parent, parent.and_then(RealProcess::started_by)];
+    let stream = ancestors
+        .into_iter()
+        .flatten()
+        .find_map(|xl| session.driven_by(xl));
     let ctx = Ctx { stream, ..*ctx };
     let connection = match connect(&ctx, args) {
         Ok(connection) => connection,

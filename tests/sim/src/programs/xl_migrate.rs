@@ -4,6 +4,10 @@ use crate::Stage;
 use crate::model::xen::{Migration, Verdict};
 use crate::model::{Life, Quirk, Stdin, Version};
 use crate::programs::{Ctx, Printed, sh_split, xl};
+use clap::Parser;
+use xen_drbd::cli::send_stream::{self, SendStreamCli};
+use xen_drbd::core::wire::WireTotals;
+use xen_drbd::core::wire::options::Compression;
 
 const HELP: &str = "Usage: xl migrate [OPTIONS] DOMAIN HOST\n";
 
@@ -137,11 +141,39 @@ impl Sender<'_> {
             return real.transport(lab, self.id, command);
         }
         let argv: Vec<String> = sh_split(command).into_iter().skip(1).collect();
+        if argv.get(1).is_some_and(|word| word == send_stream::VERB) {
+            return self.send_stream(&argv[1..]);
+        }
+        self.run(&argv)
+    }
+
+    /// xen-drbd between xl and its ssh. No bytes flow here, so it only runs ssh and reports that the
+    /// memory has shrunk to a third.
+    fn send_stream(&self, argv: &[String]) -> Printed {
+        let cli = SendStreamCli::try_parse_from(argv).expect("its command line");
+        let has_frames = cli.wire.compress != Some(Compression::Never);
+        let says_so = cli.command.iter().any(|word| word == "stream=frames");
+        assert_eq!(has_frames, says_so, "the two ends disagree: {argv:?}");
+        let printed = self.run(&cli.command);
+        let m = self.state();
+        let mib = self.ctx.lab.with(|f| {
+            let domain = f.host_mut(&m.from).domain_by_id(m.domid);
+            domain.map_or(0, |domain| domain.memory)
+        });
+        if matches!(m.verdict, Some(Verdict::Success)) {
+            let memory = mib << 20;
+            let wire = if has_frames { memory / 3 } else { memory };
+            self.say(&WireTotals { memory, wire }.to_string());
+        }
+        printed
+    }
+
+    fn run(&self, argv: &[String]) -> Printed {
         let ctx = Ctx {
             stream: Some(self.id),
             ..*self.ctx
         };
-        crate::programs::run(&ctx, &argv).unwrap_or_else(|| {
+        crate::programs::run(&ctx, argv).unwrap_or_else(|| {
             let program = argv.first().map_or("", |word| word.as_str());
             Printed::fail(127, format!("sh: 1: exec: {program}: not found\n"))
         })

@@ -1,0 +1,270 @@
+//! Chooses how the memory of a domU goes to the target: the command for `xl migrate -s`.
+
+use crate::cli::send_stream;
+use crate::core::action::ReceiveChecks;
+use crate::core::event::Event;
+use crate::core::names::{DomuName, HostName};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::wire::options::{Compression, WireOptions};
+use crate::core::wire::settings;
+use crate::core::wire::{WireAbilities, WireTotals};
+use crate::core::{plain_text, protocol};
+use crate::host::context::Context;
+use crate::msg;
+use crate::peer::ssh;
+use crate::system::To;
+use crate::xen;
+use std::io::ErrorKind;
+use std::path::Path;
+
+/// The options of the command line, and for the rest the settings of this host. An error in the
+/// settings is only a warning: it must not stop an evacuation.
+pub fn options(context: Context<'_>) -> WireOptions {
+    let text = match context.system.read(Path::new(settings::PATH)) {
+        Ok(bytes) => plain_text::read(&bytes),
+        Err(why) if why.kind() == ErrorKind::NotFound => return context.wire,
+        Err(why) => {
+            context.warn(msg!("Warning: ignoring {}: {}", settings::PATH, why));
+            return context.wire;
+        }
+    };
+    let (lasting, faults) = settings::parse(&text);
+    for fault in faults.iter().take(3) {
+        let text = fault.render(settings::PATH, &text);
+        context.console.say(To::Warning, &text);
+    }
+    context.wire.or(lasting)
+}
+
+/// One migration through `migrate2` on the target.
+pub struct XlTransport<'a> {
+    pub from: &'a HostName,
+    pub to: &'a HostName,
+    pub domu: &'a DomuName,
+    pub checks: &'a ReceiveChecks,
+    /// Those of the target. `None`: it has an older version.
+    pub abilities: Option<WireAbilities>,
+}
+
+impl XlTransport<'_> {
+    /// The argument of `xl migrate -s`. xl appends the host and its own command, which completes
+    /// the request: `... receive DOMU` `HOST` `xl migrate-receive`.
+    pub fn command(&self, context: Context<'_>, mut options: WireOptions) -> String {
+        let system = context.system;
+        if !self.abilities.is_some_and(|target| target.frames) {
+            if options.compress == Some(Compression::Always) {
+                warn_of_older_version(context, self.to, "compress");
+            }
+            options.compress = Some(Compression::Never);
+        }
+        let has_frames = options.compress != Some(Compression::Never);
+
+        let mut words = Vec::new();
+        if has_frames || options.limit().is_some() {
+            words.extend([system.own_program(), send_stream::VERB.to_string()]);
+            words.extend(options.arguments());
+            words.extend(context.common_options());
+            words.push("--".to_string());
+        }
+        words.push("ssh".to_string());
+        if system.has_aes() && self.abilities.is_none_or(|target| target.aes) {
+            words.extend(ssh::prefer_aes(system, self.to));
+        }
+        words.extend(ssh::words(system, self.from, self.to, None));
+        words.extend(protocol::receive_words_before_the_host(
+            self.from,
+            self.domu,
+            has_frames,
+            self.checks,
+        ));
+        xen::argv::transport(words.iter().map(String::as_str))
+    }
+}
+
+/// Warns of the options that cannot be kept, because the stream does not pass through this program.
+pub(super) fn warn_if_bypassed(context: Context<'_>, options: WireOptions) {
+    for name in demands(options) {
+        context.warn(msg!(
+            "Warning: {} has no effect with xm, with xl's option -s, or without a migration key.",
+            name
+        ));
+    }
+}
+
+/// The options of `reverse` for the host that sends the domU, if it understands them.
+pub(super) fn options_for(context: Context<'_>, source: &DomuSnapshot) -> WireOptions {
+    if source.wire.is_some_and(|source| source.frames) {
+        return context.wire;
+    }
+    for name in demands(context.wire) {
+        warn_of_older_version(context, &source.host, name);
+    }
+    WireOptions::default()
+}
+
+/// The names of the options that a plain stream does not fulfil.
+fn demands(options: WireOptions) -> impl Iterator<Item = &'static str> {
+    let compress = (options.compress == Some(Compression::Always)).then_some("compress");
+    let bwlimit = options.limit().map(|_| "bwlimit");
+    compress.into_iter().chain(bwlimit)
+}
+
+fn warn_of_older_version(context: Context<'_>, host: &HostName, option: &str) {
+    context.warn(msg!(
+        "Warning: {} has no effect, because {} has an older xen-drbd.",
+        option,
+        host
+    ));
+}
+
+/// Tells `-v` and `--json` what went over the wire.
+pub(super) fn tell_totals(
+    context: Context<'_>,
+    us: &HostName,
+    domu: &DomuName,
+    totals: WireTotals,
+) {
+    let [sent, wire] = [totals.memory, totals.wire].map(|bytes| bytes.div_ceil(1 << 20));
+    context.step(msg!(
+        "  {}: {} MiB of memory sent, {} MiB on the wire",
+        us,
+        sent,
+        wire
+    ));
+    tell_event(context, domu, sent, wire);
+}
+
+/// Tells `--json` the same for `reverse`, if this line of the peer is that of [`tell_totals`].
+pub(super) fn tell_totals_of_peer(context: Context<'_>, domu: &DomuName, line: &str) {
+    if let Some((_, figures)) = line.split_once(": ")
+        && let Some(figures) = figures.strip_suffix(" MiB on the wire")
+        && let Some((sent, wire)) = figures.split_once(" MiB of memory sent, ")
+        && let (Ok(sent), Ok(wire)) = (sent.parse(), wire.parse())
+    {
+        tell_event(context, domu, sent, wire);
+    }
+}
+
+fn tell_event(context: Context<'_>, domu: &DomuName, sent_mib: u64, wire_mib: u64) {
+    if let Some(events) = context.events {
+        events(&Event::Copied {
+            domu: domu.clone(),
+            sent_mib,
+            wire_mib,
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::context::Environment;
+    use crate::system::Console;
+    use crate::system::fake::FakeSystem;
+    use std::cell::RefCell;
+
+    const CURRENT: Option<WireAbilities> = Some(WireAbilities {
+        frames: true,
+        aes: true,
+    });
+
+    #[derive(Default)]
+    struct Said(RefCell<String>);
+
+    impl Console for Said {
+        fn say(&self, _: To, text: &str) {
+            self.0.borrow_mut().push_str(text);
+        }
+    }
+
+    /// The transport to such a target with these options, and the warnings.
+    fn command(
+        system: &FakeSystem,
+        abilities: Option<WireAbilities>,
+        typed: &str,
+    ) -> (String, String) {
+        let said = Said::default();
+        let context = Context {
+            system,
+            console: &said,
+            toolstack: None,
+            root: None,
+            path: None,
+            environment: &Environment::default(),
+            asked_by: None,
+            events: None,
+            until: None,
+            reason: None,
+            wire: settings::parse(typed).0,
+        };
+        let transport = XlTransport {
+            from: &"alpha".parse().unwrap(),
+            to: &"beta".parse().unwrap(),
+            domu: &"web".parse().unwrap(),
+            checks: &ReceiveChecks::default(),
+            abilities,
+        };
+        let command = transport.command(context, options(context));
+        (command, said.0.take())
+    }
+
+    #[test]
+    fn only_a_target_that_announces_frames_gets_them() {
+        let system = FakeSystem::new();
+        let (framed, _) = command(&system, CURRENT, "");
+        assert!(
+            framed.starts_with("xen-drbd send-stream -- ssh "),
+            "{framed}"
+        );
+        assert!(framed.ends_with(" receive web stream=frames"), "{framed}");
+        for (abilities, typed, warns) in [
+            (None, "", false),
+            (None, "compress always", true),
+            (CURRENT, "compress never", false),
+        ] {
+            let (plain, said) = command(&system, abilities, typed);
+            assert!(
+                plain.starts_with("ssh ") && plain.ends_with(" receive web"),
+                "{plain}"
+            );
+            assert_eq!(said.contains("beta has an older xen-drbd"), warns);
+        }
+    }
+
+    #[test]
+    fn the_limit_of_the_settings_holds_for_an_older_target_unless_it_is_lifted() {
+        let system = FakeSystem::new().file(settings::PATH, "\u{feff}bwlimit = 50M\r\n");
+        let (limited, _) = command(&system, None, "");
+        let sender = "xen-drbd send-stream --compress=never --bwlimit=50M -- ssh ";
+        assert!(
+            limited.starts_with(sender) && limited.ends_with(" receive web"),
+            "{limited}"
+        );
+        assert!(command(&system, None, "bwlimit 0").0.starts_with("ssh "));
+    }
+
+    #[test]
+    fn aes_is_preferred_unless_the_target_lacks_it_or_the_operator_chooses() {
+        let prefers = |system, abilities| {
+            command(&system, abilities, "")
+                .0
+                .contains("Ciphers=aes128-gcm")
+        };
+        let without_aes = CURRENT.map(|it| WireAbilities { aes: false, ..it });
+        assert!(prefers(FakeSystem::new(), CURRENT));
+        assert!(!prefers(FakeSystem::new(), without_aes));
+        assert!(prefers(
+            FakeSystem::new().file(ssh::CONFIG, "Port 2222\n"),
+            None
+        ));
+        let with_config = |for_beta: &str| {
+            let shown = |config: &str| format!("ssh -F {config} -l root -G -- beta");
+            FakeSystem::new()
+                .file(ssh::CONFIG, "Host some\n  Ciphers aes256-ctr\n")
+                .answers(&shown(ssh::CONFIG), 0, for_beta, "")
+                .answers(&shown("none"), 0, "ciphers a,b\n", "")
+        };
+        assert!(prefers(with_config("ciphers a,b\n"), CURRENT));
+        assert!(!prefers(with_config("ciphers aes256-ctr\n"), CURRENT));
+    }
+}

@@ -1,0 +1,298 @@
+//! Both ends of the wire, with two named pipes in place of the connection.
+
+use crate::core::migration::stream::{example, example_of};
+use crate::core::wire::WireTotals;
+use crate::core::wire::frames::{self, FrameEncoder};
+use crate::core::wire::options::WireOptions;
+use crate::core::wire::pace::MOST_IN_FLIGHT;
+use crate::system::relay::relay_frames_between;
+use crate::system::tests::*;
+use crate::system::wire::sender::{XlPipes, send_between};
+use crate::system::{ExitStatus, Input, Output, StreamStage, limit_of_silence};
+use rand::rngs::SmallRng;
+use rand::{Rng, RngExt, SeedableRng};
+use rustix::fs::{CWD, Mode, mkfifoat};
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::fd::OwnedFd;
+use std::thread;
+
+fn pipe() -> (File, File) {
+    let (from, to) = io::pipe().unwrap();
+    (OwnedFd::from(from).into(), OwnedFd::from(to).into())
+}
+
+/// A script in the root folder, with the streams of its caller.
+fn script_in(root: &Path, text: &str) -> Call {
+    let mut call = sh(&format!("cd '{}' && {{ {text}\n}}", root.display()));
+    call.stdin = Input::Inherited;
+    call.limit = None;
+    call
+}
+
+/// Like `xl migrate-receive`, for a stream of so many bytes, which it writes to `received`.
+fn receiver(root: &Path, bytes: usize) -> Call {
+    let text = format!(
+        "echo banner; head -c {bytes} >received; [ $(wc -c <received) = {bytes} ] || exit 1
+         printf ready; go=$(head -c 2); printf 'report %s' \"$go\""
+    );
+    script_in(root, &text)
+}
+
+/// The source's xl.
+struct Source {
+    stream: File,
+    answers: File,
+}
+
+impl Source {
+    fn hears(&mut self, words: &str) {
+        let mut heard = vec![0; words.len()];
+        self.answers.read_exact(&mut heard).expect(words);
+        assert_eq!(String::from_utf8_lossy(&heard), words);
+    }
+
+    fn hears_the_end(mut self) {
+        assert_eq!(self.answers.read(&mut [0]).unwrap(), 0);
+    }
+}
+
+/// Runs `ssh` behind the source's end of the wire, while `xl` plays its part.
+fn send(real: &RealSystem, ssh: &Call, options: &str, xl: impl FnOnce(Source) + Send) -> Output {
+    let ((stream, to_stream), (answers, to_answers)) = (pipe(), pipe());
+    let pipes = XlPipes {
+        stream,
+        answers: to_answers,
+        log: File::create(real.at(Path::new("/log"))).unwrap(),
+    };
+    let source = Source {
+        stream: to_stream,
+        answers,
+    };
+    let options: WireOptions = crate::core::wire::settings::parse(options).0;
+    thread::scope(|scope| {
+        scope.spawn(|| xl(source));
+        send_between(real, ssh, options, pipes).unwrap()
+    })
+}
+
+/// Both ends. Returns how the relay ended, and where it waited.
+fn migrate(
+    real: &RealSystem,
+    receiver: &Call,
+    options: &str,
+    xl: impl FnOnce(Source) + Send,
+) -> (Output, Vec<StreamStage>) {
+    let root = real.root.as_deref().unwrap();
+    for name in ["there", "back"] {
+        mkfifoat(CWD, root.join(name), Mode::from(0o600)).unwrap();
+    }
+    let ssh = script_in(
+        root,
+        "exec 3<&0; cat <&3 >there & exec cat back </dev/null 3<&-",
+    );
+    thread::scope(|scope| {
+        let target = scope.spawn(|| {
+            let input = File::open(root.join("there")).unwrap();
+            let answers = File::create(root.join("back")).unwrap();
+            let mut stages = Vec::new();
+            let ended = relay_frames_between(real, receiver, input, answers, &mut |stage| {
+                stages.push(stage);
+                Flow::On
+            });
+            (ended.unwrap(), stages)
+        });
+        send(real, &ssh, options, xl);
+        target.join().unwrap()
+    })
+}
+
+/// A stream with batches of empty pages and of noise.
+fn stream(rng: &mut SmallRng, batches: usize) -> Vec<u8> {
+    let batch = |_| {
+        let mut pages = vec![0; rng.random_range(1..300_000)];
+        if rng.random_bool(0.3) {
+            rng.fill_bytes(&mut pages);
+        }
+        pages
+    };
+    example_of(&(0..batches).map(batch).collect::<Vec<_>>())
+}
+
+fn totals(root: &Path) -> WireTotals {
+    let log = fs::read_to_string(root.join("log")).unwrap();
+    WireTotals::of_line(log.trim_end()).expect(&log)
+}
+
+#[test]
+fn xl_receives_what_xl_sent_and_both_holds_are_kept() {
+    for (seed, options, batches) in [
+        (1, "compress auto", 60),
+        (2, "compress always", 3),
+        (3, "bwlimit 1G", 3),
+    ] {
+        let (root, real) = system();
+        let sent = stream(&mut SmallRng::seed_from_u64(seed), batches);
+        let call = receiver(root.path(), sent.len());
+        let (ended, stages) = migrate(&real, &call, options, |mut xl| {
+            xl.hears("banner\n");
+            xl.stream.write_all(&sent).unwrap();
+            xl.hears("ready");
+            xl.stream.write_all(b"GO").unwrap();
+            xl.hears("report GO");
+            xl.hears_the_end();
+        });
+        assert!(ended.ok() && ended.stderr.is_empty(), "{ended:?}");
+        let holds = [StreamStage::Complete, StreamStage::Ready, StreamStage::Go];
+        assert_eq!(stages, holds);
+        assert!(fs::read(root.path().join("received")).unwrap() == sent);
+        let totals = totals(root.path());
+        assert_eq!(totals.memory, sent.len() as u64);
+        assert!(totals.wire < totals.memory, "{options}");
+        assert!(batches < 60 || totals.memory > MOST_IN_FLIGHT);
+    }
+}
+
+#[test]
+fn wherever_xl_pauses_or_ends_all_that_it_wrote_has_arrived() {
+    for seed in 0..6 {
+        let (root, real) = system();
+        let mut rng = SmallRng::seed_from_u64(seed);
+        let mut sent = stream(&mut rng, 2);
+        sent.truncate(rng.random_range(1..sent.len()));
+        let received = root.path().join("received");
+        let call = script_in(root.path(), "echo banner; exec cat >received");
+        let (ended, stages) = migrate(&real, &call, "compress always", |mut xl| {
+            xl.hears("banner\n");
+            let mut at = 0;
+            while at < sent.len() {
+                let end = sent.len().min(at + (1 << rng.random_range(0..19)) + 1);
+                xl.stream.write_all(&sent[at..end]).unwrap();
+                at = end;
+                until(&real, "the piece has arrived", || {
+                    (fs::metadata(&received).ok()?.len() == end as u64).then_some(())
+                });
+            }
+        });
+        assert!(ended.ok() && ended.stderr.is_empty(), "{ended:?}");
+        assert!(fs::read(&received).unwrap() == sent, "{seed}");
+        assert_eq!(stages, []);
+    }
+}
+
+#[test]
+fn a_bad_frame_ends_the_stream_before_it_and_is_named() {
+    let sent = example(3 * frames::LARGEST);
+    let mut encoder = FrameEncoder::default();
+    let pieces = sent.chunks(frames::LARGEST);
+    let wire: Vec<u8> = pieces
+        .flat_map(|piece| encoder.encode(piece, true).to_vec())
+        .collect();
+    let mut damaged = wire.clone();
+    *damaged.last_mut().unwrap() ^= 1;
+    for (wire, reason) in [
+        (&damaged[..], "is damaged"),
+        (&wire[..wire.len() - 1], "ends in the middle of a frame"),
+    ] {
+        let (root, real) = system();
+        let ((input, mut source), (mut heard, answers)) = (pipe(), pipe());
+        source.write_all(wire).unwrap();
+        drop(source);
+        let call = receiver(root.path(), sent.len());
+        let ended = relay_frames_between(&real, &call, input, answers, &mut |stage| {
+            panic!("it has come to {stage:?}")
+        });
+        let ended = ended.unwrap();
+        assert_eq!(ended.ended, ExitStatus::Exit(1));
+        assert!(ended.stderr.contains(reason), "{ended:?}");
+        let received = fs::read(root.path().join("received")).unwrap();
+        assert!(received == sent[..3 * frames::LARGEST]);
+        let mut answers = String::new();
+        heard.read_to_string(&mut answers).unwrap();
+        assert!(!answers.contains("ready"), "{answers}");
+    }
+}
+
+/// Or it would be taken for one that has stalled, and the domU suspended much too early.
+#[test]
+fn a_target_that_waits_for_its_turn_is_not_flooded_with_empty_pages() {
+    let (root, real) = system();
+    let call = script_in(
+        root.path(),
+        "echo banner; until [ -e turn ]; do sleep 0.01; done; exec wc -c >received",
+    );
+    let sent = example(32 << 20);
+    migrate(&real, &call, "", |mut xl| {
+        xl.hears("banner\n");
+        rustix::io::ioctl_fionbio(&xl.stream, true).unwrap();
+        let (mut taken, mut refusals) = (0, 0);
+        while taken < sent.len() && (refusals < 20 || (taken as u64) < MOST_IN_FLIGHT) {
+            match xl.stream.write(&sent[taken..]) {
+                Ok(count) => (taken, refusals) = (taken + count, 0),
+                Err(_) => refusals += 1,
+            }
+            real.signals.wait(Duration::from_millis(5));
+        }
+        fs::write(root.path().join("turn"), "").unwrap();
+        let turn = Some(Duration::MAX);
+        assert_eq!(limit_of_silence(None, turn, taken as u64), turn, "{taken}");
+        rustix::io::ioctl_fionbio(&xl.stream, false).unwrap();
+        xl.stream.write_all(&sent[taken..]).unwrap();
+    });
+    let received = fs::read_to_string(root.path().join("received")).unwrap();
+    assert_eq!(received.trim(), sent.len().to_string());
+}
+
+#[test]
+fn without_frames_both_directions_stay_as_they_are() {
+    let (root, real) = system();
+    let sent = stream(&mut SmallRng::seed_from_u64(4), 60);
+    let ssh = script_in(root.path(), r"printf 'banner\n\6'; cat >received; exit 7");
+    let ended = send(&real, &ssh, "compress never\nbwlimit 1G", |mut xl| {
+        xl.hears("banner\n\x06");
+        xl.stream.write_all(&sent).unwrap();
+    });
+    assert_eq!(ended.ended, ExitStatus::Exit(7));
+    assert!(fs::read(root.path().join("received")).unwrap() == sent);
+}
+
+#[test]
+fn the_limit_holds_in_the_first_round_and_not_in_the_pause() {
+    let batch = |first_page: u8, length: usize| {
+        let mut pages = vec![0; length];
+        pages[8] = first_page;
+        pages
+    };
+    let (root, real) = system();
+    let ssh = script_in(root.path(), "exec cat >/dev/null");
+    // At the limit the later rounds would take two minutes.
+    let rounds = [batch(9, 4 << 20), batch(5, 6 << 20), batch(1, 6 << 20)];
+    let time = |options: &str, batches: &[Vec<u8>]| {
+        let began = real.clock();
+        let options = format!("compress never\n{options}");
+        send(&real, &ssh, &options, |mut xl| {
+            xl.stream.write_all(&example_of(batches)).unwrap();
+        });
+        real.clock() - began
+    };
+    assert!(time("bwlimit 16M", &rounds[..1]) > Duration::from_millis(200));
+    let short_first = [vec![batch(9, 16)], rounds[1..].to_vec()].concat();
+    assert!(time("bwlimit 100K", &short_first) < Duration::from_secs(100));
+}
+
+#[test]
+fn sigterm_ends_ssh_and_xl_sees_both_directions_end() {
+    for ssh in [
+        "echo banner; exec sleep 600",
+        "trap '' TERM; echo banner; exec sleep 600",
+    ] {
+        let (root, real) = system();
+        let ended = send(&real, &script_in(root.path(), ssh), "", |mut xl| {
+            xl.hears("banner\n");
+            real.signals.pretend();
+            assert_eq!(xl.answers.read(&mut [0]).unwrap(), 0);
+            while xl.stream.write_all(&[1; 4096]).is_ok() {}
+        });
+        assert!(matches!(ended.ended, ExitStatus::Signal(_)), "{ended:?}");
+    }
+}

@@ -1,0 +1,101 @@
+//! Keeps all migrations of this host together within the bandwidth limit.
+//!
+//! They share one file, which holds the time until which the link is booked. A migration that waits
+//! for its target books nothing, so the others get its share.
+
+use crate::core::wire::options::Rate;
+use crate::core::wire::pace;
+use crate::system::files::OpenedFolder;
+use crate::system::real::RealSystem;
+use fs2::FileExt as _;
+use rustix::fs::OFlags;
+use rustix::time::{ClockId, clock_gettime};
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use std::time::Duration;
+
+const PATH: &str = "/run/xen-migrate/bandwidth";
+
+pub(super) struct Bandwidth {
+    rate: Rate,
+    /// `None`: it cannot be opened, and this migration keeps the limit on its own.
+    shared: Option<File>,
+    booked: Duration,
+}
+
+impl Bandwidth {
+    pub(super) fn new(real: &RealSystem, rate: Rate) -> Bandwidth {
+        let shared = OpenedFolder::made(real, Path::new(PATH))
+            .and_then(|folder| folder.open(OFlags::RDWR | OFlags::CREATE));
+        Bandwidth {
+            rate,
+            shared: shared.ok(),
+            booked: Duration::ZERO,
+        }
+    }
+
+    /// Waits for as long as these bytes take at the limit. False: no wait was needed.
+    #[expect(clippy::disallowed_methods, reason = "this thread only sends")]
+    pub(super) fn pay_for(&mut self, bytes: usize) -> bool {
+        let wait = self.book(bytes, host_clock());
+        std::thread::sleep(wait);
+        !wait.is_zero()
+    }
+
+    /// Returns how long to wait.
+    fn book(&mut self, bytes: usize, now: Duration) -> Duration {
+        // Never waits for the lock: its holder may be a stopped process.
+        let shared = self.shared.as_ref();
+        let shared = shared.filter(|file| file.try_lock_exclusive().is_ok());
+        let by_all = shared.and_then(|file| read_time(file).ok());
+        let booked = self.booked.max(by_all.unwrap_or_default());
+        self.booked = pace::book(booked, now, bytes, self.rate);
+        if let Some(file) = shared {
+            let _ = file.write_all_at(&(self.booked.as_nanos() as u64).to_le_bytes(), 0);
+            let _ = fs2::FileExt::unlock(file);
+        }
+        self.booked.saturating_sub(now)
+    }
+}
+
+fn read_time(file: &File) -> io::Result<Duration> {
+    let mut nanoseconds = [0; 8];
+    file.read_exact_at(&mut nanoseconds, 0)?;
+    Ok(Duration::from_nanos(u64::from_le_bytes(nanoseconds)))
+}
+
+/// The same for all processes, which an `Instant` cannot be.
+fn host_clock() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::Monotonic)).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// How many seconds each of two migrations waits for a MiB at 1 MiB/s, one after the other.
+    fn waits(root: &Path) -> [f64; 4] {
+        let real = RealSystem::new(Some(root.to_path_buf()));
+        let mut both = [(); 2].map(|()| Bandwidth::new(&real, "1M".parse().unwrap()));
+        let now = Duration::from_secs(1000);
+        [0, 1, 0, 1].map(|n| both[n].book(1 << 20, now).as_secs_f64().round())
+    }
+
+    #[test]
+    fn two_migrations_share_the_limit() {
+        let root = tempfile::tempdir().unwrap();
+        assert_eq!(waits(root.path()), [1.0, 2.0, 3.0, 4.0]);
+    }
+
+    #[test]
+    fn a_planted_link_is_not_followed_and_each_keeps_the_limit_alone() {
+        let root = tempfile::tempdir().unwrap();
+        let victim = root.path().join("victim");
+        std::fs::create_dir_all(root.path().join("run/xen-migrate")).unwrap();
+        std::os::unix::fs::symlink(&victim, root.path().join(&PATH[1..])).unwrap();
+        assert_eq!(waits(root.path()), [1.0, 1.0, 2.0, 2.0]);
+        assert!(!victim.exists());
+    }
+}

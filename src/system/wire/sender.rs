@@ -1,0 +1,250 @@
+//! The source's end of the wire: runs ssh for `xl migrate`, see
+//! [`System::send_stream`](crate::system::System::send_stream).
+//!
+//! One thread takes the memory stream from xl to ssh. The other takes the answers back, and watches
+//! ssh and the signals. Each direction ends for xl when it ends for ssh.
+
+use crate::core::migration::stream::{Mark, Stream};
+use crate::core::wire::WireTotals;
+use crate::core::wire::frames::{self, FrameEncoder};
+use crate::core::wire::options::{Compression, WireOptions};
+use crate::core::wire::pace::{self, Backlog};
+use crate::core::wire::receipts::ReceiptFilter;
+use crate::system::real::{RealSystem, now};
+use crate::system::signals::is_readable;
+use crate::system::wire::bandwidth::Bandwidth;
+use crate::system::wire::widen;
+use crate::system::{Call, CallError, Output, System};
+use crate::system::{process, transport};
+use rustix::process::{Pid, Signal};
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::iter;
+use std::os::fd::AsFd;
+use std::process::{Child, ChildStdin, ChildStdout, ExitStatus, Stdio};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread;
+use std::time::Duration;
+
+/// What connects this process with `xl migrate`.
+pub(crate) struct XlPipes {
+    pub(crate) stream: File,
+    pub(crate) answers: File,
+    pub(crate) log: File,
+}
+
+impl XlPipes {
+    /// Takes over the standard streams, so that dropping one closes it.
+    fn of_this_process() -> io::Result<XlPipes> {
+        let pipes = XlPipes {
+            stream: io::stdin().as_fd().try_clone_to_owned()?.into(),
+            answers: io::stdout().as_fd().try_clone_to_owned()?.into(),
+            log: io::stderr().as_fd().try_clone_to_owned()?.into(),
+        };
+        let nothing = File::options().read(true).write(true).open("/dev/null")?;
+        rustix::stdio::dup2_stdin(&nothing)?;
+        rustix::stdio::dup2_stdout(&nothing)?;
+        Ok(pipes)
+    }
+}
+
+pub(crate) fn send(
+    real: &RealSystem,
+    ssh: &Call,
+    options: WireOptions,
+) -> Result<Output, CallError> {
+    let _ = rustix::thread::set_name(transport::SENDER);
+    let xl = XlPipes::of_this_process().map_err(|why| process::not_started(ssh, &why))?;
+    send_between(real, ssh, options, xl)
+}
+
+pub(crate) fn send_between(
+    real: &RealSystem,
+    ssh: &Call,
+    options: WireOptions,
+    xl: XlPipes,
+) -> Result<Output, CallError> {
+    let mut command = process::command(real, ssh)?;
+    command.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut child = process::spawn(real, ssh, &mut command)?;
+    let (Some(to_ssh), Some(from_ssh)) = (child.stdin.take(), child.stdout.take()) else {
+        return Err(process::not_started(ssh, &"it has no pipes"));
+    };
+    let compression = options.compress.unwrap_or_default();
+    let has_frames = compression != Compression::Never;
+    let (confirm, receipts) = channel();
+    let pump = Pump {
+        from: xl.stream,
+        to: to_ssh,
+        log: xl.log,
+        compression,
+        bandwidth: options.limit().map(|rate| Bandwidth::new(real, rate)),
+        receipts,
+        confirmed: 0,
+        totals: WireTotals::default(),
+    };
+    // It is not waited for: after the end of ssh it may still wait for xl.
+    thread::Builder::new()
+        .spawn(move || pump.run())
+        .map_err(|why| process::not_started(ssh, &why))?;
+    let answers = ReturnPath {
+        from: from_ssh,
+        to: xl.answers,
+        filter: ReceiptFilter::Banner,
+        confirm: has_frames.then_some(confirm),
+    };
+    let status = supervise(real, ssh, &mut child, answers)?;
+    Ok(process::output(status, Vec::new(), Vec::new()))
+}
+
+/// Copies the answers until ssh has ended. SIGTERM ends it.
+fn supervise(
+    real: &RealSystem,
+    ssh: &Call,
+    child: &mut Child,
+    answers: ReturnPath,
+) -> Result<ExitStatus, CallError> {
+    let exit = process::exit_fd(child);
+    let mut answers = Some(answers);
+    let mut kill_at = None;
+    loop {
+        // Before the answers, so that none is left behind.
+        let status = process::exit_status(ssh, child)?;
+        answers.take_if(|answers| !answers.copy());
+        if let Some(status) = status {
+            return Ok(status);
+        }
+        if real.stopping() && kill_at.is_none() {
+            let _ = rustix::process::kill_process(Pid::from_child(child), Signal::TERM);
+            kill_at = Some(now() + real.timeouts.term);
+        }
+        if kill_at.is_some_and(|time| now() >= time) {
+            let _ = child.kill();
+        }
+        let from_ssh = answers.iter().map(|answers| answers.from.as_fd());
+        let at_most = exit.as_ref().map_or(process::POLL, |_| real.timeouts.tick);
+        let fds = from_ssh.chain(exit.iter().map(AsFd::as_fd));
+        real.signals.wait_for(fds, at_most);
+    }
+}
+
+/// The answers of the target, from ssh to xl.
+struct ReturnPath {
+    from: ChildStdout,
+    to: File,
+    filter: ReceiptFilter,
+    /// Takes the receipts to the [`Pump`]. `None`: no more will come.
+    confirm: Option<Sender<u64>>,
+}
+
+impl ReturnPath {
+    /// Copies what is there. False: ssh or xl has closed its end.
+    fn copy(&mut self) -> bool {
+        let mut buffer = [0; 4096];
+        while is_readable(iter::once(self.from.as_fd()), Duration::ZERO) == Ok(true) {
+            let Some(bytes) = read_some(&mut self.from, &mut buffer) else {
+                return false;
+            };
+            let (answers, confirmed) = match &self.confirm {
+                Some(_) => self.filter.split(bytes),
+                None => (bytes.to_vec(), 0),
+            };
+            if let Some(confirm) = &self.confirm {
+                let _ = confirm.send(confirmed);
+            }
+            if self.filter == ReceiptFilter::Over {
+                self.confirm = None;
+            }
+            if self.to.write_all(&answers).is_err() {
+                return false;
+            }
+        }
+        true
+    }
+}
+
+/// The memory stream, from xl to ssh.
+struct Pump {
+    from: File,
+    to: ChildStdin,
+    log: File,
+    compression: Compression,
+    bandwidth: Option<Bandwidth>,
+    receipts: Receiver<u64>,
+    /// The bytes of the stream that the target has confirmed.
+    confirmed: u64,
+    totals: WireTotals,
+}
+
+impl Pump {
+    /// Sends each piece as soon as it is read: after some of them xl waits for an answer.
+    fn run(mut self) {
+        widen(&self.to);
+        // With a limit, what waits here when the domU is suspended would go slowly.
+        if self.bandwidth.is_none() {
+            widen(&self.from);
+        }
+        let mut buffer = vec![0; frames::LARGEST];
+        let mut encoder = FrameEncoder::default();
+        let mut stream = Stream::default();
+        let (mut was_held_back, mut is_reported) = (false, false);
+        while let Some(piece) = read_some(&mut self.from, &mut buffer) {
+            let backlog = Backlog {
+                in_flight: self.wait_for_room(),
+                was_held_back,
+            };
+            let compress = pace::should_compress(self.compression, backlog, piece);
+            let bytes = match self.compression {
+                Compression::Never => piece,
+                Compression::Auto | Compression::Always => encoder.encode(piece, compress),
+            };
+            self.totals.memory += piece.len() as u64;
+            self.totals.wire += bytes.len() as u64;
+            // Now, because xl does not wait for this process to end.
+            if stream.feed(piece).1 == Some(Mark::Complete) {
+                self.report();
+                is_reported = true;
+            }
+            if self.to.write_all(bytes).is_err() {
+                return;
+            }
+            was_held_back = match &mut self.bandwidth {
+                Some(limit) if pace::is_limited(stream.round()) => limit.pay_for(bytes.len()),
+                _ => false,
+            };
+        }
+        if !is_reported {
+            self.report();
+        }
+    }
+
+    /// Waits while the target is too far behind. Returns how far it is.
+    fn wait_for_room(&mut self) -> u64 {
+        self.confirmed += self.receipts.try_iter().sum::<u64>();
+        loop {
+            let in_flight = self.totals.memory.saturating_sub(self.confirmed);
+            if in_flight < pace::MOST_IN_FLIGHT {
+                return in_flight;
+            }
+            match self.receipts.recv() {
+                Ok(bytes) => self.confirmed += bytes,
+                Err(_) => return in_flight,
+            }
+        }
+    }
+
+    fn report(&mut self) {
+        let _ = self.log.write_all(format!("{}\n", self.totals).as_bytes());
+    }
+}
+
+/// `None` at the end of the input.
+fn read_some<'a>(from: &mut impl Read, buffer: &'a mut [u8]) -> Option<&'a [u8]> {
+    loop {
+        match from.read(buffer) {
+            Ok(count @ 1..) => return Some(&buffer[..count]),
+            Err(why) if why.kind() == io::ErrorKind::Interrupted => {}
+            Ok(0) | Err(_) => return None,
+        }
+    }
+}
