@@ -6,6 +6,7 @@ mod daemon;
 #[allow(dead_code)]
 mod dom0;
 mod fleet;
+mod link;
 mod migration;
 mod plan;
 mod start;
@@ -21,9 +22,10 @@ use table::Row;
 type Measure = fn() -> Vec<Row>;
 
 /// The comparisons by name, in the order of the table.
-const GROUPS: [(&str, Measure); 8] = [
+const GROUPS: [(&str, Measure); 9] = [
     ("migration", migration::one),
     ("stream", stream::rows),
+    ("link", link::rows),
     ("all", migration::all),
     ("status", status::rows),
     ("fleet", fleet::rows),
@@ -35,6 +37,9 @@ const GROUPS: [(&str, Measure); 8] = [
 fn main() -> ExitCode {
     // Called as `xl`, `drbdadm` and so on, this program takes the place of that program.
     if let Some(code) = daemon::as_a_tool().or_else(migration::as_a_tool) {
+        return code;
+    }
+    if let Some(code) = link::in_namespace() {
         return code;
     }
     let words: Vec<OsString> = env::args_os().skip(1).collect();

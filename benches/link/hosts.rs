@@ -1,0 +1,127 @@
+//! A source and two targets with a real sshd each, and one copy of a guest's memory between them.
+
+use crate::dom0::{Fleet, SYSTEM_PATH};
+use crate::link::memory::Memory;
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+use std::time::Instant;
+use xen_drbd::core::action::ReceiveChecks;
+use xen_drbd::core::wire::options::WireOptions;
+use xen_drbd::core::wire::{WireAbilities, WireTotals};
+use xen_drbd::host::context::{Context, Environment};
+use xen_drbd::migration::wire::XlTransport;
+use xen_drbd::system::System;
+use xen_drbd::system::real::RealSystem;
+
+/// This takes the place of xl on the target. It reads the stream, and prints its length and how
+/// much memory its parent has needed.
+const RECEIVER: &str = "echo 'xl migration receiver'; wc -c >&2; grep VmHWM /proc/$PPID/status >&2";
+
+#[derive(Clone, Copy)]
+pub enum Way {
+    Ours,
+    Ssh,
+    SshCompressing,
+}
+
+/// Sizes are in MiB.
+pub struct Copied {
+    /// From the banner to the end of the connection.
+    pub seconds: f64,
+    pub wire: f64,
+    /// The most that the process next to xl has used, on the source and on the target.
+    pub memory: [f64; 2],
+}
+
+pub struct Hosts(Fleet);
+
+impl Hosts {
+    pub fn new() -> Hosts {
+        let fleet = Fleet::new(&["dom0-alpha", "dom0-beta", "dom0-gamma"]);
+        fleet.exchange_keys();
+        fleet.beta().write_program("xl", RECEIVER);
+        fleet.beta().write(
+            "/etc/xen/migrate-status.txt",
+            "# version 1\nweb\tarriving\tdom0-alpha\t2026-01-01T00:00:00Z\n# EOF rows=1\n",
+        );
+        // On this host, the same key may run any command.
+        fleet.dom0s[2].authorise_only(&fleet.alpha().public());
+        Hosts(fleet)
+    }
+
+    pub fn copy(&self, way: Way, memory: &Memory) -> Copied {
+        let (alpha, gamma) = (self.0.alpha(), &self.0.dom0s[2]);
+        let mut command = match way {
+            Way::Ours => self.transport(),
+            Way::Ssh => alpha.ssh(&[], gamma, &[RECEIVER]),
+            Way::SshCompressing => alpha.ssh(&["-C"], gamma, &[RECEIVER]),
+        };
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut child = command.stderr(Stdio::piped()).spawn().expect("ssh");
+        let mut answers = BufReader::new(child.stdout.take().expect("its output"));
+        answers.read_line(&mut String::new()).expect("a banner");
+
+        let begin = Instant::now();
+        let mut input = child.stdin.take().expect("its input");
+        let length = memory.write_stream(&mut input);
+        let status = fs::read_to_string(format!("/proc/{}/status", child.id()));
+        drop(input);
+        let ended = child.wait_with_output().expect("ssh");
+        let seconds = begin.elapsed().as_secs_f64();
+
+        let log = String::from_utf8_lossy(&ended.stderr);
+        let length = length.expect(&log);
+        let has_arrived = log.lines().any(|line| line == length.to_string());
+        assert!(ended.status.success() && has_arrived, "{log}");
+        let totals = log.lines().find_map(WireTotals::of_line);
+        Copied {
+            seconds,
+            wire: totals.map_or(length as f64, |totals| totals.wire as f64) / 1_048_576.0,
+            memory: [peak(&status.expect("a process")), peak(&log)],
+        }
+    }
+
+    /// What `xl migrate` runs for `xen-migrate migrate web`.
+    fn transport(&self) -> Command {
+        let alpha = self.0.alpha();
+        let system = RealSystem::new(Some(alpha.root.clone()));
+        let environment = Environment::default();
+        let context = Context {
+            system: &system,
+            console: &system,
+            toolstack: None,
+            root: alpha.root.to_str(),
+            path: None,
+            environment: &environment,
+            asked_by: None,
+            events: None,
+            until: None,
+            reason: None,
+            wire: WireOptions::default(),
+        };
+        let transport = XlTransport {
+            from: &"dom0-alpha".parse().expect("a name"),
+            to: &"dom0-beta".parse().expect("a name"),
+            domu: &"web".parse().expect("a name"),
+            checks: &ReceiveChecks::default(),
+            abilities: Some(WireAbilities {
+                frames: true,
+                aes: system.has_aes(),
+            }),
+        };
+        let words = transport.command(context, WireOptions::default());
+        let words = words.replace(&system.own_program(), env!("CARGO_BIN_EXE_xen-drbd"));
+        let mut sh = Command::new("sh");
+        sh.env_clear().env("PATH", SYSTEM_PATH).arg("-c");
+        sh.arg(format!("exec {words} dom0-beta xl migrate-receive"));
+        sh
+    }
+}
+
+/// In MiB, from the line `VmHWM:  5120 kB` of proc_pid_status(5).
+fn peak(status: &str) -> f64 {
+    let (_, rest) = status.split_once("VmHWM:").expect(status);
+    let kib = rest.split_whitespace().next().expect("a number");
+    kib.parse::<f64>().expect("a number") / 1024.0
+}

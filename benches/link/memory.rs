@@ -1,0 +1,124 @@
+//! The memory of guests, and the stream that `xl` makes of it.
+
+use rand::rngs::SmallRng;
+use rand::{Rng, RngExt, SeedableRng};
+use sim::programs::xl_stream;
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use xen_drbd::core::wire::frames::{FrameEncoder, LARGEST};
+
+const PAGE: usize = 4096;
+
+/// `xl` writes so many pages at once.
+const BATCH: usize = 1024;
+
+/// The pages repeat after so many bytes, which is far more than any of the compressors remembers.
+const POOL: usize = 256 << 20;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// 40 % empty pages, in runs of up to 8 MiB; the rest as in a page cache.
+    FreshGuest,
+    /// The programs and libraries of this machine.
+    PageCache,
+    Random,
+}
+
+impl Kind {
+    pub const ALL: [Kind; 3] = [Kind::FreshGuest, Kind::PageCache, Kind::Random];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Kind::FreshGuest => "fresh guest",
+            Kind::PageCache => "page cache",
+            Kind::Random => "random",
+        }
+    }
+}
+
+pub struct Memory {
+    pool: Vec<u8>,
+    pub mib: usize,
+}
+
+impl Memory {
+    pub fn new(kind: Kind, mib: usize) -> Memory {
+        let size = POOL.min(mib << 20);
+        let mut rng = SmallRng::seed_from_u64(1);
+        let pool = match kind {
+            Kind::FreshGuest => with_empty_pages(&programs(size, &mut rng), &mut rng),
+            Kind::PageCache => programs(size, &mut rng),
+            Kind::Random => {
+                let mut pool = vec![0; size];
+                rng.fill_bytes(&mut pool);
+                pool
+            }
+        };
+        Memory { pool, mib }
+    }
+
+    /// The share of it that is left when all is compressed.
+    pub fn compression_ratio(&self) -> f64 {
+        let mut encoder = FrameEncoder::default();
+        let pieces = self.pool.chunks(LARGEST);
+        let wire: usize = pieces.map(|piece| encoder.encode(piece, true).len()).sum();
+        wire as f64 / self.pool.len() as f64
+    }
+
+    /// Writes one round of all pages. The stream ends before its last record, so that migrate2 does
+    /// not start a domU. Returns its length.
+    pub fn write_stream(&self, to: &mut impl Write) -> io::Result<usize> {
+        let head = xl_stream::head("{}");
+        to.write_all(&head)?;
+        let mut length = head.len();
+        let batches = self.pool.chunks_exact(BATCH * PAGE).cycle();
+        for (number, pages) in batches.take(self.mib / 4).enumerate() {
+            let body = 8 + BATCH * 8 + pages.len();
+            let mut header = xl_stream::memory(body as u32).to_vec();
+            header.extend((BATCH as u64).to_le_bytes());
+            for page in number * BATCH..(number + 1) * BATCH {
+                header.extend((page as u64).to_le_bytes());
+            }
+            to.write_all(&header)?;
+            to.write_all(pages)?;
+            length += header.len() + pages.len();
+        }
+        Ok(length)
+    }
+}
+
+/// Files in a random order, each in whole pages and at most 4 MiB of it.
+fn programs(size: usize, rng: &mut SmallRng) -> Vec<u8> {
+    let libraries = format!("/usr/lib/{}-linux-gnu", std::env::consts::ARCH);
+    let folders = ["/usr/bin", "/usr/sbin", "/usr/lib64", &libraries];
+    let entries = folders.iter().flat_map(fs::read_dir).flatten().flatten();
+    let mut files: Vec<_> = entries
+        .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()))
+        .map(|entry| entry.path())
+        .collect();
+    files.sort();
+    let mut pool = Vec::with_capacity(size);
+    while pool.len() < size {
+        let file = File::open(&files[rng.random_range(0..files.len())]).expect("a program");
+        file.take(4 << 20)
+            .read_to_end(&mut pool)
+            .expect("its bytes");
+        pool.resize(pool.len().next_multiple_of(PAGE), 0);
+    }
+    pool.truncate(size);
+    pool
+}
+
+fn with_empty_pages(mut used: &[u8], rng: &mut SmallRng) -> Vec<u8> {
+    let size = used.len();
+    let mut pool = Vec::with_capacity(size);
+    while pool.len() < size {
+        let fifth = rng.random_range(1..=1024) * PAGE;
+        let (run, rest) = used.split_at(used.len().min(3 * fifth));
+        pool.extend(run);
+        pool.resize(pool.len() + 2 * fifth, 0);
+        used = rest;
+    }
+    pool.truncate(size);
+    pool
+}

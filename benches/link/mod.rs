@@ -1,0 +1,193 @@
+//! The time that the memory of a guest takes over a link of 1 Gbit/s and over an unlimited one:
+//! through the executable at both ends, over plain ssh, and over `ssh -C`.
+//!
+//! The benchmark starts itself once more in a new network namespace, whose loopback is the link.
+
+mod hosts;
+mod memory;
+
+use crate::dom0::{can_run_sshd, find};
+use crate::table::{Limit, Row, median};
+use hosts::{Hosts, Way};
+use memory::{Kind, Memory};
+use serde::{Deserialize, Serialize};
+use std::env;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode, Stdio};
+
+/// The first argument of the process in the namespace. The second names the namespace outside.
+const INSIDE: &str = "--link-in-namespace";
+
+const ROUNDS: usize = 3;
+
+/// The options of `tc qdisc … tbf`.
+const GIGABIT: [&str; 6] = ["rate", "1gbit", "burst", "512kb", "latency", "5ms"];
+
+/// In MiB.
+const MOST_MEMORY: f64 = 64.0;
+
+/// For one kind of data. Times are in seconds, sizes in MiB.
+#[derive(Serialize, Deserialize)]
+struct Figures {
+    mib: f64,
+    compression_ratio: f64,
+    gigabit: Times,
+    unlimited: Times,
+    /// Measured once and on the slow link: it takes minutes, and the processor is its limit.
+    ssh_compressing: f64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Times {
+    ours: f64,
+    plain: f64,
+    wire: f64,
+    /// The most that our process used on the source and on the target.
+    memory: [f64; 2],
+}
+
+pub fn rows() -> Vec<Row> {
+    if !can_run_sshd("the link") {
+        return vec![];
+    }
+    let tools = ["unshare", "ip", "tc"];
+    if tools.iter().any(|tool| find(tool).is_none()) {
+        eprintln!("SKIPPED: the link: it needs {}", tools.join(", "));
+        return vec![];
+    }
+    let inside = tool("unshare")
+        .arg("--net")
+        .arg(env::current_exe().expect("this program"))
+        .arg(INSIDE)
+        .arg(network_namespace())
+        .stderr(Stdio::inherit())
+        .output()
+        .expect("unshare");
+    assert!(inside.status.success(), "the link was not measured");
+    let all: Vec<Figures> = serde_json::from_slice(&inside.stdout).expect("figures");
+
+    let kinds = Kind::ALL.into_iter().zip(&all);
+    let mut rows: Vec<Row> = kinds.flat_map(|(kind, of)| rows_of(kind, of)).collect();
+    for (end, name) in ["source", "target"].into_iter().enumerate() {
+        let times = all.iter().flat_map(|of| [&of.gigabit, &of.unlimited]);
+        rows.push(Row {
+            what: format!("memory of the stream's process, {name}"),
+            ours: times.map(|times| times.memory[end]).fold(0.0, f64::max),
+            other: MOST_MEMORY,
+            unit: "MiB",
+            beside: "what is allowed",
+            limit: Limit::AtMost(1.0),
+        });
+    }
+    rows
+}
+
+fn rows_of(kind: Kind, figures: &Figures) -> [Row; 6] {
+    let (gigabit, unlimited) = (&figures.gigabit, &figures.unlimited);
+    let on_gigabit = Limit::AtMost(match kind {
+        Kind::FreshGuest => 0.4,
+        Kind::PageCache => 0.6,
+        Kind::Random => 1.03,
+    });
+    let time = |link: &str, ours, other, beside, limit| Row {
+        what: format!("{}, {link}", kind.name()),
+        ours,
+        other,
+        unit: "s",
+        beside,
+        limit,
+    };
+    let size = |what: &str, ours| Row {
+        what: format!("{}, {what}", kind.name()),
+        ours,
+        other: figures.mib,
+        unit: "MiB",
+        beside: "its memory",
+        limit: Limit::None,
+    };
+    let (plain, compressing) = ("plain ssh", figures.ssh_compressing);
+    let on_unlimited = Limit::AtMost(0.9);
+    [
+        size("all compressed", figures.mib * figures.compression_ratio),
+        time("1 Gbit/s", gigabit.ours, gigabit.plain, plain, on_gigabit),
+        time("1 Gbit/s", gigabit.ours, compressing, "ssh -C", Limit::None),
+        size("on the wire at 1 Gbit/s", gigabit.wire),
+        time(
+            "unlimited",
+            unlimited.ours,
+            unlimited.plain,
+            plain,
+            on_unlimited,
+        ),
+        size("on the unlimited wire", unlimited.wire),
+    ]
+}
+
+/// Measures and prints the figures, if this is the process in the namespace.
+pub fn in_namespace() -> Option<ExitCode> {
+    let words: Vec<String> = env::args().collect();
+    let [_, verb, outside] = words.as_slice() else {
+        return None;
+    };
+    if verb != INSIDE {
+        return None;
+    }
+    let is_own = network_namespace() != Path::new(outside);
+    assert!(is_own, "this would limit the loopback of the machine");
+    succeed(tool("ip").args(["link", "set", "lo", "up", "mtu", "1500"]));
+    let hosts = Hosts::new();
+    let figures = Kind::ALL.map(|kind| measure(&hosts, kind));
+    println!("{}", serde_json::to_string(&figures).expect("figures"));
+    Some(ExitCode::SUCCESS)
+}
+
+fn measure(hosts: &Hosts, kind: Kind) -> Figures {
+    let mib = env::var("XEN_DRBD_BENCH_MIB").map_or(2048, |mib| mib.parse().expect("a size"));
+    let memory = Memory::new(kind, mib);
+    let unlimited = in_turns(hosts, &memory);
+    let qdisc = |verb| {
+        let mut tc = tool("tc");
+        tc.args(["qdisc", verb, "dev", "lo", "root"]);
+        tc
+    };
+    succeed(qdisc("add").arg("tbf").args(GIGABIT));
+    let gigabit = in_turns(hosts, &memory);
+    let ssh_compressing = hosts.copy(Way::SshCompressing, &memory).seconds;
+    succeed(&mut qdisc("del"));
+    Figures {
+        mib: memory.mib as f64,
+        compression_ratio: memory.compression_ratio(),
+        gigabit,
+        unlimited,
+        ssh_compressing,
+    }
+}
+
+fn in_turns(hosts: &Hosts, memory: &Memory) -> Times {
+    let (mut ours, mut plain) = (Vec::new(), Vec::new());
+    for _ in 0..ROUNDS {
+        ours.push(hosts.copy(Way::Ours, memory));
+        plain.push(hosts.copy(Way::Ssh, memory).seconds);
+    }
+    let most = |end: usize| ours.iter().map(|copy| copy.memory[end]).fold(0.0, f64::max);
+    Times {
+        ours: median(ours.iter().map(|copy| copy.seconds).collect()),
+        plain: median(plain),
+        wire: median(ours.iter().map(|copy| copy.wire).collect()),
+        memory: [most(0), most(1)],
+    }
+}
+
+fn network_namespace() -> PathBuf {
+    fs::read_link("/proc/self/ns/net").expect("a network namespace")
+}
+
+fn tool(name: &str) -> Command {
+    Command::new(find(name).expect(name))
+}
+
+fn succeed(command: &mut Command) {
+    let status = command.status().expect("a tool");
+    assert!(status.success(), "{command:?}");
+}
