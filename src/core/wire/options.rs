@@ -125,7 +125,7 @@ impl FromStr for Rate {
     /// `50M` is 50 MiB/s, as for DRBD's rates. A number needs its unit, because tools disagree on
     /// what it means without one.
     fn from_str(text: &str) -> Result<Rate, Self::Err> {
-        const EXPECTED: &str = "a rate such as 50M (MiB/s) or 400Mbit, or 0 for no limit";
+        const EXPECTED: &str = "a rate such as 50M";
         let at = text.find(char::is_alphabetic).unwrap_or(text.len());
         let (number, unit) = text.split_at(at);
         let number: f64 = number.trim().parse().map_err(|_| EXPECTED)?;
@@ -135,7 +135,7 @@ impl FromStr for Rate {
         let unit = bytes_in(unit.strip_suffix("/s").unwrap_or(unit)).ok_or(EXPECTED)?;
         let rate = Rate((number * unit / 1024.0).round() as u32);
         if rate.0 < Rate::LOWEST.0 {
-            return Err("a rate of at least 100K, or 0 for no limit");
+            return Err("at least 100K");
         }
         Ok(rate)
     }
