@@ -63,8 +63,8 @@ fn each_problem_fails_its_check() {
             t.host = "dom0-x".parse().unwrap()
         }),
         ("no memory", Check::Memory, |_, t| t.free_memory = 100),
-        ("no config, and no copy for xm", Check::Config, |h, t| {
-            h.toolstack = crate::core::xen::Toolstack::Xm;
+        ("no config, and it gets no copy", Check::Config, |_, t| {
+            t.replicas.clear();
             t.config = None
         }),
         ("other config", Check::Config, |_, t| {
@@ -111,6 +111,25 @@ fn each_problem_fails_its_check() {
             checks(&here, Some(&there))
         );
     }
+}
+
+#[test]
+fn with_xm_a_missing_config_is_only_a_warning() {
+    let (mut here, mut there) = pair();
+    here.toolstack = crate::core::xen::Toolstack::Xm;
+    there.toolstack = here.toolstack;
+    there.config = None;
+    assert_eq!(checks(&here, Some(&there)), []);
+    assert_eq!(cautions(&here, &there).len(), 1);
+}
+
+#[test]
+fn what_would_certainly_fail_cannot_be_ignored() {
+    let (mut here, there) = pair();
+    here.copies[0].kind = Some("pv".into());
+    let found = objections(&here, Some(&there), &migration(), &[Check::Versions]);
+    assert_eq!(found.len(), 1);
+    assert!(ignoring(&found).is_empty());
 }
 
 #[test]
@@ -216,7 +235,7 @@ fn ignored_and_passed_checks_are_listed() {
     ignored.retain(|objection| objection.is_ignored(&without));
     assert_eq!(list(&ignored), [Check::Memory]);
     let well = passed(Some(&there), &[Check::Memory]);
-    assert!(!well.contains(&Check::Memory) && well.contains(&Check::Config) && well.len() == 13);
+    assert!(!well.contains(&Check::Memory) && well.contains(&Check::Config) && well.len() == 16);
     assert!(
         !passed(None, &[]).contains(&Check::Bridges),
         "it needs a look at the target"

@@ -584,6 +584,7 @@ impl<'a> Protocol<'a> {
             f.log(format!("{}: {} started", self.to, m.name));
         });
         self.lab.pass(200);
+        self.crash_on_a_lesser_cpu(copy);
         if let Some(end) = self.after_go(Stage::Unpaused) {
             return end;
         }
@@ -655,14 +656,20 @@ impl<'a> Protocol<'a> {
                 }
             });
             self.lab.pass(200);
-            let survives = self.lab.with(|f| {
-                let host = f.host(&self.to);
-                let mut domains = host.domains.iter();
-                domains.all(|domain| domain.id != copy || domain.cpu.runs_on(host.cpu))
-            });
-            if !survives {
-                self.lab.crash_guest(&self.guest);
-            }
+            self.crash_on_a_lesser_cpu(copy);
+        }
+    }
+
+    /// The guest uses an instruction that the target lacks.
+    fn crash_on_a_lesser_cpu(&self, copy: u32) {
+        let survives = self.lab.with(|f| {
+            let host = f.host(&self.to);
+            host.domains
+                .iter()
+                .all(|domain| domain.id != copy || domain.cpu.runs_on(host.cpu))
+        });
+        if !survives {
+            self.lab.crash_guest(&self.guest);
         }
     }
 
