@@ -64,7 +64,7 @@ fn reasons_of_a_migration() {
         (
             recorded("xl-4.17-migrate-no-memory-there.stderr.txt"),
             false,
-            "not enough free memory on the target",
+            "the target could not allocate the domU's memory",
         ),
         // Messages of both hosts are on one line.
         (

@@ -54,7 +54,7 @@ mod tests {
         assert_eq!(hvm.mismatch(&hvm), None);
         assert_eq!(
             hvm.mismatch(&pv),
-            Some(Mismatch::Features(vec!["smep", "page1gb"]))
+            Some(Mismatch::Features(vec!["smep", "umip", "page1gb"]))
         );
         assert_eq!(policy(&text, "Domain 1"), None);
         assert_eq!(
