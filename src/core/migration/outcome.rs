@@ -18,6 +18,7 @@ use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::drbd::Role;
 use crate::core::failover;
+use crate::core::fleet::links;
 use crate::core::message::Message;
 use crate::core::migration::by_hand::{
     choose_copy, choose_disk, copy_id, pause_all, recover, resume_command, resume_or_restart,
@@ -137,7 +138,10 @@ pub fn settle(
         }
         .decide(),
         PeerView::Hidden(why) => one_seen(here, why, migration, reported),
-        PeerView::Blind => one_seen(here, &msg!("no migration key"), migration, reported),
+        PeerView::Blind => {
+            let has_arrived = reported || xend_has_handed_over(here, &migration.to);
+            one_seen(here, &msg!("no migration key"), migration, has_arrived)
+        }
     };
     cleanup::clean_up(found, here, there, migration)
 }
@@ -526,6 +530,20 @@ fn may_lack_writes<'a>(
         .map(|r| &r.replica.resource)
         .filter(|name| promoted_early(here, there, name) && !will_be_connected(name))
         .collect()
+}
+
+/// `xm migrate` reports no success, so without a migration key only DRBD can show one: the target
+/// has taken over every disk, and would have given it up again if its copy had failed.
+fn xend_has_handed_over(here: &DomuSnapshot, to: &HostName) -> bool {
+    let is_handed_over = |seen: &ReplicaSeen| {
+        seen.replica.role == Role::Secondary
+            && links(&seen.replica, Some(&seen.configured))
+                .iter()
+                .any(|link| link.may_lead_to(to) && link.is_primary())
+    };
+    here.toolstack == Toolstack::Xm
+        && !here.replicas.is_empty()
+        && here.replicas.iter().all(is_handed_over)
 }
 
 fn one_seen(
