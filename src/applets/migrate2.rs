@@ -257,6 +257,7 @@ fn finish(
             let mut replicas = end.replicas.iter_mut();
             if let Some(seen) = replicas.find(|r| r.replica.resource == *name) {
                 seen.options = Some(seen.configured.options.clone());
+                seen.connections.clear();
             }
         }
         end.row = status_file::read(system, &end.host)?.row(domu).cloned();
