@@ -23,6 +23,7 @@ use std::iter;
 use std::os::fd::AsFd;
 use std::process::{Child, ChildStdin, ChildStdout, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -73,15 +74,18 @@ pub(crate) fn send_between(
     let compression = options.compress.unwrap_or_default();
     let has_frames = compression != Compression::Never;
     let (confirm, receipts) = channel();
+    let tally = Arc::new(Mutex::new(Tally {
+        totals: WireTotals::default(),
+        log: Some(xl.log),
+    }));
     let pump = Pump {
         from: xl.stream,
         to: to_ssh,
-        log: xl.log,
         compression,
         bandwidth: options.limit().map(|rate| Bandwidth::new(real, rate)),
         receipts,
         confirmed: 0,
-        totals: WireTotals::default(),
+        tally: Arc::clone(&tally),
     };
     // It is not waited for: after the end of ssh it may still wait for xl.
     thread::Builder::new()
@@ -94,6 +98,8 @@ pub(crate) fn send_between(
         confirm: has_frames.then_some(confirm),
     };
     let status = supervise(real, ssh, &mut child, answers)?;
+    // The end of a stream of an unknown format is known only now.
+    lock(&tally).report();
     Ok(process::output(status, Vec::new(), Vec::new()))
 }
 
@@ -167,13 +173,12 @@ impl ReturnPath {
 struct Pump {
     from: File,
     to: ChildStdin,
-    log: File,
     compression: Compression,
     bandwidth: Option<Bandwidth>,
     receipts: Receiver<u64>,
     /// The bytes of the stream that the target has confirmed.
     confirmed: u64,
-    totals: WireTotals,
+    tally: Arc<Mutex<Tally>>,
 }
 
 impl Pump {
@@ -187,7 +192,7 @@ impl Pump {
         let mut buffer = vec![0; frames::LARGEST];
         let mut encoder = FrameEncoder::default();
         let mut stream = Stream::default();
-        let (mut was_held_back, mut is_reported) = (false, false);
+        let mut was_held_back = false;
         while let Some(piece) = read_some(&mut self.from, &mut buffer) {
             let backlog = Backlog {
                 in_flight: self.wait_for_room(),
@@ -198,12 +203,10 @@ impl Pump {
                 Compression::Never => piece,
                 Compression::Auto | Compression::Always => encoder.encode(piece, compress),
             };
-            self.totals.memory += piece.len() as u64;
-            self.totals.wire += bytes.len() as u64;
+            lock(&self.tally).add(piece.len(), bytes.len());
             // Now, because xl does not wait for this process to end.
             if stream.feed(piece).1 == Some(Mark::Complete) {
-                self.report();
-                is_reported = true;
+                lock(&self.tally).report();
             }
             if self.to.write_all(bytes).is_err() {
                 return;
@@ -213,16 +216,14 @@ impl Pump {
                 _ => false,
             };
         }
-        if !is_reported {
-            self.report();
-        }
     }
 
     /// Waits while the target is too far behind. Returns how far it is.
     fn wait_for_room(&mut self) -> u64 {
         self.confirmed += self.receipts.try_iter().sum::<u64>();
+        let sent = lock(&self.tally).totals.memory;
         loop {
-            let in_flight = self.totals.memory.saturating_sub(self.confirmed);
+            let in_flight = sent.saturating_sub(self.confirmed);
             if in_flight < pace::MOST_IN_FLIGHT {
                 return in_flight;
             }
@@ -232,10 +233,29 @@ impl Pump {
             }
         }
     }
+}
+
+/// Counts what is sent, and writes it to xl's log once.
+struct Tally {
+    totals: WireTotals,
+    log: Option<File>,
+}
+
+impl Tally {
+    fn add(&mut self, memory: usize, wire: usize) {
+        self.totals.memory += memory as u64;
+        self.totals.wire += wire as u64;
+    }
 
     fn report(&mut self) {
-        let _ = self.log.write_all(format!("{}\n", self.totals).as_bytes());
+        if let Some(mut log) = self.log.take() {
+            let _ = log.write_all(format!("{}\n", self.totals).as_bytes());
+        }
     }
+}
+
+fn lock(tally: &Mutex<Tally>) -> MutexGuard<'_, Tally> {
+    tally.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// `None` at the end of the input.
