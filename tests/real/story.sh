@@ -180,7 +180,7 @@ until_on() { # a|b condition
 mid_transfer() { # a|b [megabytes]
 	local rc=0
 	dom0 "$1" "for _ in \$(seq $((REAL_PATIENCE * 2))); do
-		for pid in \$(pgrep -x ssh); do
+		for pid in \$(pgrep -x 'ssh|xen-drbd-send'); do
 			n=\$(sed -n 's/^rchar: //p' /proc/\$pid/io 2>/dev/null); [ \"\${n:-0}\" -gt ${2:-10}000000 ] && exit 0
 		done
 		[ ! -s /root/tool.rc ] || exit 1; sleep 0.5; done; exit 1" </dev/null || rc=$?
