@@ -8,7 +8,9 @@ use crate::autostart::peers::Peers;
 use crate::autostart::round;
 use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::autostart::Decision;
-use crate::core::autostart::claim::{ClaimStep, Proof, fenced, has_runtime_options, holds, proof};
+use crate::core::autostart::claim::{
+    ClaimStep, Proof, fenced, has_runtime_options, holds, lost_no_peer, proof,
+};
 use crate::core::autostart::history::{History, LookResult};
 use crate::core::drbd::Role;
 use crate::core::history::Operation;
@@ -317,6 +319,9 @@ impl<'a> Claim<'a> {
             let replica = replica.ok_or_else(|| msg!("{} is gone", name))?;
             let file = drbd.file(name);
             let file = file.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
+            if let Some(before) = drbd.shown(name).filter(|_| *proof == Proof::DeadPeers) {
+                lost_no_peer(before, replica)?;
+            }
             if self.needs_own_disks {
                 holds(replica, file, *proof)
             } else {

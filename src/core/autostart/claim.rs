@@ -178,6 +178,27 @@ pub fn holds(replica: &Replica, file: &Configured, claimed_on: Proof) -> Result<
     Ok(())
 }
 
+/// Checks after a forced promotion that no further peer is missing. Such a peer was not confirmed
+/// to be dead: it may only be cut off, and be starting the domU as well.
+pub fn lost_no_peer(before: &Replica, after: &Replica) -> Result<(), Message> {
+    let is_connected = |peer: &&Peer| peer.connection == Connection::Connected;
+    for peer in before.peers.iter().filter(is_connected) {
+        if !after
+            .peers
+            .iter()
+            .filter(is_connected)
+            .any(|it| it.name == peer.name)
+        {
+            return Err(msg!(
+                "{} lost {} while it was promoted",
+                after.resource,
+                peer.name
+            ));
+        }
+    }
+    Ok(())
+}
+
 /// The state of a domU that was just created.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stands {
@@ -337,6 +358,16 @@ mod tests {
         assert_eq!(proof(&unknown, &file), None);
         let parted = missing(Connection::StandAlone, Disk::Outdated);
         assert_eq!(proof(&parted, &file), None);
+    }
+
+    #[test]
+    fn a_forced_promotion_may_not_lose_a_peer_that_was_connected() {
+        let connected = promoted();
+        let mut cut_off = promoted();
+        cut_off.peers[0].connection = Connection::Connecting;
+        assert!(lost_no_peer(&connected, &cut_off).is_err());
+        assert!(lost_no_peer(&connected, &connected).is_ok());
+        assert!(lost_no_peer(&cut_off, &cut_off).is_ok());
     }
 
     #[test]
