@@ -308,8 +308,10 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         waiting: vec![],
         ends: vec![],
         problems: vec![],
-        partners: vec![],
+        configured: vec![],
+        peers: vec![],
         maintenance: None,
+        marks: Default::default(),
         health: None,
     }
 }

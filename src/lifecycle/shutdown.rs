@@ -45,7 +45,8 @@ pub(super) fn shut_down(
                 continue;
             }
             Some(domain) if domain.state.shutdown == Some(ShutdownReason::Poweroff) => {
-                if system.clock() > *powered_off_at.get_or_insert(system.clock()) + LINGERING {
+                let since = *powered_off_at.get_or_insert(system.clock());
+                if system.clock() > since + LINGERING {
                     actions::destroy(system, toolstack, domain.id, &domain.name)?;
                     continue;
                 }

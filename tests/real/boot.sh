@@ -75,7 +75,7 @@ boots() { # a|b…
 	done
 }
 
-# At their next boot they do so by themselves, as docs/xen-drbd-auto.md tells operators to set it up; rest (pair.sh) takes it back. Debian's drbd.service
+# At their next boot they do so by themselves, as docs/boot-and-shutdown.md tells operators to set it up; rest (pair.sh) takes it back. Debian's drbd.service
 # waits for the peer without end, so this is for stories in which both boot.
 boots_by_itself() { # a|b…
 	local host words='systemctl -q enable drbd.service xen-drbd-auto.service && sync'

@@ -25,7 +25,10 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
         }
         if let Some(row) = there.row.filter(|row| row.state.in_flight()) {
             let host = there.host.clone();
-            return Err(FailoverRefusal::InFlightElsewhere(host, row.clone()));
+            return Err(FailoverRefusal::InFlightElsewhere(
+                host,
+                Box::new(row.clone()),
+            ));
         }
         // Each failover locks the domU before it asks, so of two at once, at least one sees the
         // other. DRBD would choose between them only while their hosts are connected.

@@ -42,7 +42,7 @@ pub enum FailoverRefusal {
         resource: ResourceName,
         primary: String,
     },
-    InFlightElsewhere(HostName, StatusRow),
+    InFlightElsewhere(HostName, Box<StatusRow>),
     BusyElsewhere(HostName),
     CannotSee(HostName, String),
     HomeIsUp(HostName),

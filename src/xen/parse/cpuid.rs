@@ -50,13 +50,13 @@ mod tests {
     #[test]
     fn each_policy_of_a_real_host_is_read_on_its_own() {
         let text = recorded("xen-cpuid-4.17-policies.txt");
-        let [pv, hvm] = ["PV Max", "HVM Max"].map(|name| policy(&text, name).unwrap());
+        let [pv, hvm] = ["PV Max", "HVM Max"].map(|name| policy(text, name).unwrap());
         assert_eq!(hvm.mismatch(&hvm), None);
         assert_eq!(
             hvm.mismatch(&pv),
             Some(Mismatch::Features(vec!["smep", "umip", "page1gb"]))
         );
-        assert_eq!(policy(&text, "Domain 1"), None);
+        assert_eq!(policy(text, "Domain 1"), None);
         assert_eq!(
             policy("HVM Max policy not supported by Xen\n", "HVM Max"),
             None
