@@ -311,7 +311,6 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         configured: vec![],
         peers: vec![],
         maintenance: None,
-        marks: Default::default(),
         health: None,
     }
 }

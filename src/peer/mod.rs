@@ -5,6 +5,7 @@
 //! because it would get into the memory stream of a migration.
 
 mod older_lines;
+mod release;
 pub mod retry;
 pub mod ssh;
 
@@ -71,10 +72,14 @@ pub struct Pong {
 
 impl Answer {
     pub fn line(&self) -> String {
-        format!(
-            "xen-migrate/{PROTOCOL} {}",
+        let json = if let Answer::Survey(_) = self {
+            let mut answer = serde_json::to_value(self).unwrap_or_default();
+            release::move_aside(&mut answer);
+            answer.to_string()
+        } else {
             serde_json::to_string(self).unwrap_or_default()
-        )
+        };
+        format!("xen-migrate/{PROTOCOL} {json}")
     }
 }
 
@@ -665,6 +670,7 @@ pub fn one_line(text: &str) -> String {
 fn answer_in(json: &str) -> Option<Answer> {
     let mut answer = serde_json::from_str(json).ok()?;
     make_printable(&mut answer);
+    release::put_back(&mut answer);
     serde_json::from_value(answer).ok()
 }
 

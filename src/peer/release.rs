@@ -1,0 +1,41 @@
+//! The version in an inventory, on its way to another host.
+//!
+//! `check` of 0.1.0 warns of a peer with any other version, and drops its finding that the peer is
+//! in order, although the two work together. So that the monitoring of such a host does not change
+//! when its peer is upgraded, `version` stays 0.1.0, and `release` has the true one.
+
+use serde_json::Value;
+
+const FIRST_VERSION: &str = "0.1.0";
+
+/// Before an answer is sent.
+pub fn move_aside(answer: &mut Value) {
+    if let Some(inventory) = answer.get_mut("survey") {
+        inventory["release"] = std::mem::replace(&mut inventory["version"], FIRST_VERSION.into());
+    }
+}
+
+/// After an answer was received.
+pub fn put_back(answer: &mut Value) {
+    if let Some(inventory) = answer.get_mut("survey").and_then(Value::as_object_mut)
+        && let Some(release) = inventory.remove("release")
+    {
+        inventory.insert("version".to_string(), release);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn only_a_newer_host_sees_the_true_version() {
+        let answer = json!({ "survey": { "version": "0.2.0" } });
+        let mut sent = answer.clone();
+        move_aside(&mut sent);
+        assert_eq!(sent["survey"]["version"], "0.1.0");
+        put_back(&mut sent);
+        assert_eq!(sent, answer);
+    }
+}
