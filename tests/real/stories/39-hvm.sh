@@ -2,6 +2,8 @@
 # Autoballoons: dom0-b
 # shellcheck shell=bash disable=SC2154
 hvm_config 96
+# Dom0 does not take back by itself what it has given to the domU of an earlier story.
+on b 'xl mem-set Domain-0 $(($(xl list Domain-0 | awk "NR == 2 { print \$3 }") + $(xl info free_memory) - 40))m'
 has_iso a
 auto_starts
 on a 'xen-migrate migrate web'
