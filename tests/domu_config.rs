@@ -138,7 +138,11 @@ fn the_plain_text_of_most_files_says_what_xm_reads() {
     for (name, answer) in answers("xm-create-n.json") {
         let Some(read) = xm(&answer) else { continue };
         let plain = xm_config::config(configs["files"][&name].as_str().unwrap());
-        let same = plain.is_some() && plain == read.ok();
+        // `xm create -n` has no settings to compare: they are only read from the text.
+        let same = plain
+            .as_ref()
+            .zip(read.ok())
+            .is_some_and(|(plain, read)| plain.name == read.name && plain.disks == read.disks);
         let listed = NOT_PLAIN.iter().any(|number| name.starts_with(number));
         assert_eq!(same, !listed, "{name}: {plain:?}");
     }

@@ -608,6 +608,10 @@ impl Lab {
     fn tools(&self, host: &str) -> Vec<Pid> {
         let ours = |command: &str| {
             let program = command.split(' ').next().unwrap_or(command);
+            // It belongs to xl, as its transport: `Action::EndTransport` ends it.
+            if command.split(' ').nth(1) == Some(xen_drbd::cli::send_stream::VERB) {
+                return false;
+            }
             matches!(
                 program.rsplit('/').next(),
                 Some("xen-migrate" | "migrate2" | "xen-drbd-auto" | "xen-drbd")
