@@ -135,7 +135,10 @@ fn every_combination_with_a_copy_that_is_out_of_place() {
 fn is_out_of_place(here: Left, there: Left) -> bool {
     let at_home = here.is_some_and(|(name, _)| name == "web--incoming");
     // `reverse` leaves the copy of the sender while the domU already runs at home.
-    let has_come_home = here == Some(("web", Is::Running));
+    // It may have ended there since, and then the sender's copy is older than the disk all the same.
+    let has_ended = |left: Left| matches!(left, Some((_, Is::Suspended | Is::Crashed)));
+    let has_come_home = here == Some(("web", Is::Running))
+        || here.is_some_and(|(name, _)| name == "web") && has_ended(here) && has_ended(there);
     let of_sender = ["web--migratedaway", "migrating-web"];
     at_home || !has_come_home && there.is_some_and(|(name, _)| of_sender.contains(&name))
 }
@@ -304,7 +307,10 @@ fn check_recovery(
     if two && ran.len() < 2 {
         return Err(format!("two executed at once: {said}"));
     }
-    if !before.is_empty() && after.is_empty() {
+    // It has never run, and without the source's copy it never may: its memory can be older than
+    // the disk.
+    let is_half_copy = flight && here.is_none() && there == Some(("web--incoming", Is::Paused));
+    if !before.is_empty() && after.is_empty() && !is_half_copy {
         return Err(format!("nothing is left of {before:?}: {said}"));
     }
     let well = last == [0, 0];
