@@ -69,38 +69,56 @@ impl FrameHeader {
 
 pub struct FrameEncoder {
     checksum: Hasher,
-    frame: Vec<u8>,
+    /// Each of the two has room for a header first.
+    plain: Vec<u8>,
+    compressed: Vec<u8>,
 }
 
 impl Default for FrameEncoder {
     fn default() -> FrameEncoder {
         FrameEncoder {
             checksum: Hasher::new(),
-            frame: vec![0; HEADER + block::get_maximum_output_size(LARGEST)],
+            plain: vec![0; HEADER + LARGEST],
+            compressed: vec![0; HEADER + block::get_maximum_output_size(LARGEST)],
         }
     }
 }
 
 impl FrameEncoder {
-    /// The next frame. `content` has 1 to [`LARGEST`] bytes, and stays as it is if compressing does
-    /// not make it shorter.
+    /// Where to put content for [`FrameEncoder::encode_in_place`].
+    pub fn room(&mut self) -> &mut [u8] {
+        &mut self.plain[HEADER..]
+    }
+
+    /// Like [`FrameEncoder::encode_in_place`], for content that is elsewhere.
     pub fn encode(&mut self, content: &[u8], compress: bool) -> &[u8] {
-        let (head, body) = self.frame.split_at_mut(HEADER);
-        let mut payload = content.len();
-        if compress && let Ok(length) = block::compress_into(content, body) {
-            payload = payload.min(length);
-        }
-        if payload == content.len() {
-            body[..payload].copy_from_slice(content);
-        }
+        self.room()[..content.len()].copy_from_slice(content);
+        self.encode_in_place(content.len(), compress)
+    }
+
+    /// The next frame, of the first 1 to [`LARGEST`] bytes of the room. They stay as they are if
+    /// compressing does not make them shorter.
+    pub fn encode_in_place(&mut self, length: usize, compress: bool) -> &[u8] {
+        let content = &self.plain[HEADER..HEADER + length];
         self.checksum.update(content);
+        let mut payload = length;
+        if compress
+            && let Ok(shorter) = block::compress_into(content, &mut self.compressed[HEADER..])
+        {
+            payload = payload.min(shorter);
+        }
         let header = FrameHeader {
             payload,
-            content: content.len(),
+            content: length,
             checksum: self.checksum.clone().finalize(),
         };
-        head.copy_from_slice(&header.bytes());
-        &self.frame[..HEADER + payload]
+        let frame = if payload < length {
+            &mut self.compressed
+        } else {
+            &mut self.plain
+        };
+        frame[..HEADER].copy_from_slice(&header.bytes());
+        &frame[..HEADER + payload]
     }
 }
 

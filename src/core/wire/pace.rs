@@ -11,9 +11,52 @@ const MIB: u64 = 1024 * 1024;
 /// the size of all buffers.
 pub const MOST_IN_FLIGHT: u64 = 6 * MIB;
 
+/// The same during the first copy of the memory. A run of empty pages takes no time on the link,
+/// which would be idle if the source had to wait before it reaches the pages behind them.
+const MOST_IN_FIRST_ROUND: u64 = 24 * MIB;
+
+/// How many bytes of the stream may be without a receipt. What is on its way when the domU is
+/// suspended adds to its pause, so the later rounds have less.
+pub fn window(round: CopyRound, confirmed: u64) -> u64 {
+    let is_target_reading = confirmed >= MOST_IN_FLIGHT;
+    match round {
+        CopyRound::Pages { number: 1, .. } if is_target_reading => MOST_IN_FIRST_ROUND,
+        _ => MOST_IN_FLIGHT,
+    }
+}
+
 /// With so many bytes on their way, the link has work for longer than it takes to compress a piece.
-/// It is less than ssh's window, which a slow link fills.
-const BUSY_LINK: u64 = 3 * MIB / 2;
+/// A slow link fills ssh's window of 2 MiB and the pipe before it. A fast one, where ssh itself is
+/// the limit and needs the processors, stays below.
+const BUSY_LINK: u64 = 2 * MIB;
+
+/// The most pieces that are not tried after some that did not get shorter.
+const MOST_SKIPPED: u32 = 16;
+
+/// Spares the processor the attempts to compress memory that is encrypted or compressed already.
+#[derive(Debug, Default)]
+pub struct Backoff {
+    failures: u32,
+    to_skip: u32,
+}
+
+impl Backoff {
+    pub fn should_try(&mut self, piece: &[u8]) -> bool {
+        let is_due = self.to_skip == 0;
+        self.to_skip = self.to_skip.saturating_sub(1);
+        is_due || is_mostly_empty(piece)
+    }
+
+    /// Takes the lengths of a piece before and after an attempt.
+    pub fn note(&mut self, before: usize, after: usize) {
+        self.failures = if after < before {
+            0
+        } else {
+            self.failures.saturating_add(1)
+        };
+        self.to_skip = (self.failures / 2).min(MOST_SKIPPED);
+    }
+}
 
 /// How far the source is ahead of the link.
 #[derive(Debug, Clone, Copy)]
@@ -144,6 +187,30 @@ mod tests {
         assert!(!compresses(Compression::Auto, false, &full));
         assert!(compresses(Compression::Always, false, &full));
         assert!(!compresses(Compression::Never, true, &empty));
+    }
+
+    #[test]
+    fn noise_is_seldom_tried_and_what_follows_it_soon() {
+        let (mut backoff, mut attempts) = (Backoff::default(), 0);
+        for _ in 0..1000 {
+            if backoff.should_try(b"data") {
+                backoff.note(100, 116);
+                attempts += 1;
+            }
+        }
+        assert!((50..100).contains(&attempts), "{attempts}");
+        assert!(backoff.should_try(&[0; 4096]));
+        assert!((0..=MOST_SKIPPED).any(|_| backoff.should_try(b"data")));
+        backoff.note(100, 50);
+        assert!(backoff.should_try(b"data"));
+    }
+
+    #[test]
+    fn only_the_first_round_to_a_target_that_reads_has_the_large_window() {
+        let round = |number| CopyRound::Pages { number, bytes: 0 };
+        assert!(window(round(1), 100 * MIB) > window(round(2), 100 * MIB));
+        assert_eq!(window(round(1), MIB), MOST_IN_FLIGHT);
+        assert_eq!(window(CopyRound::Over, 100 * MIB), MOST_IN_FLIGHT);
     }
 
     #[test]

@@ -8,6 +8,9 @@ use std::os::fd::OwnedFd;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
+/// Only headers go through the buffer. A payload is read straight to its place.
+const BUFFER: usize = 64;
+
 /// Returns the plain stream, which ends before the first bad frame, and where that is reported.
 ///
 /// The thread is not waited for: it may wait for a source that never sends again.
@@ -17,7 +20,7 @@ pub(crate) fn decode(frames: File) -> io::Result<(File, Receiver<BadFrame>)> {
     widen(&to);
     let (report, reported) = channel();
     thread::Builder::new().spawn(move || {
-        let mut decoder = FrameDecoder::new(BufReader::new(frames));
+        let mut decoder = FrameDecoder::new(BufReader::with_capacity(BUFFER, frames));
         loop {
             match decoder.decode() {
                 Ok(Some(content)) if to.write_all(content).is_ok() => {}

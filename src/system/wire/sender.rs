@@ -4,11 +4,11 @@
 //! One thread takes the memory stream from xl to ssh. The other takes the answers back, and watches
 //! ssh and the signals. Each direction ends for xl when it ends for ssh.
 
-use crate::core::migration::stream::{Mark, Stream};
+use crate::core::migration::stream::{CopyRound, Mark, Stream};
 use crate::core::wire::WireTotals;
-use crate::core::wire::frames::{self, FrameEncoder};
+use crate::core::wire::frames::FrameEncoder;
 use crate::core::wire::options::{Compression, WireOptions};
-use crate::core::wire::pace::{self, Backlog};
+use crate::core::wire::pace::{self, Backlog, Backoff};
 use crate::core::wire::receipts::ReceiptFilter;
 use crate::system::real::{RealSystem, now};
 use crate::system::signals::is_readable;
@@ -189,23 +189,30 @@ impl Pump {
         if self.bandwidth.is_none() {
             widen(&self.from);
         }
-        let mut buffer = vec![0; frames::LARGEST];
+        let mut backoff = Backoff::default();
         let mut encoder = FrameEncoder::default();
         let mut stream = Stream::default();
         let mut was_held_back = false;
-        while let Some(piece) = read_some(&mut self.from, &mut buffer) {
+        while let Some(piece) = read_some(&mut self.from, encoder.room()) {
             let backlog = Backlog {
-                in_flight: self.wait_for_room(),
+                in_flight: self.wait_for_room(stream.round()),
                 was_held_back,
             };
-            let compress = pace::should_compress(self.compression, backlog, piece);
+            let (length, (_, mark)) = (piece.len(), stream.feed(piece));
+            let compress = pace::should_compress(self.compression, backlog, piece)
+                && (self.compression == Compression::Always || backoff.should_try(piece));
             let bytes = match self.compression {
-                Compression::Never => piece,
-                Compression::Auto | Compression::Always => encoder.encode(piece, compress),
+                Compression::Never => &encoder.room()[..length],
+                Compression::Auto | Compression::Always => {
+                    encoder.encode_in_place(length, compress)
+                }
             };
-            lock(&self.tally).add(piece.len(), bytes.len());
+            if compress {
+                backoff.note(length, bytes.len());
+            }
+            lock(&self.tally).add(length, bytes.len());
             // Now, because xl does not wait for this process to end.
-            if stream.feed(piece).1 == Some(Mark::Complete) {
+            if mark == Some(Mark::Complete) {
                 lock(&self.tally).report();
             }
             if self.to.write_all(bytes).is_err() {
@@ -219,12 +226,12 @@ impl Pump {
     }
 
     /// Waits while the target is too far behind. Returns how far it is.
-    fn wait_for_room(&mut self) -> u64 {
+    fn wait_for_room(&mut self, round: CopyRound) -> u64 {
         self.confirmed += self.receipts.try_iter().sum::<u64>();
         let sent = lock(&self.tally).totals.memory;
         loop {
             let in_flight = sent.saturating_sub(self.confirmed);
-            if in_flight < pace::MOST_IN_FLIGHT {
+            if in_flight < pace::window(round, self.confirmed) {
                 return in_flight;
             }
             match self.receipts.recv() {
