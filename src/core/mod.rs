@@ -39,6 +39,8 @@ pub mod migration;
 pub mod names;
 pub mod needs;
 pub mod plain_text;
+#[cfg(test)]
+pub(crate) mod property;
 pub mod protocol;
 pub mod similar;
 pub mod snapshot;

@@ -676,6 +676,11 @@ mod tests {
     /// parse to the same again after it was written.
     #[test]
     fn generated_requests_never_panic() {
+        use crate::core::property::check;
+        use proptest::collection::vec;
+        use proptest::sample::select;
+        use std::cell::Cell;
+
         let pieces = [
             "xen-migrate/1",
             "xen-migrate/2",
@@ -724,23 +729,14 @@ mod tests {
             "\t",
             "=",
         ];
-        let mut seed = 0x2545_f491_4f6c_dd1d_u64;
-        let mut roll = |below: usize| {
-            seed ^= seed << 13;
-            seed ^= seed >> 7;
-            seed ^= seed << 17;
-            (seed % below as u64) as usize
-        };
-        let mut understood = 0;
-        for _ in 0..20_000 {
-            let mut text =
-                String::from(["xen-migrate/1 ", "xen-migrate/1 from=a ", "xl ", ""][roll(4)]);
-            for _ in 0..roll(6) + 1 {
-                text += pieces[roll(pieces.len())];
-                text += ["", " ", "  "][roll(3)];
-            }
+        let start = select(&["xen-migrate/1 ", "xen-migrate/1 from=a ", "xl ", ""][..]);
+        let word = (select(pieces.to_vec()), select(&["", " ", "  "][..]));
+        let understood = Cell::new(0);
+        check(20_000, (start, vec(word, 1..=6)), |(start, words)| {
+            let mut text = start.to_string();
+            text.extend(words.into_iter().flat_map(|(word, gap)| [word, gap]));
             if let Ok(request) = parse(Some(&text)) {
-                understood += 1;
+                understood.set(understood.get() + 1);
                 let again = request.to_string();
                 assert_eq!(parse(Some(&again)), Ok(request), "{text:?}");
                 assert!(
@@ -751,7 +747,8 @@ mod tests {
                     "{again:?}"
                 );
             }
-        }
+        });
+        let understood = understood.get();
         assert!(understood > 10, "the generator never hits: {understood}");
     }
 }

@@ -1,9 +1,11 @@
 //! The parsers do not panic on damaged output, and do not take truncated output for complete.
 
+use crate::core::property::{check, damage, damaged};
 use crate::drbd::testing::all_recorded;
 use crate::drbd::{Events2State, command_error, dump_xml, proc_drbd, show};
-use crate::system::fake::Dice;
 use crate::system::{Call, ExitStatus, Output};
+use proptest::prelude::*;
+use proptest::sample::select;
 use std::path::Path;
 
 fn read_by_all(text: &str) {
@@ -71,68 +73,45 @@ fn every_recording_cut_off_at_every_byte() {
     }
 }
 
+fn shuffled(text: &str) -> impl Strategy<Value = String> {
+    let lines: Vec<String> = text.lines().map(str::to_string).collect();
+    Just(lines)
+        .prop_shuffle()
+        .prop_map(|lines| lines.join("\n"))
+}
+
 #[test]
 fn the_lines_of_every_recording_in_random_order() {
-    let mut dice = Dice::new(8_317_411);
     for (_, text) in all_recorded() {
-        let mut lines: Vec<&str> = text.lines().collect();
-        for _ in 0..20 {
-            dice.shuffle(&mut lines);
-            read_by_all(&lines.join("\n"));
-        }
+        check(20, shuffled(&text), |text| read_by_all(&text));
     }
 }
 
 #[test]
 fn the_order_of_the_exists_lines_does_not_matter() {
-    let mut dice = Dice::new(271_828);
     for (name, text) in all_recorded() {
         let is_one_dump =
             text.ends_with("exists -\n") && text.lines().all(|line| line.starts_with("exists "));
-        if !is_one_dump {
-            continue;
-        }
-        let expected = Events2State::of(&text);
-        let mut lines: Vec<&str> = text.lines().collect();
-        for _ in 0..50 {
-            dice.shuffle(&mut lines);
-            assert_eq!(Events2State::of(&lines.join("\n")), expected, "{name}");
+        if is_one_dump {
+            let expected = Events2State::of(&text);
+            check(50, shuffled(&text), |text| {
+                assert_eq!(Events2State::of(&text), expected, "{name}");
+            });
         }
     }
 }
 
 #[test]
 fn random_bytes_and_recordings_with_random_bytes_in_them() {
-    let mut dice = Dice::new(1_414_213);
-    let marks = b"{}\";:#()<>/-\n\t =&\0\xff\xc3 exists change 0: cs: ro: ds: Failure: (";
-    for _ in 0..3000 {
-        let length = dice.below(120);
-        let bytes: Vec<u8> = (0..length)
-            .map(|_| {
-                if dice.below(3) == 0 {
-                    dice.below(256) as u8
-                } else {
-                    marks[dice.below(marks.len())]
-                }
-            })
-            .collect();
+    const MARKS: &[u8] = b"{}\";:#()<>/-\n\t =&\0\xff\xc3 exists change 0: cs: ro: ds: Failure: (";
+    let byte = || prop_oneof![2 => select(MARKS), 1 => any::<u8>()];
+    check(3000, prop::collection::vec(byte(), 0..120), |bytes| {
         read_by_all(&String::from_utf8_lossy(&bytes));
-    }
+    });
     for (_, text) in all_recorded() {
-        for _ in 0..60 {
-            let mut bytes = text.clone().into_bytes();
-            for _ in 0..=dice.below(4) {
-                if !bytes.is_empty() {
-                    let place = dice.below(bytes.len());
-                    bytes[place] = if dice.below(2) == 0 {
-                        dice.below(256) as u8
-                    } else {
-                        marks[dice.below(marks.len())]
-                    };
-                }
-            }
-            read_by_all(&String::from_utf8_lossy(&bytes));
-        }
+        check(60, damage(byte()), |damage| {
+            read_by_all(&String::from_utf8_lossy(&damaged(text.as_bytes(), &damage)));
+        });
     }
 }
 

@@ -237,28 +237,3 @@ impl System for FakeSystem {
         unimplemented!()
     }
 }
-
-/// Random numbers from a seed (xorshift64), for tests with many inputs that are the same each time.
-pub(crate) struct Dice(u64);
-
-impl Dice {
-    pub(crate) fn new(seed: u64) -> Dice {
-        assert_ne!(seed, 0, "xorshift would return only 0");
-        Dice(seed)
-    }
-
-    /// From 0 to `below` - 1.
-    pub(crate) fn below(&mut self, below: usize) -> usize {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        (self.0 % below as u64) as usize
-    }
-
-    pub(crate) fn shuffle<T>(&mut self, list: &mut [T]) {
-        for last in (1..list.len()).rev() {
-            let other = self.below(last + 1);
-            list.swap(last, other);
-        }
-    }
-}

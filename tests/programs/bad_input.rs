@@ -2,6 +2,8 @@
 //! code and a useful message, and change nothing: no running domU, no file of the operator, no DRBD
 //! role.
 
+use crate::samples::samples;
+use proptest::sample::select;
 use sim::io_errors::IoErrors;
 use sim::{Action, DiskForm, Lab, Quirk, Ran, When};
 use std::io;
@@ -934,13 +936,29 @@ fn hostile_requests_change_nothing() {
         "-c",
         "\u{1b}[2J",
     ];
-    let mut seed = 0x2545_f491_4f6c_dd1d_u64;
-    let mut roll = |below: usize| {
-        seed ^= seed << 13;
-        seed ^= seed >> 7;
-        seed ^= seed << 17;
-        (seed % below as u64) as usize
-    };
+    let start = select(vec![
+        "xen-migrate/1 ",
+        "xen-migrate/1 from=dom0-alpha ",
+        "xen-migrate/1 from=dom0-gamma do web ",
+        "xen-migrate/1 from=dom0-alpha look ",
+        "xl ",
+        "",
+    ]);
+    let word = (select(pieces.to_vec()), select(vec!["", " ", " ", "  "]));
+    // The address of alpha, a foreign one, the one of beta, and two that are invalid.
+    let address = select(vec![
+        "192.0.2.1",
+        "198.51.100.7",
+        "192.0.2.2",
+        "nonsense",
+        "fe80::1%eth0",
+    ]);
+    let argv = select(vec![
+        &["migrate2"][..],
+        &["xen-migrate", "migrate2"],
+        &["xen-migrate", "migrate2", "--peer", "dom0-alpha"],
+    ]);
+    let mut requests = samples((start, proptest::collection::vec(word, 1..=6), address, argv));
     let lab = pair();
     let before = state_of(&lab);
     // A valid request is answered, so refusals below are not caused by the setup.
@@ -957,28 +975,9 @@ fn hostile_requests_change_nothing() {
     );
     let (mut asked, mut understood) = (0, 0);
     while asked < 4_000 {
-        let mut text = String::from(
-            [
-                "xen-migrate/1 ",
-                "xen-migrate/1 from=dom0-alpha ",
-                "xen-migrate/1 from=dom0-gamma do web ",
-                "xen-migrate/1 from=dom0-alpha look ",
-                "xl ",
-                "",
-            ][roll(6)],
-        );
-        for _ in 0..roll(6) + 1 {
-            text += pieces[roll(pieces.len())];
-            text += ["", " ", " ", "  "][roll(4)];
-        }
-        // The address of alpha, a foreign one, the one of beta, and two that are invalid.
-        let address = [
-            "192.0.2.1",
-            "198.51.100.7",
-            "192.0.2.2",
-            "nonsense",
-            "fe80::1%eth0",
-        ][roll(5)];
+        let (start, words, address, argv) = requests.next().unwrap();
+        let mut text = start.to_string();
+        text.extend(words.into_iter().flat_map(|(word, gap)| [word, gap]));
         let parsed = protocol::parse(Some(&text));
         // Skip valid requests that alpha is allowed to make.
         if let Ok(request) = &parsed
@@ -996,11 +995,6 @@ fn hostile_requests_change_nothing() {
         }
         asked += 1;
         understood += usize::from(parsed.is_ok());
-        let argv: &[&str] = [
-            &["migrate2"][..],
-            &["xen-migrate", "migrate2"],
-            &["xen-migrate", "migrate2", "--peer", "dom0-alpha"],
-        ][roll(3)];
         // With `--peer dom0-alpha` the request comes from alpha, whatever the address is.
         if argv.len() == 4
             && let Ok(request) = &parsed

@@ -116,29 +116,30 @@ mod tests {
     /// With 5 % of the room to spare.
     #[test]
     fn a_hundred_on_eight_hosts_find_room() {
-        let mut seed = 7u64;
-        let mut roll = |below: u64| {
-            seed ^= seed << 13;
-            seed ^= seed >> 7;
-            seed ^= seed << 17;
-            seed % below
-        };
-        let mut rooms = vec![0u64; 8];
-        let needs: Vec<Need> = (0..100)
-            .map(|_| {
-                let size = 512 * (1 + roll(16));
-                let mut hosts: Vec<usize> = (0..8).filter(|_| roll(3) == 0).collect();
-                let sure = roll(8) as usize;
+        use crate::core::property::check;
+        use proptest::collection::vec;
+
+        // Its size, the hosts that it may go to, and one that has room for it.
+        let domu = (
+            1..=16_u64,
+            vec(proptest::bool::weighted(0.33), 8),
+            0..8_usize,
+        );
+        check(1, vec(domu, 100), |domus| {
+            let mut rooms = vec![0; 8];
+            let mut needs = Vec::new();
+            for (size, allowed, sure) in domus {
+                let mut hosts: Vec<usize> = (0..8).filter(|host| allowed[*host]).collect();
                 if !hosts.contains(&sure) {
                     hosts.push(sure);
                 }
-                rooms[sure] += size;
-                need(size, &hosts)
-            })
-            .collect();
-        for room in &mut rooms {
-            *room += *room / 20;
-        }
-        assert!(assign(&needs, &rooms).iter().all(Option::is_some));
+                rooms[sure] += 512 * size;
+                needs.push(need(512 * size, &hosts));
+            }
+            for room in &mut rooms {
+                *room += *room / 20;
+            }
+            assert!(assign(&needs, &rooms).iter().all(Option::is_some));
+        });
     }
 }

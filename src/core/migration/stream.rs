@@ -338,19 +338,15 @@ mod tests {
 
     #[test]
     fn damaged_streams_do_not_panic() {
-        let mut seed = 0x2545_f491_4f6c_dd1d_u64;
-        for _ in 0..2000 {
-            let mut bytes = stream();
-            for _ in 0..3 {
-                seed ^= seed << 13;
-                seed ^= seed >> 7;
-                seed ^= seed << 17;
-                let at = (seed % bytes.len() as u64) as usize;
-                bytes[at] = (seed >> 32) as u8;
-            }
-            if let Some((passed, _)) = marked(&bytes, 1 + (seed % 5000) as usize) {
+        use crate::core::property::{check, damage, damaged};
+        use proptest::prelude::any;
+
+        let inputs = (damage(any::<u8>()), 1..=5000_usize);
+        check(2000, inputs, |(damage, piece)| {
+            let bytes = damaged(&stream(), &damage);
+            if let Some((passed, _)) = marked(&bytes, piece) {
                 assert!(passed < bytes.len());
             }
-        }
+        });
     }
 }

@@ -180,6 +180,9 @@ fn reasons_of_a_creation() {
 
 #[test]
 fn nothing_panics_on_a_log_cut_at_any_byte_or_shaken() {
+    use crate::core::property::{check, damage, damaged};
+    use proptest::prelude::any;
+
     let all = [
         recorded("xl-4.17-migrate-success.stderr.txt"),
         recorded("xl-4.17-migrate-pv-no-shadow-paging.stderr.txt"),
@@ -190,23 +193,15 @@ fn nothing_panics_on_a_log_cut_at_any_byte_or_shaken() {
         recorded("xl-4.20-migrate-forced-command-refused.stderr.txt"),
         recorded("xl-4.4-migrate-restore-progress.stderr.txt"),
     ];
-    let every = |text: &str| {
-        let _ = why(text);
-    };
-    let mut seed = 88_172_645_463_325_252_u64;
     for text in all {
-        for end in 0..=text.len() {
-            let mut bytes = text.as_bytes()[..end].to_vec();
-            every(&String::from_utf8_lossy(&bytes));
-            seed ^= seed << 13;
-            seed ^= seed >> 7;
-            seed ^= seed << 17;
-            if !bytes.is_empty() && end % 5 == 0 {
-                let at = usize::try_from(seed % bytes.len() as u64).unwrap_or(0);
-                bytes[at] = seed.to_le_bytes()[3];
-                every(&String::from_utf8_lossy(&bytes));
-            }
+        let bytes = text.as_bytes();
+        for end in 0..=bytes.len() {
+            why(&String::from_utf8_lossy(&bytes[..end]));
         }
+        let inputs = (0..=bytes.len(), damage(any::<u8>()));
+        check(200, inputs, |(end, damage)| {
+            why(&String::from_utf8_lossy(&damaged(&bytes[..end], &damage)));
+        });
     }
 }
 

@@ -626,13 +626,16 @@ fn a_cut_configuration_is_never_taken_for_a_smaller_one() {
 
 #[test]
 fn no_parser_panics_on_damaged_recordings() {
-    let mut seed = 0x2545_f491_4f6c_dd1d_u64;
-    let mut dice = |below: usize| {
-        seed ^= seed << 13;
-        seed ^= seed >> 7;
-        seed ^= seed << 17;
-        usize::try_from(seed % below as u64).unwrap_or(0)
-    };
+    use crate::core::property::check;
+    use proptest::prelude::*;
+    use proptest::sample::{Index, select};
+
+    #[derive(Debug, Clone)]
+    enum Edit {
+        Insert(&'static str),
+        Truncate,
+        Remove,
+    }
     const BITS: [&str; 16] = [
         "(",
         ")",
@@ -651,30 +654,28 @@ fn no_parser_panics_on_damaged_recordings() {
         "[",
         ":",
     ];
-    let recordings = all();
-    for _ in 0..1000 {
-        let mut text = recordings[dice(recordings.len())].0.to_string();
-        for _ in 0..=dice(4) {
-            let mut at = dice(text.len() + 1);
+    let edit = prop_oneof![
+        select(&BITS[..]).prop_map(Edit::Insert),
+        Just(Edit::Truncate),
+        Just(Edit::Remove),
+    ];
+    let recording = select(all().map(|(text, _)| text).to_vec());
+    let edits = prop::collection::vec((any::<Index>(), edit), 1..=4);
+    check(1000, (recording, edits), |(recording, edits)| {
+        let mut text = recording.to_string();
+        for (place, edit) in edits {
+            let mut at = place.index(text.len() + 1);
             while !text.is_char_boundary(at) {
                 at -= 1;
             }
-            match dice(3) {
-                0 => text.insert_str(at, BITS[dice(BITS.len())]),
-                1 => text.truncate(at),
-                _ => {
-                    text.remove(
-                        at.min(text.len().saturating_sub(1))
-                            .min(text.find('\n').unwrap_or(0)),
-                    );
-                }
-            }
-            if text.is_empty() {
-                text.push('x');
+            match edit {
+                Edit::Insert(bit) => text.insert_str(at, bit),
+                Edit::Remove if at < text.len() => drop(text.remove(at)),
+                Edit::Truncate | Edit::Remove => text.truncate(at),
             }
         }
         for parse in [lists, blocks, infos, jsons, sxps] {
             parse(&text);
         }
-    }
+    });
 }

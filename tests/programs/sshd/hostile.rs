@@ -2,10 +2,13 @@
 //! change nothing.
 
 use super::dom0::{Dom0, Fleet, SINGLE_OPTIONS, SYSTEM_PATH, Settings, run, wait_for};
+use crate::samples::samples;
+use proptest::prelude::*;
+use proptest::sample::select;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -14,10 +17,9 @@ use std::process::{Command, Stdio};
 #[test]
 #[ignore = "needs root and OpenSSH"]
 fn hostile_requests_by_the_hundred_are_refused() {
-    let mut seed = 0x9e37_79b9_7f4a_7c15;
     all_are_refused("restrict", |trap| {
         let mut asked = hostile(trap);
-        asked.extend((0..150).map(|_| mixed(&mut seed, trap)));
+        asked.extend(samples(mixed(trap)).take(150));
         asked
     });
 }
@@ -457,13 +459,7 @@ fn hostile(trap: &str) -> Vec<Vec<u8>> {
 }
 
 /// Random requests, most of them nearly valid.
-fn mixed(seed: &mut u64, trap: &str) -> Vec<u8> {
-    let mut roll = |below: usize| {
-        *seed ^= *seed << 13;
-        *seed ^= *seed >> 7;
-        *seed ^= *seed << 17;
-        (*seed % below as u64) as usize
-    };
+fn mixed(trap: &str) -> impl Strategy<Value = Vec<u8>> {
     let touch = format!("touch {trap}");
     let pieces: [&[u8]; 32] = [
         b"from=dom0-alpha",
@@ -499,20 +495,26 @@ fn mixed(seed: &mut u64, trap: &str) -> Vec<u8> {
         b"<",
         touch.as_bytes(),
     ];
-    let mut text = [
-        &b"xen-migrate/1 "[..],
-        b"xl ",
-        b"xen-migrate/1 from=dom0-alpha ",
-        b"",
-    ][roll(4)]
-    .to_vec();
-    for _ in 0..=roll(8) {
-        text.extend(pieces[roll(pieces.len())]);
-        text.extend([&b""[..], b" "][roll(2)]);
-    }
-    // A `;` at the end makes sure that no request is valid by chance.
-    text.extend(b" ;");
-    std::ffi::OsString::from_vec(text).into_vec()
+    let start = select(vec![
+        "xen-migrate/1 ",
+        "xl ",
+        "xen-migrate/1 from=dom0-alpha ",
+        "",
+    ]);
+    let word = (
+        select(pieces.map(<[u8]>::to_vec).to_vec()),
+        select(vec!["", " "]),
+    );
+    (start, prop::collection::vec(word, 1..=8)).prop_map(|(start, words)| {
+        let mut text = start.as_bytes().to_vec();
+        for (word, gap) in words {
+            text.extend(word);
+            text.extend(gap.bytes());
+        }
+        // A `;` at the end makes sure that no request is valid by chance.
+        text.extend(b" ;");
+        text
+    })
 }
 
 /// Checks that [`everything`] notices a change.

@@ -636,15 +636,11 @@ fn below(of: u32) -> Vec<(u32, String)> {
 
 /// Pseudorandom bytes, with every value among them.
 fn bytes(count: usize) -> Vec<u8> {
-    let mut seed = 0x2545_f491_4f6c_dd1d_u64;
-    let mut bytes = Vec::with_capacity(count);
-    while bytes.len() < count {
-        seed ^= seed << 13;
-        seed ^= seed >> 7;
-        seed ^= seed << 17;
-        bytes.extend(seed.to_le_bytes());
-    }
-    bytes.truncate(count);
+    use proptest::prelude::Rng;
+    use proptest::test_runner::{RngAlgorithm, TestRng};
+
+    let mut bytes = vec![0; count];
+    TestRng::deterministic_rng(RngAlgorithm::XorShift).fill_bytes(&mut bytes);
     bytes
 }
 
