@@ -2,7 +2,7 @@
 //!
 //! Each folder of `told` is one story, or a chapter of one: `start` and `script` (the language of `tests/scenarios/README.md`) make our commands say on
 //! simulated hosts what they say when `tests/real/run` plays the story of the same name on the real thing. That run leaves what they said there in
-//! `NAME.told` and calls the comparison with the folder. `cargo test` only plays the scripts.
+//! `NAME.told` and calls the comparison with the folder. `cargo test` plays the scripts, and compares those folders that have such a file as `transcript`.
 //!
 //! ```text
 //! REAL_TOLD=~/.cache/xen-drbd-real/logs/20260101-120000 cargo test --test real -- --ignored
@@ -25,12 +25,16 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 #[test]
-fn the_scripts_keep_their_expectations_on_simulated_hosts() {
+fn the_scripts_keep_their_expectations_and_say_what_the_transcripts_say() {
+    let mut compared = 0;
     for folder in folders() {
-        if let Err(why) = compare(&folder, None) {
+        let transcript = fs::read_to_string(folder.join("transcript")).ok();
+        compared += usize::from(transcript.is_some());
+        if let Err(why) = compare(&folder, transcript.as_deref()) {
             panic!("=== {}\n{why}", folder.display());
         }
     }
+    assert!(compared > 0, "no folder has a transcript");
 }
 
 #[test]

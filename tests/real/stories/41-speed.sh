@@ -1,4 +1,4 @@
-# Beside plain xl migrate, with a guest that keeps changing its memory: times and pauses on a link of 8 Mbit/s, and without a limit
+# Beside plain xl migrate, with a guest that keeps changing its memory: times and pauses on a link of 8 Mbit/s, without a limit, and with --bwlimit
 # shellcheck shell=bash disable=SC2154
 # The figures are for a person to judge, like all times here.
 
@@ -51,6 +51,11 @@ root_ssh
 file_says yes
 busy_domu
 compare 'no limit'
+timed limited a 'xen-migrate migrate web -v --bwlimit 8Mbit' b
+say "--bwlimit 8Mbit: migrate ${took[limited]} s, pause ${paused[limited]} s"
+on a 'xen-migrate reverse web'
+gives 0
+beats_go_on a
 together 'a b' 0 'tc qdisc add dev xenbr0 root tbf rate 8mbit burst 32kb latency 50ms'
 for host in a b; do [ "${rcs[$host]}" = 0 ] || fail "tc on dom0-$host: ${outs[$host]}"; done
 compare '8 Mbit/s'
