@@ -88,17 +88,8 @@ impl Hosts {
         let system = RealSystem::new(Some(alpha.root.clone()));
         let environment = Environment::default();
         let context = Context {
-            system: &system,
-            console: &system,
-            toolstack: None,
             root: alpha.root.to_str(),
-            path: None,
-            environment: &environment,
-            asked_by: None,
-            events: None,
-            until: None,
-            reason: None,
-            wire: WireOptions::default(),
+            ..Context::new(&system, &system, &environment)
         };
         let transport = XlTransport {
             from: &"dom0-alpha".parse().expect("a name"),

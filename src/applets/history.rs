@@ -3,8 +3,9 @@
 use crate::cli::lifecycle::HistoryArgs;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::history::{self, HistoryRecord};
-use crate::core::message::Message;
-use crate::core::names::{HostName, join};
+use crate::core::message::{Message, ToMessage};
+use crate::core::names::{DomuName, HostName, join, unique};
+use crate::core::similar::did_you_mean;
 use crate::core::table_cell::{Color, TableCell};
 use crate::host::context::Context;
 use crate::host::history::{PATH, read};
@@ -24,6 +25,7 @@ pub fn run(context: Context<'_>, args: &HistoryArgs) -> CommandResult {
     let us = hostname::host(context.system)?;
     let text = read(context.system).map_err(|why| failed(msg!("{}: {}", PATH, why)))?;
     let (mut records, damaged) = history::parse(&text);
+    let known: Vec<DomuName> = records.iter().map(|record| record.domu.clone()).collect();
     if let Some(domu) = &args.domu {
         records.retain(|record| record.domu == *domu);
     }
@@ -48,6 +50,9 @@ pub fn run(context: Context<'_>, args: &HistoryArgs) -> CommandResult {
         context.console.columns(&rows, colors, true);
     } else if let Some(domu) = &args.domu {
         context.out(msg!("No history of {} on {}.", domu, us));
+        if let Some(advice) = did_you_mean(domu.as_str(), &unique(known)) {
+            context.out(advice.to_message());
+        }
     } else {
         context.out(msg!("No history on {}.", us));
     }

@@ -12,6 +12,7 @@ use crate::core::names::{DomuName, HostName, join};
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::add_lines::add_lines;
 use crate::host::context::Context;
+use crate::host::inspect::Purpose;
 use crate::host::inventory;
 use crate::migration::session;
 use crate::msg;
@@ -38,10 +39,13 @@ pub fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let mut lines: Vec<String> = Vec::new();
     let mut peers: Vec<HostName> = Vec::new();
     for domu in &domus {
-        let end = host_state.end(system, domu, &[], false)?;
-        let hosts = end.hosts_with_all_disks();
-        let is_elsewhere = end.replicas.iter().any(|r| r.replica.peer_is_primary());
-        if end.listed.is_some() || end.row.is_some() || hosts.is_empty() || is_elsewhere {
+        let snapshot = host_state.snapshot(system, domu, &[], Purpose::General)?;
+        let hosts = snapshot.hosts_with_all_disks();
+        let is_elsewhere = snapshot
+            .replicas
+            .iter()
+            .any(|r| r.replica.peer_is_primary());
+        if snapshot.listed.is_some() || snapshot.row.is_some() || hosts.is_empty() || is_elsewhere {
             continue;
         }
         let home = fleet.inventories().into_iter().skip(1).find_map(|peer| {
@@ -66,7 +70,7 @@ pub fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
                 line
             );
             console.tell(To::Err, &text);
-        } else if end.running().is_some() {
+        } else if snapshot.running().is_some() {
             lines.push(line);
             let new = |host: &HostName| !peers.iter().any(|peer| peer.same_host(host));
             let new: Vec<HostName> = hosts.into_iter().filter(new).collect();

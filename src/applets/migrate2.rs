@@ -7,17 +7,16 @@
 
 use crate::batch;
 use crate::cli::migrate::Reverse;
-use crate::cli::xen_migrate::{Migrate2, MigrateFlags};
+use crate::cli::xen_migrate::Migrate2;
 use crate::core::action::Action;
 use crate::core::exit::CommandResult;
 use crate::core::exit::Exit;
 use crate::core::history::Operation;
 use crate::core::message::Message;
-use crate::core::migrate_options;
 use crate::core::migration::{arrival, authorize::permit};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::{self, BadRequest, REFUSAL, RequestKind};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::snapshot::{DomuSnapshot, may_fetch_by_files};
 use crate::core::wire::options::WireOptions;
 use crate::fleet;
 use crate::host::actions::{self, Cause};
@@ -26,7 +25,7 @@ use crate::host::domu_lock::{lock_name, receive_lock_name};
 use crate::host::history::Recording;
 use crate::host::inspect::{self, HostState, Purpose};
 use crate::host::{
-    config_copies, details, hostname, maintenance, outdate, reachability, status_file,
+    config_copies, details, hostname, maintenance, migrate_tab, outdate, reachability, status_file,
 };
 use crate::lifecycle;
 use crate::migration::{self, receive, recover};
@@ -216,7 +215,7 @@ fn look_at(
     resources: &[ResourceName],
 ) -> Result<DomuSnapshot, Message> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
-    Ok(host_state.end(context.system, domu, resources, false)?)
+    Ok(host_state.snapshot(context.system, domu, resources, Purpose::General)?)
 }
 
 /// How long [`finish`] waits for the process that received the memory. It ends at the same time as
@@ -239,30 +238,33 @@ fn finish(
         system.sleep_uninterrupted(Duration::from_millis(20));
     }
     let host_state = inspect::host_state(system, context.toolstack)?;
-    let mut end = host_state.snapshot_for(system, domu, resources, Purpose::Arrival)?;
-    for action in arrival::steps(&end, peer) {
+    let mut snapshot = host_state.snapshot(system, domu, resources, Purpose::Arrival)?;
+    for action in arrival::steps(&snapshot, peer) {
         let cause = Cause {
             domu: domu.clone(),
             peer: peer.clone(),
             toolstack: context.toolstack,
             drbd: Some(host_state.drbd.clone()),
-            replicas: end.replicas.clone(),
+            replicas: snapshot.replicas.clone(),
         };
-        let done = permit(&action, &end, peer).and_then(|()| actions::act(system, &cause, &action));
+        let done =
+            permit(&action, &snapshot, peer).and_then(|()| actions::act(system, &cause, &action));
         if logged(context, domu, peer, &action, done).is_err() {
             return look_at(context, domu, resources);
         }
         // The action has checked its result, so the options need not be read again.
         if let Action::RestoreOptions(name) = &action {
-            let mut replicas = end.replicas.iter_mut();
+            let mut replicas = snapshot.replicas.iter_mut();
             if let Some(seen) = replicas.find(|r| r.replica.resource == *name) {
                 seen.options = Some(seen.configured.options.clone());
                 seen.connections.clear();
             }
         }
-        end.row = status_file::read(system, &end.host)?.row(domu).cloned();
+        snapshot.row = status_file::read(system, &snapshot.host)?
+            .row(domu)
+            .cloned();
     }
-    Ok(end)
+    Ok(snapshot)
 }
 
 /// The state of several domUs, for which the state of this host is read only once.
@@ -274,7 +276,7 @@ fn looks(
     let all = host_state.for_many(context.system);
     domus
         .iter()
-        .map(|(domu, known)| Ok(all.end(context.system, domu, known, false)?))
+        .map(|(domu, known)| Ok(all.snapshot(context.system, domu, known, Purpose::General)?))
         .collect()
 }
 
@@ -377,11 +379,12 @@ fn permitted(
     let known = resources(action);
     let row = now.status_file.row(domu);
     let has_all = row.is_none_or(|row| known.iter().all(|name| row.open.contains(name)));
-    let end = match has_all && !matches!(action, Action::Promote(_)) {
-        true => now.end_to_permit(system, domu, &known),
-        false => now.end(system, domu, &known, false)?,
+    let snapshot = if has_all && !matches!(action, Action::Promote(_)) {
+        now.snapshot_to_permit(system, domu, &known)
+    } else {
+        now.snapshot(system, domu, &known, Purpose::General)?
     };
-    permit(action, &end, peer)?;
+    permit(action, &snapshot, peer)?;
     Ok(now)
 }
 
@@ -405,8 +408,10 @@ fn send(
     domu: &DomuName,
     words: &[String],
 ) -> Result<Answer, Message> {
-    let host_state = inspect::host_state(context.system, context.toolstack)?;
-    let row = host_state.status_file.row(domu);
+    let us = hostname::host(context.system)?;
+    let table = migrate_tab::read(context.system)?;
+    let status_file = status_file::read(context.system, &us)?;
+    let row = status_file.row(domu);
     if let Some(row) = row.filter(|r| r.state.in_flight() && r.host.same_host(peer)) {
         return Err(msg!(
             "its migration was interrupted ({}); run: xen-migrate recover {}",
@@ -414,12 +419,12 @@ fn send(
             domu
         ));
     }
-    let mut end = host_state.end_to_permit(context.system, domu, &[]);
-    if end.listed.is_none() && end.row.is_none() {
-        // Its disks tell where its home may be.
-        end = host_state.end(context.system, domu, &[], false)?;
-    }
-    if !end.may_be_fetched_by(peer) {
+    let listed = table.entry(domu).map(|entry| &entry.hosts[..]);
+    let may_fetch = match may_fetch_by_files(listed, row, peer) {
+        Some(may_fetch) => may_fetch,
+        None => look_at(context, domu, &[])?.may_be_fetched_by(peer),
+    };
+    if !may_fetch {
         return Err(msg!(
             "its migrate-tab.txt has no entry for {} with {}",
             domu,
@@ -428,15 +433,7 @@ fn send(
     }
     let (wire, words) = WireOptions::among(words);
     let context = Context { wire, ..context };
-    let options = migrate_options::check_from_peer(host_state.toolstack, &words)?;
-    let ended = migration::send(
-        context,
-        host_state.known_with_drbd(),
-        domu,
-        peer,
-        &options,
-        &MigrateFlags::default(),
-    );
+    let ended = migration::send_on_request(context, &us, domu, peer, &words)?;
     Ok(ended_as(context, ended))
 }
 

@@ -17,7 +17,6 @@ pub mod xen_migrate;
 
 use crate::applets::arguments::{Applet, HelpOrError, applet_name};
 use crate::core::exit::Failure;
-use crate::core::wire::options::WireOptions;
 use crate::host::context::{Context, Environment};
 use crate::hotplug;
 use crate::messages::Language;
@@ -156,17 +155,10 @@ fn start(
     };
     let everywhere = applet.everywhere();
     let context = Context {
-        system,
-        console,
         toolstack: everywhere.toolstack,
         root: everywhere.root.as_deref(),
         path: everywhere.path.as_deref(),
-        environment,
-        asked_by: None,
-        events: None,
-        until: None,
-        wire: WireOptions::default(),
-        reason: None,
+        ..Context::new(system, console, environment)
     };
     let (name, ended) = match &applet {
         Applet::XenMigrate(cli) => ("xen-migrate", xen_migrate::run(context, &cli.verb)),

@@ -265,12 +265,11 @@ fn create_key(
     let system = context.system;
     let path = ssh::key(us);
     if system.read(Path::new(public_path)).is_ok() {
-        return Err(failed(msg!(
-            "{} has no private half ({})\n  Move {} away, and try again.",
-            public_path,
-            path,
-            public_path
-        )));
+        let text = msg!("{} has no private half ({})", public_path, path);
+        let move_away = format!("mv {public_path} {public_path}.old");
+        return Err(failed(text)
+            .advise(Advice::If(msg!("that is lost"), move_away))
+            .advise(Advice::Do(msg!("Then try again."))));
     }
     let file = system.real_path(&path);
     let comment = format!("xen-migrate@{us}");

@@ -4,8 +4,8 @@
 //! A failover is a claim as well: a person, or the cluster, vouches for the missing peers.
 
 use crate::autostart::create::{self, CreateFailure, Creation};
+use crate::autostart::facts;
 use crate::autostart::peers::Peers;
-use crate::autostart::round;
 use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::autostart::Decision;
 use crate::core::autostart::claim::{
@@ -126,7 +126,7 @@ impl<'a> Claim<'a> {
         let host_state = before.known().look(system);
         let host_state = host_state.map_err(|error| wait(error.into()))?;
         let receiving = system.lock_holder(&domu_lock::receive_lock_name(domu));
-        let decision = round::decision_with(&host_state, planned, history, options, receiving);
+        let decision = facts::decision_with(&host_state, planned, history, options, receiving);
         let evidence = match decision {
             Decision::Claim(evidence) => evidence,
             decision => return Err(LookResult::Decided(decision)),

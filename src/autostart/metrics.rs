@@ -207,7 +207,9 @@ impl MetricsText {
         if samples.peek().is_some() {
             self.0 += &format!("# HELP {name} {help}\n# TYPE {name} gauge\n");
         }
-        samples.for_each(|(labels, value)| self.0 += &format!("{name}{labels} {value}\n"));
+        for (labels, value) in samples {
+            self.0 += &format!("{name}{labels} {value}\n");
+        }
     }
 
     fn one(&mut self, name: &str, help: &str, value: u64) {
@@ -220,8 +222,9 @@ fn labels(labels: &[(&str, &str)]) -> String {
         let value = value.replace('\\', "\\\\").replace('"', "\\\"");
         value.replace('\n', "\\n")
     };
-    let labels = labels.iter();
-    let labels = labels.map(|(name, value)| format!("{name}=\"{}\"", escaped(value)));
+    let labels = labels
+        .iter()
+        .map(|(name, value)| format!("{name}=\"{}\"", escaped(value)));
     format!("{{{}}}", join(labels, ","))
 }
 

@@ -2,6 +2,7 @@
 
 pub mod claim;
 pub mod create;
+pub(crate) mod facts;
 pub mod metrics;
 pub mod pause;
 pub mod peers;

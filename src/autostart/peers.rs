@@ -8,6 +8,7 @@ use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen, resources_of};
 use crate::host::autostart_files::PlannedStart;
 use crate::host::inspect::HostState;
+use crate::host::inspect::Purpose;
 use crate::host::{domu_notes, inventory};
 use crate::peer::ssh::{self, Trouble};
 use crate::peer::{PeerError, PeerFault};
@@ -80,7 +81,7 @@ impl Peers {
         let Some(off) = kept_off(system, domu).filter(|_| decision.finds_no_domu()) else {
             return decision;
         };
-        if let Ok(here) = host_state.end(system, domu, &[], true) {
+        if let Ok(here) = host_state.snapshot(system, domu, &[], Purpose::Sending) {
             log_error(system, domu, domu_notes::end_visit(system, &here));
         }
         off

@@ -1,24 +1,24 @@
 //! One round: checks all domUs, starts those that are safe, and saves the results.
 
 use crate::autostart::claim::{self, Claim};
+use crate::autostart::facts::{copies, decision, decision_with, saved_options, worker};
 use crate::autostart::pause::StartPause;
 use crate::autostart::peers::{Peers, StartCause};
 use crate::cli::xen_drbd_auto::StartOptions;
+use crate::core::autostart::Decision;
 use crate::core::autostart::history::{History, HistoryEntry, LookResult};
-use crate::core::autostart::{Decision, DomuFacts, decide};
 use crate::core::exit::{Exit, Failure, failed};
 use crate::core::message::Message;
-use crate::core::names::{DomuName, ResourceName};
-use crate::core::snapshot::{copy_name, resources_of};
+use crate::core::names::ResourceName;
+use crate::core::snapshot::resources_of;
 use crate::core::status_file::Moment;
-use crate::core::xen::Domain;
 use crate::host::autostart_files::{self, NamedConfig, PlannedStart};
 use crate::host::context::Context;
 use crate::host::history::Recording;
 use crate::host::inspect::{self, HostState, KnownHost, LookError};
 use crate::host::{actions, conflicts, domu_lock, maintenance};
 use crate::msg;
-use crate::system::{Holder, LockError, LockGuard, System, To};
+use crate::system::{LockError, LockGuard, System, To};
 use crate::xen::ConfigError;
 use std::collections::BTreeSet;
 
@@ -359,62 +359,6 @@ pub(super) fn check_domu<'a>(
         decision => decision,
     };
     Err(LookResult::Decided(decision))
-}
-
-/// The process that migrates, receives or starts the domU.
-pub(crate) fn worker(system: &dyn System, domu: &DomuName) -> Option<Holder> {
-    system
-        .lock_holder(&domu_lock::lock_name(domu))
-        .or_else(|| system.lock_holder(&domu_lock::receive_lock_name(domu)))
-}
-
-/// The options of the last `start` for all domUs, as far as decisions depend on them.
-fn saved_options(history: &History) -> StartOptions {
-    StartOptions {
-        trust_quorum: history.trust_quorum,
-        ..StartOptions::default()
-    }
-}
-
-/// Decides about one domU. `busy` is another process that works on it.
-pub fn decision(
-    host_state: &HostState,
-    planned: &PlannedStart,
-    history: &History,
-    busy: Option<Holder>,
-) -> Decision {
-    decision_with(host_state, planned, history, saved_options(history), busy)
-}
-
-/// The same with the options of a single start.
-pub(super) fn decision_with(
-    host_state: &HostState,
-    planned: &PlannedStart,
-    history: &History,
-    options: StartOptions,
-    busy: Option<Holder>,
-) -> Decision {
-    decide(&DomuFacts {
-        domu: &planned.domu,
-        disks: &planned.disks,
-        copies: copies(host_state, &planned.domu),
-        row: host_state.status_file.row(&planned.domu),
-        replicas: &host_state.drbd.replicas,
-        ours: &history.guarded_for(&planned.domu),
-        configured: &host_state.drbd.files.resources,
-        trust_quorum: options.trust_quorum,
-        peers_are_outdated: options.peers_are_outdated,
-        busy,
-        unseen: &host_state.drbd.unseen,
-    })
-}
-
-fn copies<'a>(host_state: &'a HostState, domu: &DomuName) -> Vec<&'a Domain> {
-    host_state
-        .domains
-        .iter()
-        .filter(|d| copy_name(domu, &d.name).is_some())
-        .collect()
 }
 
 /// Restores the DRBD roles and options that an interrupted claim has left, if no claim of this

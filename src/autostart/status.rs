@@ -1,7 +1,7 @@
 //! `status` and `explain`: the decisions and the evidence for them.
 
+use crate::autostart::facts;
 use crate::autostart::peers::{self, Peers};
-use crate::autostart::round;
 use crate::core::advice::{Advice, Note};
 use crate::core::autostart::Decision;
 use crate::core::autostart::history::{DomuHistory, History, HistoryEntry, LookResult};
@@ -84,6 +84,7 @@ struct Change {
     decision: Decision,
     /// As in `xen-migrate status`.
     state: DomuState,
+    runs_here: bool,
 }
 
 /// By config file. Those that wait are left out while the daemon checks them.
@@ -103,8 +104,8 @@ fn changes(context: Context<'_>, input: &StatusInput) -> Option<BTreeMap<String,
         if is_watched && !last.is_final() {
             continue;
         }
-        let worker = round::worker(system, &planned.domu);
-        let mut now = round::decision(&host_state, &planned, history, worker);
+        let worker = facts::worker(system, &planned.domu);
+        let mut now = facts::decision(&host_state, &planned, history, worker);
         if now.finds_no_domu() {
             now = peers::kept_off(system, &planned.domu).unwrap_or(now);
         }
@@ -125,8 +126,12 @@ fn changes(context: Context<'_>, input: &StatusInput) -> Option<BTreeMap<String,
     let status = LocalStatus::of(context, host_state, &names).ok()?;
     let mut changes = BTreeMap::new();
     for ((file, decision), domu) in decisions.into_iter().zip(status.domus()) {
-        let state = domu.state();
-        changes.insert(file, Change { decision, state });
+        let change = Change {
+            decision,
+            state: domu.state(),
+            runs_here: domu.here().running().is_some(),
+        };
+        changes.insert(file, change);
     }
     Some(changes)
 }
@@ -149,6 +154,9 @@ impl Change {
             (Decision::Claim(_), state) => (state.cell(), Message::default()),
             (Decision::Wait(why), DomuState::Unknown) => {
                 (Color::Yellow.cell(msg!("not here")), why.clone())
+            }
+            (Decision::Wait(why), DomuState::Running) if !self.runs_here => {
+                (Color::Yellow.cell(msg!("running on peer")), why.clone())
             }
             (Decision::Wait(why), state) => (state.cell(), why.clone()),
             (decision, _) => {
@@ -357,8 +365,11 @@ impl StatusInput {
                 Some(now) => now.parts().1,
                 None => domu.entries.last().is_none_or(|e| e.outcome.is_well()),
             };
-        let domus = self.history.domus.iter();
-        let domus = domus.filter(|(file, domu)| !is_well(file, domu));
+        let domus = self
+            .history
+            .domus
+            .iter()
+            .filter(|(file, domu)| !is_well(file, domu));
         let domus = join(domus.map(|(file, domu)| domu.name(file)), ", ");
         match domus.is_empty() {
             // Users of the original scripts look for "daemon gone".

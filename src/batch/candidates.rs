@@ -2,6 +2,7 @@
 //! hosts that each may migrate to, and why the others do not migrate.
 
 use crate::core::batch::{Choice, Left, PlacementRequest, Plan, Target};
+use crate::core::lifecycle::cold;
 use crate::core::message::Message;
 use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::migration::{Migration, plan};
@@ -80,6 +81,7 @@ pub(super) fn choice(
 ) -> Choice {
     let mut objections = precheck::objections(source, Some(there), migration, ignored);
     objections.retain(|objection| objection.check != Check::Memory);
+    cold::note_if_possible(&mut objections, source, there, migration, ignored);
     Choice {
         host: migration.to.clone(),
         target,

@@ -1,11 +1,12 @@
 //! `migrate` and `reverse` for several domUs: look at all hosts, plan all migrations, then print
-//! the plan, refuse it or run it ([`run`]).
+//! the plan, refuse it or run it ([`command`]).
 //!
 //! Each migration is a process of its own, which runs the `xen-migrate migrate DOMU` or
 //! `xen-migrate reverse DOMU` that a person could type.
 
 mod candidates;
 mod cold;
+mod command;
 mod evacuation;
 pub mod json;
 mod lock;
@@ -21,11 +22,12 @@ mod result;
 mod retry;
 pub mod returning;
 mod run;
+mod selection;
 mod workers;
 
 use crate::batch::cold::ColdCommand;
 use crate::batch::request::BatchRequest;
-use crate::batch::run::BatchEnd;
+use crate::batch::result::BatchEnd;
 use crate::cli::migrate::{DomuSelection, DomuWord, Migrate, Reverse};
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure};
@@ -54,7 +56,7 @@ pub fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
             &args.how,
         ),
         Some(domu) if !args.shutdown => outgoing::one(context, domu, args),
-        _ => run::run(context, &BatchRequest::Migrate(args)).map(|end| end.exit),
+        _ => command::run(context, &BatchRequest::Migrate(args)).map(|end| end.exit),
     })
 }
 
@@ -108,7 +110,7 @@ pub fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
             Some(domu) if !args.evacuated => {
                 reverse_one::run(context, domu, &args.how).map(BatchEnd::of_one)
             }
-            _ => run::run(context, &BatchRequest::Reverse(args)),
+            _ => command::run(context, &BatchRequest::Reverse(args)),
         }
     };
     with_options(context, &args.which, &|context| match args.wait {

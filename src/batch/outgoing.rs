@@ -19,6 +19,7 @@ use crate::fleet;
 use crate::host::context::Context;
 use crate::host::details::Inquiries;
 use crate::host::inspect::LookError;
+use crate::host::inspect::Purpose;
 use crate::host::{self, conflicts, hostname};
 use crate::migration::{self, migrate, session};
 use crate::msg;
@@ -173,7 +174,7 @@ impl Run<'_> {
         let mut candidates = Candidates::default();
         let mut leaving: Vec<(DomuSnapshot, DomuRoute)> = Vec::new();
         for domu in domus {
-            let source = here.end(context.system, domu, &[], false)?;
+            let source = here.snapshot(context.system, domu, &[], Purpose::General)?;
             if let Some(why) = nothing_to_do(&source, args.which.all()) {
                 candidates.nothing_to_do.push((domu.clone(), why));
                 continue;

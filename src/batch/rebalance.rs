@@ -132,7 +132,7 @@ fn forecast(context: Context<'_>, us: &HostName, visitor: &Visitor) -> CommandRe
     let look = |host: &HostName, known: &[ResourceName]| -> CommandResult<DomuSnapshot> {
         if host.same_host(us) {
             let host_state = session::host_state(context)?;
-            return Ok(host_state.snapshot_for(system, domu, known, Purpose::General)?);
+            return Ok(host_state.snapshot(system, domu, known, Purpose::General)?);
         }
         Ok(RemoteHost::new(system, us, host).look(domu, known)?)
     };

@@ -4,6 +4,7 @@ use crate::batch::candidates::Candidates;
 use crate::batch::progress::BatchProgress;
 use crate::batch::remaining::Here;
 use crate::batch::request::BatchRequest;
+use crate::batch::result::exit_of_refusal;
 use crate::batch::run::Run;
 use crate::core::advice::Advice;
 use crate::core::batch::{Left, Plan};
@@ -11,6 +12,7 @@ use crate::core::event::{Apart, Event, PlannedMove, Stays};
 use crate::core::exit::{Exit, Failure};
 use crate::core::message::Message;
 use crate::core::migration::precheck::{self, Objection};
+use crate::core::names::unique;
 use crate::core::names::{DomuName, HostName, join};
 use crate::migration::events::refused;
 use crate::migration::{progress, session};
@@ -182,7 +184,7 @@ impl Run<'_> {
         if others > 0 {
             text += msg!("\nTo migrate the others, add: --partial");
         }
-        let mut ends = plan.left.iter().map(exit_of);
+        let mut ends = plan.left.iter().map(exit_of_refusal);
         let exit = match ends.all(|exit| exit == Exit::Unreachable) {
             _ if recovered => Exit::Failed,
             true => Exit::Unreachable,
@@ -209,9 +211,19 @@ impl Run<'_> {
             let advice = self.context.advice(&o.advice, us);
             text += msg!("\n  {}: {}\n    {}", join(domus, ", "), o.seen, advice);
         }
+        let cold = told.iter().filter(|(_, o)| o.can_move_cold);
+        let cold = join(unique(cold.flat_map(|(domus, _)| domus)), " ");
         let all: Vec<Objection> = told.into_iter().map(|(_, o)| o.clone()).collect();
         if !all.is_empty() {
             text += precheck::ignoring(&all);
+        }
+        if !cold.is_empty() {
+            let verb = match self.request {
+                BatchRequest::Migrate(_) => "migrate",
+                BatchRequest::Reverse(_) => "reverse",
+            };
+            let command = format!("xen-migrate {verb} {cold} --cold");
+            text += msg!("\n{}", Advice::If(msg!("a restart is acceptable"), command));
         }
         text
     }
@@ -243,15 +255,5 @@ pub(super) fn as_event(candidates: &Candidates, plan: &Plan, jobs: usize) -> Eve
         apart: apart.map(|(domu, why)| Apart { domu, why }).collect(),
         stays: stays.map(|(name, why)| Stays { name, why }).collect(),
         jobs,
-    }
-}
-
-/// The exit code of `migrate` for this domU alone.
-pub(super) fn exit_of(left: &Left) -> Exit {
-    let is_unreachable =
-        |(_, objections): &(HostName, Vec<Objection>)| objections.iter().any(|o| o.unreachable);
-    match !left.objections.is_empty() && left.objections.iter().all(is_unreachable) {
-        true => Exit::Unreachable,
-        false => Exit::Refused,
     }
 }

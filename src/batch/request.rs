@@ -1,17 +1,8 @@
-//! What a person has asked for, with `migrate` or with `reverse`, and which domUs that concerns.
+//! What a person has asked for, with `migrate` or with `reverse`.
 
-use crate::batch::candidates::Candidates;
-use crate::batch::remaining::{self, Here};
-use crate::batch::run::Run;
+use crate::batch::remaining::Here;
 use crate::cli::migrate::{DomuSelection, Migrate, Reverse};
 use crate::cli::xen_migrate::MigrateFlags;
-use crate::core::exit::Failure;
-use crate::core::names::DomuName;
-use crate::core::status_file::{MigrationState, StatusRow};
-use crate::fleet;
-use crate::host::inspect::LookError;
-use crate::migration::migrate;
-use crate::msg;
 
 pub(super) enum BatchRequest<'a> {
     Migrate(&'a Migrate),
@@ -63,91 +54,5 @@ impl BatchRequest<'_> {
     /// At a shutdown, one that was not selected does not: `xendomains` stops it.
     pub fn is_failure(&self, here: &Here) -> bool {
         here.is_selected || !self.is_shutdown()
-    }
-}
-
-impl Run<'_> {
-    /// The selected domUs without those of `--except`.
-    pub fn domus(&self) -> Vec<DomuName> {
-        let mut domus = self.selected();
-        domus.retain(|domu| !self.request.selection().except.contains(domu));
-        domus
-    }
-
-    /// The domUs that were named; for `migrate ALL` those of the table and the visiting ones, for
-    /// `reverse ALL` those that are away. `ALL` includes every interrupted migration.
-    fn selected(&self) -> Vec<DomuName> {
-        let (table, rows) = (&self.here.table, &self.here.status_file.rows);
-        let in_state = |state: MigrationState| {
-            let is = move |row: &&StatusRow| row.state == state || row.state.in_flight();
-            rows.iter().filter(is).map(|row| row.domu.clone())
-        };
-        let which = self.request.selection();
-        match self.request {
-            BatchRequest::Migrate(_) => {
-                let entries = table.entries.iter().map(|entry| entry.domu.clone());
-                let listed = entries.chain(table.faulty_domus());
-                which.meant(listed.chain(in_state(MigrationState::Visiting)))
-            }
-            BatchRequest::Reverse(_) => which.meant(in_state(MigrationState::Away)),
-        }
-    }
-
-    /// Refuses names that this host does not know: with a typo in `--except`, the domU that should
-    /// stay would migrate. Warns of an `--except` that has no effect.
-    pub fn check_names(&self) -> Result<(), Failure> {
-        let (context, which) = (self.context, self.request.selection());
-        let named = which.meant([]);
-        let mut names = named.iter().chain(&which.except);
-        if let Some(domu) = names.find(|domu| !self.here.knows(context.system, domu)) {
-            // `migrate web dom0-beta` without a table.
-            let listed = |domu: &&DomuName| self.here.table.entry(domu).is_some();
-            let known = named.iter().find(|domu| self.here.has_domain(domu));
-            return Err(match known.filter(|domu| !listed(domu)) {
-                Some(known)
-                    if self
-                        .here
-                        .drbd
-                        .peer_names()
-                        .any(|host| host == domu.as_str()) =>
-                {
-                    migrate::no_entry(context.system, &self.here, known)
-                }
-                _ => fleet::not_found(context, &self.here, domu),
-            });
-        }
-        let selected = self.selected();
-        // `migrate ALL` says of each running domU that it stays.
-        let is_all = which.all() && matches!(self.request, BatchRequest::Migrate(_));
-        for domu in &which.except {
-            if !(selected.contains(domu) || is_all && self.here.has_domain(domu)) {
-                context.warn(msg!("Warning: --except {} has no effect.", domu));
-            }
-        }
-        Ok(())
-    }
-
-    /// Looks at these domUs, here and on the other hosts.
-    pub fn look(&self, domus: &[DomuName]) -> Result<Candidates, LookError> {
-        match self.request {
-            BatchRequest::Migrate(args) => self.look_at_leaving(domus, args),
-            BatchRequest::Reverse(args) => {
-                let mut candidates = self.look_at_returning(domus)?;
-                if args.which.all() && !args.evacuated {
-                    self.add_not_in_state_file(&mut candidates)?;
-                }
-                Ok(candidates)
-            }
-        }
-    }
-
-    /// The domUs that are still here although `migrate ALL` should have emptied this host.
-    pub fn remaining(&self) -> Vec<Here> {
-        match self.request {
-            BatchRequest::Migrate(args) if args.which.all() => {
-                remaining::all(&self.here, &args.which.except)
-            }
-            _ => vec![],
-        }
     }
 }

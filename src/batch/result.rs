@@ -1,12 +1,29 @@
 //! How the migrations of one run have ended.
 
 use crate::batch::remaining::Here;
-use crate::batch::report;
 use crate::core::batch::Left;
 use crate::core::event::{Done, Event};
 use crate::core::exit::Exit;
+use crate::core::migration::precheck::Objection;
 use crate::core::names::{DomuName, HostName};
 use crate::migration::recover;
+
+/// How a run has ended.
+pub(super) struct BatchEnd {
+    pub exit: Exit,
+    /// Some domUs have failed for a reason that can pass without a person.
+    pub may_succeed_later: bool,
+}
+
+impl BatchEnd {
+    /// The end of a command for a single domU.
+    pub fn of_one(exit: Exit) -> BatchEnd {
+        BatchEnd {
+            exit,
+            may_succeed_later: false,
+        }
+    }
+}
 
 #[derive(Default)]
 pub(super) struct BatchResult {
@@ -27,7 +44,7 @@ impl BatchResult {
     /// Before anything migrates, the domUs that cannot migrate have failed already.
     pub fn new(not_tried: Vec<Left>) -> BatchResult {
         let ends = not_tried.iter();
-        let ends = ends.map(|left| (left.domu.clone(), report::exit_of(left)));
+        let ends = ends.map(|left| (left.domu.clone(), exit_of_refusal(left)));
         BatchResult {
             ends: ends.collect(),
             not_tried,
@@ -101,6 +118,16 @@ impl BatchResult {
             not_begun: self.not_begun.clone(),
             still_here: still_here.iter().map(|here| here.name.clone()).collect(),
         })
+    }
+}
+
+/// The exit code of `migrate` for this domU alone.
+pub(super) fn exit_of_refusal(left: &Left) -> Exit {
+    let is_unreachable =
+        |(_, objections): &(HostName, Vec<Objection>)| objections.iter().any(|o| o.unreachable);
+    match !left.objections.is_empty() && left.objections.iter().all(is_unreachable) {
+        true => Exit::Unreachable,
+        false => Exit::Refused,
     }
 }
 

@@ -1,6 +1,6 @@
 //! `reverse --wait TIME`: retries every minute until all domUs are back or the time is over.
 
-use crate::batch::run::BatchEnd;
+use crate::batch::result::BatchEnd;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::host::context::Context;
 use crate::host::maintenance;

@@ -5,20 +5,42 @@ use crate::batch::peer_snapshots::PeerSnapshots;
 use crate::batch::run::Run;
 use crate::core::advice::Advice;
 use crate::core::batch::{PlacementRequest, Target};
+use crate::core::fleet::{Leads, Trail};
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::names::{DomuName, HostName};
-use crate::core::snapshot::{DomuSnapshot, copy_name, leads_on};
+use crate::core::snapshot::{DomuSnapshot, copy_name};
 use crate::core::status_file::{MigrationState, Moment};
 use crate::host::details::Inquiries;
 use crate::host::inspect::LookError;
+use crate::host::inspect::Purpose;
 use crate::msg;
+
+/// The search for one domU.
+struct DomuSearch {
+    domu: DomuName,
+    trail: Trail,
+    /// The last host that does not have it.
+    last_host: HostName,
+    /// The first host that could not be asked.
+    silent: Option<(HostName, Objection)>,
+}
+
+impl DomuSearch {
+    fn give_up(self, us: &HostName, candidates: &mut Candidates) {
+        let domu = &self.domu;
+        if let Some((host, objection)) = self.silent {
+            candidates.no_route.push(left(domu, &host, objection));
+        } else {
+            let seen = msg!("no longer on {}", self.last_host);
+            let objection = Objection::new(Check::Host, seen, reverse(domu));
+            candidates.apart.push(left(domu, us, objection));
+        }
+    }
+}
 
 impl Run<'_> {
     /// Finds these domUs, which have migrated from here.
-    ///
-    /// A domU can have been forwarded: its state file row here names the host that it migrated to,
-    /// the row there the next host, and so on. Each step asks each host once, for all domUs.
     pub fn look_at_returning(&self, domus: &[DomuName]) -> Result<Candidates, LookError> {
         let (system, here, us) = (self.context.system, &self.here, &self.here.host);
         let free = here.memory_available(system)?;
@@ -30,14 +52,22 @@ impl Run<'_> {
             }],
             ..Candidates::default()
         };
-        // The hosts that each domU has migrated to, one after the other.
-        let mut routes: Vec<(DomuName, Vec<HostName>)> = Vec::new();
+        let mut searches = Vec::new();
         for domu in domus {
-            let seen = here.end(system, domu, &[], false)?;
+            let seen = here.snapshot(system, domu, &[], Purpose::General)?;
             let row = seen.row.as_ref();
             match row.filter(|row| row.state == MigrationState::Away) {
                 Some(row) if seen.copies.is_empty() => {
-                    routes.push((domu.clone(), vec![row.host.clone()]));
+                    searches.push(DomuSearch {
+                        domu: domu.clone(),
+                        trail: Trail::new(
+                            &seen,
+                            std::slice::from_ref(&row.host),
+                            Leads::StateFiles,
+                        ),
+                        last_host: row.host.clone(),
+                        silent: None,
+                    });
                 }
                 Some(row) => {
                     let copies = seen.copies_in_words();
@@ -56,39 +86,49 @@ impl Run<'_> {
                 }
             }
         }
-        // The host that has each domU, and what it shows.
-        let mut sources: Vec<(HostName, DomuSnapshot)> = Vec::new();
-        while !routes.is_empty() {
-            let last = |hosts: &[HostName]| hosts[hosts.len() - 1].clone();
-            let wanted = routes.iter();
-            let wanted = wanted.map(|(domu, hosts)| (last(hosts), (domu.clone(), vec![])));
-            let peers = PeerSnapshots::look(self.context, us, wanted);
-            let mut longer = Vec::new();
-            for (domu, mut hosts) in routes {
-                let last = last(&hosts);
-                let there = match peers.snapshot(&last, &domu) {
-                    Ok(there) => there,
-                    Err(o) => {
-                        candidates.no_route.push(left(&domu, &last, o));
-                        continue;
-                    }
-                };
-                let next = there.went_on_to();
-                if !there.copies.is_empty() {
-                    sources.push((last, there));
-                } else if let Some(next) = next.filter(|next| leads_on(&hosts, us, next)) {
-                    hosts.push(next.clone());
-                    longer.push((domu, hosts));
-                } else {
-                    let seen = msg!("no longer on {}", last);
-                    let o = Objection::new(Check::Host, seen, reverse(&domu));
-                    candidates.apart.push(left(&domu, us, o));
-                }
-            }
-            routes = longer;
-        }
+        let sources = self.find_sources(searches, &mut candidates);
         candidates.requests = self.requests_to_return(sources)?;
         Ok(candidates)
+    }
+
+    /// The host that has each domU, and what it shows. Each round asks each host once, for all domUs.
+    fn find_sources(
+        &self,
+        mut searches: Vec<DomuSearch>,
+        candidates: &mut Candidates,
+    ) -> Vec<(HostName, DomuSnapshot)> {
+        let us = &self.here.host;
+        let mut sources = Vec::new();
+        while !searches.is_empty() {
+            let mut round = Vec::new();
+            for mut search in searches.drain(..) {
+                match search.trail.next_host() {
+                    Some(host) => round.push((host, search)),
+                    None => search.give_up(us, candidates),
+                }
+            }
+            let wanted = round
+                .iter()
+                .map(|(host, search)| (host.clone(), (search.domu.clone(), vec![])));
+            let peers = PeerSnapshots::look(self.context, us, wanted);
+            for (host, mut search) in round {
+                match peers.snapshot(&host, &search.domu) {
+                    Ok(there) if !there.copies.is_empty() => {
+                        sources.push((host, there));
+                        continue;
+                    }
+                    Ok(there) => {
+                        search.trail.follow(&there);
+                        search.last_host = host;
+                    }
+                    Err(objection) => {
+                        search.silent.get_or_insert((host, objection));
+                    }
+                }
+                searches.push(search);
+            }
+        }
+        sources
     }
 
     fn requests_to_return(
@@ -100,7 +140,9 @@ impl Run<'_> {
         let mut migrations = Vec::new();
         for (peer, source) in sources {
             let resources: Vec<_> = source.resources().cloned().collect();
-            let here = self.here.end(system, &source.domu, &resources, false)?;
+            let here = self
+                .here
+                .snapshot(system, &source.domu, &resources, Purpose::General)?;
             inquiries.add(&source, &here, &peer);
             migrations.push((source, here));
         }
@@ -139,7 +181,9 @@ impl Run<'_> {
             if is_here || is_copied || has_row || except.contains(domu) {
                 continue;
             }
-            let replicas = here.end(self.context.system, domu, &[], false)?.replicas;
+            let replicas = here
+                .snapshot(self.context.system, domu, &[], Purpose::General)?
+                .replicas;
             if replicas.iter().any(|r| r.replica.peer_is_primary()) {
                 elsewhere.push(domu);
             } else if replicas.iter().any(|r| !r.replica.is_connected()) {

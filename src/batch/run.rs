@@ -1,44 +1,15 @@
-//! One run of `migrate` or `reverse` for several domUs, from the first look to the summary.
+//! What all parts of one `migrate` or `reverse` for several domUs work on.
 
-use crate::batch::candidates::{Candidates, left};
-use crate::batch::progress::BatchProgress;
-use crate::batch::recover_first::Recovery;
 use crate::batch::request::BatchRequest;
-use crate::batch::{lock, remaining};
 use crate::core::advice::Advice;
-use crate::core::batch::{Left, Plan};
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::migration::precheck::{Check, Objection};
+use crate::core::exit::{Failure, failed};
 use crate::core::names::{DomuName, HostName};
-use crate::core::status_file::PATH as STATE_FILE;
-use crate::host::conflicts::ClusterDomus;
 use crate::host::context::Context;
 use crate::host::inspect::{self, HostState, LookError};
-use crate::host::shutdown_list::{self, Sent};
-use crate::host::{shutdown_mark, status_file};
-use crate::migration::{migrate as migrate_one, not_cancelled, session};
+use crate::host::shutdown_list::Sent;
+use crate::migration::session;
 use crate::msg;
 use std::collections::BTreeSet;
-
-/// How often the domUs that a host has refused are planned again, each time for another host.
-const ROUNDS: usize = 3;
-
-/// How a run has ended.
-pub(super) struct BatchEnd {
-    pub exit: Exit,
-    /// Some domUs have failed for a reason that can pass without a person.
-    pub may_succeed_later: bool,
-}
-
-impl BatchEnd {
-    /// The end of a command for a single domU.
-    pub fn of_one(exit: Exit) -> BatchEnd {
-        BatchEnd {
-            exit,
-            may_succeed_later: false,
-        }
-    }
-}
 
 pub(super) struct Run<'a> {
     pub context: Context<'a>,
@@ -53,49 +24,6 @@ pub(super) struct Run<'a> {
     pub crashes: Vec<(HostName, DomuName)>,
 }
 
-/// Migrates the domUs of `request`, or refuses to.
-pub(super) fn run(context: Context<'_>, request: &BatchRequest<'_>) -> CommandResult<BatchEnd> {
-    let _lock = lock::take(context, request)?;
-    let mut run = Run::new(context, request, session::host_state(context)?);
-    // However many errors there are in one line.
-    let faults = run.here.table.faults.iter();
-    let lines: BTreeSet<u32> = faults.map(|fault| fault.line).collect();
-    migrate_one::tell_others(context, lines.len());
-    run.check_names()?;
-    if request.is_shutdown() && !request.is_dry_run() {
-        shutdown_mark::mark(context.system, context.console);
-    }
-    run.evacuated = match Sent::read(context.system) {
-        Ok(list) => list,
-        Err(failure) if request.only_evacuated() => return Err(failure),
-        Err(_) => Sent::default(),
-    };
-    if request.only_evacuated() {
-        // Names the domUs that are away, but not because of the shutdown.
-        let rows = run.here.status_file.rows.iter();
-        let doubts = rows.filter_map(|row| run.evacuated.doubt(row));
-        doubts.for_each(|doubt| context.warn(msg!("Warning: {}", doubt)));
-    }
-
-    let (recovery, candidates) = run.recover_and_look()?;
-    let plan = candidates.plan(&run.tried);
-    run.print_or_refuse(&recovery, &candidates, &plan)?;
-    let not_tried = [&plan.left[..], &candidates.apart].concat();
-    if request.is_dry_run() {
-        return Ok(run.end_dry_run(&candidates, &plan, &not_tried));
-    }
-    not_cancelled(context)?;
-
-    run.begin_evacuated(&plan);
-    let mut progress = BatchProgress::new(context, plan.moves.len(), not_tried);
-    if request.is_shutdown() {
-        run.evacuate(&plan, &mut progress)?;
-    } else {
-        run.migrate(&plan, &mut progress)?;
-    }
-    run.finish(&recovery, progress)
-}
-
 impl<'a> Run<'a> {
     pub fn new(context: Context<'a>, request: &'a BatchRequest<'a>, here: HostState) -> Run<'a> {
         Run {
@@ -108,177 +36,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Recovers interrupted migrations, then looks at all domUs.
-    ///
-    /// While another process migrates a domU, its two hosts are not looked at in the same moment
-    /// and can contradict each other. So objections count only if a second look confirms them.
-    fn recover_and_look(&mut self) -> CommandResult<(Recovery, Candidates)> {
-        let (mut recovery, mut candidates) = self.recover_and_look_once()?;
-        let all_can_migrate =
-            candidates.apart.is_empty() && candidates.plan(&self.tried).is_whole();
-        if !all_can_migrate && recovery.left.is_empty() {
-            let was_tried = recovery.was_tried;
-            self.look_here()?;
-            (recovery, candidates) = self.recover_and_look_once()?;
-            recovery.was_tried |= was_tried;
-        }
-        candidates.no_route.append(&mut recovery.left);
-        candidates.notes.splice(0..0, recovery.notes.drain(..));
-        Ok((recovery, candidates))
-    }
-
-    fn recover_and_look_once(&mut self) -> CommandResult<(Recovery, Candidates)> {
-        let recovery = self.recover_interrupted(self.context);
-        if recovery.any && !self.request.is_dry_run() {
-            self.look_here()?;
-        }
-        let mut domus = self.domus();
-        domus.retain(|domu| !recovery.domus.contains(domu));
-        if self.request.only_evacuated() {
-            let is_evacuated = |row| self.evacuated.has(row);
-            domus.retain(|domu| self.here.status_file.row(domu).is_some_and(is_evacuated));
-        }
-        let cluster = ClusterDomus::read(self.context.system);
-        let (clustered, domus): (Vec<DomuName>, Vec<DomuName>) =
-            domus.into_iter().partition(|domu| cluster.has(domu));
-        let mut candidates = self.look(&domus)?;
-        let apart = &mut candidates.apart;
-        apart.retain(|left| !cluster.has(&left.domu));
-        for domu in clustered.iter().filter(|domu| self.here.has_domain(domu)) {
-            if let Some((why, advice)) = cluster.objection(domu) {
-                let why = Objection::new(Check::Domu, why, advice);
-                apart.push(left(domu, &self.here.host, why));
-            }
-        }
-        Ok((recovery, candidates))
-    }
-
-    /// Prints the plan. Refuses it if some domUs cannot migrate and `--partial` is not given.
-    fn print_or_refuse(
-        &self,
-        recovery: &Recovery,
-        candidates: &Candidates,
-        plan: &Plan,
-    ) -> Result<(), Failure> {
-        let is_refused = !plan.is_whole() && !self.request.allows_partial();
-        if !is_refused || self.context.events.is_some() {
-            self.tell_plan(candidates, plan);
-        }
-        if !is_refused {
-            return Ok(());
-        }
-        let mut failure = self.refusal(plan, recovery.was_tried);
-        if !recovery.undecided.is_empty() {
-            failure.exit = Exit::Undecided;
-        }
-        Err(failure)
-    }
-
-    fn end_dry_run(&self, candidates: &Candidates, plan: &Plan, not_tried: &[Left]) -> BatchEnd {
-        self.not_migrated(not_tried);
-        self.context.out(match plan.moves.is_empty() {
-            true => msg!("Nothing to migrate. No changes made (dry run)."),
-            false => msg!("No changes made (dry run)."),
-        });
-        let is_complete =
-            not_tried.is_empty() && (candidates.staying.is_empty() || self.request.is_shutdown());
-        BatchEnd::of_one(match is_complete {
-            true => Exit::Done,
-            false => Exit::Partly,
-        })
-    }
-
-    /// Notes which domUs `migrate --shutdown` sends away, for `reverse --evacuated`.
-    fn begin_evacuated(&mut self, plan: &Plan) {
-        let system = self.context.system;
-        let domus = plan.moves.iter().map(|m| m.domu.clone());
-        // The domUs migrate without the list, too. `end_evacuated` reports a failure.
-        if self.request.is_shutdown() {
-            let rows = &self.here.status_file.rows;
-            let _ = self.evacuated.begin(system, rows, domus);
-        } else if self.request.only_evacuated() {
-            let _ = self.evacuated.come_back(system, domus);
-        }
-    }
-
-    /// Brings that list up to date, and warns if the domUs will not come back at boot.
-    fn end_evacuated(&mut self) {
-        let (context, file) = (self.context, &self.here.status_file);
-        if self.request.only_evacuated()
-            && let Err(failure) =
-                shutdown_list::keep(context.system, |domu| file.row(domu).is_some())
-        {
-            context.warn(msg!("Warning: {}", failure.text));
-        }
-        if !self.request.is_shutdown() {
-            return;
-        }
-        let written = self.evacuated.end(context.system, file);
-        let (why, command) = if status_file::is_only_in_memory(context.system) {
-            (msg!("cannot write {}", STATE_FILE), "xen-migrate rebalance")
-        } else if let Err(failure) = written {
-            (failure.text, "xen-migrate reverse ALL")
-        } else {
-            return;
-        };
-        context.warn(msg!(
-            "Warning: {}\n  After the boot, bring the domUs back with: {}",
-            why,
-            command
-        ));
-    }
-
-    /// Runs the plan, and then plans what did not migrate for hosts that have not refused it yet.
-    fn migrate(&mut self, plan: &Plan, progress: &mut BatchProgress<'_>) -> Result<(), Failure> {
-        self.run_plan(plan, progress);
-        for _ in 1..ROUNDS {
-            if self.context.stopping() || progress.result.again.is_empty() {
-                break;
-            }
-            self.look_here_again()?;
-            let candidates = self.look(&progress.result.again).map_err(failed_look)?;
-            let plan = candidates.plan(&self.tried);
-            if plan.moves.is_empty() {
-                break;
-            }
-            self.run_further_plan(&plan, progress);
-        }
-        Ok(())
-    }
-
-    /// Looks where the domUs are now, and prints the summary.
-    fn finish(
-        mut self,
-        recovery: &Recovery,
-        mut progress: BatchProgress<'_>,
-    ) -> CommandResult<BatchEnd> {
-        let (context, request) = (self.context, self.request);
-        self.here = inspect::host_state(context.system, context.toolstack).map_err(failed_look)?;
-        if request.is_shutdown() {
-            // The interrupted migration of such a domU to this host has been rolled back.
-            let domus = recovery.domus.iter();
-            domus
-                .filter(|domu| self.is_elsewhere(domu))
-                .for_each(|domu| progress.result.forget_failure(domu));
-        }
-        let result = &progress.result;
-        let still_here = self.remaining();
-        let exit = match result.exit() {
-            Exit::Done if still_here.iter().any(|here| request.is_failure(here)) => Exit::Partly,
-            exit => exit,
-        };
-        self.summary(&progress, &still_here);
-        self.end_evacuated();
-        if let Some(events) = context.events {
-            events(&result.event(exit, &still_here));
-        }
-        Ok(BatchEnd {
-            exit,
-            may_succeed_later: result.may_succeed_later(&recovery.undecided),
-        })
-    }
-
-    fn look_here(&mut self) -> Result<(), Failure> {
+    pub fn look_here(&mut self) -> Result<(), Failure> {
         self.here = session::host_state(self.context)?.for_many(self.context.system);
         Ok(())
     }
@@ -289,14 +47,6 @@ impl<'a> Run<'a> {
         let here = inspect::host_state(system, toolstack).map_err(failed_look)?;
         self.here = here.for_many(system);
         Ok(())
-    }
-
-    /// Neither here nor on its way from or to this host.
-    fn is_elsewhere(&self, domu: &DomuName) -> bool {
-        let row = self.here.status_file.row(domu);
-        let here = remaining::all(&self.here, &[]);
-        !row.is_some_and(|row| row.state.in_flight())
-            && !here.iter().any(|here| here.name == domu.as_str())
     }
 }
 

@@ -11,6 +11,8 @@ States:
   migrating     a migration is in progress
   interrupted   a migration has ended halfway: xen-migrate recover
   stopped       on no host
+  off           stopped on purpose, by xen-migrate stop
+  not found     only an entry in the table has this name
   unreachable   its host does not answer (--fleet)
   cut off       its host does not answer here, but another host (--fleet)
   unknown       not running here, and the peer cannot be seen

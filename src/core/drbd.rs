@@ -208,14 +208,6 @@ impl Peer {
         self.name != UNNAMED
     }
 
-    pub fn is_host(&self, host: &HostName) -> bool {
-        self.is_named()
-            && self
-                .name
-                .parse::<HostName>()
-                .is_ok_and(|name| name.same_host(host))
-    }
-
     /// It has no disk on purpose, like a tiebreaker that only votes for the quorum.
     pub fn is_client(&self) -> bool {
         !self.volumes.is_empty() && self.volumes.iter().all(|volume| volume.client)

@@ -2,7 +2,9 @@
 //!
 //! The answer decides whose data is used from then on, so what is unknown permits nothing.
 
-use crate::core::drbd::{Connection, Disk, Replica, Role};
+use crate::core::drbd::{Configured, Disk, Replica, Role};
+use crate::core::fleet::links;
+use crate::core::names::HostName;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -35,8 +37,8 @@ pub enum DataState {
     Good,
 }
 
-/// `replica` is shown by the host that is asked, and `asker` is the name of the other host.
-pub fn data_state(replica: &Replica, asker: &str) -> DataState {
+/// `replica` and `file` are those of the host that is asked.
+pub fn data_state(replica: &Replica, file: Option<&Configured>, asker: &HostName) -> DataState {
     let disks = || replica.volumes.iter().map(|volume| &volume.disk);
     let is_bad = |disk: &Disk| {
         use Disk::{Attaching, Detaching, Diskless, Failed, Inconsistent, Negotiating};
@@ -45,21 +47,22 @@ pub fn data_state(replica: &Replica, asker: &str) -> DataState {
             Diskless | Attaching | Detaching | Failed | Negotiating | Inconsistent
         )
     };
-    let mut peers = replica.peers.iter();
-    let knows_older = peers.any(|peer| {
-        (!peer.is_named() || peer.name == asker)
-            && peer.connection != Connection::Connected
-            && peer
-                .volumes
-                .iter()
-                .any(|volume| matches!(volume.disk, Disk::Outdated | Disk::Inconsistent))
-    });
-    match () {
-        () if replica.role == Role::Primary => DataState::Primary,
-        () if disks().any(is_bad) => DataState::Inconsistent,
-        () if disks().any(|disk| *disk == Disk::Outdated) => DataState::Outdated,
-        () if knows_older => DataState::Newer,
-        () => DataState::Good,
+    let knows_older = links(replica, file)
+        .iter()
+        .filter(|link| link.is_to_partner(asker) && !link.is_connected())
+        .filter_map(|link| link.peer)
+        .flat_map(|peer| &peer.volumes)
+        .any(|volume| matches!(volume.disk, Disk::Outdated | Disk::Inconsistent));
+    if replica.role == Role::Primary {
+        DataState::Primary
+    } else if disks().any(is_bad) {
+        DataState::Inconsistent
+    } else if disks().any(|disk| *disk == Disk::Outdated) {
+        DataState::Outdated
+    } else if knows_older {
+        DataState::Newer
+    } else {
+        DataState::Good
     }
 }
 
@@ -175,6 +178,7 @@ pub fn next_step(lost: &LostPeer) -> FenceStep {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::drbd::Connection;
     use crate::core::drbd::{Peer, PeerVolume, Replication, UNNAMED, Volume};
 
     const SECOND: Duration = Duration::from_secs(1);
@@ -359,7 +363,7 @@ mod tests {
                 may_promote: None,
                 strange: None,
             };
-            data_state(&replica, "dom0-alpha")
+            data_state(&replica, None, &"dom0-alpha".parse().unwrap())
         };
         use Connection::{Connected, Connecting};
         use Role::{Primary, Secondary};

@@ -173,7 +173,7 @@ fn check_domu(word: &str) -> Result<(), &'static str> {
         "" => "it is empty",
         "Domain-0" => "Domain-0 is this host itself",
         _ if word.len() > 100 => "it is longer than 100 characters",
-        _ if word.eq_ignore_ascii_case("all") => "ALL means every domU",
+        _ if word.eq_ignore_ascii_case("all") => "to mean every domU, write ALL",
         _ if !begins_well(word) => "it must begin with a letter, a digit or _",
         _ if !is_made_of(word, "_-.:+") => "use letters, digits, _ - . : +",
         _ if is_number() => "xl takes a name of digits only for a domain id",

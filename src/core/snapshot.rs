@@ -235,15 +235,16 @@ pub fn resources_of<'a>(disks: impl IntoIterator<Item = &'a DiskSeen>) -> Vec<&'
     unique(disks.into_iter().filter_map(|disk| disk.resource.as_ref()))
 }
 
-/// A domU that was forwarded more often than this goes in circles.
-pub const LONGEST_TRAIL: usize = 16;
-
-/// Whether to follow a domU that was forwarded along `trail` to `next`: not back to this host, and
-/// not in a circle.
-pub fn leads_on(trail: &[HostName], us: &HostName, next: &HostName) -> bool {
-    !next.same_host(us)
-        && !trail.iter().any(|host| host.same_host(next))
-        && trail.len() < LONGEST_TRAIL
+/// [`DomuSnapshot::may_be_fetched_by`] as far as the domU's entry in the table and its row in the
+/// state file tell. `None`: there is neither.
+pub fn may_fetch_by_files(
+    listed: Option<&[HostName]>,
+    row: Option<&StatusRow>,
+    host: &HostName,
+) -> Option<bool> {
+    let is_listed = listed.into_iter().flatten().any(|it| it.same_host(host));
+    let has_come_from = row.is_some_and(|row| row.visits_from(host));
+    (listed.is_some() || row.is_some()).then_some(is_listed || has_come_from)
 }
 
 impl DomuSnapshot {
@@ -309,16 +310,10 @@ impl DomuSnapshot {
     /// it was started here by a failover or at boot: then its home is a host that has all of its
     /// disks.
     pub fn may_be_fetched_by(&self, host: &HostName) -> bool {
-        match (&self.listed, &self.row) {
-            (Some(hosts), _) if hosts.iter().any(|listed| listed.same_host(host)) => true,
-            (_, Some(row)) => row.visits_from(host),
-            (Some(_), None) => false,
-            (None, None) if self.copies.is_empty() => false,
-            (None, None) => {
-                let hosts = self.hosts_with_all_disks();
-                hosts.iter().any(|other| other.same_host(host))
-            }
-        }
+        may_fetch_by_files(self.listed.as_deref(), self.row.as_ref(), host).unwrap_or_else(|| {
+            let hosts = self.hosts_with_all_disks();
+            !self.copies.is_empty() && hosts.iter().any(|other| other.same_host(host))
+        })
     }
 
     /// `there` has the disks, but no config or an older copy of it. With `xm` no config is copied,

@@ -1,7 +1,7 @@
 //! Gathers what [`crate::core::failover`] decides by.
 
 use super::unfinished;
-use crate::autostart::round;
+use crate::autostart::facts;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::exit::CommandResult;
 use crate::core::failover::{
@@ -43,7 +43,7 @@ impl LocalLook {
         without.status_file.forget(domu);
         let facts = LocalFacts {
             disks: resources_of(&planned.disks).into_iter().cloned().collect(),
-            boot_decision: round::decision(&without, planned, &history, None),
+            boot_decision: facts::decision(&without, planned, &history, None),
             promoted: history.guarded_for(domu),
             old_data: if args.only_up_to_date {
                 OldData::Refused
@@ -52,7 +52,7 @@ impl LocalLook {
             },
         };
         LocalLook {
-            snapshot: host_state.end_to_permit(context.system, domu, &facts.disks),
+            snapshot: host_state.snapshot_to_permit(context.system, domu, &facts.disks),
             host_state,
             facts,
         }

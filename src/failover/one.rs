@@ -13,6 +13,7 @@ use crate::core::failover::{FailoverPlan, LocalCopies, local_copies};
 use crate::core::fleet::Fleet;
 use crate::core::history::Operation;
 use crate::core::lifecycle::notes::StopMark;
+use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
@@ -24,6 +25,7 @@ use crate::host::hostname;
 use crate::host::{config_copies, domu_lock, domu_notes, history};
 use crate::migration::session::{self, Session};
 use crate::msg;
+use crate::peer::RemoteHost;
 use crate::system::SleepEnd;
 use crate::system::To;
 use std::time::Duration;
@@ -66,7 +68,7 @@ fn attempt(
     let us = hostname::host(system)?;
     let mut session = Session::start(context, &us, domu, &format!("xen-migrate failover {domu}"))?;
     let host_state = session::host_state(context)?;
-    let here = host_state.end_to_permit(system, domu, &[]);
+    let here = host_state.snapshot_to_permit(system, domu, &[]);
     let copies = local_copies(&here).map_err(|refusal| refusal.failure(domu, &args.dead))?;
     if copies == LocalCopies::AlreadyRunning {
         tell_already_running(context, &here);
@@ -156,8 +158,8 @@ fn wait_for_turn(context: Context<'_>, earlier: &[DomuName]) {
     }
 }
 
-/// A domU that was stopped on purpose and is started by name is wanted again. The other hosts learn
-/// that when they boot.
+/// A domU that was stopped on purpose and is started by name is wanted again. The hosts that cannot be
+/// told learn that when they boot.
 fn take_back_stop(context: Context<'_>, fleet: &Fleet, domu: &DomuName) {
     let Some(stop) = fleet.domu(domu).mark().filter(|mark| mark.off) else {
         return;
@@ -167,6 +169,19 @@ fn take_back_stop(context: Context<'_>, fleet: &Fleet, domu: &DomuName) {
     let mark = StopMark::after(Some(stop), false, now, &by, context.reason);
     if let Err(why) = domu_notes::save_mark(context.system, domu, &mark) {
         context.warn(msg!("Warning: {}", why));
+    }
+    let request = LifecycleRequest::Mark(mark);
+    for other in &fleet.others {
+        if other
+            .answer
+            .as_ref()
+            .is_ok_and(|it| it.marks.contains_key(domu))
+        {
+            let peer = RemoteHost::new(context.system, &fleet.here.host, &other.host);
+            if let Err(error) = peer.lifecycle(domu, &request) {
+                context.warn(msg!("Warning: {}", error.message()));
+            }
+        }
     }
 }
 

@@ -64,7 +64,7 @@ impl LocalStatus {
         let mut inventory = inventory::survey_of(context, host_state.clone(), scope, None)?;
         let mut error = None;
         for domu in &names {
-            match host_state.snapshot_for(context.system, domu, &[], Purpose::General) {
+            match host_state.snapshot(context.system, domu, &[], Purpose::General) {
                 Ok(snapshot) => inventory.ends.push(snapshot),
                 Err(why) => error = error.or(Some(why)),
             }
@@ -269,7 +269,7 @@ pub fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName
 
 fn may_be_on_drbd(system: &dyn System, host_state: &HostState, domu: &DomuName) -> bool {
     host_state
-        .snapshot_for(system, domu, &[], Purpose::General)
+        .snapshot(system, domu, &[], Purpose::General)
         .is_ok_and(|snapshot| !snapshot.replicas.is_empty() || !snapshot.unseen.is_empty())
 }
 

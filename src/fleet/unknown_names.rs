@@ -41,7 +41,7 @@ pub fn not_found(context: Context<'_>, host_state: &HostState, domu: &DomuName) 
 pub fn elsewhere(system: &dyn System, host_state: &HostState, domu: &DomuName) -> Option<HostName> {
     let resource = domu.as_str().parse().ok();
     let snapshot = host_state
-        .snapshot_for(system, domu, resource.as_slice(), Purpose::General)
+        .snapshot(system, domu, resource.as_slice(), Purpose::General)
         .ok()?;
     let domu = Domu::of(&snapshot);
     let host = *domu.shown_hosts().first()?;

@@ -239,7 +239,7 @@ fn cancel_incoming(system: &dyn System, domu: &DomuName) -> Result<(), LookError
         row.open.retain(|name| still_changed(system, &drbd, name));
         match (row.state, row.from.take()) {
             (MigrationState::Returning, from) => {
-                (row.state, row.from) = (MigrationState::Away, from);
+                (row.state, row.from, row.never) = (MigrationState::Away, from, false);
             }
             (MigrationState::Arriving, Some(host)) => {
                 (row.state, row.host) = (MigrationState::Passed, host);

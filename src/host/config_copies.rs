@@ -7,10 +7,11 @@
 use crate::core::domu_config::COPIES;
 use crate::core::lifecycle::configs::{self, ConfigUpdate};
 use crate::core::lifecycle::notes::ReceivedConfig;
+use crate::core::lifecycle::permission::permit_config;
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
-use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
+use crate::core::snapshot::{ConfigSeen, DomuSnapshot, resources_of};
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::domu_configs::ConfigText;
@@ -41,7 +42,13 @@ pub fn keep(
     bytes: Vec<u8>,
 ) -> Result<(), Message> {
     let system = context.system;
-    let (ours, _) = inspect::host_state(system, context.toolstack)?.config(system, domu);
+    let host_state = inspect::host_state(system, context.toolstack)?;
+    let (ours, disks) = host_state.config(system, domu);
+    let resources: Vec<_> = resources_of(&disks).into_iter().cloned().collect();
+    permit_config(
+        &host_state.snapshot_to_permit(system, domu, &resources),
+        peer,
+    )?;
     let (path, outdated) = if ours.is_some_and(|config| !config.is_copy()) {
         (offer_path(domu), copy_path(domu))
     } else {

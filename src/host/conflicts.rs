@@ -78,9 +78,9 @@ impl Foreign {
             let what = msg!("DRBD is not started at boot, so no domU on it is");
             foreign.all.push(fix(what, "systemctl enable drbd"));
         }
-        if drbd_waits(system) {
+        if let Some(pid) = waiting_drbdadm(system) {
             let what = msg!("DRBD is waiting for its peer, no domU starts before that");
-            foreign.all.push(fix(what, "pkill -f wait-con-int"));
+            foreign.all.push(fix(what, &format!("kill {pid}")));
         }
         foreign
     }
@@ -248,17 +248,17 @@ pub fn starts_at_boot(system: &dyn System, services: &[&str]) -> Option<bool> {
     Some(enabled.iter().any(is))
 }
 
-/// Whether `drbd.service` is being started and waits for the peers (`scripts/drbd` of drbd-utils).
-/// That can last for ever.
-fn drbd_waits(system: &dyn System) -> bool {
+/// The process with which `drbd.service` waits for the peers (`scripts/drbd` of drbd-utils). That
+/// can last for ever.
+fn waiting_drbdadm(system: &dyn System) -> Option<String> {
     let pids = system.list(Path::new("/proc")).unwrap_or_default();
     let mut pids = pids
-        .iter()
+        .into_iter()
         .filter(|name| name.bytes().all(|b| b.is_ascii_digit()));
     let says = |pid: &str, file: &str, word: &str| {
         text(system, &format!("/proc/{pid}/{file}")).is_some_and(|text| text.contains(word))
     };
-    pids.any(|pid| says(pid, "comm", "drbdadm") && says(pid, "cmdline", "wait-con-int"))
+    pids.find(|pid| says(pid, "comm", "drbdadm") && says(pid, "cmdline", "wait-con-int"))
 }
 
 fn fix(what: Message, command: &str) -> Note {

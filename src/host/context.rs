@@ -75,7 +75,28 @@ pub struct Context<'a> {
     pub reason: Option<&'a str>,
 }
 
-impl Context<'_> {
+impl<'a> Context<'a> {
+    /// Without any options.
+    pub fn new(
+        system: &'a dyn System,
+        console: &'a dyn Console,
+        environment: &'a Environment,
+    ) -> Context<'a> {
+        Context {
+            system,
+            console,
+            toolstack: None,
+            root: None,
+            path: None,
+            environment,
+            asked_by: None,
+            events: None,
+            until: None,
+            wire: WireOptions::default(),
+            reason: None,
+        }
+    }
+
     /// SIGINT or SIGTERM was received, or the time of `--deadline` is over.
     pub fn stopping(&self) -> bool {
         self.system.stopping() || self.until.is_some_and(|until| self.system.clock() >= until)

@@ -5,6 +5,7 @@ use crate::core::cpu::{Cpuid, HostCpuid};
 use crate::core::migration::is_older_xen;
 use crate::core::names::{DomuName, HostName};
 use crate::core::needs::{Details, Inquiry, Offers};
+use crate::core::protocol::hex;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::xen::Toolstack;
 use crate::peer::RemoteHost;
@@ -59,13 +60,7 @@ fn cpu_digest(system: &dyn System) -> Option<String> {
             digest.update(line);
         }
     }
-    let digest = digest.finalize();
-    Some(
-        digest[..8]
-            .iter()
-            .map(|byte| format!("{byte:02x}"))
-            .collect(),
-    )
+    Some(hex(&digest.finalize()[..8]))
 }
 
 /// `None`: it cannot be told.

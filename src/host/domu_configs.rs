@@ -2,6 +2,7 @@
 
 use crate::core::domu_config::{COPIES, DomuConfig};
 use crate::core::plain_text;
+use crate::core::protocol::hex;
 use crate::core::xen::Toolstack;
 use crate::system::{Call, CallError, Output, System};
 use crate::xen::parse::xm_config;
@@ -43,10 +44,7 @@ impl ConfigText {
 
     /// SHA-256 in hex.
     pub fn digest(&self) -> String {
-        Sha256::digest(&self.bytes)
-            .iter()
-            .map(|b| format!("{b:02x}"))
-            .collect()
+        hex(&Sha256::digest(&self.bytes))
     }
 }
 

@@ -5,6 +5,7 @@ use crate::core::drbd::DrbdVersion;
 use crate::core::migrate_options;
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::needs::Needs;
+use crate::core::snapshot::Crash;
 use crate::core::snapshot::{CopyName, CopySeen, DomuSnapshot, PROTOCOL, ReplicaSeen, copy_name};
 use crate::core::wire::WireAbilities;
 use crate::core::xen::{Domain, Toolstack};
@@ -24,7 +25,7 @@ use std::path::Path;
 pub enum Purpose {
     General,
     /// This process holds the lock of the domU, and migrates it to another host. Then the free
-    /// memory of this host does not matter.
+    /// memory of this host does not matter, nor do the block devices, which only a peer needs.
     Sending,
     /// The domU has just arrived, and is only to be checked.
     Arrival,
@@ -32,31 +33,14 @@ pub enum Purpose {
 
 impl HostState {
     /// Everything about one domU. `known`: resources that it has by what another host says.
-    /// `holding`: this process holds its lock and migrates it to another host. Then the block
-    /// devices are left out: only a peer needs them.
-    pub fn end(
-        &self,
-        system: &dyn System,
-        domu: &DomuName,
-        known: &[ResourceName],
-        holding: bool,
-    ) -> Result<DomuSnapshot, LookError> {
-        let purpose = match holding {
-            true => Purpose::Sending,
-            false => Purpose::General,
-        };
-        self.snapshot_for(system, domu, known, purpose)
-    }
-
-    /// The same, with only what this purpose needs.
-    pub fn snapshot_for(
+    pub fn snapshot(
         &self,
         system: &dyn System,
         domu: &DomuName,
         known: &[ResourceName],
         purpose: Purpose,
     ) -> Result<DomuSnapshot, LookError> {
-        let mut seen = self.end_to_permit(system, domu, known);
+        let mut seen = self.snapshot_to_permit(system, domu, known);
         let is_there = !seen.copies.is_empty();
         self.read_together(system, domu, is_there, purpose)?;
         if purpose == Purpose::Sending {
@@ -104,10 +88,23 @@ impl HostState {
             offers.highest_cpu = info.highest_cpu;
         }
         seen.offers = Some(offers);
-        if self.toolstack == Toolstack::Xl {
-            seen.crash = xen::crash_after_arrival(system, domu.as_str());
-        }
+        seen.crash = self.last_crash(system, domu);
         Ok(seen)
+    }
+
+    /// Only the domains of the domU, its row, and whether it has crashed. No program is run for it.
+    pub fn snapshot_of_domains(&self, system: &dyn System, domu: &DomuName) -> DomuSnapshot {
+        DomuSnapshot {
+            crash: self.last_crash(system, domu),
+            ..self.snapshot_to_permit(system, domu, &[])
+        }
+    }
+
+    fn last_crash(&self, system: &dyn System, domu: &DomuName) -> Option<Crash> {
+        match self.toolstack {
+            Toolstack::Xl => xen::crash_after_arrival(system, domu.as_str()),
+            Toolstack::Xm => None,
+        }
     }
 
     /// Runs the programs that a snapshot needs beside each other, unless their answers are known.
@@ -158,7 +155,7 @@ impl HostState {
 
     /// What [`crate::core::migration::authorize`] needs to judge the request of a peer: without
     /// disks, options and config. No program is run for it.
-    pub fn end_to_permit(
+    pub fn snapshot_to_permit(
         &self,
         system: &dyn System,
         domu: &DomuName,

@@ -6,6 +6,7 @@ use crate::core::xen::Toolstack;
 use crate::drbd;
 use crate::host::context::Context;
 use crate::host::details;
+use crate::host::inspect::Purpose;
 use crate::host::inspect::{HostState, LookError};
 use crate::host::{autostart_files, conflicts, hotplug_script};
 use crate::peer::{RemoteHost, ssh};
@@ -28,7 +29,7 @@ pub(super) fn look(
     let drbd = &host_state.drbd;
     let mut ends = Vec::new();
     for (domu, known) in &scope.domus {
-        ends.push(host_state.end(system, domu, known, false)?);
+        ends.push(host_state.snapshot(system, domu, known, Purpose::General)?);
     }
     let mut names: Vec<&ResourceName> = configs.iter().flat_map(|c| &c.resources).collect();
     names.extend(scope.domus.iter().flat_map(|(_, known)| known));

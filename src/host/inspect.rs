@@ -1,5 +1,5 @@
 //! Looks at this host: [`host_state`] reads what is the same for all domUs, with one call of each
-//! program. [`HostState::end`] then looks at one domU.
+//! program. [`HostState::snapshot`] then looks at one domU.
 //!
 //! DRBD can be missing or broken: that is noted in [`DrbdState::unseen`]. Without the list of
 //! domains, the table or the state file there is no [`HostState`].
@@ -249,7 +249,7 @@ impl HostState {
     }
 
     /// Prepares for looking at many domUs: their configs and DRBD options are read together.
-    /// [`HostState::end`] then leaves out the block devices, which only a migration that has just
+    /// [`HostState::snapshot`] then leaves out the block devices, which only a migration that has just
     /// ended needs.
     pub fn for_many(self, system: &dyn System) -> HostState {
         self.all_configs(system);

@@ -1,7 +1,7 @@
 //! Marks the data of this host as outdated, because a Primary continues without it.
 
-use crate::core::drbd::Connection;
 use crate::core::fencing::{DataState, data_state};
+use crate::core::fleet::is_connected_to_partner;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
 use crate::drbd;
@@ -31,15 +31,11 @@ pub fn outdate(
         }
         let replica = seen.shown(resource);
         let replica = replica.ok_or_else(|| msg!("DRBD {} is down", resource))?;
-        let state = data_state(replica, asker.as_str());
+        let state = data_state(replica, Some(file), asker);
         if state != DataState::Good {
             return Ok(state);
         }
-        let mut peers = replica.peers.iter();
-        let is_connected = peers.any(|peer| {
-            peer.connection == Connection::Connected && (!peer.is_named() || peer.is_host(asker))
-        });
-        if !is_connected {
+        if !is_connected_to_partner(replica, file, asker) {
             drbd::outdate(system, resource)?;
             system.log(&format!("{resource}: outdated, {asker} goes on alone"));
         }

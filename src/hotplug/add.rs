@@ -1,6 +1,6 @@
 //! `block-drbd add`: finds out why Xen wants the disk, and attaches it if that is safe.
 
-use crate::autostart::round;
+use crate::autostart::facts;
 use crate::core::advice::{self, Advice};
 use crate::core::autostart::hotplug::{self, Attach, AttachFacts, Mode, Occasion};
 use crate::core::domu_config::disks::script_target;
@@ -115,7 +115,7 @@ impl<'a> NewDisk<'a> {
             Err(why) => (None, vec![why.after_a_change()]),
         };
         let occasion = self.occasion(&domu, row.as_ref())?;
-        let mut busy = round::worker(system, &domu);
+        let mut busy = facts::worker(system, &domu);
         // xend's source does not wait for the target, and may have demoted its disk already.
         if self.backend.by_xend && row.as_ref().is_some_and(|row| row.state.comes()) {
             (row, busy) = (None, None);

@@ -1,6 +1,6 @@
 //! Short-lived processes that demote a resource when no other process is left to do it.
 
-use crate::autostart::round;
+use crate::autostart::facts;
 use crate::cli::block_drbd::BackgroundTask;
 use crate::core::autostart::hotplug::has_primary_peer;
 use crate::core::drbd::Role;
@@ -85,7 +85,7 @@ fn after_migration(
         return Ok(Flow::Stop);
     }
     // `xl migrate` keeps the domU's lock until it ends.
-    if round::worker(system, domu).is_some() {
+    if facts::worker(system, domu).is_some() {
         return Ok(Flow::On);
     }
     let host_state = inspect::host_state(system, context.toolstack)?;

@@ -18,6 +18,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::inspect::HostState;
+use crate::host::inspect::Purpose;
 use crate::host::{conflicts, domu_lock, history};
 use crate::migration::session;
 use crate::system::{LockError, LockGuard};
@@ -45,7 +46,7 @@ impl LockedDomu {
             }
         };
         let host_state = session::host_state(context)?;
-        let mut here = host_state.end(context.system, domu, &[], false)?;
+        let mut here = host_state.snapshot(context.system, domu, &[], Purpose::General)?;
         here.busy = None;
         if let Some(failure) = session::being_received(&here) {
             return Err(failure);
@@ -77,7 +78,7 @@ impl LockedDomu {
 /// Looks at the domU on this host again, after a change.
 fn look(context: Context<'_>, domu: &DomuName) -> CommandResult<DomuSnapshot> {
     let host_state = session::host_state(context)?;
-    Ok(host_state.end(context.system, domu, &[], true)?)
+    Ok(host_state.snapshot(context.system, domu, &[], Purpose::Sending)?)
 }
 
 /// The last `stop` or `start` that any host knows of.

@@ -57,14 +57,19 @@ fn start(context: Context<'_>, domu: &DomuName) -> CommandResult {
         }
     }
     let is_damaged = domu_notes::read(context.system, domu).is_err();
-    let mark = match newest_mark(&here, &others) {
-        Some(mark) if !mark.off => mark.clone(),
-        None if !is_damaged => return Ok(Exit::Done),
+    let known = newest_mark(&here, &others);
+    // A host that could not be asked may know of a later `stop`.
+    let is_certain = others.unseen.is_empty() && !is_damaged;
+    let mark = match known {
+        Some(mark) if !mark.off && is_certain => mark.clone(),
+        None if is_certain => return Ok(Exit::Done),
         _ => new_mark(context, &here, &others, false),
     };
     domu_notes::save_mark(context.system, domu, &mark).map_err(failed)?;
     for host in others.tell(context, &here, &mark) {
-        host.report(context, domu, &mark);
+        if known.is_some() {
+            host.report(context, domu, &mark);
+        }
     }
     Ok(Exit::Done)
 }

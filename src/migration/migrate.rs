@@ -11,6 +11,7 @@ use crate::core::names::DomuName;
 use crate::core::status_file::MigrationState;
 use crate::fleet;
 use crate::host::context::Context;
+use crate::host::inspect::Purpose;
 use crate::host::{self, domu_lock, inspect, status_file};
 use crate::migration::{self, session};
 use crate::msg;
@@ -102,8 +103,8 @@ fn not_in_table(context: Context<'_>, host_state: &inspect::HostState, domu: &Do
     if !host_state.domains.iter().any(|d| d.name == domu.as_str()) {
         return fleet::not_found(context, host_state, domu);
     }
-    let end = host_state.end(context.system, domu, &[], true);
-    if let Some(note) = end.ok().and_then(|end| twice_warning(&end)) {
+    let snapshot = host_state.snapshot(context.system, domu, &[], Purpose::Sending);
+    if let Some(note) = snapshot.ok().and_then(|snapshot| twice_warning(&snapshot)) {
         let failure = usage(msg!("{}: {}", domu, note.what));
         return note.advice.into_iter().fold(failure, Failure::advise);
     }

@@ -7,6 +7,7 @@ pub mod progress;
 pub mod receive;
 pub mod recover;
 pub mod reverse;
+mod search;
 pub mod session;
 pub mod transfer;
 pub(crate) mod verbosity;
@@ -19,12 +20,12 @@ use crate::core::fleet::twice_warning;
 use crate::core::history::Operation;
 use crate::core::lifecycle::cold;
 use crate::core::message::Message;
-use crate::core::migrate_options::Checked;
+use crate::core::migrate_options::{self, BadOption, Checked};
 use crate::core::migration::outcome::Outcome;
 use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::migration::{Migration, plan};
 use crate::core::names::{DomuName, HostName, join};
-use crate::core::snapshot::{DomuSnapshot, Promoter};
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::host::context::Context;
 use crate::host::history::Recording;
@@ -51,6 +52,31 @@ pub fn send(
     session.known = Some(known);
     let seen = session.look_at_both()?;
     send_seen(session, seen, to, options, how)
+}
+
+/// Migrates the domU to the peer that has asked for it with these options. Fails if a peer may not
+/// give them.
+pub fn send_on_request(
+    context: Context<'_>,
+    us: &HostName,
+    domu: &DomuName,
+    peer: &HostName,
+    words: &[String],
+) -> Result<CommandResult, BadOption> {
+    let looked = session_to(context, us, domu, peer)
+        .and_then(|mut session| Ok((session.look_at_both()?, session)));
+    let (seen, session) = match looked {
+        Ok(looked) => looked,
+        Err(failure) => return Ok(Err(failure)),
+    };
+    let options = migrate_options::check_from_peer(seen.0.toolstack, words)?;
+    Ok(send_seen(
+        session,
+        seen,
+        peer,
+        &options,
+        &MigrateFlags::default(),
+    ))
 }
 
 /// The session of a migration from this host, `us`.
@@ -287,11 +313,10 @@ pub(crate) fn check(
         if !is_older_home {
             failure.text += precheck::ignoring(&found);
         }
-        // A drbd.conf that rules out dual-primary mode is better corrected than worked around.
-        let is_in_drbd_conf = found.iter().all(|o| o.check == Check::DualPrimary);
-        if !is_in_drbd_conf
-            && there.is_some_and(|there| cold::would_help(here, there, migration, &ignored))
-        {
+        if let Some(there) = there {
+            cold::note_if_possible(&mut found, here, there, migration, &ignored);
+        }
+        if found.iter().any(|objection| objection.can_move_cold) {
             failure.text += msg!("\nTo shut it down and start it on {}, add: --cold", to);
         }
         return Err(failure);
@@ -326,7 +351,7 @@ fn warnings(
         .into_iter()
         .map(|what| msg!("Warning: {}", what))
         .collect();
-    if !is_asked && has_no_way_back(here, there) {
+    if !is_asked && precheck::has_no_way_back(here, there) {
         let setup = Advice::Fix(format!("xen-migrate setup {us}")).on(to);
         warnings.push(msg!(
             "Warning: {} has no migration key, so {} cannot come back.\n  {}",
@@ -336,17 +361,6 @@ fn warnings(
         ));
     }
     warnings
-}
-
-/// Without a migration key a host can still send a domU over root's own ssh, or with xend, but not
-/// one whose disks only `migrate2` would promote.
-fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
-    let needs_migrate2 = here
-        .disks
-        .iter()
-        .any(|disk| disk.resource.is_some() && disk.promoter == Promoter::Nobody);
-    let has_no_root_ssh = there.details().is_some_and(|it| it.root_ssh == Some(false));
-    there.has_no_key && (needs_migrate2 || has_no_root_ssh)
 }
 
 /// `--dry-run`: prints the steps. `here` is the source, also when `reverse` calls this on the
@@ -363,6 +377,13 @@ pub(crate) fn dry_run(
     context.out(msg!("{}: {} -> {}", here.domu, us, to));
     for step in plan::plan(here, there, migration) {
         context.out(session::line(&step, us, to));
+    }
+    if !migration.opened.is_empty() {
+        let resources = join(&migration.opened, ", ");
+        context.out(msg!(
+            "  both hosts: disabling dual-primary mode of {}",
+            resources
+        ));
     }
     let passed = precheck::passed(there, &precheck::ignored_checks(here, there, ignored));
     let count = passed.len();

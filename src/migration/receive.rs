@@ -21,6 +21,7 @@ use crate::core::status_file::StatusRow;
 use crate::drbd;
 use crate::host::actions::{self, Cause};
 use crate::host::context::Context;
+use crate::host::inspect::Purpose;
 use crate::host::inspect::{self, DrbdState};
 use crate::host::{domu_lock, hostname, login_scope, maintenance, status_file};
 use crate::msg;
@@ -302,7 +303,9 @@ impl Leftovers {
         }
         let (system, domu) = (context.system, &self.domu);
         let here = inspect::host_state(system, context.toolstack)
-            .and_then(|host_state| host_state.end(system, domu, &self.promoted, false))
+            .and_then(|host_state| {
+                host_state.snapshot(system, domu, &self.promoted, Purpose::General)
+            })
             .map_err(Message::from);
         let is_gone = |here: &DomuSnapshot| here.copies.is_empty() && here.unseen.is_empty();
         if self.never_ran && here.as_ref().is_ok_and(is_gone) {

@@ -4,11 +4,10 @@ use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::fleet::twice_warning;
+use crate::core::fleet::{Domu, Problem, third_primary, twice_warning};
 use crate::core::history::Operation;
 use crate::core::message::Message;
 use crate::core::migration::by_hand::go_on;
-use crate::core::migration::outcome::third_primary;
 use crate::core::migration::precheck::{self, Check};
 use crate::core::migration::{Migration, arrival, plan};
 use crate::core::names::{DomuName, HostName};
@@ -19,29 +18,29 @@ use crate::fleet;
 use crate::host::context::Context;
 use crate::host::history::Recording;
 use crate::host::inspect::{HostState, Purpose};
-use crate::host::{conflicts, details, hostname, login_scope};
+use crate::host::inventory;
+use crate::host::{conflicts, details, domu_lock, domu_notes, hostname, login_scope, status_file};
 use crate::migration::progress::Progress;
+use crate::migration::search::{Found, PeerLook, find};
 use crate::migration::session::{self, Session};
 use crate::migration::{self, crash, events, migrate, wire};
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost, ssh};
-use crate::system::To;
 use crate::system::console::Redirected;
+use crate::system::{LockSignal, To};
 use std::cell::RefCell;
 
 pub fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> CommandResult {
     conflicts::refuse_where_clustered(context.system, domu)?;
     let us = &hostname::host(context.system)?;
     let mut session = Session::start(context, us, domu, &format!("xen-migrate reverse {domu}"))?;
-    let host_state = session::host_state(context)?;
-    migrate::tell_faults(context, &host_state.table, domu);
-    let here = session.look_in(&host_state)?;
+    let (looked, early) = look_while_asking(&mut session);
+    let (host_state, here) = looked?;
     if let Some(exit) = at_home(context, &here)? {
         return Ok(exit);
     }
-    let mut hosts = hosts_to_ask(context, &host_state, &here)?;
-    hosts.extend(third_host(&here, &here));
-    let found = find(context, us, domu, hosts)?;
+    let hosts = hosts_to_ask(context, &host_state, &here)?;
+    let found = find(context, &here, &hosts, early)?;
     let there = &found.there;
     if there.running().is_none() {
         let interrupted = there.row.as_ref().filter(|row| row.state.in_flight());
@@ -72,16 +71,79 @@ pub fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> Command
         .source(&there.host)
         .target(us);
     let exit = recording.end_with(fetch(&mut session, &here, &found, &options))?;
-    // The hosts that had forwarded the domU still have that in their state files.
-    let has_trail = exit == Exit::Done && here.row.is_some();
-    for host in found.passed.iter().filter(|_| has_trail) {
+    // A peer without a migration key could not tell of a `start` there.
+    if let Some(mark) = there.mark().filter(|mark| exit == Exit::Done && !mark.off)
+        && let Err(why) = domu_notes::save_mark(context.system, domu, mark)
+    {
+        context.warn(msg!("Warning: {}", why));
+    }
+    if exit == Exit::Done {
+        clear_trail(&mut session, &here, &found);
+    }
+    Ok(exit)
+}
+
+/// The hosts that had forwarded the domU still have that in their state files. After a recovery,
+/// the state file here need not lead to them.
+fn clear_trail(session: &mut Session<'_>, before: &DomuSnapshot, found: &Found<'_>) {
+    let (context, domu) = (session.context, &before.domu);
+    let mut hosts = found.passed.clone();
+    if before.row.is_none() {
+        hosts.clear();
+    }
+    let mut thirds = before.hosts_with_all_disks();
+    // A domU that comes back to a host that is not its home stays on the trail.
+    if !before.is_at_home() {
+        thirds.clear();
+    }
+    thirds.retain(|host| !host.same_host(&found.there.host) && !hosts.contains(host));
+    let domus = [(domu.clone(), vec![])];
+    let requests: Vec<_> = thirds.iter().map(|host| (host, &domus[..])).collect();
+    let answers = inventory::looks(context.system, &before.host, &requests);
+    for there in answers.into_iter().flatten().flatten() {
+        if there
+            .row
+            .is_some_and(|row| row.state == MigrationState::Passed)
+        {
+            hosts.push(there.host);
+        }
+    }
+    for host in &hosts {
         session.connect_peer(host);
         if let Err(why) = session.execute(host, &[Step::there(Action::CancelIncoming)]) {
             let recover = Advice::recover(domu).on(host);
             context.warn(msg!("Cleanup pending: {}\n  {}", why, recover));
         }
     }
-    Ok(exit)
+}
+
+/// Looks at this host. If the state file has the domU on another one, that is asked meanwhile.
+fn look_while_asking<'a>(
+    session: &mut Session<'a>,
+) -> (
+    CommandResult<(HostState, DomuSnapshot)>,
+    Option<PeerLook<'a>>,
+) {
+    let (context, us, domu) = (session.context, session.us.clone(), session.domu.clone());
+    let away_on = status_file::read(context.system, &us)
+        .ok()
+        .and_then(|file| file.row(&domu).cloned())
+        .filter(|row| row.state == MigrationState::Away && ssh::has_key(context.system, &us))
+        .map(|row| row.host);
+    let mut looked = None;
+    let early = away_on.map(|host| {
+        PeerLook::at(context, &us, &host, &domu, &mut || {
+            looked = Some(look_here(session));
+        })
+    });
+    (looked.unwrap_or_else(|| look_here(session)), early)
+}
+
+fn look_here(session: &mut Session<'_>) -> CommandResult<(HostState, DomuSnapshot)> {
+    let host_state = session::host_state(session.context)?;
+    migrate::tell_faults(session.context, &host_state.table, &session.domu);
+    let here = session.look_in(&host_state)?;
+    Ok((host_state, here))
 }
 
 /// The source and the target of the migration to this host.
@@ -92,7 +154,7 @@ fn both_hosts(
 ) -> CommandResult<(DomuSnapshot, DomuSnapshot)> {
     let (system, mut source) = (context.system, found.there.clone());
     let resources: Vec<_> = source.resources().cloned().collect();
-    let mut target = host_state.snapshot_for(system, &source.domu, &resources, Purpose::General)?;
+    let mut target = host_state.snapshot(system, &source.domu, &resources, Purpose::General)?;
     // The lock is that of this process.
     target.busy = None;
     details::complete(
@@ -154,9 +216,10 @@ fn hosts_to_ask(
         (Some(row), _) => vec![row.host.clone()],
         (None, Some(entry)) => entry.hosts.clone(),
         (None, None) => {
-            return Err(match host_state.knows(context.system, domu) {
-                false => fleet::not_found(context, host_state, domu),
-                true => migrate::no_entry(context.system, host_state, domu),
+            return Err(if host_state.knows(context.system, domu) {
+                migrate::no_entry(context.system, host_state, domu)
+            } else {
+                fleet::not_found(context, host_state, domu)
             });
         }
     };
@@ -168,8 +231,9 @@ fn hosts_to_ask(
     }
     if !ssh::has_key(context.system, us) {
         let text = msg!("There is no migration key for {}.", first);
-        return Err(Failure::new(Exit::Unreachable, text)
-            .advise(Advice::Fix(format!("xen-migrate setup {first}"))));
+        let setup = Advice::Fix(format!("xen-migrate setup {first}")).on(us);
+        let setup = setup.read_on(context.asked_by.unwrap_or(us));
+        return Err(Failure::new(Exit::Unreachable, text).advise(setup));
     }
     Ok(hosts)
 }
@@ -198,8 +262,9 @@ fn fetch(
     let reply = ask_to_send(session, &found.peer, &options);
     if found.there.has_no_key {
         finish_alone(session, &found.peer)?;
+        check_disks(session)?;
     }
-    let after = session.look_here()?;
+    let after = session.look_at_domains()?;
     if has_crashed(session, &found.there, here, &after) {
         crash::announce(context, here);
         // A peer that has seen the crash has reported it.
@@ -222,8 +287,9 @@ fn fetch(
         return Ok(Exit::Done);
     }
 
-    let said = reply.said.iter();
-    said.for_each(|line| context.console.say(To::Err, line));
+    for line in &reply.said {
+        context.console.say(To::Err, line);
+    }
     let untouched = match &reply.answer {
         Ok(code) => matches!(Exit::of_code(*code), Exit::Refused | Exit::Unreachable),
         Err(error) => error.untouched(),
@@ -235,17 +301,22 @@ fn fetch(
             there.running().is_some() && !there.is_in_migration() && there.worker().is_none()
         })
     };
-    let is_unchanged =
-        |row: &StatusRow| row.state == MigrationState::Returning && row.open.is_empty();
+    // For a peer without a migration key, this host has enabled dual-primary mode itself.
+    let can_be_undone = |row: &&StatusRow| {
+        row.state == MigrationState::Returning
+            && (row.open.is_empty() || untouched && session.is_replicating())
+    };
     if after.copies.is_empty()
         && after.receiving.is_none()
-        && after.row.as_ref().is_some_and(is_unchanged)
+        && let Some(row) = after.row.as_ref().filter(can_be_undone)
         && (untouched || has_stayed())
     {
-        // Nothing has changed here, so the state file gets its former row back.
-        let former = before.cloned();
-        let step = Step::here(former.map_or(Action::ClearStatus, Action::WriteStatus));
-        session.execute(host, &[step]).map_err(failed)?;
+        let restore = row.open.iter().cloned().map(Action::RestoreOptions);
+        let former = before
+            .cloned()
+            .map_or(Action::ClearStatus, Action::WriteStatus);
+        let steps: Vec<Step> = restore.chain([former]).map(Step::here).collect();
+        session.execute(host, &steps).map_err(failed)?;
     }
     let (exit, text) = match reply.answer {
         Ok(0) => (Exit::Undecided, msg!("{}: {}", us, after.copies_in_words())),
@@ -265,9 +336,10 @@ fn fetch(
             msg!("{}\n{} may still be migrating.", error, domu),
         ),
     };
-    Err(Failure::new(exit, text).advise(match untouched {
-        true => Advice::See(format!("xen-migrate reverse {domu} --dry-run")),
-        false => Advice::recover(domu),
+    Err(Failure::new(exit, text).advise(if untouched {
+        Advice::See(format!("xen-migrate reverse {domu} --dry-run"))
+    } else {
+        Advice::recover(domu)
     }))
 }
 
@@ -302,6 +374,19 @@ fn finish_alone(session: &mut Session<'_>, peer: &RemoteHost<'_>) -> Result<(), 
         session.settle(&migration, false)?;
     }
     Ok(())
+}
+
+/// Without a migration key, nothing has checked at the handover that the disks are Primary here.
+fn check_disks(session: &mut Session<'_>) -> Result<(), Failure> {
+    let here = session.look_here()?;
+    let domu = Domu::of(&here);
+    let Some(disk) = domu.here().disks.iter().find(|it| domu.here().lacks(it)) else {
+        return Ok(());
+    };
+    let problem = Problem::WithoutDisk(disk.name().clone());
+    let note = domu.seen_on(domu.here(), problem).note(&here.host);
+    let failure = Failure::new(Exit::Undecided, msg!("{}: {}", here.domu, note.what));
+    Err(note.advice.into_iter().fold(failure, Failure::advise))
 }
 
 /// Whether the domU has crashed here. A peer that can tell has watched it already.
@@ -349,7 +434,12 @@ fn ask_to_send(session: &Session<'_>, peer: &RemoteHost<'_>, options: &[String])
         _ => said.borrow_mut().push(line.to_string()),
     };
     let redirected = Redirected::new(console, &say);
-    let answer = peer.send(&redirected, domu, options);
+    let mut is_cancelled = false;
+    let answer = peer.send(&redirected, domu, options, &mut || {
+        if session.context.stopping() && !is_cancelled {
+            is_cancelled = stop_receiver(session.context, domu);
+        }
+    });
     let progress = progress.borrow();
     progress.end();
     Reply {
@@ -357,6 +447,20 @@ fn ask_to_send(session: &Session<'_>, peer: &RemoteHost<'_>, options: &[String])
         took: progress.took(),
         said: said.take(),
     }
+}
+
+/// Tells the process that receives the memory here to refuse the domU, which it does unless the
+/// source has given it away. False: there is none yet, or none at all, as with `xm`.
+fn stop_receiver(context: Context<'_>, domu: &DomuName) -> bool {
+    let lock = domu_lock::receive_lock_name(domu);
+    let is_told = matches!(
+        context.system.signal_lock_holder(&lock, LockSignal::Stop),
+        Ok(true)
+    );
+    if is_told {
+        context.warn(msg!("Cancelling the migration of {} ...", domu));
+    }
+    is_told
 }
 
 /// `Some` if the domU runs here already. Fails if it is here in another state.
@@ -390,70 +494,6 @@ pub(crate) fn at_home(context: Context<'_>, here: &DomuSnapshot) -> Result<Optio
     Ok(Some(Exit::Done))
 }
 
-pub(crate) struct Found<'a> {
-    pub peer: RemoteHost<'a>,
-    pub there: DomuSnapshot,
-    /// The hosts that had forwarded the domU, or may have.
-    passed: Vec<HostName>,
-}
-
-/// The host that has the domU: one of these, or one that they lead to, by their state files or
-/// because DRBD is Primary there. If none has it, the first that answered. The domU must be locked,
-/// see [`RemoteHost::connected`].
-pub(crate) fn find<'a>(
-    context: Context<'a>,
-    us: &HostName,
-    domu: &DomuName,
-    mut hosts: Vec<HostName>,
-) -> CommandResult<Found<'a>> {
-    let (mut found, mut failure, mut passed) = (None, None, vec![]);
-    hosts.retain(|host| !host.same_host(us));
-    hosts.dedup();
-    let mut asked = 0;
-    while let Some(host) = hosts.get(asked).cloned() {
-        asked += 1;
-        let peer = RemoteHost::connected(context.system, us, &host);
-        let there = match peer.look(domu, &[]) {
-            Ok(there) => there,
-            Err(error) => {
-                failure.get_or_insert(Failure::new(Exit::Unreachable, error));
-                passed.push(host);
-                continue;
-            }
-        };
-        if !there.copies.is_empty() {
-            found = Some((peer, there));
-            break;
-        }
-        let row = there.row.as_ref();
-        if row.is_some_and(|row| row.state == MigrationState::Passed) {
-            passed.push(host.clone());
-        }
-        let forwarded = there.went_on_to().cloned();
-        for next in forwarded.into_iter().chain(third_host(&there, &there)) {
-            if !next.same_host(us) && !hosts.iter().any(|known| known.same_host(&next)) {
-                context.step(msg!("  {}: looking for {} on {}", host, domu, next));
-                hosts.insert(asked, next);
-            }
-        }
-        found.get_or_insert((peer, there));
-    }
-    let Some((peer, there)) = found else {
-        let unknown = || Failure::new(Exit::Usage, msg!("No peer is known for {}.", domu));
-        return Err(failure.unwrap_or_else(unknown));
-    };
-    Ok(Found {
-        peer,
-        there,
-        passed,
-    })
-}
-
-/// A third host that is Primary, as one of the two sees it.
-fn third_host(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<HostName> {
-    third_primary(here, there).and_then(|name| name.parse().ok())
-}
-
 /// The domU was migrated to that host, and has stopped or is paused there.
 pub(crate) fn has_ended_away(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
     let is_away = |row: &StatusRow| {
@@ -479,10 +519,10 @@ pub(crate) fn not_running(here: &DomuSnapshot, there: &DomuSnapshot) -> Failure 
     }
     if !here.is_stopped_everywhere() {
         let text = msg!("{} is neither on {} nor on {}.", domu, us, host);
-        return Failure::new(Exit::Undecided, text).advise(match third_host(here, there) {
-            Some(host) => Advice::Do(msg!(
+        return Failure::new(Exit::Undecided, text).advise(match third_primary(here, there) {
+            Some(link) => Advice::Do(msg!(
                 "DRBD is Primary on {}: add that host to its entry.",
-                host
+                link.called()
             )),
             None => Advice::See(format!("xen-migrate where {domu}")),
         });

@@ -18,6 +18,7 @@ use crate::core::status_file::{Moment, StatusRow};
 use crate::host::actions::{self, Cause};
 use crate::host::context::Context;
 use crate::host::domu_lock;
+use crate::host::inspect::Purpose;
 use crate::host::inspect::{self, DrbdState, HostState, KnownHost, LookError};
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost, ssh};
@@ -122,19 +123,29 @@ impl<'a> Session<'a> {
 
     /// Looks at the domU on this host.
     pub fn look_here(&mut self) -> Result<DomuSnapshot, Failure> {
+        let host_state = self.look_at_host()?;
+        self.look_in(&host_state)
+    }
+
+    /// The same without disks and config, which is quicker.
+    pub fn look_at_domains(&mut self) -> Result<DomuSnapshot, Failure> {
+        let host_state = self.look_at_host()?;
+        Ok(host_state.snapshot_of_domains(self.context.system, &self.domu))
+    }
+
+    fn look_at_host(&mut self) -> Result<HostState, Failure> {
         let (system, toolstack) = (self.context.system, self.context.toolstack);
         let host_state = match self.known.take() {
             Some(known) => known.look(system),
             None => inspect::host_state(system, toolstack),
         };
-        let host_state = host_state.map_err(|error| self.look_error(error))?;
-        self.look_in(&host_state)
+        host_state.map_err(|error| self.look_error(error))
     }
 
     /// The same, if this host has just been looked at.
     pub fn look_in(&mut self, host_state: &HostState) -> Result<DomuSnapshot, Failure> {
         let system = self.context.system;
-        let here = host_state.end(system, &self.domu, &self.resources, true);
+        let here = host_state.snapshot(system, &self.domu, &self.resources, Purpose::Sending);
         self.known = Some(host_state.known_with_drbd());
         self.drbd = Some(host_state.drbd.clone());
         let here = here.map_err(|error| self.look_error(error))?;
@@ -257,6 +268,10 @@ impl<'a> Session<'a> {
         for steps in steps.chunk_by(|a, b| a.place == Side::There && b.place == Side::There) {
             for step in steps {
                 self.context.step(line(step, &self.us, peer));
+            }
+            if matches!(steps[0].action, Action::Resume { .. }) {
+                self.context
+                    .warn(msg!("Resuming {}, which can take a minute ...", self.domu));
             }
             match steps[0].place {
                 Side::Here => self.act_here(&steps[0].action, peer)?,

@@ -184,18 +184,10 @@ mod tests {
         typed: &str,
     ) -> (String, String) {
         let said = Said::default();
+        let environment = Environment::default();
         let context = Context {
-            system,
-            console: &said,
-            toolstack: None,
-            root: None,
-            path: None,
-            environment: &Environment::default(),
-            asked_by: None,
-            events: None,
-            until: None,
-            reason: None,
             wire: settings::parse(typed).0,
+            ..Context::new(system, &said, &environment)
         };
         let transport = XlTransport {
             from: &"alpha".parse().unwrap(),

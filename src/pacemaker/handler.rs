@@ -1,9 +1,10 @@
 //! The programs that DRBD runs on certain events: `handlers` in drbd.conf(5).
 
 use crate::cli::drbd_handler::DrbdEvent;
-use crate::core::drbd::{Connection, Fencing, Peer, Role};
+use crate::core::drbd::{Fencing, Role};
 use crate::core::exit::{CommandResult, failed};
 use crate::core::fencing::{FenceExit, FenceStep, LostPeer, next_step};
+use crate::core::fleet::is_connected_to_partner;
 use crate::core::names::{HostName, ResourceName};
 use crate::host::context::{Context, Environment};
 use crate::host::hostname;
@@ -93,9 +94,7 @@ fn look(
     let only = file.peers.first().filter(|_| file.peers.len() == 1);
     let named = named.or_else(|| only?.hosts.first()?.parse().ok());
     let peer = named.ok_or_else(|| failed(msg!("which peer of DRBD {} is lost?", resource)))?;
-    let is_it = |shown: &&Peer| !shown.is_named() || shown.is_host(&peer);
-    let connection = replica.peers.iter().find(is_it).map(|p| &p.connection);
-    if connection == Some(&Connection::Connected) {
+    if is_connected_to_partner(replica, file, &peer) {
         return Ok(None);
     }
     let is_primary = replica.role == Role::Primary;

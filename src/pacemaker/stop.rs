@@ -8,6 +8,7 @@ use crate::core::snapshot::{CopyName, copy_name};
 use crate::core::xen::Domain;
 use crate::host::context::Context;
 use crate::host::domu_lock;
+use crate::host::inspect::Purpose;
 use crate::host::{actions, autostart_files, hostname, inspect, status_file};
 use crate::msg;
 use crate::pacemaker::{Resource, monitor};
@@ -116,7 +117,8 @@ fn disks_of(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName> {
     let known = autostart_files::try_history(system).map(|history| history.guarded_for(domu));
     let known = known.unwrap_or_default();
     let host_state = inspect::host_state(system, context.toolstack);
-    let seen = host_state.and_then(|host_state| host_state.end(system, domu, &known, true));
+    let seen = host_state
+        .and_then(|host_state| host_state.snapshot(system, domu, &known, Purpose::Sending));
     match seen {
         Ok(seen) => seen.resources().cloned().collect(),
         Err(why) => {

@@ -398,7 +398,7 @@ impl<'a> RemoteHost<'a> {
         };
         let there = self.look(&domu, std::slice::from_ref(resource))?;
         match there.replica(resource) {
-            Some(seen) => Ok(data_state(&seen.replica, self.us.as_str())),
+            Some(seen) => Ok(data_state(&seen.replica, Some(&seen.configured), &self.us)),
             None => Err(self.invalid(&there.host.to_string())),
         }
     }
@@ -427,23 +427,26 @@ impl<'a> RemoteHost<'a> {
         Err(self.error(PeerFault::Failed, why))
     }
 
-    /// Migrates the domU from the peer to this host. Returns the exit code.
+    /// Migrates the domU from the peer to this host. Returns the exit code. `meanwhile` is called at
+    /// least once a second.
     pub fn send(
         &self,
         console: &dyn Console,
         domu: &DomuName,
         options: &[String],
+        meanwhile: &mut dyn FnMut(),
     ) -> Result<i32, PeerError> {
         let kind = RequestKind::Send {
             domu: domu.clone(),
             options: options.to_vec(),
         };
-        self.follow(console, domu, kind)
+        self.follow(console, domu, kind, meanwhile)
     }
 
     /// Recovers an interrupted migration that began on the peer. Returns the exit code.
     pub fn settle(&self, console: &dyn Console, domu: &DomuName) -> Result<i32, PeerError> {
-        self.follow(console, domu, RequestKind::Settle { domu: domu.clone() })
+        let kind = RequestKind::Settle { domu: domu.clone() };
+        self.follow(console, domu, kind, &mut || ())
     }
 
     pub fn lifecycle(&self, domu: &DomuName, request: &LifecycleRequest) -> Result<(), PeerError> {
@@ -471,7 +474,8 @@ impl<'a> RemoteHost<'a> {
 
     /// Migrates a domU back to the peer, its home. Returns the exit code.
     pub fn reverse(&self, console: &dyn Console, domu: &DomuName) -> Result<i32, PeerError> {
-        self.follow(console, domu, RequestKind::Reverse { domu: domu.clone() })
+        let kind = RequestKind::Reverse { domu: domu.clone() };
+        self.follow(console, domu, kind, &mut || ())
     }
 
     fn ask(&self, kind: RequestKind, seconds: u64) -> Result<Answer, PeerError> {
@@ -513,6 +517,7 @@ impl<'a> RemoteHost<'a> {
         console: &dyn Console,
         domu: &DomuName,
         kind: RequestKind,
+        meanwhile: &mut dyn FnMut(),
     ) -> Result<i32, PeerError> {
         let mut call = self.call(kind, 0);
         call.limit = None;
@@ -527,6 +532,7 @@ impl<'a> RemoteHost<'a> {
                     console.say(older_lines::to(&line, domu, &[&self.host, &self.us]), &line);
                 }
             }
+            meanwhile();
             // A signal does not end ssh: the migration would go on there, unseen.
             Flow::On
         };

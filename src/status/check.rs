@@ -64,8 +64,10 @@ pub fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
     let named: Vec<DomuName> = domus.iter().map(|w| w.domu.clone()).collect();
     let table = fleet::table_faults(context.system, &host_state, (!everything).then_some(&named));
     let owners = host_state.owners(context.system).into_iter();
-    let running = host_state.domains.iter();
-    let running = running.filter_map(|domain| domain.name.parse().ok());
+    let running = host_state
+        .domains
+        .iter()
+        .filter_map(|domain| domain.name.parse().ok());
     let found = health::findings(&HostFacts {
         names: owners.map(|(_, domu)| domu).chain(running).collect(),
         here: &here,
@@ -336,9 +338,10 @@ fn tell(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, ve
             Level::Fault => "ERROR    ",
         };
         // The text of such a finding begins with the name of a file.
-        let what = match about == check {
-            true => msg!("{}{}", level, what),
-            false => msg!("{}{}: {}", level, group.about.join(", "), what),
+        let what = if about == check {
+            msg!("{}{}", level, what)
+        } else {
+            msg!("{}{}: {}", level, group.about.join(", "), what)
         };
         context
             .console

@@ -79,6 +79,7 @@ fn relay(
     let mut memory = child.stdin.take().map(|xl| MemoryStream::new(input, xl));
     answers.from = child.stdout.take();
     let mut last_heard = now();
+    let mut is_cancelled = false;
     let status = loop {
         // While xl takes nothing, as when it receives another domU first, the sender has to wait.
         let is_senders_turn = memory.as_ref().is_some_and(|it| it.room != Room::Wanted);
@@ -107,6 +108,15 @@ fn relay(
             answers.next = ReceiverAnswer::Discarded;
             memory = None;
         }
+        // Until the memory is complete, the source goes on with the domU if the stream ends.
+        let is_copying = memory
+            .as_ref()
+            .is_some_and(|it| it.progress == StreamProgress::Copying);
+        if real.stopping() && is_copying && answers.next != ReceiverAnswer::Report {
+            answers.next = ReceiverAnswer::Discarded;
+            memory = None;
+            is_cancelled = true;
+        }
         if let Some(memory) = &memory {
             answers.confirm(memory.passed);
         }
@@ -125,7 +135,11 @@ fn relay(
     {
         answers.copy(&mut |_| Flow::Stop);
     }
-    Ok(process::output(status, Vec::new(), Vec::new()))
+    let mut output = process::output(status, Vec::new(), Vec::new());
+    if is_cancelled {
+        output.stderr = "stopped as asked".to_string();
+    }
+    Ok(output)
 }
 
 /// Waits for one of these, and tells which are ready or closed.

@@ -41,6 +41,8 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         }
         "that is resolved"
         | "it does not arrive"
+        | "it stays paused"
+        | "xend.log shows that the migration has failed"
         | "it should run"
         | "it should run here"
         | "it should run at home"
@@ -56,6 +58,8 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         | "nothing uses it" => true,
         "you can log in to HOST another way, look there"
         | "its home is here"
+        | "it should be off"
+        | "a restart is acceptable"
         | "no other host lists it"
         | "it was removed on purpose" => false,
         _ => return None,
@@ -79,7 +83,9 @@ fn of_domu(fleet: &Fleet, pattern: &str, host: &str, domu: &Domu) -> Option<bool
             .hosts
             .iter()
             .any(|on| truth::is_standalone(fleet, domu, on)),
-        "the changes of HOST can be discarded" => truth::are_split(fleet, domu, host, keeper),
+        "the changes of HOST can be discarded" | "HOST has the discarded changes, too" => {
+            truth::are_split(fleet, domu, host, keeper)
+        }
         "HOST has the data to keep" | "HOST has the disk to keep" => host == keeper,
         "the copy on HOST is the wrong one" | "it on HOST is the wrong copy" => host != keeper,
         "it--incoming on HOST is the wrong copy" => true,

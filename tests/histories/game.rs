@@ -2,6 +2,7 @@
 
 use crate::failure::{Failure, Rule, Verdict, fail};
 use crate::site::{Domu, Site};
+use crate::stops::Stops;
 use crate::truth;
 use sim::io_errors::IoErrors;
 use sim::{Fleet, Kind, Lab, Millis, Ran, script};
@@ -16,12 +17,18 @@ pub struct Game<'a> {
     /// The lines that were played.
     pub script: Vec<String>,
     /// The domUs that may have lost writes, within the limits that README.md states: a failover has
-    /// warned of it, or the link has failed in dual-primary mode.
+    /// warned of it, the link has failed in dual-primary mode, or they are `unguarded`.
     at_risk: BTreeSet<&'static str>,
+    /// A host without a key has sent these while a link was cut.
+    unguarded: BTreeSet<&'static str>,
     /// Each kind of failure so far, with the script up to it.
     pub failures: Vec<(Failure, Vec<String>)>,
+    pub stops: Stops,
     errors: IoErrors,
     results_seen: usize,
+    migrations_seen: usize,
+    /// DRBD had lost a link or a host when the last line began, or was about to.
+    was_cut: bool,
 }
 
 impl<'a> Game<'a> {
@@ -33,8 +40,12 @@ impl<'a> Game<'a> {
             lab,
             script: vec![],
             at_risk: BTreeSet::new(),
+            unguarded: BTreeSet::new(),
             failures: vec![],
+            stops: Stops::default(),
             results_seen: 0,
+            migrations_seen: 0,
+            was_cut: false,
         }
     }
 
@@ -98,6 +109,10 @@ impl<'a> Game<'a> {
 
     fn perform(&mut self, line: String) -> Option<Ran> {
         self.errors.begin();
+        let planned = self.script.last().and_then(|last| last.split_once(": "));
+        self.was_cut = planned
+            .is_some_and(|(_, it)| it.starts_with("cut") || it.starts_with("power"))
+            || self.truth(truth::has_lost_replication);
         self.script.push(line.clone());
         script::perform(&self.lab, &line).unwrap_or_else(|why| panic!("{line}: {why}"))
     }
@@ -106,13 +121,21 @@ impl<'a> Game<'a> {
         let meanwhile = self.lab.ran().split_off(self.results_seen);
         self.results_seen += meanwhile.len();
         let results: Vec<&Ran> = ran.into_iter().chain(&meanwhile).collect();
+        for ran in &results {
+            self.stops.note(self.site, ran);
+        }
         let (findings, cut) = self.lab.with(|fleet| {
             fleet.reported.clear();
             let cut = std::mem::take(&mut fleet.cut_in_dual_primary);
             (std::mem::take(&mut fleet.findings), cut)
         });
+        let unguarded = self.sent_without_key_during_cut();
         for domu in &self.site.domus {
-            let was_cut = domu.resources().iter().any(|name| cut.contains(name));
+            if unguarded.iter().any(|guest| guest == domu.name) {
+                self.unguarded.insert(domu.name);
+            }
+            let was_cut = domu.resources().iter().any(|name| cut.contains(name))
+                || self.unguarded.contains(domu.name);
             if was_cut || results.iter().any(|ran| warns_of_loss(ran, domu)) {
                 self.at_risk.insert(domu.name);
             }
@@ -125,7 +148,12 @@ impl<'a> Game<'a> {
                     .at_risk
                     .iter()
                     .any(|domu| finding.text.starts_with(domu)),
-                _ => false,
+                // The copy that has arrived without its disks keeps no host from starting another.
+                Kind::TwoRun => self.site.domus.iter().any(|domu| {
+                    finding.text.starts_with(domu.name)
+                        && self.unguarded.contains(domu.name)
+                        && self.truth(|fleet| truth::runs_without_disks(fleet, domu))
+                }),
             };
             if !is_excused {
                 // The numbers of writes differ from history to history.
@@ -144,14 +172,30 @@ impl<'a> Game<'a> {
         Ok(())
     }
 
+    /// The domUs that a host without a key has sent since the last call, if a link was cut.
+    fn sent_without_key_during_cut(&mut self) -> Vec<String> {
+        let (count, guests) = self.truth(|fleet| {
+            let guests = fleet.migrations[self.migrations_seen..]
+                .iter()
+                .filter(|migration| self.was_cut && !self.site.has_key(&migration.from))
+                .map(|migration| migration.guest.clone());
+            (fleet.migrations.len(), guests.collect())
+        });
+        self.migrations_seen = count;
+        guests
+    }
+
     /// From now on, a domU that runs on sound disks must not lose writes again.
     pub fn forget_past_risks(&mut self) {
         for domu in &self.site.domus {
             let is_sound = |fleet: &Fleet| {
-                truth::runs_on(fleet, domu).is_some() && !truth::has_split_brain(fleet, domu)
+                truth::runs_on(fleet, domu).is_some()
+                    && !truth::has_split_brain(fleet, domu)
+                    && !truth::runs_without_disks(fleet, domu)
             };
             if self.lab.is_steady() && self.truth(is_sound) {
                 self.at_risk.remove(domu.name);
+                self.unguarded.remove(domu.name);
             }
         }
     }

@@ -4,13 +4,13 @@
 mod conditions;
 mod failure;
 mod game;
-mod known;
 mod operator;
 mod play;
 mod reports;
 mod results;
 mod site;
 mod steps;
+mod stops;
 mod truth;
 
 use failure::{Failure, Rule, fail};
@@ -19,7 +19,7 @@ use libtest_mimic::{Arguments, Failed, Trial};
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 use site::Site;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -36,18 +36,11 @@ const SHRINK_ATTEMPTS: usize = 60;
 /// Each kind of failure is shrunk once in a run.
 static SHRUNK: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
-/// How many histories have shown each known fault.
-static KNOWN: Mutex<BTreeMap<&str, u32>> = Mutex::new(BTreeMap::new());
-
 type History = (Vec<Step>, Site);
 
 fn main() {
     let trials = seeds().map(|seed| Trial::test(format!("history-{seed}"), move || test(seed)));
-    let conclusion = libtest_mimic::run(&Arguments::from_args(), trials.collect());
-    for (name, count) in KNOWN.lock().unwrap().iter() {
-        println!("known fault, seen {count} times: {name}");
-    }
-    conclusion.exit()
+    libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit()
 }
 
 /// `HISTORIES=100..200`, or `HISTORIES=117` for one.
@@ -79,14 +72,7 @@ fn history(seed: u64) -> impl ValueTree<Value = History> {
 
 fn test(seed: u64) -> Result<(), Failed> {
     let mut lines = Vec::new();
-    let played = history(seed).current();
-    for (index, mut failed) in play(&played).into_iter().enumerate() {
-        if let Some(name) = known::name(&failed.failure, &played.1)
-            && env::var_os("STRICT").is_none()
-        {
-            *KNOWN.lock()?.entry(name).or_default() += 1;
-            continue;
-        }
+    for (index, mut failed) in play(&history(seed).current()).into_iter().enumerate() {
         let kind = failed.failure.kind();
         if env::var_os("NO_SHRINK").is_none() && SHRUNK.lock()?.insert(kind.clone()) {
             failed = shrink(history(seed), failed);

@@ -50,7 +50,9 @@ pub fn put_in_order(game: &mut Game<'_>) -> Verdict {
             if disorder(game).is_none() {
                 return Ok(());
             }
-            rebalance(game, host)?;
+            if !start_what_was_stopped(game)? {
+                rebalance(game, host)?;
+            }
         }
         game.play("wait 90s")?;
         let domus = game.site.domus.iter();
@@ -73,6 +75,19 @@ pub fn put_in_order(game: &mut Game<'_>) -> Verdict {
         (None, None) => "a problem has no advice".to_string(),
     };
     fail(Rule::Advice, what, &[&status])
+}
+
+/// Returns whether there was any.
+fn start_what_was_stopped(game: &mut Game<'_>) -> Verdict<bool> {
+    let mut was_any = false;
+    for domu in &game.site.domus {
+        if game.stops.was_asked(domu) && game.runs_on(domu).is_none() {
+            let ran = game.run(domu.home(), &format!("xen-migrate start {}", domu.name))?;
+            follow(game, &ran, &mut vec![], DEPTH)?;
+            was_any = true;
+        }
+    }
+    Ok(was_any)
 }
 
 /// Without a problem before it, `rebalance` is all that it takes.

@@ -2,9 +2,9 @@
 
 use crate::failure::{Rule, Verdict, fail};
 use crate::game::Game;
-use crate::site::Domu;
+use crate::site::{Domu, Keys};
 use crate::steps::{Accident, Command, Fault, Interruption, Moment, Pick, Step, Target, Verb};
-use crate::{operator, reports, results, truth};
+use crate::{operator, reports, results, stops, truth};
 use std::collections::BTreeSet;
 
 /// A command as it is typed.
@@ -33,6 +33,7 @@ pub fn history(game: &mut Game<'_>, steps: &[Step]) -> Verdict {
         play(game, *step)?;
         game.play("wait 1s")?;
         game.forget_past_risks();
+        stops::judge(game);
         for (domu, was_well) in game.site.domus.iter().zip(ran) {
             if game.runs_on(domu).is_some() || !leaves_it_to_the_boot(step) {
                 without_power.remove(domu.name);
@@ -43,6 +44,7 @@ pub fn history(game: &mut Game<'_>, steps: &[Step]) -> Verdict {
     }
     repair(game)?;
     game.play("wait 20m")?;
+    stops::judge(game);
     game.note(judge_unattended(game, &without_power));
     reports::judge(game)?;
     operator::put_in_order(game)?;
@@ -68,13 +70,17 @@ fn leaves_it_to_the_boot(step: &Step) -> bool {
 
 fn judge_unattended(game: &Game<'_>, without_power: &BTreeSet<&str>) -> Verdict {
     for host in game.site.hosts() {
-        if game.truth(|fleet| {
-            fleet
-                .host(host)
-                .processes
-                .iter()
-                .any(|process| process.hung)
-        }) {
+        // What a host without a key sends does not pass through this program.
+        let has_only_our_receivers = game.site.keys == Keys::BothWays || !game.site.has_key(host);
+        if has_only_our_receivers
+            && game.truth(|fleet| {
+                fleet
+                    .host(host)
+                    .processes
+                    .iter()
+                    .any(|process| process.hung)
+            })
+        {
             return fail(
                 Rule::Unattended,
                 format!("a receiver on {host} does not end"),
@@ -95,6 +101,7 @@ fn judge_unattended(game: &Game<'_>, without_power: &BTreeSet<&str>) -> Verdict 
             domu.setup.starts_anywhere && domu.hosts.iter().all(|host| game.site.has_key(host));
         if without_power.contains(domu.name)
             && can_start
+            && !game.stops.was_asked(domu)
             && !is_suspended
             && game.runs_on(domu).is_none()
         {
@@ -192,8 +199,10 @@ fn typed<'a>(game: &Game<'a>, command: Command) -> Option<Typed<'a>> {
     let (domu, picked) = resolve(game, command.target);
     let (name, tool, running) = (domu.name, game.site.toolstack, game.runs_on(domu));
     let mut destination = None;
+    let is_cold = matches!(command.verb, Verb::MigrateCold | Verb::ReverseCold);
+    let cold = if is_cold { " --cold" } else { "" };
     let (host, text) = match command.verb {
-        Verb::Migrate => {
+        Verb::Migrate | Verb::MigrateCold => {
             let from = running.unwrap_or(domu.home());
             let to = if picked == from {
                 next_to(domu, from)
@@ -201,11 +210,11 @@ fn typed<'a>(game: &Game<'a>, command: Command) -> Option<Typed<'a>> {
                 picked
             };
             destination = Some(to);
-            (from, format!("xen-migrate migrate {name} {to}"))
+            (from, format!("xen-migrate migrate {name} {to}{cold}"))
         }
-        Verb::Reverse => {
+        Verb::Reverse | Verb::ReverseCold => {
             destination = Some(domu.home());
-            (domu.home(), format!("xen-migrate reverse {name}"))
+            (domu.home(), format!("xen-migrate reverse {name}{cold}"))
         }
         Verb::MigrateAll => (running.unwrap_or(picked), "xen-migrate migrate ALL".into()),
         Verb::ReverseAll => (domu.home(), "xen-migrate reverse ALL".into()),
@@ -237,8 +246,18 @@ fn typed<'a>(game: &Game<'a>, command: Command) -> Option<Typed<'a>> {
         Verb::AutoStartOne => (picked, format!("xen-drbd-auto start {name}")),
         // Nothing can check `xl create` with `phy:` disks.
         Verb::XlCreate if domu.setup.is_phy => return None,
+        // Nor can block-drbd tell `xm create` from a migration that is under way.
+        Verb::XlCreate if tool == "xm" && is_expected_on(game, domu, picked) => return None,
         Verb::XlCreate => (picked, format!("{tool} create /etc/xen/{name}.cfg")),
         Verb::XlShutdown => (running?, format!("{tool} shutdown -w {name}")),
+        Verb::Stop => {
+            let host = running
+                .filter(|host| *host == picked)
+                .unwrap_or(domu.home());
+            (host, format!("xen-migrate stop {name}"))
+        }
+        Verb::Start => (picked, format!("xen-migrate start {name}")),
+        Verb::Forget => (domu.home(), format!("xen-migrate forget {name}")),
         Verb::Disconnect => (picked, format!("drbdadm disconnect {name}")),
     };
     game.is_on(host).then_some(Typed {
@@ -248,6 +267,11 @@ fn typed<'a>(game: &Game<'a>, command: Command) -> Option<Typed<'a>> {
         text,
         destination,
     })
+}
+
+fn is_expected_on(game: &Game<'_>, domu: &Domu, host: &str) -> bool {
+    let row = game.truth(|fleet| truth::row(fleet, domu, host));
+    row.is_some_and(|words| ["arriving", "returning"].contains(&words[0].as_str()))
 }
 
 /// Whoever types `failover` vouches that the hosts which do not answer are off.
@@ -279,6 +303,7 @@ fn accident_line(
         Interruption::KillCaller => "kill caller".to_string(),
         Interruption::Terminate => format!("terminate {host}"),
         Interruption::EndOf(words) => format!("{words} {name}"),
+        Interruption::SecondCommand(Verb::XlCreate) if game.site.toolstack == "xm" => return None,
         Interruption::SecondCommand(verb) => {
             let target = Target {
                 host: accident.host,

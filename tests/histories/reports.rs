@@ -34,6 +34,10 @@ impl Report {
         self.line(domu)["state"].as_str().unwrap_or("not listed")
     }
 
+    fn shows_off(&self, domu: &Domu) -> bool {
+        self.line(domu)["shown"]["state"] == "off"
+    }
+
     fn place(&self, domu: &Domu) -> &str {
         self.line(domu)["host"].as_str().unwrap_or("no host")
     }
@@ -73,6 +77,15 @@ pub fn judge(game: &mut Game<'_>) -> Verdict {
     if !game.lab.is_steady() {
         return Ok(());
     }
+    // The one case in which that is excused: there is no true place to compare with.
+    if game
+        .site
+        .domus
+        .iter()
+        .any(|domu| game.lab.runs_on(domu.name).len() > 1)
+    {
+        return Ok(());
+    }
     let lab = game.frozen_copy();
     let truth = lab.fleet();
     let mut views = Vec::new();
@@ -92,7 +105,9 @@ pub fn judge(game: &mut Game<'_>) -> Verdict {
     for view in &views {
         for domu in &game.site.domus {
             game.note(judge_place(&truth, view, domu));
-            game.note(judge_problems(&truth, view, domu));
+            if !view.fleet.shows_off(domu) || !game.stops.was_asked(domu) {
+                game.note(judge_problems(&truth, view, domu));
+            }
         }
         game.note(judge_exit_codes(game, &truth, view));
     }
@@ -105,6 +120,7 @@ pub fn judge(game: &mut Game<'_>) -> Verdict {
     // One host is enough: the metrics have the words of its `status`.
     if let Some(view) = views.last() {
         game.note(judge_metrics(game, &lab, view.host));
+        game.note(judge_autostart_status(game, &lab, view.host));
     }
     Ok(())
 }
@@ -164,14 +180,17 @@ fn judge_problems(truth: &Fleet, view: &View, domu: &Domu) -> Verdict {
     Ok(())
 }
 
-/// A domU that has lost its `xl` process is healthy in all that [`truth::in_order`] looks at.
+/// A domU that has lost its `xl` process, or that no boot would start, is healthy in all that
+/// [`truth::in_order`] looks at.
 fn is_lasting(note: &str) -> bool {
-    note.contains("xl process has ended")
+    note.contains("xl process has ended") || note.contains("marked as stopped")
 }
 
 fn judge_exit_codes(game: &Game<'_>, truth: &Fleet, view: &View) -> Verdict {
     let (local, fleet) = (&view.local, &view.fleet);
-    if local.has_problem() && !fleet.has_problem() {
+    // `stop` has named the hosts that it could not tell.
+    let is_untold = |domu| fleet.shows_off(domu) && !local.shows_off(domu);
+    if local.has_problem() && !fleet.has_problem() && !game.site.domus.iter().any(is_untold) {
         let what = "`status` has a problem that `status --fleet` on the same host lacks";
         return fail(Rule::Agreement, what, &[&local.ran, &fleet.ran]);
     }
@@ -236,11 +255,34 @@ fn judge_metrics(game: &Game<'_>, lab: &Lab, host: &str) -> Verdict {
         let running = format!("xen_drbd_domu{{domu=\"{}\",state=\"running\"", domu.name);
         let has_copy =
             game.truth(|fleet| truth::copies(fleet, domu).iter().any(|(on, _)| *on == host));
+        // Without asking, a host cannot tell that from a domU that runs there. Its own host reports it.
+        let is_left_primary = game.truth(|fleet| truth::is_primary_anywhere(fleet, domu));
         if ran.out.contains(&running)
             && game.runs_on(domu).is_none()
-            && (has_copy || game.truth(truth::is_whole))
+            && (has_copy || game.truth(truth::is_whole) && !is_left_primary)
         {
             let what = format!("the metrics have {} running; it runs on no host", domu.name);
+            return fail(Rule::Truth, what, &[&ran]);
+        }
+    }
+    Ok(())
+}
+
+/// `xen-drbd-auto status` shows what a domU does now, and not what was once decided.
+fn judge_autostart_status(game: &Game<'_>, lab: &Lab, host: &str) -> Verdict {
+    let ran = run_on(lab, host, "xen-drbd-auto status");
+    for domu in &game.site.domus {
+        let mut rows = ran.out.lines();
+        let Some(row) = rows.find_map(|line| line.strip_prefix(domu.name)) else {
+            continue;
+        };
+        let state = row.trim_start().split("  ").next().unwrap_or_default();
+        let is_shown_here = ["running", "force-started"].contains(&state);
+        if is_shown_here && game.runs_on(domu) != Some(host) {
+            let what = format!(
+                "`{}` has {} running here; it is not",
+                ran.command, domu.name
+            );
             return fail(Rule::Truth, what, &[&ran]);
         }
     }

@@ -14,7 +14,8 @@ pub fn run_disturbed(game: &mut Game<'_>, typed: &Typed<'_>) -> Verdict {
     let ran = game.run(typed.host, &typed.text)?;
     // A host may lose its power after the command has looked at it for the last time.
     let all_are_on = typed.domu.hosts.iter().all(|host| game.is_on(host));
-    let is_lost = before.is_some() && game.runs_on(typed.domu).is_none();
+    let is_lost =
+        before.is_some() && game.runs_on(typed.domu).is_none() && !game.stops.was_asked(typed.domu);
     let is_migration = matches!(typed.verb, Verb::Migrate | Verb::Reverse);
     if is_migration && all_are_on && is_lost && !ran.killed && [0, 3, 4].contains(&ran.code) {
         let what = format!(
@@ -28,7 +29,11 @@ pub fn run_disturbed(game: &mut Game<'_>, typed: &Typed<'_>) -> Verdict {
 
 pub fn run_undisturbed(game: &mut Game<'_>, typed: &Typed<'_>) -> Verdict {
     // Until DRBD has noticed a loss, two looks may well differ.
-    let copy = (has_dry_run(typed.verb) && game.lab.is_steady()).then(|| game.frozen_copy());
+    // And a dry run does not try the link between two other hosts.
+    let is_blind = typed.verb == Verb::Rebalance
+        && game.truth(|fleet| truth::is_cut_beyond(fleet, typed.host));
+    let copy =
+        (has_dry_run(typed.verb) && game.lab.is_steady() && !is_blind).then(|| game.frozen_copy());
     let forecast = match &copy {
         Some(copy) => Some(forecast(game.site, copy, typed)?),
         None => None,
@@ -36,6 +41,10 @@ pub fn run_undisturbed(game: &mut Game<'_>, typed: &Typed<'_>) -> Verdict {
     let ran = game.run(typed.host, &typed.text)?;
     if ran.code == 0 {
         game.note(judge_success(game, typed, &ran));
+        let is_told = |host: &&str| game.truth(|fleet| truth::can_ask(fleet, typed.host, host));
+        if typed.verb == Verb::Stop && typed.domu.hosts.iter().all(is_told) {
+            game.stops.promise(typed.domu);
+        }
     }
     if let (Some(copy), Some(forecast)) = (copy, forecast)
         && forecast.judge(&ran).is_err()
@@ -50,7 +59,15 @@ fn has_dry_run(verb: Verb) -> bool {
     use Verb::*;
     matches!(
         verb,
-        Migrate | Reverse | MigrateAll | ReverseAll | Rebalance | Failover | FailoverAll
+        Migrate
+            | Reverse
+            | MigrateCold
+            | ReverseCold
+            | MigrateAll
+            | ReverseAll
+            | Rebalance
+            | Failover
+            | FailoverAll
     )
 }
 
@@ -111,8 +128,9 @@ fn check(copy: &Lab, typed: &Typed<'_>) -> Option<Ran> {
 impl Forecast {
     fn judge(&self, ran: &Ran) -> Verdict {
         let (dry_run, succeeds) = (&self.dry_run, ran.code == 0);
-        // A dry run says that it cannot tell what follows a recovery.
-        let is_open = format!("{}{}", dry_run.out, dry_run.err).contains("would be recovered");
+        // A dry run says that it cannot tell what follows a recovery, nor see a host without a key.
+        let said = format!("{}{}", dry_run.out, dry_run.err);
+        let is_open = said.contains("would be recovered") || said.contains("was not checked");
         if !is_open && (dry_run.code == 0) != succeeds {
             let what = format!(
                 "`{}` exits with {}, its dry run with {}",

@@ -57,6 +57,11 @@ pub enum Verb {
     XlCreate,
     XlShutdown,
     Disconnect,
+    MigrateCold,
+    ReverseCold,
+    Stop,
+    Start,
+    Forget,
 }
 
 /// A fault or a second command in the middle of a command.
@@ -134,6 +139,11 @@ fn any_verb() -> impl Strategy<Value = Verb> {
         (1, Verb::XlCreate),
         (1, Verb::XlShutdown),
         (1, Verb::Disconnect),
+        (2, Verb::MigrateCold),
+        (1, Verb::ReverseCold),
+        (2, Verb::Stop),
+        (2, Verb::Start),
+        (1, Verb::Forget),
     ];
     prop::strategy::Union::new_weighted(weights.map(|(weight, verb)| (weight, Just(verb))).to_vec())
 }
@@ -181,6 +191,8 @@ fn any_accident() -> impl Strategy<Value = Accident> {
         Verb::AutoStart,
         Verb::AutoStartOne,
         Verb::XlCreate,
+        Verb::Stop,
+        Verb::Start,
     ]);
     let part = select(vec!["kill sender", "kill receiver", "end transport"]);
     let what = prop_oneof![

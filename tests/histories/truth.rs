@@ -23,6 +23,12 @@ pub fn runs_on(fleet: &Fleet, domu: &Domu) -> Option<&'static str> {
     copies.find_map(|(host, domain)| domain.executes().then_some(host))
 }
 
+pub fn runs_without_disks(fleet: &Fleet, domu: &Domu) -> bool {
+    copies(fleet, domu)
+        .iter()
+        .any(|(_, copy)| copy.executes() && copy.disks.iter().any(|disk| disk.state != 4))
+}
+
 pub fn is_on(fleet: &Fleet, host: &str) -> bool {
     fleet.host(host).powered
 }
@@ -47,6 +53,10 @@ pub fn is_whole(fleet: &Fleet) -> bool {
     fleet.links.is_empty() && fleet.hosts.values().all(|host| host.powered)
 }
 
+pub fn has_lost_replication(fleet: &Fleet) -> bool {
+    fleet.links.values().any(|link| link.drbd_cut) || fleet.hosts.values().any(|host| !host.powered)
+}
+
 fn replicas<'a>(fleet: &'a Fleet, domu: &Domu) -> Vec<(&'a str, &'a str, &'a Replica)> {
     let names = domu.resources();
     let mut replicas = Vec::new();
@@ -56,6 +66,22 @@ fn replicas<'a>(fleet: &'a Fleet, domu: &Domu) -> Vec<(&'a str, &'a str, &'a Rep
         }
     }
     replicas
+}
+
+pub fn is_primary_anywhere(fleet: &Fleet, domu: &Domu) -> bool {
+    let replicas = replicas(fleet, domu);
+    replicas.iter().any(|(.., it)| it.role == Role::Primary)
+}
+
+/// ssh is cut between two hosts other than this one.
+pub fn is_cut_beyond(fleet: &Fleet, host: &str) -> bool {
+    let others = || {
+        fleet
+            .hosts
+            .keys()
+            .filter(|it| *it != host && is_on(fleet, it))
+    };
+    others().any(|a| others().any(|b| a != b && !fleet.ssh_path(a, b)))
 }
 
 pub fn is_standalone(fleet: &Fleet, domu: &Domu, host: &str) -> bool {

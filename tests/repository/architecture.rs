@@ -76,6 +76,32 @@ fn no_import_points_upward() {
 }
 
 #[test]
+fn batch_and_autostart_have_no_circle_of_imports() {
+    for folder in ["batch", "autostart"] {
+        let mut imports: BTreeMap<String, String> = BTreeMap::new();
+        for (file, text) in sources() {
+            let module = file.strip_prefix(&format!("src/{folder}/"));
+            if let Some(module) = module.and_then(|name| name.strip_suffix(".rs")) {
+                let own = format!("use crate::{folder}::");
+                let lines = tests_cut(&text).split(&own).skip(1);
+                let paths: Vec<&str> = lines.filter_map(|rest| rest.split(';').next()).collect();
+                imports.insert(module.to_string(), paths.join(" "));
+            }
+        }
+        assert!(imports.len() > 5);
+        // What is left when all files without such imports are taken away, again and again.
+        while let Some(leaf) = imports.iter().find_map(|(module, paths)| {
+            let mut words = paths.split(|c: char| !c.is_alphanumeric() && c != '_');
+            (!words.any(|word| word != module && imports.contains_key(word)))
+                .then(|| module.clone())
+        }) {
+            imports.remove(&leaf);
+        }
+        assert!(imports.is_empty(), "{folder}: {imports:#?}");
+    }
+}
+
+#[test]
 fn imports_are_seen_however_they_are_written() {
     let text = "use crate::core::drbd;\nuse crate::{system::{System, Call}, host};\nlet x = crate::applets::run();\n\
                 // crate::comment\nuse crate::core;\nuse crate::{\n    host2::Mark,\n    core,\n};";

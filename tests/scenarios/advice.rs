@@ -2,33 +2,27 @@
 //! of the hosts as they were then, and the problem above it must be gone. Alternatively, the
 //! command itself says what an operator has to know or decide first.
 
+use crate::operator::type_command;
 use sim::io_errors::IoErrors;
 use sim::script::{Advised, argv};
-use sim::{Kind, Lab, Ran};
-
-/// Commands after which the problem may remain: a part of the problem or of the command, and the
-/// reason.
-const EXCEPTIONS: [(&str, &str); 9] = [
-    (
-        "drbdadm connect",
-        "connecting tells whether it is a split brain",
-    ),
-    ("xen-migrate setup", "a person carries its line to the peer"),
-    (" (/etc/xen/drbd-auto/", "explain shows what was"),
-    ("has no volume", "that answer of DRBD is made up"),
-    ("rm ", "the simulated hosts have no rm"),
-    ("mv ", "nor mv"),
-    ("systemctl ", "nor a service manager"),
-    ("crm_resource ", "nor Pacemaker"),
-    ("echo ", "nor a shell"),
-];
+use sim::{Kind, Lab, Quirk, Ran};
 
 /// A problem, and the host and text of each command below it.
 type Problem = (String, Vec<(String, String)>);
 
 /// Follows each `Fix:` in turn, until no problem is left.
 pub fn follow(advised: &Advised) -> Result<(), String> {
+    // `explain` quotes the advice of earlier times.
+    if advised.words.iter().any(|word| word == "explain") {
+        return Ok(());
+    }
     let lab = Lab::from_fleet(advised.fleet.clone());
+    // No command changes an answer that the scenario has made up.
+    lab.with(|fleet| {
+        fleet
+            .quirks
+            .retain(|it| !matches!(it, Quirk::Instead { code: 0, .. }))
+    });
     let errors = IoErrors::on(&lab);
     let run = |host: &str, words: &[String]| {
         errors.begin();
@@ -41,8 +35,10 @@ pub fn follow(advised: &Advised) -> Result<(), String> {
         let (at_home, found) = (at_home(&lab), harm(&lab));
         for (host, command) in fixes {
             for command in command.split("; ").flat_map(|c| c.split(" && ")) {
-                let ran = run(host, &argv(command)?);
-                said += &format!("{host}$ {command}\n{}{}", ran.err, ran.out);
+                let words = argv(command)?;
+                let words: Vec<&str> = words.iter().map(String::as_str).collect();
+                errors.begin();
+                said += &format!("{host}$ {command}\n{}", type_command(&lab, host, &words));
             }
         }
         lab.pass(40_000);
@@ -61,6 +57,8 @@ pub fn follow(advised: &Advised) -> Result<(), String> {
             let same = fixes.iter().any(|(_, command)| line.ends_with(command));
             line.starts_with("If ") || line.starts_with("See") || line.starts_with("Fix") && !same
         });
+        // Only connecting tells whether it is a split brain, and the advice goes on from there.
+        let leads_on = leads_on || last.err.contains("If it is StandAlone again");
         last = run(&advised.ran.host, &advised.words);
         if problems(&last).contains(&problem) && (!leads_on || followed.contains(&problem)) {
             return story("this did not help");
@@ -111,10 +109,6 @@ fn problems(ran: &Ran) -> Vec<Problem> {
             };
             let above = lines[..n].iter().rfind(|l| indent(l) < indent(line));
             let what = above.map_or("", |line| line.trim_start());
-            let excepted = |(words, _): &(&str, &str)| fix.contains(words) || what.contains(words);
-            if EXCEPTIONS.iter().any(excepted) {
-                continue;
-            }
             let what = what.replace(|c: char| c.is_ascii_digit(), "N");
             let command = (host.to_string(), fix.to_string());
             match all.last_mut().filter(|(above, _)| *above == what) {

@@ -2,6 +2,7 @@
 //! run them.
 
 mod advice;
+mod operator;
 
 use libtest_mimic::{Arguments, Failed, Trial};
 use sim::script::{self, Played};

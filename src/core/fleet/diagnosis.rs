@@ -37,9 +37,14 @@ impl<'a> Domu<'a> {
                 self.at_rest(on)
             };
             problems.extend(unseen(on));
-            // One `recover` looks at the other hosts, too.
+            // One `recover` looks at the other hosts, too, but not at a third replica.
             if found.iter().any(|it| it.problem.is_for_recover()) {
-                problems.retain(|it| !it.is_for_recover() || matches!(it, Problem::SecondCopy(_)));
+                let is_third = self.hosts.len() > 2 && on.row.is_none() && on.copies.is_empty();
+                problems.retain(|problem| match problem {
+                    Problem::SecondCopy(_) => true,
+                    Problem::StandAlone => is_third,
+                    other => !other.is_for_recover(),
+                });
             }
             for problem in problems {
                 let problem = self.seen_on(on, problem);
@@ -107,7 +112,9 @@ impl<'a> Domu<'a> {
         problems.extend(self.absent(on));
         if self.is_kept_off() {
             problems.retain(|problem| !problem.is_only_a_stop());
-            problems.extend(on.running().map(|_| Problem::RunningButKeptOff));
+        }
+        if on.running().is_some() && (self.is_kept_off() || self.is_kept_off_by(on)) {
+            problems.push(Problem::RunningButKeptOff);
         }
         problems
     }
@@ -214,7 +221,10 @@ impl<'a> Domu<'a> {
             _ if state.dying => None,
             Some(ShutdownReason::Suspend) if !self.is_in_migration() => Some(Problem::Frozen),
             Some(_) => None,
-            None if state.paused && self.is_only_on(on) => Some(Problem::Paused),
+            // xend gives an incoming copy its final name before it has all of its memory.
+            None if state.paused && self.is_only_on(on) && !self.is_in_migration() => {
+                Some(Problem::Paused)
+            }
             None if state.paused => Some(Problem::PausedAndMayRunElsewhere),
             None => on
                 .snapshot

@@ -88,7 +88,7 @@ impl<'a> Domu<'a> {
 
 impl DomuOnHost<'_> {
     /// The domU runs here and writes to this disk, which is Secondary.
-    pub(super) fn lacks(&self, disk: &DiskOnHost<'_>) -> bool {
+    pub fn lacks(&self, disk: &DiskOnHost<'_>) -> bool {
         let is_written = self
             .snapshot
             .iter()

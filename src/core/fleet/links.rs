@@ -52,6 +52,13 @@ pub fn connected_to<'a>(
         .map(|(resource, _)| resource)
 }
 
+/// Whether the replica is connected to the host of a request or a migration.
+pub fn is_connected_to_partner(replica: &Replica, file: &Configured, partner: &HostName) -> bool {
+    links(replica, Some(file))
+        .iter()
+        .any(|link| link.is_to_partner(partner) && link.is_connected())
+}
+
 fn all_links<'a>(
     replicas: &'a [Replica],
     files: &[Configured],
@@ -136,6 +143,16 @@ impl<'a> DrbdLink<'a> {
     /// The same, or nothing says to which host it leads.
     pub fn may_lead_to(&self, host: &HostName) -> bool {
         self.hosts.is_empty() || self.leads_to(host)
+    }
+
+    /// The kernel has a name for the connection (DRBD 9).
+    pub fn is_named(&self) -> bool {
+        self.peer.is_some_and(Peer::is_named)
+    }
+
+    /// DRBD 8 has only one peer, so that is the host of any request or migration.
+    pub fn is_to_partner(&self, partner: &HostName) -> bool {
+        self.peer.is_some() && (!self.is_named() || self.leads_to(partner))
     }
 
     /// For messages.

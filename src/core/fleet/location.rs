@@ -31,7 +31,8 @@ pub enum Location<'a> {
     Primary(Option<HostName>),
     /// A state file has it on a host that has not answered, or was not asked, and DRBD cannot tell.
     Recorded(&'a HostName),
-    /// There are only copies under other names, left by a migration. The first is on this host.
+    /// There are only copies under other names, left by a migration. One is on this host, which is
+    /// the source if that has one.
     LeftOver(&'a HostName),
     /// On none of the hosts that have answered. It may be on one of these, or, if there are none,
     /// on a host that nothing names.
@@ -112,6 +113,15 @@ impl<'a> Domu<'a> {
         self.mark().is_some_and(|mark| mark.off)
     }
 
+    /// The same by the mark of that host alone, which may not have heard of a later `start`.
+    pub(super) fn is_kept_off_by(&self, on: &DomuOnHost<'a>) -> bool {
+        let inventories = self.fleet.into_iter().flat_map(Fleet::inventories);
+        let mut of_host = inventories.filter(|inventory| inventory.host == *on.host);
+        let mark = of_host.find_map(|inventory| inventory.marks.get(&self.name));
+        mark.or_else(|| on.snapshot?.mark())
+            .is_some_and(|mark| mark.off)
+    }
+
     pub fn reach(&self, host: &HostName) -> Reach<'a> {
         match self.fleet {
             Some(fleet) => fleet.reach(host),
@@ -179,7 +189,9 @@ impl<'a> Domu<'a> {
         let Some(sender) = receiver.row.and_then(|row| self.on(&row.host)) else {
             return false;
         };
-        sender.activity == Activity::Idle && sender.row.is_some_and(StatusRow::is_unfinished)
+        sender.activity == Activity::Idle
+            && (sender.row.is_some_and(StatusRow::is_unfinished)
+                || sender.row_is(MigrationState::Here))
     }
 
     /// The link leads to a host that has not answered, or was not asked.
@@ -257,7 +269,11 @@ impl<'a> Domu<'a> {
     fn locate_without_domain(&self) -> Location<'a> {
         let suspects = self.suspect_links();
         let recorded = self.recorded_host(&suspects);
-        let left_over = self.hosts.iter().find(|on| !on.copies.is_empty());
+        let left_over = self
+            .hosts
+            .iter()
+            .filter(|on| !on.copies.is_empty())
+            .min_by_key(|on| (!on.row_is(MigrationState::Leaving), on.host));
         let primary = suspects.iter().find(|link| link.is_primary());
         // Beside a copy here, a Primary may be the other half of that migration.
         if let (Some(link), None) = (primary, left_over) {

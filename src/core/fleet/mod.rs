@@ -14,6 +14,7 @@
 //! | the columns STATE and DRBD | [`DomuState`], [`DrbdHealth`] | `state_column.rs`, `drbd_column.rs` |
 //! | what is wrong | [`Problem`] | `diagnosis.rs`; its words and advice: `problem.rs` |
 //! | with which host `recover` works | [`Domu::recovery_peer`] | `recovery.rs` |
+//! | whom to ask for a domU that has left | [`Trail`] | `trail.rs` |
 //! | what a dead host leaves behind | [`Orphans`] | `orphans.rs` |
 //!
 //! The inventories are a few seconds apart, so a domU that migrates meanwhile may be seen on both
@@ -30,6 +31,7 @@ mod orphans;
 mod problem;
 mod recovery;
 mod state_column;
+mod trail;
 
 #[cfg(test)]
 pub(crate) mod testing;
@@ -41,10 +43,11 @@ pub use drbd_column::{DrbdHealth, is_resyncing};
 pub use hosts::{
     Fleet, HostAnswer, NoAnswer, NoAnswerKind, Reach, Testimony, find_mistyped, hosts_to_follow,
 };
-pub use links::{DrbdLink, connected_to, links};
+pub use links::{DrbdLink, connected_to, is_connected_to_partner, links};
 pub use location::{Domu, Location};
 pub use on_host::{Activity, DiskOnHost, DomuCopy, DomuOnHost, is_left_over};
 pub use orphans::{Orphan, Orphans};
 pub use problem::{DomuProblem, Problem};
 pub use recovery::EntryCorrection;
 pub use state_column::DomuState;
+pub use trail::{Leads, Trail, third_primary};

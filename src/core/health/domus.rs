@@ -7,6 +7,7 @@ use crate::core::advice::Advice;
 use crate::core::batch::{Choice, PlacementRequest, Plan, Target};
 use crate::core::fleet::{Domu, Location, Problem, twice_warning};
 use crate::core::health::{Finding, HostFacts, KeyState, Wanted};
+use crate::core::lifecycle::cold;
 use crate::core::lifecycle::configs;
 use crate::core::migrate_tab;
 use crate::core::migration::Migration;
@@ -147,6 +148,15 @@ fn to_partners(
         for what in precheck::cautions(here, there) {
             found.push(Finding::warning(&about, "guest", what, None));
         }
+        if precheck::has_no_way_back(here, there) && !facts.lacks_way_back(partner.host) {
+            let what = msg!(
+                "{} has no migration key, so {} cannot come back",
+                partner.host,
+                domu
+            );
+            let setup = Advice::Fix(format!("xen-migrate setup {}", here.host)).on(partner.host);
+            found.push(Finding::warning(&about, "way-back", what, setup));
+        }
         let is_free = partner.against.iter().all(|o| o.check == Check::Busy);
         if is_free && there.maintenance.is_none() && !is_ignored && !is_lost {
             let what = match here.running() {
@@ -255,7 +265,11 @@ fn objections(
         maintenance: None,
         ..target.clone()
     });
-    precheck::objections(source, target.as_ref(), migration, &[])
+    let mut found = precheck::objections(source, target.as_ref(), migration, &[]);
+    if let Some(target) = &target {
+        cold::note_if_possible(&mut found, source, target, migration, &[]);
+    }
+    found
 }
 
 fn finding(about: &str, objection: &Objection) -> Finding {
@@ -275,7 +289,10 @@ fn finding(about: &str, objection: &Objection) -> Finding {
         Check::Devices => "devices",
         Check::Files => "files",
     };
-    let (what, advice) = (objection.seen.clone(), objection.advice.clone());
+    let (mut what, advice) = (objection.seen.clone(), objection.advice.clone());
+    if objection.can_move_cold {
+        what += msg!("; it can move with --cold");
+    }
     match objection.check {
         // It will end by itself.
         Check::Busy => Finding::warning(about, word, what, advice),
@@ -352,6 +369,13 @@ impl HostFacts<'_> {
     /// `None`: the host did not answer.
     fn snapshot_on(&self, host: &HostName, wanted: &Wanted) -> Option<&DomuSnapshot> {
         self.answer(host)?.1.end(&wanted.domu)
+    }
+
+    /// No domU can return from that host, which is a finding about the host.
+    fn lacks_way_back(&self, host: &HostName) -> bool {
+        self.answer(host)
+            .and_then(|(_, health)| health.way_back.as_ref())
+            .is_some()
     }
 
     fn snapshots_of_peers(&self, wanted: &Wanted) -> impl Iterator<Item = &DomuSnapshot> {

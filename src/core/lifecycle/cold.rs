@@ -2,6 +2,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::drbd::{Disk, Replica};
+use crate::core::fleet::DrbdLink;
 use crate::core::lifecycle::configs;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Check, Objection};
@@ -69,15 +70,25 @@ pub fn objections(
     found
 }
 
-/// Whether a domU that cannot migrate live could move cold.
-pub fn would_help(
+/// Notes in the failed checks of a live migration whether a cold move would work.
+pub fn note_if_possible(
+    live: &mut [Objection],
     source: &DomuSnapshot,
     target: &DomuSnapshot,
     migration: &Migration,
     ignored: &[Check],
-) -> bool {
-    let found = objections(source, target, migration);
-    found.iter().all(|objection| objection.is_ignored(ignored))
+) {
+    // A drbd.conf that rules out dual-primary mode is better corrected than worked around.
+    if live.iter().all(|it| it.check == Check::DualPrimary) {
+        return;
+    }
+    let ignored = precheck::ignored_checks(source, Some(target), ignored);
+    let is_possible = objections(source, target, migration)
+        .iter()
+        .all(|objection| objection.is_ignored(&ignored));
+    for objection in live {
+        objection.can_move_cold = is_possible;
+    }
 }
 
 /// Both hosts as they would be if the disks of the source had not failed. The target has the data,
@@ -90,13 +101,13 @@ fn without_failed_source_disks(
     for seen in &mut source.replicas {
         seen.replica = with_data_of_peers(&seen.replica);
     }
-    let peers = target
-        .replicas
-        .iter_mut()
-        .flat_map(|r| &mut r.replica.peers);
-    for peer in peers.filter(|peer| !peer.is_named() || peer.is_host(&source.host)) {
-        for volume in peer.volumes.iter_mut().filter(|v| v.disk.is_lost()) {
-            volume.disk = Disk::UpToDate;
+    for seen in &mut target.replicas {
+        for peer in &mut seen.replica.peers {
+            if DrbdLink::of(peer, Some(&seen.configured)).is_to_partner(&source.host) {
+                for volume in peer.volumes.iter_mut().filter(|v| v.disk.is_lost()) {
+                    volume.disk = Disk::UpToDate;
+                }
+            }
         }
     }
     (source, target)

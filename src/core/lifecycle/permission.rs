@@ -14,7 +14,6 @@ pub fn permit(
     here: &DomuSnapshot,
     peer: &HostName,
 ) -> Result<(), Message> {
-    let domu = &here.domu;
     let moves_with_peer = |state: fn(MigrationState) -> bool| {
         let row = here.row.as_ref();
         row.is_some_and(|row| state(row.state) && row.host.same_host(peer))
@@ -41,12 +40,23 @@ pub fn permit(
     if is_permitted {
         Ok(())
     } else {
-        Err(msg!(
-            "permission denied: {} is not a domU of {}",
-            domu,
-            peer
-        ))
+        Err(denied(here, peer))
     }
+}
+
+/// A copy of a config may come from any host with the domU's disks. Before the first one arrives,
+/// this host does not know which disks those are.
+pub fn permit_config(here: &DomuSnapshot, peer: &HostName) -> Result<(), Message> {
+    let mut links = here.replicas.iter().flat_map(ReplicaSeen::links);
+    if here.replicas.is_empty() || links.any(|link| link.may_lead_to(peer)) {
+        Ok(())
+    } else {
+        Err(denied(here, peer))
+    }
+}
+
+fn denied(here: &DomuSnapshot, peer: &HostName) -> Message {
+    msg!("permission denied: {} is not a domU of {}", here.domu, peer)
 }
 
 /// Whether the domU is the peer's own: the peer is its home, or runs it.
@@ -134,6 +144,16 @@ mod tests {
         let peer = r#"{"name": "dom0-a", "hosts": ["dom0-a"], "connected": true}"#;
         there.replicas[0].configured.peers = vec![serde_json::from_str(peer).unwrap()];
         there
+    }
+
+    #[test]
+    fn a_config_comes_from_a_host_with_the_disks_or_for_an_unknown_domu() {
+        let may_send =
+            |here: &DomuSnapshot, peer: &str| permit_config(here, &peer.parse().unwrap()).is_ok();
+        let mut here = standby();
+        assert!(may_send(&here, "dom0-a") && !may_send(&here, "dom0-c"));
+        here.replicas.clear();
+        assert!(may_send(&here, "dom0-c"));
     }
 
     fn home() -> DomuSnapshot {

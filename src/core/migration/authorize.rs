@@ -2,7 +2,8 @@
 //! here, and not against what the peer says.
 
 use crate::core::action::Action;
-use crate::core::drbd::{Connection, Role};
+use crate::core::drbd::Role;
+use crate::core::fleet::DrbdLink;
 use crate::core::message::Message;
 use crate::core::migration::receive_checks::may_promote;
 use crate::core::names::{HostName, ResourceName};
@@ -101,13 +102,11 @@ fn is_stranded_third_replica(here: &DomuSnapshot, name: &ResourceName, peer: &Ho
     here.copies.is_empty()
         && !here.row.as_ref().is_some_and(StatusRow::is_unfinished)
         && here.replica(name).is_some_and(|seen| {
-            let peers = &seen.replica.peers;
+            let links = seen.links();
             !is_primary(seen)
-                && peers.len() > 1
-                && peers.iter().any(|other| other.is_host(peer))
-                && peers
-                    .iter()
-                    .any(|other| other.connection == Connection::StandAlone)
+                && seen.replica.peers.len() > 1
+                && links.iter().any(|link| link.is_to_partner(peer))
+                && links.iter().any(DrbdLink::is_standalone)
         })
 }
 
@@ -146,10 +145,10 @@ fn may_come(here: &DomuSnapshot, open: &[ResourceName], peer: &HostName) -> bool
 /// of a name, or the domU has no resource here, this cannot be checked.
 fn is_elsewhere(here: &DomuSnapshot, peer: &HostName) -> bool {
     let is_other = |host: &HostName| !host.same_host(peer) && !host.is_address();
-    let mut peers = here.replicas.iter().flat_map(|r| &r.replica.peers);
+    let mut links = here.replicas.iter().flat_map(ReplicaSeen::links);
     here.went_on_to().is_some_and(is_other)
         && !here.replicas.is_empty()
-        && !peers.any(|p| p.role == Role::Primary && p.is_host(peer))
+        && !links.any(|link| link.is_primary() && link.is_named() && link.leads_to(peer))
 }
 
 /// Fails if another command holds the domU's lock here. A `failover` or a start may have promoted
@@ -171,6 +170,7 @@ fn is_guest_of(row: &StatusRow, host: &HostName) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::drbd::Connection;
     use crate::core::drbd::{Fencing, Options};
     use crate::core::lock_holder::Holder;
     use crate::core::migration::testing::*;

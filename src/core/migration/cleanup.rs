@@ -4,9 +4,10 @@
 use crate::core::action::{Action, Side, Step};
 use crate::core::advice::Advice;
 use crate::core::drbd::{Connection, DrbdVersion, Role};
+use crate::core::fleet::third_primary;
 use crate::core::message::Message;
 use crate::core::migration::Migration;
-use crate::core::migration::outcome::{Outcome, PeerView, Settlement, third_primary};
+use crate::core::migration::outcome::{Outcome, PeerView, Settlement};
 use crate::core::migration::split_brain::{
     self, Split, is_connected, is_either_standalone, is_standalone, third_apart,
 };

@@ -16,9 +16,11 @@
 
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::drbd::Role;
 use crate::core::failover;
 use crate::core::fleet::links;
+use crate::core::fleet::third_primary;
 use crate::core::message::Message;
 use crate::core::migration::by_hand::{
     choose_copy, choose_disk, copy_id, pause_all, recover, resume_command, resume_or_restart,
@@ -143,7 +145,13 @@ pub fn settle(
             one_seen(here, &msg!("no migration key"), migration, has_arrived)
         }
     };
-    cleanup::clean_up(found, here, there, migration)
+    let mut found = cleanup::clean_up(found, here, there, migration);
+    let is_stuck = found.waits || matches!(found.ending, Outcome::Undecided(_));
+    if is_stuck && matches!(there, PeerView::Blind) {
+        let setup = Advice::Fix(format!("xen-migrate setup {}", migration.to));
+        found.commands.insert(0, setup.on(&here.host));
+    }
+    found
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -235,16 +243,19 @@ impl BothHosts<'_> {
                 elsewhere.flatten().unwrap_or_else(stayed)
             }
             (Some((_, Is::Executing)), ..) | (_, _, Some((_, Is::Executing)), _) => self.unclear(),
-            (_, Some((_, Is::Executing)), ..) if here.toolstack == Toolstack::Xm => {
-                moving(msg!("xend is still sending {}", domu))
+            (_, Some((copy, Is::Executing)), ..) if here.toolstack == Toolstack::Xm => {
+                still_sending(here, copy)
             }
 
             // The target has a copy that does not execute, but is complete. xend gives it its final
             // name at once, so a paused one may lack its last pages. Only xend may unpause it.
-            (None, _, Some((_, Is::Paused)), _)
+            (None, _, Some((copy, Is::Paused)), _)
                 if there.toolstack == Toolstack::Xm && !leave_paused =>
             {
-                moving(msg!("xend on {} is still building {}", there.host, domu))
+                let what = msg!("xend on {} is still building {}", there.host, domu);
+                let destroy = destroy(there, copy).when(msg!("it stays paused"));
+                let again = Advice::Then(OwnCommand::Recover(domu).to_string());
+                Settlement::new(Outcome::Moving(what), vec![destroy, again])
             }
             // The target has acknowledged everything, so its copy is complete, and it has never
             // run.
@@ -308,6 +319,15 @@ impl BothHosts<'_> {
             // The domU was started again here while a migrated copy was waiting on the target.
             (Some(_), None, Some((copy, Is::Paused))) => {
                 vec![destroy(there, copy), recover(&here.domu)]
+            }
+            // Each host has an unfinished migration to the other.
+            (None, None, None)
+                if here.copies.is_empty() && matches!(self.t.sent, Some((_, Is::Suspended))) =>
+            {
+                let copies = there.copies.iter();
+                copies
+                    .flat_map(|copy| resume_or_restart(there, copy))
+                    .collect()
             }
             _ => {
                 let copies = |end: &DomuSnapshot| {
@@ -417,8 +437,8 @@ impl BothHosts<'_> {
             .went_on_to()
             .filter(|next| !next.same_host(&here.host));
         let third = trail
-            .map(HostName::as_str)
-            .or_else(|| third_primary(here, there))?;
+            .map(HostName::to_string)
+            .or_else(|| Some(third_primary(here, there)?.called()))?;
         let domu = &here.domu;
         let mut commands = vec![Advice::See(format!("xen-migrate where {domu}"))];
         commands.extend(stale.map(|copy| {
@@ -472,6 +492,20 @@ fn moving(what: Message) -> Settlement {
     Settlement::new(Outcome::Moving(what), vec![])
 }
 
+/// xend can fail to give a domU its name back, if the guest reboots during the migration.
+fn still_sending(here: &DomuSnapshot, copy: &CopySeen) -> Settlement {
+    let domu = &here.domu;
+    let rename = format!("xm rename {} {domu}", copy.domain.name);
+    let commands = vec![
+        Advice::If(msg!("xend.log shows that the migration has failed"), rename).on(&here.host),
+        Advice::Then(OwnCommand::Recover(domu).to_string()),
+    ];
+    Settlement::new(
+        Outcome::Moving(msg!("xend is still sending {}", domu)),
+        commands,
+    )
+}
+
 /// This step must be done before anything else can be decided.
 fn first(here: &DomuSnapshot, step: Step) -> Settlement {
     Settlement {
@@ -497,16 +531,6 @@ fn stayed(here: &DomuSnapshot, copy: &CopySeen, is: Is) -> Settlement {
 fn may_be_elsewhere(here: &DomuSnapshot) -> bool {
     let mut replicas = here.replicas.iter();
     here.went_on_to().is_some() && !replicas.all(ReplicaSeen::is_secondary_elsewhere)
-}
-
-/// The name of a third host on which a replica of the domU is Primary. Only DRBD 9 has more than
-/// two replicas, and it names them.
-pub fn third_primary<'a>(here: &'a DomuSnapshot, there: &'a DomuSnapshot) -> Option<&'a str> {
-    let replicas = here.replicas.iter().chain(&there.replicas);
-    let mut peers = replicas.flat_map(|seen| &seen.replica.peers);
-    let is_third = |name: &str| ![here.host.as_str(), there.host.as_str(), "peer"].contains(&name);
-    let third = peers.find(|p| p.role == Role::Primary && is_third(&p.name));
-    third.map(|peer| peer.name.as_str())
 }
 
 /// The resources whose last writes the target may lack: it promoted them before the domU had
@@ -568,8 +592,8 @@ fn one_seen(
         }
         (Some((copy, is)), None) if is != Is::Suspended => return stayed(here, copy, is),
         (None, None) if reported => return Settlement::new(Outcome::Arrived(None), vec![]),
-        (_, Some((_, Is::Executing))) if here.toolstack == Toolstack::Xm => {
-            return moving(msg!("xend is still sending {}", domu));
+        (_, Some((copy, Is::Executing))) if here.toolstack == Toolstack::Xm => {
+            return still_sending(here, copy);
         }
         _ => {}
     }

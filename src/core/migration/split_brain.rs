@@ -24,10 +24,10 @@ pub struct Split {
 }
 
 /// `host`: as DRBD names it.
-fn on(host: &str, command: String) -> Advice {
+fn on(host: &str, advice: Advice) -> Advice {
     match host.parse() {
-        Ok(host) => Advice::Fix(command).on(&host),
-        Err(_) => Advice::Do(msg!("On {}: {}", host, command)),
+        Ok(host) => advice.on(&host),
+        Err(_) => Advice::Do(msg!("On {}: {}", host, advice)),
     }
 }
 
@@ -122,9 +122,15 @@ fn apart_from<'a>(
     let name = &seen.replica.resource;
     let peers: Vec<&Peer> = peers.collect();
     let link = &peers.first()?.connection;
-    let names: Vec<&str> = peers.iter().map(|peer| peer.name.as_str()).collect();
-    let adjust = || format!("drbdadm adjust {name}; drbdadm connect {name}");
-    let hosts = names.iter().copied().chain([host.as_str()]);
+    let names: Vec<String> = peers
+        .iter()
+        .map(|peer| DrbdLink::of(peer, Some(&seen.configured)).called())
+        .collect();
+    let adjust = format!("drbdadm adjust {name}; drbdadm connect {name}");
+    let mut commands = Vec::new();
+    for host in names.iter().map(String::as_str).chain([host.as_str()]) {
+        commands.push(on(host, Advice::Fix(adjust.clone())));
+    }
     Some(Split {
         resource: name.clone(),
         what: msg!(
@@ -134,7 +140,7 @@ fn apart_from<'a>(
             names.join(" and "),
             link
         ),
-        commands: hosts.map(|host| on(host, adjust())).collect(),
+        commands,
     })
 }
 
@@ -210,8 +216,14 @@ pub(crate) fn of_two(
     });
     let mut commands = vec![];
     if !is_certain {
+        // DRBD does not connect if only one of the hosts still has the options of a migration.
+        for end in &ends {
+            if end.replica(name).is_some_and(ReplicaSeen::is_open) {
+                commands.push(Advice::Fix(format!("drbdadm adjust {name}")).on(&end.host));
+            }
+        }
         // `drbdadm connect` fails on a host that is already Connecting.
-        let is_alone = |seen: &ReplicaSeen| seen.replica.is_standalone();
+        let is_alone = |seen: &ReplicaSeen| seen.replica.is_standalone() && !seen.is_open();
         let alone = ends
             .iter()
             .filter(|end| end.replica(name).is_some_and(is_alone));
@@ -259,6 +271,9 @@ pub(crate) fn of_two(
             _ => commands.extend(discard_on(&ends, &ends, name, discard, destroyed)),
         }
     }
+    if let Some(there) = there {
+        commands.extend(discard_on_thirds(seen, &there.host));
+    }
     if there.is_none()
         && let Some(peer) = seen.replica.peers.first()
         && let Some(peer) = DrbdLink::of(peer, Some(&seen.configured)).host()
@@ -277,6 +292,24 @@ pub(crate) fn of_two(
         what,
         commands,
     }
+}
+
+/// A third replica may have the data of the host whose changes are discarded.
+fn discard_on_thirds(seen: &ReplicaSeen, partner: &HostName) -> Vec<Advice> {
+    let [disconnect, _, discard] = discarding(Some(DrbdVersion::V9), &seen.replica.resource);
+    let to_partner = seen.links_towards(partner);
+    let mut commands = Vec::new();
+    for link in seen.links() {
+        if link.is_named() && !link.is_diskless && !to_partner.contains(&link) {
+            let third = link.called();
+            let condition = msg!("{} has the discarded changes, too", third);
+            commands.push(on(
+                &third,
+                Advice::If(condition, format!("{disconnect}; {discard}")),
+            ));
+        }
+    }
+    commands
 }
 
 /// `other` has all that `end` has.
@@ -576,7 +609,7 @@ mod tests {
             assert!(
                 said[0].commands.contains(&on(
                     "dom0-c",
-                    "drbdadm adjust r0; drbdadm connect r0".to_string()
+                    Advice::Fix("drbdadm adjust r0; drbdadm connect r0".to_string())
                 )),
                 "{said:?}"
             );

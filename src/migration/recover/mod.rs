@@ -25,6 +25,7 @@ use crate::host::context::Context;
 use crate::host::history::Recording;
 use crate::host::inspect::HostState;
 use crate::host::{domu_lock, hostname};
+use crate::migration::search;
 use crate::migration::session::{self, Session};
 use crate::migration::{reverse, verbosity};
 use crate::msg;
@@ -51,8 +52,11 @@ pub fn run(context: Context<'_>, domu: Option<&DomuName>, verbosity: Verbosity) 
 }
 
 fn all(context: Context<'_>, host_state: &HostState) -> CommandResult {
-    let rows = host_state.status_file.rows.iter();
-    let unfinished = rows.filter(|row| row.is_unfinished());
+    let unfinished = host_state
+        .status_file
+        .rows
+        .iter()
+        .filter(|row| row.is_unfinished());
     let mut domus: Vec<DomuName> = unfinished.map(|r| r.domu.clone()).collect();
     let status = LocalStatus::of(context, host_state.clone(), &[])?;
     for domu in status.domus() {
@@ -193,17 +197,20 @@ fn ask_peer(
         }
         if reverse::has_ended_away(here, there) {
             context.err(reverse::not_running(here, there).text);
+            report_disconnected(context, us, &split_brain::apart(here, Some(there)));
             // It may have been paused on purpose.
             let is_paused = there.copies.iter().any(|c| c.domain.state.paused);
-            return Ok(Some(match is_paused {
-                true => Exit::Done,
-                false => Exit::Undecided,
+            return Ok(Some(if is_paused {
+                Exit::Done
+            } else {
+                Exit::Undecided
             }));
         }
     }
-    match is_in_order(here, there.as_ref()) {
-        true => nothing_to_recover(context, here, there.as_ref()).map(Some),
-        false => Ok(None),
+    if is_in_order(here, there.as_ref()) {
+        nothing_to_recover(context, here, there.as_ref()).map(Some)
+    } else {
+        Ok(None)
     }
 }
 
@@ -256,12 +263,12 @@ fn nothing_to_recover(
     let exit = report_disconnected(context, &here.host, &split_brain::apart(here, there));
     if exit == Exit::Done {
         context.out(match only_paused(here, there) {
-            Some((end, copy)) => {
-                let unpause = format!("{} unpause {}", end.toolstack, here.domu);
-                let unpause = Advice::Fix(unpause).on(&end.host);
+            Some((snapshot, copy)) => {
+                let unpause = format!("{} unpause {}", snapshot.toolstack, here.domu);
+                let unpause = Advice::Fix(unpause).on(&snapshot.host);
                 let unpause = context.advice(&unpause, &here.host);
                 let name = &copy.domain.name;
-                msg!("{} is paused on {}.\n  {}", name, end.host, unpause)
+                msg!("{} is paused on {}.\n  {}", name, snapshot.host, unpause)
             }
             None if here.is_at_home() && here.is_stopped_everywhere() => msg!(
                 "{}: nothing to recover, but it is stopped.\n  {}",
@@ -281,15 +288,15 @@ fn only_paused<'a>(
     here: &'a DomuSnapshot,
     there: Option<&'a DomuSnapshot>,
 ) -> Option<(&'a DomuSnapshot, &'a CopySeen)> {
-    let ends = [here, there?];
-    let copies = ends.map(|end| end.copies.iter().map(move |copy| (end, copy)));
+    let snapshots = [here, there?];
+    let copies = snapshots.map(|snapshot| snapshot.copies.iter().map(move |copy| (snapshot, copy)));
     let copies: Vec<_> = copies.into_iter().flatten().collect();
-    let [(end, copy)] = copies[..] else {
+    let [(snapshot, copy)] = copies[..] else {
         return None;
     };
     let state = &copy.domain.state;
     let is_connected = here.replicas.iter().all(|seen| seen.replica.is_connected());
-    (is_connected && state.paused && state.shutdown.is_none()).then_some((end, copy))
+    (is_connected && state.paused && state.shutdown.is_none()).then_some((snapshot, copy))
 }
 
 /// Looks at both hosts, and finishes the migration or rolls it back.
@@ -305,15 +312,17 @@ fn settle(
     let mut outcome = session.settle(&migration, false)?;
     if matches!(outcome.0.ending, Outcome::Undecided(_))
         && session.peer.is_some()
-        && let Ok(last) = reverse::find(context, us, domu, vec![migration.to.clone()])
-        && !last.peer.host.same_host(&migration.to)
-        && last.there.running().is_some()
+        && let Ok(last) = search::find(context, here, std::slice::from_ref(&migration.to), None)
     {
-        // The target has forwarded the domU since, or a third host has started it.
-        release_target(&session, &migration.to);
-        migration.to = last.peer.host.clone();
-        session.connect_peer(&migration.to);
-        outcome = session.settle(&migration, false)?;
+        if !last.peer.host.same_host(&migration.to) && last.there.running().is_some() {
+            // The target has forwarded the domU since, or a third host has started it.
+            release_target(&session, &migration.to);
+            migration.to = last.peer.host.clone();
+            session.connect_peer(&migration.to);
+            outcome = session.settle(&migration, false)?;
+        } else if let Some(error) = &last.silent {
+            context.err(search::unreachable(context, us, error).text);
+        }
     }
     if !outcome.0.pending.is_empty()
         && !outcome.0.waits
@@ -348,7 +357,10 @@ fn settle(
     if outcome.0.pending.is_empty()
         && !matches!(outcome.0.ending, Outcome::Undecided(_))
         && let Ok(here) = session.look_here()
-        && !split_brain::apart(&here, None).is_empty()
+        && here
+            .replicas
+            .iter()
+            .any(|seen| !seen.replica.is_connected())
     {
         let there = session.look_there().and_then(Result::ok);
         let apart = split_brain::apart(&here, there.as_ref());
@@ -373,7 +385,7 @@ fn release_target(session: &Session<'_>, target: &HostName) {
     let Some(row) = there.row.as_ref().filter(|_| there.copies.is_empty()) else {
         return;
     };
-    if row.state == MigrationState::Arriving && row.host.same_host(&session.us) {
+    if row.state.comes() && row.host.same_host(&session.us) {
         let restore = row.open.iter().cloned().map(Action::RestoreOptions);
         let actions = restore.chain([Action::CancelIncoming]);
         let steps: Vec<Step> = actions.map(Step::there).collect();
@@ -400,7 +412,23 @@ fn ask_source(session: &mut Session<'_>, source: &HostName) -> CommandResult {
     };
     let after = session.look_here()?;
     context.step(msg!("  {}: {}", session.us, after.copies_in_words()));
+    if has_ended_at_home(session, &after) {
+        let clear = Step::here(Action::ClearStatus);
+        session.execute(source, &[clear]).map_err(failed)?;
+    }
     Ok(exit)
+}
+
+/// The domU had come home before this host lost its power. The source has closed the migration, and
+/// does not have the domU as a visitor any more.
+fn has_ended_at_home(session: &Session<'_>, here: &DomuSnapshot) -> bool {
+    let is_away = |row: &StatusRow| row.state == MigrationState::Away && !row.is_unfinished();
+    here.row.as_ref().is_some_and(is_away)
+        && here.is_stopped_everywhere()
+        && matches!(
+            session.look_there(),
+            Some(Ok(there)) if there.row.is_none() && there.is_stopped_everywhere()
+        )
 }
 
 /// Prints the replicas that are StandAlone, and the commands for them. `recover` does not run these
@@ -412,9 +440,10 @@ fn report_disconnected(context: Context<'_>, us: &HostName, apart: &[Split]) -> 
             context.err(msg!("  {}", context.advice(advice, us)));
         }
     }
-    match apart.is_empty() {
-        true => Exit::Done,
-        false => Exit::Failed,
+    if apart.is_empty() {
+        Exit::Done
+    } else {
+        Exit::Failed
     }
 }
 

@@ -21,16 +21,18 @@ fn both_without_it(session: &mut Session<'_>) -> CommandResult<Option<[DomuSnaps
     let Some(Ok(there)) = session.look_there() else {
         return Ok(None);
     };
-    let without = |end: &DomuSnapshot, other: &DomuSnapshot| {
+    let without = |snapshot: &DomuSnapshot, other: &DomuSnapshot| {
         // While two Primaries are allowed, the domU could be started on two hosts.
-        let is_changed = end.replicas.iter().any(ReplicaSeen::is_changed);
-        end.is_stopped_everywhere()
+        let is_changed = snapshot.replicas.iter().any(ReplicaSeen::is_changed);
+        snapshot.is_stopped_everywhere()
             && !is_changed
-            && end.nameless == 0
-            && end.receiving.is_none()
-            && nobody_else_is_at_work(end).is_ok()
-            && end.unseen.is_empty()
-            && end.went_on_to().is_none_or(|to| to.same_host(&other.host))
+            && snapshot.nameless == 0
+            && snapshot.receiving.is_none()
+            && nobody_else_is_at_work(snapshot).is_ok()
+            && snapshot.unseen.is_empty()
+            && snapshot
+                .went_on_to()
+                .is_none_or(|to| to.same_host(&other.host))
     };
     Ok((without(&here, &there) && without(&there, &here)).then_some([here, there]))
 }
@@ -47,11 +49,11 @@ pub(crate) fn close(
     if !matches!(outcome.0.ending, Outcome::Nowhere(_)) {
         return Ok(None);
     }
-    let Some(mut ends) = both_without_it(session)? else {
+    let Some(mut snapshots) = both_without_it(session)? else {
         return Ok(None);
     };
     let (context, domu) = (session.context, session.domu.clone());
-    if ends.iter().any(DomuSnapshot::in_flight) {
+    if snapshots.iter().any(DomuSnapshot::in_flight) {
         context.err(msg!(
             "{} is on neither host. Waiting a minute, in case it reboots ...",
             domu
@@ -63,9 +65,9 @@ pub(crate) fn close(
             *outcome = session.settle(migration, false)?;
             return Ok(None);
         };
-        ends = after;
+        snapshots = after;
     }
-    let [here, there] = ends;
+    let [here, there] = snapshots;
     let comes = here.row.as_ref().is_some_and(|row| row.state.comes());
     let stayed = migration.row_when_stayed(&domu).filter(|_| !comes);
     let row = stayed.map_or(Action::ClearStatus, Action::WriteStatus);
@@ -75,9 +77,10 @@ pub(crate) fn close(
     let steps: Vec<Step> = cancel.into_iter().chain([Step::here(row)]).collect();
     session.execute(&migration.to, &steps).map_err(failed)?;
     let is_whole = |r: &Replica| r.is_up_to_date() && r.peers_are_up_to_date();
-    let disks = match here.replicas.iter().all(|seen| is_whole(&seen.replica)) {
-        true => msg!("Its disks are UpToDate on both hosts."),
-        false => msg!("Its disks are not UpToDate on both hosts."),
+    let disks = if here.replicas.iter().all(|seen| is_whole(&seen.replica)) {
+        msg!("Its disks are UpToDate on both hosts.")
+    } else {
+        msg!("Its disks are not UpToDate on both hosts.")
     };
     context.err(msg!(
         "{} is stopped on {} and {}.\n{}\n  {}",

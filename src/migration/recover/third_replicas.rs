@@ -4,10 +4,8 @@
 //! of drbd.conf again, and DRBD refuses that connection on both sides.
 
 use crate::core::action::{Action, Step};
-use crate::core::drbd::Connection;
 use crate::core::exit::CommandResult;
 use crate::core::migration::Migration;
-use crate::core::names::HostName;
 use crate::migration::session::Session;
 use crate::msg;
 use crate::peer::RemoteHost;
@@ -34,14 +32,15 @@ pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> Comma
     let mut waited_for = BTreeSet::new();
     for seen in here.replicas.iter().chain(&there.replicas) {
         let resource = &seen.replica.resource;
-        for peer in &seen.replica.peers {
+        for link in seen.links() {
             if migration.opened.contains(resource)
-                && peer.connection != Connection::Connected
-                && !peer.is_host(&here.host)
-                && !peer.is_host(&there.host)
-                && let Ok(host) = peer.name.parse::<HostName>()
+                && link.is_named()
+                && !link.is_connected()
+                && !link.leads_to(&here.host)
+                && !link.leads_to(&there.host)
+                && let Some(host) = link.host()
             {
-                waited_for.insert((host, resource));
+                waited_for.insert((host.clone(), resource));
             }
         }
     }

@@ -296,3 +296,21 @@ fn sigterm_ends_ssh_and_xl_sees_both_directions_end() {
         assert!(matches!(ended.ended, ExitStatus::Signal(_)), "{ended:?}");
     }
 }
+
+#[test]
+fn sigterm_at_the_target_ends_the_copy_before_any_hold() {
+    let (root, real) = system();
+    let sent = example(4 * frames::LARGEST);
+    let mut encoder = FrameEncoder::default();
+    let ((input, mut source), (_heard, answers)) = (pipe(), pipe());
+    let first = encoder.encode(&sent[..frames::LARGEST], true);
+    source.write_all(first).unwrap();
+    real.signals.pretend();
+    let call = receiver(root.path(), sent.len());
+    let ended = relay_frames_between(&real, &call, input, answers, &mut |stage| {
+        panic!("it has come to {stage:?}")
+    });
+    let ended = ended.unwrap();
+    assert_eq!(ended.ended, ExitStatus::Exit(1));
+    assert_eq!(ended.stderr, "stopped as asked");
+}

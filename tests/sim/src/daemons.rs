@@ -9,7 +9,6 @@ use crate::programs::{self, Ctx};
 use crate::system::SimSystem;
 use xen_drbd::autostart::poll::{Daemon, Turn};
 use xen_drbd::core::names::ResourceName;
-use xen_drbd::core::wire::options::WireOptions;
 use xen_drbd::core::xen::Toolstack;
 use xen_drbd::host::context::{Context, Environment};
 
@@ -99,18 +98,10 @@ impl Lab {
     fn turn(&self, daemon: &mut SimDaemon) -> bool {
         let system = SimSystem::new(self, &daemon.host, daemon.pid);
         let ended = self.catch_kill(daemon.pid, || {
+            let environment = Environment::default();
             let context = Context {
-                system: &system,
-                console: &system,
                 toolstack: daemon.toolstack,
-                root: None,
-                path: None,
-                environment: &Environment::default(),
-                asked_by: None,
-                events: None,
-                until: None,
-                wire: WireOptions::default(),
-                reason: None,
+                ..Context::new(&system, &system, &environment)
             };
             if daemon.state.is_none() {
                 match Daemon::new(&system) {

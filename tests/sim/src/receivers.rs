@@ -7,7 +7,6 @@ use crate::model::domu_config::resource_behind;
 use crate::model::{Fleet, Millis, Pid};
 use crate::{Lab, SimSystem, Stage};
 use xen_drbd::core::drbd::Role;
-use xen_drbd::core::wire::options::WireOptions;
 use xen_drbd::host::context::{Context, Environment};
 use xen_drbd::migration::receive::Leftovers;
 use xen_drbd::system::SENDER_SILENCE;
@@ -61,19 +60,8 @@ impl Lab {
             leftovers
         });
         let system = SimSystem::new(self, host, pid);
-        let context = Context {
-            system: &system,
-            console: &system,
-            toolstack: None,
-            root: None,
-            path: None,
-            environment: &Environment::default(),
-            asked_by: None,
-            events: None,
-            until: None,
-            wire: WireOptions::default(),
-            reason: None,
-        };
+        let environment = Environment::default();
+        let context = Context::new(&system, &system, &environment);
         self.catch_kill(pid, || leftovers.map(|it| it.clean_up(context)));
         self.with(|f| f.end_process(host, pid));
     }

@@ -13,7 +13,7 @@ use crate::core::message::{Message, ToMessage};
 use crate::core::migrate_tab;
 use crate::core::migration::Migration;
 use crate::core::names::{DomuName, HostName, join, unique};
-use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
+use crate::core::snapshot::{ConfigSeen, DomuSnapshot, Promoter};
 use crate::msg;
 use std::fmt;
 use std::str::FromStr;
@@ -144,6 +144,8 @@ pub struct Objection {
     pub advice: Advice,
     /// The target could not be looked at.
     pub unreachable: bool,
+    /// A cold move to the same host would pass all checks.
+    pub can_move_cold: bool,
     /// The migration would fail, so `--ignore` does not apply.
     is_certain: bool,
 }
@@ -155,6 +157,7 @@ impl Objection {
             seen: seen.to_message(),
             advice,
             unreachable: false,
+            can_move_cold: false,
             is_certain: false,
         }
     }
@@ -307,6 +310,17 @@ pub fn would_not_send(there: &DomuSnapshot, us: &HostName) -> Option<Objection> 
     };
     let seen = msg!("{} has no entry for {} with {}", host, domu, us);
     Some(Objection::new(Check::Host, seen, advice))
+}
+
+/// Whether `there` could not send the domU back. Without a migration key a host can still do that
+/// over root's own ssh, or with xend, but not with disks that only `migrate2` would promote.
+pub fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
+    let needs_migrate2 = here
+        .disks
+        .iter()
+        .any(|disk| disk.resource.is_some() && disk.promoter == Promoter::Nobody);
+    let has_no_root_ssh = there.details().is_some_and(|it| it.root_ssh == Some(false));
+    there.has_no_key && (needs_migrate2 || has_no_root_ssh)
 }
 
 /// After a cut link the receiver may wait for ever, until `recover` ends it.

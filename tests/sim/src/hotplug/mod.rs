@@ -14,7 +14,6 @@ use crate::{Lab, Phase};
 use clap::Parser;
 use serde::{Deserialize, Serialize};
 use xen_drbd::cli::block_drbd::{BlockDrbdCli, BlockDrbdVerb};
-use xen_drbd::core::wire::options::WireOptions;
 use xen_drbd::host::context::{Context, Environment};
 use xen_drbd::hotplug::background;
 use xen_drbd::system::Flow;
@@ -221,18 +220,10 @@ impl Lab {
             panic!("{argv:?} does not run in the background");
         };
         let system = ScriptSystem::new(self, host, None);
+        let environment = Environment::default();
         let context = Context {
-            system: &system,
-            console: &system,
             toolstack: cli.everywhere.toolstack,
-            root: None,
-            path: None,
-            environment: &Environment::default(),
-            asked_by: None,
-            events: None,
-            until: None,
-            wire: WireOptions::default(),
-            reason: None,
+            ..Context::new(&system, &system, &environment)
         };
         background::step(context, task).unwrap_or(Flow::Stop)
     }

@@ -327,12 +327,23 @@ impl Fleet {
         }
         let discard =
             |r: &crate::model::Replica, p: &str| r.peers.get(p).is_some_and(|l| l.discard);
+        let has_written =
+            |r: &crate::model::Replica, p: &str| r.peers.get(p).is_some_and(|l| l.written > 0);
         // The source and the target of a resync. A diskless replica is neither.
         let is_diskless = [&first, &second]
             .iter()
             .any(|r| r.disks.iter().all(|disk| *disk == Disk::Diskless));
         let sync = match self.compare(resource, a, b) {
             _ if is_diskless => None,
+            // A third replica has passed the generation on, and the Primary has written since. Its
+            // bitmap has those blocks.
+            Comparison::Same if first.data != second.data => {
+                match (has_written(&first, b), has_written(&second, a)) {
+                    (true, false) => Some((a, b)),
+                    (false, true) => Some((b, a)),
+                    _ => None,
+                }
+            }
             Comparison::Same => None,
             Comparison::FirstNewer => Some((a, b)),
             Comparison::SecondNewer => Some((b, a)),

@@ -44,6 +44,7 @@ pub fn run(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
         "save" => save(ctx, version, args),
         "rename" => rename(ctx, version, args),
         "shutdown" => shutdown(ctx, version, args),
+        "reboot" => reboot(ctx, version, args),
         "migrate" => xl_migrate::migrate(ctx, version, args),
         "migrate-receive" => xl_receive::receive(ctx, args),
         "help" => Printed::ok("Usage xl [-vfNtT] <subcommand> [args]\n\n"),
@@ -204,6 +205,21 @@ fn shutdown(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
     });
     if wait && printed.code == 0 {
         ctx.lab.pass(2000);
+    }
+    printed
+}
+
+fn reboot(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
+    let mut guest = None;
+    let printed = on_domain(ctx, version, args, "reboot", |f, host, id| {
+        guest = f.host_mut(host).domain_by_id(id).map(|it| it.guest.clone());
+        Printed {
+            err: format!("Rebooting domain {id}\n"),
+            ..Printed::default()
+        }
+    });
+    if let Some(guest) = guest {
+        ctx.lab.reboot_guest(&guest);
     }
     printed
 }

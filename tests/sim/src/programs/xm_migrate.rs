@@ -3,10 +3,11 @@
 //! The source does not learn whether the target started the guest. If that fails after the end of
 //! the stream, the guest runs nowhere, and the exit code is 0.
 
-use crate::Stage;
 use crate::model::xen::{CreateError, Migration};
 use crate::model::{Life, Quirk, Stdin, Version};
 use crate::programs::{Ctx, Printed, xm};
+use crate::{Millis, Stage};
+use std::cell::Cell;
 
 pub fn migrate(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
     let (mut live, mut operands) = (false, Vec::new());
@@ -60,7 +61,13 @@ pub fn migrate(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
         f.migrations.len() - 1
     });
     lab.open_lines(id, ctx.host, Some("/var/log/xen/xend.log"));
-    let run = Run { ctx, id, to, live };
+    let run = Run {
+        ctx,
+        id,
+        to,
+        live,
+        gives_up_at: Cell::new(None),
+    };
     let result = run.play();
     lab.with(|f| {
         let clock = f.clock;
@@ -87,6 +94,8 @@ struct Run<'a> {
     id: usize,
     to: String,
     live: bool,
+    /// When the connection, which is cut, times out.
+    gives_up_at: Cell<Option<Millis>>,
 }
 
 enum Failure {
@@ -114,7 +123,10 @@ impl Run<'_> {
         }
         let lab = self.ctx.lab;
         let path = || lab.with(|f| f.ssh_path(&m.from, &self.to));
-        let until = lab.clock() + crate::programs::ssh::TCP_TIMEOUT;
+        let until = match self.gives_up_at.get() {
+            Some(time) => time,
+            None => lab.clock() + crate::programs::ssh::TCP_TIMEOUT,
+        };
         while !m.target_off
             && !path()
             && lab.clock() < until
@@ -125,6 +137,7 @@ impl Run<'_> {
                 break;
             }
         }
+        self.gives_up_at.set((!path()).then_some(until));
         if self.state().sender_off {
             Err(Failure::Sender)
         } else if self.state().target_off || self.state().target_gone || !path() {

@@ -1,0 +1,99 @@
+//! Finds the host that has a domU, along its [`Trail`].
+
+use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::fleet::{Leads, Trail};
+use crate::core::names::{DomuName, HostName};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::MigrationState;
+use crate::host::context::Context;
+use crate::msg;
+use crate::peer::{PeerError, RemoteHost};
+
+/// What a host has answered about the domU, and the connection to it.
+pub(crate) struct PeerLook<'a> {
+    peer: RemoteHost<'a>,
+    answer: Result<DomuSnapshot, PeerError>,
+}
+
+impl<'a> PeerLook<'a> {
+    pub fn at(
+        context: Context<'a>,
+        us: &HostName,
+        host: &HostName,
+        domu: &DomuName,
+        meanwhile: &mut dyn FnMut(),
+    ) -> PeerLook<'a> {
+        let peer = RemoteHost::connected(context.system, us, host);
+        let answer = peer.look_beside(domu, &[], meanwhile);
+        PeerLook { peer, answer }
+    }
+}
+
+pub(crate) struct Found<'a> {
+    pub peer: RemoteHost<'a>,
+    pub there: DomuSnapshot,
+    /// The hosts that had forwarded the domU, or may have.
+    pub passed: Vec<HostName>,
+    /// Why the first host that could not be asked gave no answer.
+    pub silent: Option<PeerError>,
+}
+
+/// The host that has the domU: one of these, or one that they lead to, by their state files or
+/// because DRBD is Primary there. If none has it, the first that answered. The domU must be locked,
+/// see [`RemoteHost::connected`]. `early` is a host that was asked already.
+pub(crate) fn find<'a>(
+    context: Context<'a>,
+    here: &DomuSnapshot,
+    hosts: &[HostName],
+    mut early: Option<PeerLook<'a>>,
+) -> CommandResult<Found<'a>> {
+    let (us, domu) = (&here.host, &here.domu);
+    let (mut found, mut silent, mut passed) = (None, None, vec![]);
+    let mut trail = Trail::new(here, hosts, Leads::StateFilesAndDrbd);
+    while let Some(host) = trail.next_host() {
+        let PeerLook { peer, answer } = early
+            .take_if(|early| early.peer.host == host)
+            .unwrap_or_else(|| PeerLook::at(context, us, &host, domu, &mut || ()));
+        let there = match answer {
+            Ok(there) => there,
+            Err(error) => {
+                silent.get_or_insert(error);
+                passed.push(host);
+                continue;
+            }
+        };
+        if !there.copies.is_empty() {
+            found = Some((peer, there));
+            break;
+        }
+        let row = there.row.as_ref();
+        if row.is_some_and(|row| row.state == MigrationState::Passed) {
+            passed.push(host.clone());
+        }
+        for next in trail.follow(&there) {
+            context.step(msg!("  {}: looking for {} on {}", host, domu, next));
+        }
+        found.get_or_insert((peer, there));
+    }
+    let Some((peer, there)) = found else {
+        return Err(match silent {
+            Some(error) => unreachable(context, us, &error),
+            None => Failure::new(Exit::Usage, msg!("No peer is known for {}.", domu)),
+        });
+    };
+    Ok(Found {
+        peer,
+        there,
+        passed,
+        silent,
+    })
+}
+
+/// The advice is for this host, also if a peer prints it.
+pub(crate) fn unreachable(context: Context<'_>, us: &HostName, error: &PeerError) -> Failure {
+    let mut text = error.message();
+    if let Some(advice) = error.advice.clone() {
+        text += msg!("\n  {}", context.advice(&advice.on(us), us));
+    }
+    Failure::new(Exit::Unreachable, text)
+}
