@@ -374,11 +374,12 @@ fn permitted(
         Some(before) => before.after_light_action(system)?,
         None => inspect::host_state(system, context.toolstack)?,
     };
-    // The short check is enough if the state file has all resources, and no options in force are
+    // The short check is enough if the action or the state file has all resources, and no options in force are
     // needed, as for a promotion.
     let known = resources(action);
     let row = now.status_file.row(domu);
-    let has_all = row.is_none_or(|row| known.iter().all(|name| row.open.contains(name)));
+    let has_all = matches!(action, Action::ExpectIncoming { .. })
+        || row.is_none_or(|row| known.iter().all(|name| row.open.contains(name)));
     let snapshot = if has_all && !matches!(action, Action::Promote(_)) {
         now.snapshot_to_permit(system, domu, &known)
     } else {
