@@ -11,12 +11,15 @@
 //! `cargo test --release -p walks interleavings -- --nocapture` prints the number of states, and
 //! for each violated property the shortest sequence of events.
 //!
-//! Not modelled: migrations, `force-start`, quorum, more than two hosts, more than one disk, a domU
+//! `failover` has a model of its own, with three hosts.
+//!
+//! Not modelled: migrations, quorum, more than two hosts, more than one disk, a domU
 //! that ends for good, commands of an operator except `xl create` and the one that status names,
 //! toolstacks that lie, and the moment in which `xl create` runs while `xl list` does not show the
 //! domain yet.
 
 mod drbd;
+mod failover;
 mod hotplug;
 mod program;
 mod rows;

@@ -24,7 +24,7 @@ use xen_drbd::drbd::argv;
 
 pub static WEB: LazyLock<DomuName> = LazyLock::new(|| "web".parse().expect("a name"));
 pub static RESOURCE: LazyLock<ResourceName> = LazyLock::new(|| "web".parse().expect("a name"));
-static DISKS: LazyLock<[DiskSeen; 1]> = LazyLock::new(|| {
+pub static DISKS: LazyLock<[DiskSeen; 1]> = LazyLock::new(|| {
     [DiskSeen {
         vdev: "xvda".into(),
         target: "/dev/drbd1".into(),
