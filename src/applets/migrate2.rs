@@ -374,8 +374,8 @@ fn permitted(
         Some(before) => before.after_light_action(system)?,
         None => inspect::host_state(system, context.toolstack)?,
     };
-    // The short check is enough if the action or the state file has all resources, and no options in force are
-    // needed, as for a promotion.
+    // The short check is enough if the action or the state file has all resources, and no options
+    // in force are needed, as for a promotion.
     let known = resources(action);
     let row = now.status_file.row(domu);
     let has_all = matches!(action, Action::ExpectIncoming { .. })

@@ -125,9 +125,10 @@ impl BatchResult {
 pub(super) fn exit_of_refusal(left: &Left) -> Exit {
     let is_unreachable =
         |(_, objections): &(HostName, Vec<Objection>)| objections.iter().any(|o| o.unreachable);
-    match !left.objections.is_empty() && left.objections.iter().all(is_unreachable) {
-        true => Exit::Unreachable,
-        false => Exit::Refused,
+    if !left.objections.is_empty() && left.objections.iter().all(is_unreachable) {
+        Exit::Unreachable
+    } else {
+        Exit::Refused
     }
 }
 

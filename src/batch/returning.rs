@@ -12,8 +12,7 @@ use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::{DomuSnapshot, copy_name};
 use crate::core::status_file::{MigrationState, Moment};
 use crate::host::details::Inquiries;
-use crate::host::inspect::LookError;
-use crate::host::inspect::Purpose;
+use crate::host::inspect::{LookError, Purpose};
 use crate::msg;
 
 /// The search for one domU.

@@ -110,6 +110,9 @@ const FRAMES: &str = "stream=frames";
 /// versions look for it.
 pub const REFUSAL: &str = "xen-migrate migrate2: refused: ";
 
+/// The reason of a receiver that was told to end, as by a cancelled `reverse`.
+pub const STOPPED: &str = "stopped as asked";
+
 /// A message of ssh without the place in its source code, which `LogVerbose` puts in front.
 pub fn without_place(line: &str) -> &str {
     let place = line.strip_prefix("packet.c:");

@@ -381,7 +381,7 @@ pub(crate) fn dry_run(
     if !migration.opened.is_empty() {
         let resources = join(&migration.opened, ", ");
         context.out(msg!(
-            "  both hosts: disabling dual-primary mode of {}",
+            "  both hosts: disabling dual-primary mode on {}",
             resources
         ));
     }

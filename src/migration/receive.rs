@@ -15,14 +15,13 @@ use crate::core::message::Message;
 use crate::core::migration::authorize::permit;
 use crate::core::migration::receive_checks;
 use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::protocol::{Coming, REFUSAL};
+use crate::core::protocol::{Coming, REFUSAL, STOPPED};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::StatusRow;
 use crate::drbd;
 use crate::host::actions::{self, Cause};
 use crate::host::context::Context;
-use crate::host::inspect::Purpose;
-use crate::host::inspect::{self, DrbdState};
+use crate::host::inspect::{self, DrbdState, Purpose};
 use crate::host::{domu_lock, hostname, login_scope, maintenance, status_file};
 use crate::msg;
 use crate::system::{Call, ExitStatus, Flow, Input, LockError, LockGuard, StreamStage, System, To};
@@ -201,7 +200,7 @@ impl Receiver<'_> {
         self.never_ran =
             stage != StreamStage::Unknown && (self.never_ran || stage == StreamStage::Complete);
         let checked = match self.context.stopping() {
-            true => Err(msg!("stopped as asked")),
+            true => Err(Message::plain(STOPPED)),
             false => checked,
         };
         self.ready |= stage == StreamStage::Ready && checked.is_ok();

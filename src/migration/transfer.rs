@@ -8,6 +8,7 @@ use crate::core::message::Message;
 use crate::core::migrate_options::Checked;
 use crate::core::migration::Migration;
 use crate::core::names::ResourceName;
+use crate::core::protocol::{REFUSAL, STOPPED};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::wire::{WireAbilities, WireTotals};
 use crate::core::xen::Toolstack;
@@ -97,6 +98,10 @@ pub fn run<'a>(
             wire::tell_totals(context, &here.host, domu, totals);
         }
         return Ok(successful);
+    }
+    let is_stopped_there = |line: &str| line.contains(REFUSAL) && line.ends_with(STOPPED);
+    if output.stderr.lines().any(is_stopped_there) {
+        monitor.stopped.get_or_insert(msg!("stopped on request"));
     }
     // After a cancellation xl only reports that its ssh has ended, which is not the reason.
     let cancelled = monitor.stopped.is_some();

@@ -5,6 +5,7 @@
 //! to the other (splice(2)).
 
 use crate::core::migration::stream::{Mark, Stream};
+use crate::core::protocol::STOPPED;
 use crate::core::wire::receipts::{PER_RECEIPT, RECEIPT};
 use crate::system::process;
 use crate::system::real::{RealSystem, now};
@@ -137,7 +138,7 @@ fn relay(
     }
     let mut output = process::output(status, Vec::new(), Vec::new());
     if is_cancelled {
-        output.stderr = "stopped as asked".to_string();
+        output.stderr = STOPPED.to_string();
     }
     Ok(output)
 }

@@ -10,7 +10,9 @@ use crate::{Action, Lab};
 use std::io;
 
 /// The names, and a hint for each that is refused.
-const HOST_COMMANDS: [(&str, &str); 20] = [
+const HOST_COMMANDS: [(&str, &str); 22] = [
+    ("apt", "the simulated hosts have no packages"),
+    ("apt-get", "the simulated hosts have no packages"),
     ("reboot", ""),
     ("shutdown", ""),
     ("poweroff", ""),
