@@ -70,7 +70,7 @@ pub(crate) fn all_or_names(all: bool, words: usize, hint: &str) -> Result<(), Fa
 /// For clap.
 pub fn domu(word: &str) -> Result<DomuName, String> {
     if word == "ALL" {
-        return Err("name one domU; xen-migrate status --fleet lists them all".to_string());
+        return Err("name one domU, not ALL".to_string());
     }
     word.parse().map_err(|bad: BadName| bad.why.to_string())
 }
