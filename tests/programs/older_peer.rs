@@ -71,7 +71,7 @@ fn stop_start_and_forget_work_at_home_and_name_the_peer_that_cannot_be_told() {
     pair.expect("xen-migrate start web", 0, "web");
     assert_eq!(pair.hosts_of_web(), ["dom0-alpha"]);
     pair.expect("xen-migrate stop web", 0, "older");
-    pair.expect("xen-migrate forget web", 0, "older");
+    pair.expect("xen-migrate forget web", 0, "remove on dom0-beta");
 }
 
 #[test]
