@@ -11,9 +11,18 @@ use sim::{DiskForm, Lab};
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::Command;
+use std::sync::LazyLock;
 use tempfile::TempDir;
 use xen_drbd::core::drbd::DrbdVersion;
 use xen_drbd::core::xen::Toolstack;
+
+/// The path of the released executable. The tests run at the same time, and only one may build it.
+static RELEASED: LazyLock<String> = LazyLock::new(|| {
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/build-old");
+    let built = Command::new(script).arg("30594f70").output().unwrap();
+    assert!(built.status.success(), "{built:?}");
+    String::from_utf8(built.stdout).unwrap()
+});
 
 /// web runs on dom0-alpha, and dom0-beta has the released executable.
 struct MixedPair {
@@ -23,11 +32,6 @@ struct MixedPair {
 
 impl MixedPair {
     fn new() -> MixedPair {
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/build-old");
-        let built = Command::new(script).arg("30594f70").output().unwrap();
-        assert!(built.status.success(), "{built:?}");
-        let released = String::from_utf8(built.stdout).unwrap();
-
         let temp = tempfile::tempdir().unwrap();
         let programs = Programs {
             lab: Programs::lab_beside_test().unwrap(),
@@ -38,7 +42,7 @@ impl MixedPair {
         for name in ["xen-drbd", "xen-migrate", "xen-drbd-auto", "migrate2"] {
             let link = folder.bin("dom0-beta").join(name);
             fs::remove_file(&link).unwrap();
-            symlink(released.trim(), link).unwrap();
+            symlink(RELEASED.trim(), link).unwrap();
         }
         MixedPair {
             folder,
