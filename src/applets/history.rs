@@ -4,7 +4,7 @@ use crate::cli::lifecycle::HistoryArgs;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::history::{self, HistoryRecord};
 use crate::core::message::{Message, ToMessage};
-use crate::core::names::{DomuName, HostName, join, unique};
+use crate::core::names::{HostName, join, unique};
 use crate::core::similar::did_you_mean;
 use crate::core::table_cell::{Color, TableCell};
 use crate::host::context::Context;
@@ -24,11 +24,9 @@ struct HistoryJson<'a> {
 pub fn run(context: Context<'_>, args: &HistoryArgs) -> CommandResult {
     let us = hostname::host(context.system)?;
     let text = read(context.system).map_err(|why| failed(msg!("{}: {}", PATH, why)))?;
-    let (mut records, damaged) = history::parse(&text);
-    let known: Vec<DomuName> = records.iter().map(|record| record.domu.clone()).collect();
-    if let Some(domu) = &args.domu {
-        records.retain(|record| record.domu == *domu);
-    }
+    let (all, damaged) = history::parse(&text);
+    let is_wanted = |record: &HistoryRecord| args.domu.as_ref().is_none_or(|it| record.domu == *it);
+    let (mut records, others): (Vec<_>, Vec<_>) = all.into_iter().partition(is_wanted);
     // An entry is written when its operation ends, and those of `migrate ALL` overlap.
     records.sort_by_key(|record| record.time);
     if damaged > 0 {
@@ -50,7 +48,8 @@ pub fn run(context: Context<'_>, args: &HistoryArgs) -> CommandResult {
         context.console.columns(&rows, colors, true);
     } else if let Some(domu) = &args.domu {
         context.out(msg!("No history of {} on {}.", domu, us));
-        if let Some(advice) = did_you_mean(domu.as_str(), &unique(known)) {
+        let known = unique(others.into_iter().map(|record| record.domu));
+        if let Some(advice) = did_you_mean(domu.as_str(), &known) {
             context.out(advice.to_message());
         }
     } else {

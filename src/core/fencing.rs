@@ -178,8 +178,7 @@ pub fn next_step(lost: &LostPeer) -> FenceStep {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::Connection;
-    use crate::core::drbd::{Peer, PeerVolume, Replication, UNNAMED, Volume};
+    use crate::core::drbd::{Connection, Peer, PeerVolume, Replication, UNNAMED, Volume};
 
     const SECOND: Duration = Duration::from_secs(1);
 

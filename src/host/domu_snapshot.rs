@@ -5,8 +5,9 @@ use crate::core::drbd::DrbdVersion;
 use crate::core::migrate_options;
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::needs::Needs;
-use crate::core::snapshot::Crash;
-use crate::core::snapshot::{CopyName, CopySeen, DomuSnapshot, PROTOCOL, ReplicaSeen, copy_name};
+use crate::core::snapshot::{
+    CopyName, CopySeen, Crash, DomuSnapshot, PROTOCOL, ReplicaSeen, copy_name,
+};
 use crate::core::wire::WireAbilities;
 use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;

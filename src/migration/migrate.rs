@@ -105,8 +105,7 @@ fn not_in_table(context: Context<'_>, host_state: &inspect::HostState, domu: &Do
     }
     let snapshot = host_state.snapshot(context.system, domu, &[], Purpose::Sending);
     if let Some(note) = snapshot.ok().and_then(|snapshot| twice_warning(&snapshot)) {
-        let failure = usage(msg!("{}: {}", domu, note.what));
-        return note.advice.into_iter().fold(failure, Failure::advise);
+        return session::note_as_failure(Exit::Usage, domu, note);
     }
     no_entry(context.system, host_state, domu)
 }

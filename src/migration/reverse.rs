@@ -18,8 +18,9 @@ use crate::fleet;
 use crate::host::context::Context;
 use crate::host::history::Recording;
 use crate::host::inspect::{HostState, Purpose};
-use crate::host::inventory;
-use crate::host::{conflicts, details, domu_lock, domu_notes, hostname, login_scope, status_file};
+use crate::host::{
+    conflicts, details, domu_lock, domu_notes, hostname, inventory, login_scope, status_file,
+};
 use crate::migration::progress::Progress;
 use crate::migration::search::{Found, PeerLook, find};
 use crate::migration::session::{self, Session};
@@ -71,15 +72,16 @@ pub fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> Command
         .source(&there.host)
         .target(us);
     let exit = recording.end_with(fetch(&mut session, &here, &found, &options))?;
+    if exit != Exit::Done {
+        return Ok(exit);
+    }
     // A peer without a migration key could not tell of a `start` there.
-    if let Some(mark) = there.mark().filter(|mark| exit == Exit::Done && !mark.off)
+    if let Some(mark) = there.mark().filter(|mark| !mark.off)
         && let Err(why) = domu_notes::save_mark(context.system, domu, mark)
     {
         context.warn(msg!("Warning: {}", why));
     }
-    if exit == Exit::Done {
-        clear_trail(&mut session, &here, &found);
-    }
+    clear_trail(&mut session, &here, &found);
     Ok(exit)
 }
 
@@ -87,15 +89,16 @@ pub fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> Command
 /// the state file here need not lead to them.
 fn clear_trail(session: &mut Session<'_>, before: &DomuSnapshot, found: &Found<'_>) {
     let (context, domu) = (session.context, &before.domu);
-    let mut hosts = found.passed.clone();
-    if before.row.is_none() {
-        hosts.clear();
-    }
-    let mut thirds = before.hosts_with_all_disks();
+    let mut hosts = match before.row {
+        Some(_) => found.passed.clone(),
+        None => Vec::new(),
+    };
     // A domU that comes back to a host that is not its home stays on the trail.
-    if !before.is_at_home() {
-        thirds.clear();
-    }
+    let mut thirds = if before.is_at_home() {
+        before.hosts_with_all_disks()
+    } else {
+        Vec::new()
+    };
     thirds.retain(|host| !host.same_host(&found.there.host) && !hosts.contains(host));
     let domus = [(domu.clone(), vec![])];
     let requests: Vec<_> = thirds.iter().map(|host| (host, &domus[..])).collect();
@@ -260,11 +263,14 @@ fn fetch(
     let mut options = options.to_vec();
     options.extend(wire::options_for(context, &found.there).arguments());
     let reply = ask_to_send(session, &found.peer, &options);
-    if found.there.has_no_key {
+    let after = if found.there.has_no_key {
         finish_alone(session, &found.peer)?;
-        check_disks(session)?;
-    }
-    let after = session.look_at_domains()?;
+        let after = session.look_here()?;
+        check_disks(&after)?;
+        after
+    } else {
+        session.look_at_domains()?
+    };
     if has_crashed(session, &found.there, here, &after) {
         crash::announce(context, here);
         // A peer that has seen the crash has reported it.
@@ -377,16 +383,14 @@ fn finish_alone(session: &mut Session<'_>, peer: &RemoteHost<'_>) -> Result<(), 
 }
 
 /// Without a migration key, nothing has checked at the handover that the disks are Primary here.
-fn check_disks(session: &mut Session<'_>) -> Result<(), Failure> {
-    let here = session.look_here()?;
-    let domu = Domu::of(&here);
+fn check_disks(here: &DomuSnapshot) -> Result<(), Failure> {
+    let domu = Domu::of(here);
     let Some(disk) = domu.here().disks.iter().find(|it| domu.here().lacks(it)) else {
         return Ok(());
     };
     let problem = Problem::WithoutDisk(disk.name().clone());
     let note = domu.seen_on(domu.here(), problem).note(&here.host);
-    let failure = Failure::new(Exit::Undecided, msg!("{}: {}", here.domu, note.what));
-    Err(note.advice.into_iter().fold(failure, Failure::advise))
+    Err(session::note_as_failure(Exit::Undecided, &here.domu, note))
 }
 
 /// Whether the domU has crashed here. A peer that can tell has watched it already.

@@ -129,6 +129,7 @@ impl<'a> Session<'a> {
     /// The same without disks and config, which is quicker.
     pub fn look_at_domains(&mut self) -> Result<DomuSnapshot, Failure> {
         let host_state = self.look_at_host()?;
+        self.known = Some(host_state.known_with_drbd());
         Ok(host_state.snapshot_of_domains(self.context.system, &self.domu))
     }
 
@@ -567,6 +568,12 @@ fn no_progress(peer: &HostName) -> Message {
 pub fn tell_note(context: Context<'_>, domu: &DomuName, note: &Note) {
     let what = msg!("{}: {}", domu, note.what);
     context.console.advise(To::Err, &what, &note.advice, 2);
+}
+
+/// The same note as the end of a command.
+pub fn note_as_failure(exit: Exit, domu: &DomuName, note: Note) -> Failure {
+    let failure = Failure::new(exit, msg!("{}: {}", domu, note.what));
+    note.advice.into_iter().fold(failure, Failure::advise)
 }
 
 /// Warns if no `xl` restarts the domU when the guest reboots.

@@ -170,8 +170,7 @@ fn is_guest_of(row: &StatusRow, host: &HostName) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::Connection;
-    use crate::core::drbd::{Fencing, Options};
+    use crate::core::drbd::{Connection, Fencing, Options};
     use crate::core::lock_holder::Holder;
     use crate::core::migration::testing::*;
 

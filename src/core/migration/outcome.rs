@@ -19,8 +19,7 @@ use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::drbd::Role;
 use crate::core::failover;
-use crate::core::fleet::links;
-use crate::core::fleet::third_primary;
+use crate::core::fleet::{links, third_primary};
 use crate::core::message::Message;
 use crate::core::migration::by_hand::{
     choose_copy, choose_disk, copy_id, pause_all, recover, resume_command, resume_or_restart,

@@ -198,7 +198,8 @@ impl Pump {
                 in_flight: self.wait_for_room(stream.round()),
                 was_held_back,
             };
-            let (length, (_, mark)) = (piece.len(), stream.feed(piece));
+            let length = piece.len();
+            let (_, mark) = stream.feed(piece);
             let compress = pace::should_compress(self.compression, backlog, piece)
                 && (self.compression == Compression::Always || backoff.should_try(piece));
             let bytes = match self.compression {
