@@ -114,7 +114,7 @@ impl<'a> Claim<'a> {
         peers: &mut Peers,
     ) -> Result<Claim<'a>, LookResult> {
         let domu = &planned.domu;
-        let wait = |why: Message| LookResult::Decided(Decision::Wait(why));
+        let wait = |why: Message| LookResult::Decided(Decision::wait(why));
         let purpose = format!("xen-drbd-auto starting {domu}");
         let lock = system.lock(&domu_lock::lock_name(domu), &purpose);
         let lock = lock.map_err(|error| match error {
@@ -231,12 +231,11 @@ impl<'a> Claim<'a> {
                 let texts = texts.filter(|text| !text.is_empty());
                 LookResult::Started(Message::join(texts, "; "))
             }
-            Some((why, [])) => LookResult::SteppedBack(why.clone()),
-            Some((why, rollback)) => LookResult::SteppedBack(msg!(
-                "{}; rollback incomplete: {}",
-                why,
-                Message::join(rollback.to_vec(), "; ")
-            )),
+            Some((why, [])) => LookResult::SteppedBack(why.clone().into()),
+            Some((why, rollback)) => {
+                let rollback = Message::join(rollback.to_vec(), "; ");
+                LookResult::SteppedBack(msg!("{}; rollback incomplete: {}", why, rollback).into())
+            }
         }
     }
 

@@ -243,7 +243,7 @@ mod tests {
             ..History::default()
         };
         let wait = |why: &str| {
-            LookResult::Decided(Decision::Wait(crate::core::message::Message::plain(why)))
+            LookResult::Decided(Decision::wait(crate::core::message::Message::plain(why)))
         };
         history.note(
             "mail.cfg",
@@ -257,7 +257,7 @@ mod tests {
             "a\"b\\c",
             None,
             Moment(170),
-            LookResult::SteppedBack(crate::msg!("lost")),
+            LookResult::SteppedBack(crate::msg!("lost").into()),
         );
         let row = |domu: &str, state, open: &[&str]| StatusRow {
             domu: domu.parse().unwrap(),

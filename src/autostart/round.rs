@@ -155,7 +155,7 @@ fn forget_missing_files(
 /// Notes that the domU of a config waits, if the config itself could not be read.
 fn note_wait(system: &dyn System, history: &mut History, file: &str, why: Message) {
     let domu = history.domus.get(file).and_then(|domu| domu.domu.clone());
-    let result = LookResult::Decided(Decision::Wait(why));
+    let result = LookResult::Decided(Decision::wait(why));
     history.note(file, domu.as_deref(), Moment::from(system.now()), result);
 }
 
@@ -318,7 +318,7 @@ fn check_config<'a>(
 ) -> Result<Claim<'a>, LookResult> {
     let options = saved_options(history);
     let decision = match planned {
-        Err(ConfigError::Unseen(why)) => Decision::Wait(why.into()),
+        Err(ConfigError::Unseen(why)) => Decision::wait(why.into()),
         Err(why) => Decision::Fault(why.into()),
         Ok(planned) => match conflicts::cluster_resource(system, &planned.domu) {
             Some(id) => Decision::Fault(msg!(
@@ -353,7 +353,7 @@ pub(super) fn check_domu<'a>(
     let file = planned.file().unwrap_or(&planned.path);
     let decision = match history.delay_claim(file, now, decided, two_primaries) {
         Decision::Claim(_) => match maintenance::closed(system) {
-            Some(why) => Decision::Wait(why),
+            Some(why) => Decision::wait(why),
             None => return Claim::begin(system, host_state, planned, history, options, peers),
         },
         decision => decision,

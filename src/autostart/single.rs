@@ -9,7 +9,7 @@ use crate::core::advice::Advice;
 use crate::core::autostart::Decision;
 use crate::core::autostart::history::{History, LookResult, REBOOTS_WITHIN};
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::message::Message;
+use crate::core::message::{Message, ToMessage};
 use crate::core::names::DomuName;
 use crate::core::status_file::Moment;
 use crate::fleet;
@@ -53,7 +53,7 @@ pub fn start(
                 LookResult::Decided(_) => Exit::Refused,
                 _ => Exit::Failed,
             };
-            return Err(not_started(domu, exit, other.evidence().clone()));
+            return Err(not_started(domu, exit, other.evidence().to_message()));
         }
     };
     context.console.tell(To::Out, &text);

@@ -3,8 +3,8 @@
 use crate::autostart::facts;
 use crate::autostart::peers::{self, Peers};
 use crate::core::advice::{Advice, Note};
-use crate::core::autostart::Decision;
 use crate::core::autostart::history::{DomuHistory, History, HistoryEntry, LookResult};
+use crate::core::autostart::{Decision, Evidence};
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::DomuState;
 use crate::core::message::{Message, ToMessage};
@@ -47,10 +47,10 @@ pub fn status(context: Context<'_>, as_json: bool, colors: bool) -> CommandResul
         console.tell(To::Err, &Message::plain(why));
     }
     console.tell(To::Out, &text);
-    advice.extend(fix.map(|command| format!("Fix: {command}")));
+    advice.extend(fix.map(Advice::Fix));
     advice.dedup();
-    for line in &advice {
-        console.say(To::Err, line);
+    for advice in &advice {
+        console.say(To::Err, &advice.to_message().english());
     }
     remarks(context, &input.history, &foreign);
     Ok(code)
@@ -148,10 +148,14 @@ fn still_holds(last: &HistoryEntry, now: &Decision) -> bool {
 }
 
 impl Change {
-    /// The columns STATE and REASON.
-    fn in_words(&self) -> (TableCell, Message) {
+    /// The column STATE, and the evidence to show.
+    fn in_words(&self, name: &str) -> (TableCell, Evidence) {
         match (&self.decision, &self.state) {
-            (Decision::Claim(_), state) => (state.cell(), Message::default()),
+            (Decision::Claim(_), state) => {
+                let command = format!("xen-drbd-auto start {name}");
+                let start = Advice::If(msg!("{} should run", name), command);
+                (state.cell(), Evidence::new(Message::default(), [start]))
+            }
             (Decision::Wait(why), DomuState::Unknown) => {
                 (Color::Yellow.cell(msg!("not here")), why.clone())
             }
@@ -159,16 +163,24 @@ impl Change {
                 (Color::Yellow.cell(msg!("running on peer")), why.clone())
             }
             (Decision::Wait(why), state) => (state.cell(), why.clone()),
-            (decision, _) => {
-                let now = LookResult::Decided(decision.clone());
-                if now.runs_here() {
-                    (now.state(), Message::default())
-                } else {
-                    (now.state(), now.evidence().clone())
-                }
-            }
+            (decision, _) => in_words(&LookResult::Decided(decision.clone())),
         }
     }
+}
+
+/// The column STATE, and the evidence to show.
+fn in_words(result: &LookResult) -> (TableCell, Evidence) {
+    let evidence = if result.runs_here() {
+        Evidence::default()
+    } else {
+        result.evidence()
+    };
+    (result.state(), evidence)
+}
+
+/// The further lines of a config error show the place in the file, and are left to `explain`.
+fn first_line(reason: &Message) -> TableCell {
+    TableCell::plain(reason.english().lines().next().unwrap_or_default())
 }
 
 struct StatusInput {
@@ -244,53 +256,26 @@ impl StatusInput {
     }
 
     /// Prints the table of domUs, and returns the advice about them.
-    fn print_domus(&self, context: Context<'_>, colors: bool) -> Vec<String> {
+    fn print_domus(&self, context: Context<'_>, colors: bool) -> Vec<Advice> {
         let heads = [msg!("DOMU"), msg!("STATE"), msg!("SINCE"), msg!("REASON")];
         let mut rows = vec![heads.map(TableCell::plain).to_vec()];
-        let mut advice: Vec<String> = Vec::new();
+        let mut advice = Vec::new();
         for (file, domu) in &self.history.domus {
             let Some(last) = domu.entries.last() else {
                 continue;
             };
             let name = domu.name(file);
-            if let Some(change) = self.changed.get(file) {
-                let (state, reason) = change.in_words();
-                if matches!(change.decision, Decision::Claim(_)) {
-                    let command = format!("xen-drbd-auto start {name}");
-                    let start = Advice::If(msg!("{} should run", name), command);
-                    advice.push(start.to_message().english());
-                }
-                let reason = reason.english();
-                let mut lines = reason.lines();
-                let reason = TableCell::plain(lines.next().unwrap_or_default());
-                advice.extend(lines.map(|line| line.trim().to_string()));
-                rows.push(vec![
-                    TableCell::plain(name),
-                    state,
-                    TableCell::plain("-"),
-                    reason,
-                ]);
-                continue;
-            }
-            let evidence = last.outcome.evidence().english();
-            let mut lines = evidence.lines();
-            let reason = lines.next().filter(|_| !last.outcome.runs_here());
-            // The other lines are advice, except for a config error, where they show the place in
-            // the file.
-            if !matches!(last.outcome, LookResult::Decided(Decision::Fault(_))) {
-                advice.extend(lines.map(|line| line.trim().to_string()));
-            }
-            // Two starts in a row share an entry.
-            let since = match last.outcome {
-                LookResult::Started(_) | LookResult::Forced(_) => last.until,
-                _ => last.since,
+            let ((state, evidence), since) = match self.changed.get(file) {
+                Some(change) => (change.in_words(name), "-".to_string()),
+                None => (in_words(&last.outcome), context.console.time(began(last))),
             };
             rows.push(vec![
                 TableCell::plain(name),
-                last.outcome.state(),
-                TableCell::plain(context.console.time(since)),
-                TableCell::plain(reason.unwrap_or_default()),
+                state,
+                TableCell::plain(since),
+                first_line(&evidence.reason),
             ]);
+            advice.extend(evidence.advice);
         }
         if rows.len() > 1 {
             context.console.columns(&rows, colors, true);
@@ -362,7 +347,7 @@ impl StatusInput {
             |file: &String, domu: &DomuHistory| match self.changed.get(file).map(|it| &it.decision)
             {
                 Some(Decision::Claim(_) | Decision::Wait(_)) => true,
-                Some(now) => now.parts().1,
+                Some(now) => now.is_well(),
                 None => domu.entries.last().is_none_or(|e| e.outcome.is_well()),
             };
         let domus = self
@@ -376,6 +361,14 @@ impl StatusInput {
             true => msg!("daemon: finished (daemon gone, nothing left to wait for)"),
             false => msg!("daemon: finished; manual action needed for: {}", domus),
         }
+    }
+}
+
+/// Older versions have given two starts in a row one entry.
+fn began(entry: &HistoryEntry) -> Moment {
+    match entry.outcome {
+        LookResult::Started(_) | LookResult::Forced(_) => entry.until,
+        _ => entry.since,
     }
 }
 
@@ -409,6 +402,16 @@ pub fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i32> {
     for entry in &known.entries {
         context.console.say(To::Out, &line(context, entry));
     }
+    // Advice of earlier times no longer helps.
+    let changed = changes(context, &StatusInput::look(system)).unwrap_or_default();
+    let now = match changed.get(file) {
+        Some(change) => Some(change.in_words(known.name(file))),
+        None => known.entries.last().map(|last| in_words(&last.outcome)),
+    };
+    for advice in now.into_iter().flat_map(|(_, evidence)| evidence.advice) {
+        let advice = advice.to_message().english();
+        context.console.say(To::Out, &format!("  {advice}"));
+    }
     if let Some(at) = history.next_look.filter(|_| known.waits())
         && system.lock_holder(autostart_files::DAEMON).is_some()
     {
@@ -420,10 +423,9 @@ pub fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i32> {
     Ok(0)
 }
 
-/// The other lines of the evidence are advice or show the place in a config, so they are not
-/// shortened.
+/// The further lines of a config error show the place in the file, so they are not shortened.
 fn line(context: Context<'_>, entry: &HistoryEntry) -> String {
-    let evidence = entry.outcome.evidence().english();
+    let evidence = entry.outcome.evidence().reason.english();
     let (first, rest) = evidence.split_at(evidence.find('\n').unwrap_or(evidence.len()));
     let times = match entry.times {
         1 => String::new(),

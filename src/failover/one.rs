@@ -14,7 +14,7 @@ use crate::core::fleet::Fleet;
 use crate::core::history::Operation;
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::lifecycle::request::LifecycleRequest;
-use crate::core::message::Message;
+use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
@@ -119,7 +119,7 @@ fn attempt(
         start::start(&session, args, &local, &planned, &plan, entry.as_ref())?;
     let LookResult::Started(warning) = &result else {
         recording.end(Exit::Failed);
-        let failure = single::not_started(domu, Exit::Failed, result.evidence().clone());
+        let failure = single::not_started(domu, Exit::Failed, result.evidence().to_message());
         let Some(entry) = &entry else {
             return Err(failure);
         };

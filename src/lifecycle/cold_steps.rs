@@ -6,7 +6,7 @@ use crate::autostart::{service, single};
 use crate::core::action::Action;
 use crate::core::autostart::claim::{Proof, proof};
 use crate::core::autostart::history::LookResult;
-use crate::core::message::Message;
+use crate::core::message::{Message, ToMessage};
 use crate::core::migration::Migration;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, resources_of};
@@ -144,7 +144,7 @@ fn start(context: Context<'_>, host_state: HostState, row: &StatusRow) -> Result
     }
     match result {
         LookResult::Started(_) => Ok(()),
-        other => Err(other.evidence().clone()),
+        other => Err(other.evidence().to_message()),
     }
 }
 

@@ -12,10 +12,6 @@ type Problem = (String, Vec<(String, String)>);
 
 /// Follows each `Fix:` in turn, until no problem is left.
 pub fn follow(advised: &Advised) -> Result<(), String> {
-    // `explain` quotes the advice of earlier times.
-    if advised.words.iter().any(|word| word == "explain") {
-        return Ok(());
-    }
     let lab = Lab::from_fleet(advised.fleet.clone());
     // No command changes an answer that the scenario has made up.
     lab.with(|fleet| {

@@ -1,7 +1,8 @@
 //! Decides about one domU. All its DRBD disks, with all their volumes and peers, must be safe.
 
-use crate::core::advice::{self, Advice};
+use crate::core::advice::Advice;
 use crate::core::autostart::claim::{self, Proof};
+use crate::core::autostart::evidence::Evidence;
 use crate::core::drbd::{
     Configured, Connection, Disk, Peer, PeerVolume, Replica, Replication, Role,
 };
@@ -56,13 +57,13 @@ pub enum Decision {
     /// DRBD proves that no other host runs the domU, so it may be started.
     Claim(Message),
     /// The state is not certain, or another process works on the domU. It is checked again later.
-    Wait(Message),
+    Wait(Evidence),
 }
 
 /// Why a domU is not started, and whether an admin has to do something.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeftAlone {
-    pub evidence: Message,
+    pub evidence: Evidence,
     /// As far as this host knows, the domU runs, and nothing needs to be repaired.
     pub well: bool,
     /// Somebody has stopped it, so it is left alone although it runs nowhere. Older versions read
@@ -72,6 +73,11 @@ pub struct LeftAlone {
 }
 
 impl Decision {
+    /// Waiting, without advice.
+    pub fn wait(reason: Message) -> Decision {
+        Decision::Wait(reason.into())
+    }
+
     /// Nothing shows that the domU runs on any host.
     pub fn finds_no_domu(&self) -> bool {
         match self {
@@ -81,16 +87,35 @@ impl Decision {
         }
     }
 
-    /// The name in `status --json` and in the metrics; whether the domU runs somewhere, as far as
-    /// this host knows, and needs no admin; and the evidence.
-    pub fn parts(&self) -> (&'static str, bool, &Message) {
+    /// The name in `status --json` and in the metrics.
+    pub fn word(&self) -> &'static str {
         match self {
-            Decision::Fault(evidence) => ("fault", false, evidence),
-            Decision::Exists(seen) => ("exists", seen.well, &seen.evidence),
-            Decision::Migrated(seen) => ("migrated", seen.well, &seen.evidence),
-            Decision::Ignored(seen) => ("ignored", seen.well, &seen.evidence),
-            Decision::Claim(evidence) => ("claim", false, evidence),
-            Decision::Wait(evidence) => ("wait", false, evidence),
+            Decision::Fault(_) => "fault",
+            Decision::Exists(_) => "exists",
+            Decision::Migrated(_) => "migrated",
+            Decision::Ignored(_) => "ignored",
+            Decision::Claim(_) => "claim",
+            Decision::Wait(_) => "wait",
+        }
+    }
+
+    /// Whether the domU runs somewhere, as far as this host knows, and needs no admin.
+    pub fn is_well(&self) -> bool {
+        match self {
+            Decision::Exists(seen) | Decision::Migrated(seen) | Decision::Ignored(seen) => {
+                seen.well
+            }
+            Decision::Fault(_) | Decision::Claim(_) | Decision::Wait(_) => false,
+        }
+    }
+
+    pub fn evidence(&self) -> Evidence {
+        match self {
+            Decision::Exists(seen) | Decision::Migrated(seen) | Decision::Ignored(seen) => {
+                seen.evidence.clone()
+            }
+            Decision::Wait(evidence) => evidence.clone(),
+            Decision::Fault(reason) | Decision::Claim(reason) => reason.clone().into(),
         }
     }
 }
@@ -109,7 +134,7 @@ pub fn decide(facts: &DomuFacts<'_>) -> Decision {
     if !facts.copies.is_empty() {
         let mut copies = facts.copies.iter();
         return Decision::Exists(LeftAlone {
-            evidence: Message::join(copies.clone().map(|d| d.in_words()), ", "),
+            evidence: Message::join(copies.clone().map(|d| d.in_words()), ", ").into(),
             well: copies.all(|d| d.name == facts.domu.as_str() && d.state.executes()),
             stopped: false,
         });
@@ -125,7 +150,7 @@ pub fn decide(facts: &DomuFacts<'_>) -> Decision {
     if let Some(row) = facts.row {
         if row.state.in_flight() {
             return Decision::Wait(match &facts.busy {
-                Some(who) => msg!("locked by {}", who),
+                Some(who) => msg!("locked by {}", who).into(),
                 None => interrupted(row),
             });
         }
@@ -139,10 +164,10 @@ pub fn decide(facts: &DomuFacts<'_>) -> Decision {
         return Decision::Ignored(seen);
     }
     if let Some(who) = &facts.busy {
-        return Decision::Wait(msg!("locked by {}", who));
+        return Decision::wait(msg!("locked by {}", who));
     }
     if !facts.unseen.is_empty() {
-        return Decision::Wait(Message::plain(facts.unseen.join("; ")));
+        return Decision::wait(Message::plain(facts.unseen.join("; ")));
     }
     let objections = replicas.iter().filter_map(|(name, replica)| match replica {
         None => {
@@ -156,15 +181,11 @@ pub fn decide(facts: &DomuFacts<'_>) -> Decision {
         let mut advice: Vec<Advice> = advice.into_iter().flatten().collect();
         advice.dedup();
         let reasons = Message::join(reasons, "; ");
-        return Decision::Wait(msg!("{}{}", reasons, advice::lines(&advice)));
+        return Decision::Wait(Evidence::new(reasons, advice));
     }
     let replicas = replicas.iter().filter_map(|(_, replica)| *replica);
     let evidence = replicas.map(|replica| evidence(replica, facts.peers_are_outdated));
     Decision::Claim(Message::join(evidence, "; "))
-}
-
-fn with_advice(reason: Message, advice: Advice) -> Message {
-    msg!("{}{}", reason, advice::lines(&[advice]))
 }
 
 /// `drbdadm secondary` is safe advice: DRBD refuses it while the disk is in use.
@@ -194,12 +215,12 @@ fn missing_peers(replica: &Replica) -> String {
 
 /// The daemon recovers an interrupted migration by itself. The advice is for an admin who does not
 /// want to wait.
-fn interrupted(row: &StatusRow) -> Message {
+fn interrupted(row: &StatusRow) -> Evidence {
     let what = match row.state {
         MigrationState::Leaving => msg!("interrupted migration to {}", row.host),
         _ => msg!("interrupted migration from {}", row.host),
     };
-    with_advice(what, Advice::recover(&row.domu))
+    Evidence::new(what, [Advice::recover(&row.domu)])
 }
 
 /// The reason for [`Decision::Migrated`].
@@ -225,14 +246,14 @@ fn migrated(facts: &DomuFacts<'_>, row: &StatusRow, replicas: &Replicas<'_>) -> 
     let evidence = match is_stopped {
         true if is_away => {
             let advice = Advice::start_after_stop_on(host, domu);
-            with_advice(msg!("stopped on {}", host), advice)
+            Evidence::new(msg!("stopped on {}", host), [advice])
         }
-        true => with_advice(msg!("stopped on {}", host), Advice::recover(domu)),
+        true => Evidence::new(msg!("stopped on {}", host), [Advice::recover(domu)]),
         // A disconnected peer may be dead, so failover is offered.
         false if is_away && is_cut_off && primary.is_none() => {
-            with_advice(msg!("on {}", host), Advice::failover_if_dead(host, domu))
+            Evidence::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
         }
-        false => msg!("on {}", primary.and_then(DrbdLink::host).unwrap_or(host)),
+        false => msg!("on {}", primary.and_then(DrbdLink::host).unwrap_or(host)).into(),
     };
     LeftAlone {
         evidence,
@@ -257,9 +278,9 @@ fn primary_elsewhere(facts: &DomuFacts<'_>, replicas: &Replicas<'_>) -> Option<L
     let evidence = match is_double {
         true => {
             let what = msg!("DRBD {} is Primary here and on {}", name, host);
-            with_advice(what, demote(name))
+            Evidence::new(what, [demote(name)])
         }
-        false => msg!("DRBD {} is Primary on {}", name, host),
+        false => msg!("DRBD {} is Primary on {}", name, host).into(),
     };
     Some(LeftAlone {
         evidence,

@@ -1,5 +1,6 @@
 use super::*;
 use crate::core::drbd::{ConfiguredPeer, ConfiguredVolume, Options, PeerVolume, UNNAMED, Volume};
+use crate::core::message::ToMessage;
 use crate::core::snapshot::Promoter;
 use crate::core::status_file::Moment;
 use crate::core::xen::DomainState;
@@ -153,16 +154,20 @@ fn expect(change: impl Fn(&mut Situation), word: &str, evidence: &str) {
     let mut situation = healthy_domu();
     change(&mut situation);
     let decision = decided(&situation);
-    assert_eq!(decision.parts().0, word, "{decision:?}");
+    assert_eq!(decision.word(), word, "{decision:?}");
     assert!(
-        decision.parts().2.english().contains(evidence),
+        decision
+            .evidence()
+            .to_message()
+            .english()
+            .contains(evidence),
         "{decision:?} does not say {evidence:?}"
     );
 }
 
 #[test]
 fn a_healthy_domu_is_claimed() {
-    assert_eq!(decided(&healthy_domu()).parts().0, "claim");
+    assert_eq!(decided(&healthy_domu()).word(), "claim");
     expect(
         |s| s.row = Some(row(MigrationState::Visiting)),
         "claim",
@@ -554,7 +559,7 @@ fn is_well_unless_an_admin_is_needed() {
     let is_well = |change: &dyn Fn(&mut Situation)| {
         let mut situation = healthy_domu();
         change(&mut situation);
-        decided(&situation).parts().1
+        decided(&situation).is_well()
     };
     assert!(is_well(&|s| s.copies = vec![domain("web")]));
     for called in ["web--incoming", "web--migratedaway", "migrating-web"] {

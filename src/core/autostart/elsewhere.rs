@@ -1,8 +1,8 @@
 //! Whether the answers of other hosts forbid a start that DRBD allows.
 
 use crate::core::advice::{self, Advice};
-use crate::core::autostart::Decision;
 use crate::core::autostart::decide::LeftAlone;
+use crate::core::autostart::{Decision, Evidence};
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
@@ -19,7 +19,7 @@ pub fn objection(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option<Deci
         };
         let state = copy.domain.state.to_message();
         if !has_other_disks(ours, there) {
-            return Some(Decision::Wait(msg!("it is {} on {}", state, there.host)));
+            return Some(Decision::wait(msg!("it is {} on {}", state, there.host)));
         }
         // This is final. A daemon that waited would start the domU from the old disks as soon as
         // it reboots there.
@@ -37,7 +37,7 @@ pub fn objection(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option<Deci
         .iter()
         .find(|there| there.holder().is_some() && has_other_disks(ours, there))?;
     let what = msg!("{} may be starting it, with other disks", starting.host);
-    Some(Decision::Wait(what))
+    Some(Decision::wait(what))
 }
 
 /// The decision about a domU that `xen-migrate stop` has stopped.
@@ -65,12 +65,12 @@ pub fn shut_down_at_home(others: &[DomuSnapshot]) -> Option<Decision> {
     }))
 }
 
-fn with_start_advice(what: Message, domu: &DomuName) -> Message {
+fn with_start_advice(what: Message, domu: &DomuName) -> Evidence {
     let start = Advice::If(
         msg!("{} should run", domu),
         format!("xen-migrate start {domu}"),
     );
-    msg!("{}{}", what, advice::lines(&[start]))
+    Evidence::new(what, [start])
 }
 
 /// The guest runs, or can go on running.

@@ -1,7 +1,7 @@
 //! The history of decisions, for `status`, `explain` and the next start.
 
-use crate::core::autostart::Decision;
 use crate::core::autostart::decide::LeftAlone;
+use crate::core::autostart::{Decision, Evidence};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName, join};
 use crate::core::status_file::Moment;
@@ -93,7 +93,7 @@ pub enum LookResult {
     /// The domU was started. The text is the evidence from before the start.
     Started(Message),
     /// The start was rolled back for this reason, and is tried again later.
-    SteppedBack(Message),
+    SteppedBack(Evidence),
     /// `xen-migrate failover` has started the domU, for this reason.
     Forced(Message),
 }
@@ -144,27 +144,31 @@ impl HistoryEntry {
 }
 
 impl LookResult {
-    fn parts(&self) -> (&'static str, bool, &Message) {
-        match self {
-            LookResult::Decided(decision) => decision.parts(),
-            LookResult::Started(text) => ("started", true, text),
-            LookResult::SteppedBack(text) => ("wait", false, text),
-            LookResult::Forced(text) => ("forced", true, text),
-        }
-    }
-
     /// The name in `status --json` and in the metrics.
     pub fn word(&self) -> &'static str {
-        self.parts().0
+        match self {
+            LookResult::Decided(decision) => decision.word(),
+            LookResult::Started(_) => "started",
+            LookResult::SteppedBack(_) => "wait",
+            LookResult::Forced(_) => "forced",
+        }
     }
 
     /// Whether the domU runs somewhere, as far as this host knows, and needs no admin.
     pub fn is_well(&self) -> bool {
-        self.parts().1
+        match self {
+            LookResult::Decided(decision) => decision.is_well(),
+            LookResult::Started(_) | LookResult::Forced(_) => true,
+            LookResult::SteppedBack(_) => false,
+        }
     }
 
-    pub fn evidence(&self) -> &Message {
-        self.parts().2
+    pub fn evidence(&self) -> Evidence {
+        match self {
+            LookResult::Decided(decision) => decision.evidence(),
+            LookResult::Started(reason) | LookResult::Forced(reason) => reason.clone().into(),
+            LookResult::SteppedBack(evidence) => evidence.clone(),
+        }
     }
 
     /// Whether the domU runs on this host, so that `status` needs to show no reason.
@@ -282,9 +286,10 @@ impl History {
             return decision;
         }
         self.rebooting.insert(file.to_string());
-        Decision::Wait(match two_primaries {
-            true => msg!("DRBD allows two Primaries, may be rebooting on its peer"),
-            false => msg!("may be rebooting on its peer"),
+        Decision::wait(if two_primaries {
+            msg!("DRBD allows two Primaries, may be rebooting on its peer")
+        } else {
+            msg!("may be rebooting on its peer")
         })
     }
 
@@ -359,7 +364,7 @@ mod tests {
     use crate::core::autostart::decide::LeftAlone;
 
     fn wait(why: &str) -> LookResult {
-        LookResult::Decided(Decision::Wait(Message::plain(why)))
+        LookResult::Decided(Decision::wait(Message::plain(why)))
     }
 
     #[test]
@@ -393,11 +398,11 @@ mod tests {
                 Moment(now),
                 LookResult::Decided(decision.clone()),
             );
-            (decision.parts().0, history.awaits_a_reboot())
+            (decision.word(), history.awaits_a_reboot())
         };
         let ignored = || {
             Decision::Ignored(LeftAlone {
-                evidence: msg!("r0 is Primary there"),
+                evidence: msg!("r0 is Primary there").into(),
                 well: true,
                 stopped: false,
             })
@@ -427,10 +432,10 @@ mod tests {
             let decision = history.delay_claim("web.cfg", Moment(now), seen, true);
             let outcome = LookResult::Decided(decision.clone());
             history.note("web.cfg", Some("web"), Moment(now), outcome);
-            decision.parts().0
+            decision.word()
         };
         let claim = || Decision::Claim(msg!("every peer is Secondary"));
-        assert_eq!(decided(0, Decision::Wait(msg!("not connected"))), "wait");
+        assert_eq!(decided(0, Decision::wait(msg!("not connected"))), "wait");
         assert_eq!(decided(900, claim()), "wait");
         assert_eq!(decided(959, claim()), "wait");
         assert_eq!(decided(960, claim()), "claim");
@@ -439,7 +444,7 @@ mod tests {
     #[test]
     fn a_domu_that_has_run_on_a_peer_for_a_minute_is_left_to_it() {
         let ignored = LookResult::Decided(Decision::Ignored(LeftAlone {
-            evidence: msg!("r0 is Primary there"),
+            evidence: msg!("r0 is Primary there").into(),
             well: true,
             stopped: false,
         }));
@@ -455,7 +460,7 @@ mod tests {
     fn setting_the_clock_does_not_end_the_watch_over_two_primaries() {
         let ignored = || {
             LookResult::Decided(Decision::Ignored(LeftAlone {
-                evidence: msg!("r0 is Primary here and there"),
+                evidence: msg!("r0 is Primary here and there").into(),
                 well: false,
                 stopped: false,
             }))
@@ -510,7 +515,7 @@ mod tests {
             "c",
             Some("c"),
             Moment(1),
-            LookResult::SteppedBack(msg!("z")),
+            LookResult::SteppedBack(msg!("z").into()),
         );
         history.note(
             "d",

@@ -12,7 +12,7 @@ use crate::core::autostart::claim::{self, Proof};
 use crate::core::autostart::{Decision, DomuFacts, decide};
 use crate::core::drbd::{Configured, Connection, Replica, Role};
 use crate::core::lock_holder::Holder;
-use crate::core::message::Message;
+use crate::core::message::{Message, ToMessage};
 use crate::core::names::DomuName;
 use crate::core::snapshot::{DiskSeen, Promoter};
 use crate::core::status_file::{MigrationState, StatusRow};
@@ -137,12 +137,12 @@ fn has_ended_elsewhere(facts: &AttachFacts<'_>) -> bool {
 /// For the daemon a domU on another host needs no advice. Here a person wants it on this host.
 fn refusal(facts: &AttachFacts<'_>, decision: &Decision) -> Message {
     let domu = facts.domu;
-    let (_, runs_elsewhere, evidence) = decision.parts();
+    let evidence = decision.evidence();
     let mut text = match decision {
         Decision::Migrated(_) => msg!("it is {}", evidence),
-        _ => evidence.clone(),
+        _ => evidence.to_message(),
     };
-    if !runs_elsewhere {
+    if !decision.is_well() {
         return text;
     }
     let is_away = facts.row.is_some_and(|r| r.state == MigrationState::Away);

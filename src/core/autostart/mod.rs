@@ -8,8 +8,10 @@
 pub mod claim;
 pub mod decide;
 pub mod elsewhere;
+pub mod evidence;
 pub mod history;
 pub mod hotplug;
 pub mod pause;
 
 pub use crate::core::autostart::decide::{Decision, DomuFacts, decide};
+pub use crate::core::autostart::evidence::Evidence;

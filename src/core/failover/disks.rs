@@ -4,7 +4,7 @@ use super::FailoverRefusal;
 use crate::core::autostart::Decision;
 use crate::core::drbd::{Disk, Protocol};
 use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink};
-use crate::core::message::Message;
+use crate::core::message::{Message, ToMessage};
 use crate::core::names::ResourceName;
 use crate::msg;
 
@@ -36,16 +36,21 @@ pub(super) fn forced_disks(
     match &local.boot_decision {
         Decision::Wait(_) | Decision::Claim(_) => {}
         Decision::Exists(seen) if !seen.well => {
-            return Err(FailoverRefusal::CopyHere(seen.evidence.clone()));
+            return Err(FailoverRefusal::CopyHere(seen.evidence.to_message()));
         }
         Decision::Ignored(seen) if seen.well => {
             let primary = here.links().find(|link| link.is_primary());
             return Err(FailoverRefusal::PeerIsPrimary {
-                evidence: seen.evidence.clone(),
+                evidence: seen.evidence.to_message(),
                 peer: primary.map_or("the peer".to_string(), DrbdLink::called),
             });
         }
-        decision => return Err(FailoverRefusal::Other(decision.parts().2.clone(), None)),
+        decision => {
+            return Err(FailoverRefusal::Other(
+                decision.evidence().to_message(),
+                None,
+            ));
+        }
     }
     let mut by_force = Vec::new();
     for name in &local.disks {

@@ -12,7 +12,7 @@ use FailoverRefusal as Refusal;
 fn local() -> LocalFacts {
     LocalFacts {
         disks: vec!["r0".parse().unwrap()],
-        boot_decision: Decision::Wait(msg!("not connected")),
+        boot_decision: Decision::wait(msg!("not connected")),
         promoted: vec![],
         old_data: OldData::Accepted,
     }

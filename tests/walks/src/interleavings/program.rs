@@ -182,7 +182,7 @@ impl SystemState {
             let rebooting = self.dom0s.iter().any(|dom0| dom0.domu == Domu::Reboots);
             let waits = setup.waits_a_minute && setup.rules.file.two_primaries;
             let decision = match is_free && waits && (!was_free || rebooting) {
-                true => Decision::Wait(Message::default()),
+                true => Decision::wait(Message::default()),
                 false => decision,
             };
             if let Decision::Claim(_) = decision {
@@ -549,7 +549,11 @@ impl SystemState {
             (None, Why::Release { waits }) => self.end_round(at, waits, log),
             (None, Why::Claim { failed: true }) => {
                 log.add(|| format!("{} has stepped back", name(at)));
-                let waits = self.note(at, LookResult::SteppedBack(Message::default()), false);
+                let waits = self.note(
+                    at,
+                    LookResult::SteppedBack(Message::default().into()),
+                    false,
+                );
                 self.end_round(at, waits, log);
             }
             (None, Why::Claim { failed: false }) => {
