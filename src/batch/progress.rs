@@ -144,6 +144,9 @@ impl<'a> BatchProgress<'a> {
             self.moved += planned.memory;
             // An earlier attempt, to another host, has failed.
             self.failed.retain(|(failed, _)| failed != domu);
+        } else if matches!(exit, Exit::Failed | Exit::Undecided) {
+            // It may have arrived all the same, and crashed there.
+            self.say(To::Err, &format!("{domu}: failed"));
         } else {
             self.say(To::Err, &format!("{domu}: not migrated"));
         }
