@@ -6,8 +6,9 @@ use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::history::Operation;
 use crate::core::lifecycle::notes::DomuNotes;
 use crate::core::lifecycle::request::LifecycleRequest;
-use crate::core::message::Message;
+use crate::core::message::{Message, ToMessage};
 use crate::core::migrate_tab;
+use crate::core::similar::did_you_mean;
 use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
 use crate::host::context::Context;
 use crate::host::history::Recording;
@@ -17,7 +18,7 @@ use crate::lifecycle::other_hosts::{OtherHosts, hosts_of};
 use crate::migration::{self, session, verbosity};
 use crate::peer::RemoteHost;
 use crate::system::System;
-use crate::{autostart, msg};
+use crate::{autostart, fleet, msg};
 
 pub fn run(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     let context = Context {
@@ -43,6 +44,12 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     let everywhere = || [here].into_iter().chain(others.snapshots());
     if !everywhere().any(has_something_to_forget) {
         context.out(msg!("Nothing to forget of {}.", domu));
+        let known = fleet::known_domus(context, &locked.host_state);
+        if !known.contains(domu)
+            && let Some(advice) = did_you_mean(domu.as_str(), &known)
+        {
+            context.out(advice.to_message());
+        }
         for host in everywhere() {
             tell_own_files(context, host);
         }
