@@ -17,6 +17,7 @@ use crate::core::migration::{arrival, authorize::permit};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::{self, BadRequest, REFUSAL, RequestKind};
 use crate::core::snapshot::{DomuSnapshot, may_fetch_by_files};
+use crate::core::status_file::StatusRow;
 use crate::core::wire::options::WireOptions;
 use crate::fleet;
 use crate::host::actions::{self, Cause};
@@ -252,6 +253,9 @@ fn finish(
         if logged(context, domu, peer, &action, done).is_err() {
             return look_at(context, domu, resources);
         }
+        if action == Action::Arrived {
+            record_arrival(context, &snapshot.host, snapshot.row.as_ref());
+        }
         // The action has checked its result, so the options need not be read again.
         if let Action::RestoreOptions(name) = &action {
             let mut replicas = snapshot.replicas.iter_mut();
@@ -311,8 +315,12 @@ fn act(
                 drbd: is_light(action).then(|| now.drbd.clone()),
                 replicas: vec![],
             };
+            actions::act(system, &cause, action)?;
+            if *action == Action::Arrived {
+                record_arrival(context, &now.host, now.status_file.row(domu));
+            }
             before = is_light(action).then_some(now);
-            actions::act(system, &cause, action)
+            Ok(())
         });
         if let Err(why) = logged(context, domu, peer, action, ended) {
             let failed = Some(format!("{action}: {why}"));
@@ -336,16 +344,19 @@ fn logged(
     let why = why.unwrap_or_default();
     let system = context.system;
     system.log(&format!("migrate2: {domu}, for {peer}: {action}{why}"));
-    // A `reverse` on this host holds the lock, and writes an entry of its own.
-    if *action == Action::Arrived
-        && done.is_ok()
-        && system.lock_holder(&lock_name(domu)).is_none()
-        && let Ok(us) = hostname::host(system)
-    {
-        let recording = Recording::begin(context, Operation::Receive, domu);
-        recording.source(peer).target(&us).end(Exit::Done);
-    }
     done
+}
+
+/// Writes the history. `expected`: the domU's row from before its arrival.
+fn record_arrival(context: Context<'_>, us: &HostName, expected: Option<&StatusRow>) {
+    let Some(row) = expected.filter(|row| row.state.in_flight()) else {
+        return;
+    };
+    // A `reverse` on this host holds the lock, and writes an entry of its own.
+    if context.system.lock_holder(&lock_name(&row.domu)).is_none() {
+        let recording = Recording::begin(context, Operation::Receive, &row.domu).since(row.since);
+        recording.source(&row.host).target(us).end(Exit::Done);
+    }
 }
 
 /// Whether an action changes only the state file or options of DRBD, and no domain and no role.

@@ -64,9 +64,11 @@ pub struct HistoryRecord {
     pub reason: Option<String>,
 }
 
-pub fn outcome(exit: Exit) -> &'static str {
+/// `is_stopping`: the command has received SIGINT or SIGTERM.
+pub fn outcome(exit: Exit, is_stopping: bool) -> &'static str {
     match exit {
         Exit::Done => "ok",
+        Exit::Failed if is_stopping => "cancelled",
         Exit::Failed => "failed",
         Exit::Usage | Exit::Refused => "refused",
         Exit::Unreachable => "unreachable",
@@ -165,7 +167,7 @@ mod tests {
             to: Some("dom0-b".parse().unwrap()),
             who: "admin (sudo)".to_string(),
             seconds,
-            outcome: outcome(Exit::Done).to_string(),
+            outcome: outcome(Exit::Done, false).to_string(),
             exit: 0,
             reason: Some("new \"fan\" $(id) é".to_string()),
         }

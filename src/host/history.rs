@@ -55,6 +55,13 @@ impl<'a> Recording<'a> {
         self
     }
 
+    /// For an operation that another process has begun.
+    pub fn since(mut self, time: Moment) -> Self {
+        self.record.seconds = self.record.time.0.saturating_sub(time.0);
+        self.record.time = self.record.time.min(time);
+        self
+    }
+
     /// For a start by the service `xen-drbd-auto`.
     pub fn at_boot(mut self, context: Context<'_>) -> Self {
         self.record.who = who(context).unwrap_or_else(|| "boot".to_string());
@@ -63,8 +70,8 @@ impl<'a> Recording<'a> {
 
     pub fn end(mut self, exit: Exit) {
         let system = self.system;
-        self.record.seconds = system.clock().saturating_sub(self.began).as_secs();
-        self.record.outcome = history::outcome(exit).to_string();
+        self.record.seconds += system.clock().saturating_sub(self.began).as_secs();
+        self.record.outcome = history::outcome(exit, system.stopping()).to_string();
         self.record.exit = exit.code();
         system.log(&self.record.to_string());
         if let Err(why) = append(system, &self.record) {
