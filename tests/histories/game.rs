@@ -29,6 +29,8 @@ pub struct Game<'a> {
     migrations_seen: usize,
     /// DRBD had lost a link or a host when the last line began, or was about to.
     was_cut: bool,
+    /// All hosts and links were up when the last line began, and no accident was planned.
+    was_calm: bool,
 }
 
 impl<'a> Game<'a> {
@@ -46,6 +48,7 @@ impl<'a> Game<'a> {
             results_seen: 0,
             migrations_seen: 0,
             was_cut: false,
+            was_calm: true,
         }
     }
 
@@ -113,6 +116,7 @@ impl<'a> Game<'a> {
         self.was_cut = planned
             .is_some_and(|(_, it)| it.starts_with("cut") || it.starts_with("power"))
             || self.truth(truth::has_lost_replication);
+        self.was_calm = self.lab.planned() == 0 && self.truth(truth::is_whole);
         self.script.push(line.clone());
         script::perform(&self.lab, &line).unwrap_or_else(|why| panic!("{line}: {why}"))
     }
@@ -122,7 +126,11 @@ impl<'a> Game<'a> {
         self.results_seen += meanwhile.len();
         let results: Vec<&Ran> = ran.into_iter().chain(&meanwhile).collect();
         for ran in &results {
-            self.stops.note(self.site, ran);
+            let reaches_all = |domu: &Domu| {
+                let can_ask = |host: &&str| self.lab.with(|it| truth::can_ask(it, &ran.host, host));
+                self.was_calm && domu.hosts.iter().all(can_ask)
+            };
+            self.stops.note(self.site, ran, reaches_all);
         }
         let (findings, cut) = self.lab.with(|fleet| {
             fleet.reported.clear();

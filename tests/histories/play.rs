@@ -2,9 +2,11 @@
 
 use crate::failure::{Rule, Verdict, fail};
 use crate::game::Game;
-use crate::site::{Domu, Keys};
+use crate::site::Domu;
 use crate::steps::{Accident, Command, Fault, Interruption, Moment, Pick, Step, Target, Verb};
 use crate::{operator, reports, results, stops, truth};
+use sim::Fleet;
+use sim::model::Process;
 use std::collections::BTreeSet;
 
 /// A command as it is typed.
@@ -71,16 +73,15 @@ fn leaves_it_to_the_boot(step: &Step) -> bool {
 fn judge_unattended(game: &Game<'_>, without_power: &BTreeSet<&str>) -> Verdict {
     for host in game.site.hosts() {
         // What a host without a key sends does not pass through this program.
-        let has_only_our_receivers = game.site.keys == Keys::BothWays || !game.site.has_key(host);
-        if has_only_our_receivers
-            && game.truth(|fleet| {
-                fleet
-                    .host(host)
-                    .processes
-                    .iter()
-                    .any(|process| process.hung)
-            })
-        {
+        let is_ours = |process: &Process| {
+            let sender = process.client.as_deref();
+            sender.is_none_or(|sender| game.site.has_key(sender))
+        };
+        let hangs = |fleet: &Fleet| {
+            let mut processes = fleet.host(host).processes.iter();
+            processes.any(|process| process.hung && is_ours(process))
+        };
+        if game.truth(hangs) {
             return fail(
                 Rule::Unattended,
                 format!("a receiver on {host} does not end"),

@@ -106,7 +106,7 @@ pub fn judge(game: &mut Game<'_>) -> Verdict {
         for domu in &game.site.domus {
             game.note(judge_place(&truth, view, domu));
             if !view.fleet.shows_off(domu) || !game.stops.was_asked(domu) {
-                game.note(judge_problems(&truth, view, domu));
+                game.note(judge_problems(game, &truth, view, domu));
             }
         }
         game.note(judge_exit_codes(game, &truth, view));
@@ -156,12 +156,15 @@ fn judge_place(truth: &Fleet, view: &View, domu: &Domu) -> Verdict {
     Ok(())
 }
 
-fn judge_problems(truth: &Fleet, view: &View, domu: &Domu) -> Verdict {
+fn judge_problems(game: &Game<'_>, truth: &Fleet, view: &View, domu: &Domu) -> Verdict {
     match truth::in_order(truth, domu) {
         Ok(_) if truth::is_whole(truth) => {
             let fleet = view.sees_all.then_some(&view.fleet);
             for report in [&view.local].into_iter().chain(fleet) {
-                if let Some(note) = report.first_note(domu).filter(|note| !is_lasting(note)) {
+                if let Some(note) = report
+                    .first_note(domu)
+                    .filter(|note| !is_true(game, domu, note))
+                {
                     let what = format!("`{}` says of a healthy domU: {note}", report.ran.command);
                     return fail(Rule::Truth, what, &[&report.ran]);
                 }
@@ -180,10 +183,9 @@ fn judge_problems(truth: &Fleet, view: &View, domu: &Domu) -> Verdict {
     Ok(())
 }
 
-/// A domU that has lost its `xl` process, or that no boot would start, is healthy in all that
-/// [`truth::in_order`] looks at.
-fn is_lasting(note: &str) -> bool {
-    note.contains("xl process has ended") || note.contains("marked as stopped")
+/// A domU that was started in spite of a `stop` is healthy in all that [`truth::in_order`] looks at.
+fn is_true(game: &Game<'_>, domu: &Domu, note: &str) -> bool {
+    note.contains("marked as stopped") && game.stops.was_asked(domu)
 }
 
 fn judge_exit_codes(game: &Game<'_>, truth: &Fleet, view: &View) -> Verdict {

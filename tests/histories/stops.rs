@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 
 #[derive(Default)]
 pub struct Stops {
-    /// `stop` or `forget` was typed for these, so they may be shown as off.
+    /// `stop` or `forget` was typed for these and not refused, and no `start` has told all their
+    /// hosts since. So they may be shown as off.
     asked: BTreeSet<&'static str>,
     /// All hosts of these were told, so they must stay off.
     promised: BTreeSet<&'static str>,
@@ -23,14 +24,19 @@ impl Stops {
         self.promised.insert(domu.name);
     }
 
-    pub fn note(&mut self, site: &Site, ran: &Ran) {
+    /// `reaches_all`: whether the command could ask all hosts of a domU, from start to end.
+    pub fn note(&mut self, site: &Site, ran: &Ran, reaches_all: impl Fn(&Domu) -> bool) {
         let words: Vec<&str> = ran.command.split(' ').collect();
-        let [_, verb, what, ..] = words[..] else {
+        let [program, verb, what, ..] = words[..] else {
             return;
         };
         for domu in site.domus.iter().filter(|domu| what.contains(domu.name)) {
-            if matches!(verb, "stop" | "forget") {
+            let is_refused = !ran.killed && [2, 3].contains(&ran.code);
+            if matches!(verb, "stop" | "forget") && !is_refused {
                 self.asked.insert(domu.name);
+            }
+            if program == "xen-migrate" && verb == "start" && ran.code == 0 && reaches_all(domu) {
+                self.asked.remove(domu.name);
             }
             // Whoever names a domU may start it.
             if matches!(verb, "start" | "failover" | "create") {
