@@ -53,6 +53,8 @@ pub enum Action {
     EndTransport(String),
     PowerOff(String),
     Boot(String),
+    /// A new machine with blank disks takes the place of a host.
+    Replace(String),
     /// Writes a file: host, path, text.
     Write(String, String, String),
     /// Drops all packets between two hosts, for a time or until [`Action::Mend`].

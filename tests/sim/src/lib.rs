@@ -570,6 +570,7 @@ impl Lab {
             Action::EndTransport(guest) => self.migration(guest, |m| m.transport_ended = true),
             Action::PowerOff(host) => self.with(|f| f.power_off(host)),
             Action::Boot(host) => self.with(|f| f.boot(host)),
+            Action::Replace(host) => self.replace_host(host),
             Action::Write(host, path, text) => self.put(host, path, text),
             Action::Cut(a, b, time) => self.with(|f| f.cut(a, b, true, true, until(time))),
             Action::CutDrbd(a, b, time) => self.with(|f| f.cut(a, b, true, false, until(time))),

@@ -142,14 +142,43 @@ impl Lab {
             }
             f.hosts.insert(name.to_string(), host);
         });
+        self.install(name);
+    }
+
+    /// Pulls the plug of a host, and boots a new machine with its name and address. That has Xen,
+    /// DRBD with the same configuration, and xen-drbd, and root of the other hosts may log in. Its
+    /// disks are blank, and it has no keys, no table and no domU configs.
+    pub fn replace_host(&self, name: &str) {
+        self.with(|f| {
+            f.power_off(name);
+            f.log(format!("{name}: replaced"));
+            for resource in &mut f.resources {
+                if let Some(replica) = resource.on.get_mut(name) {
+                    replica.replace_disks();
+                }
+            }
+            let host = f.host_mut(name);
+            host.files.erase();
+            host.syslog.clear();
+            host.hotplug_log.clear();
+            host.root_ssh = true;
+        });
+        self.install(name);
+        self.with(|f| f.boot(name));
+    }
+
+    /// Writes the files of a newly installed host.
+    fn install(&self, name: &str) {
         self.put(
             name,
             "/etc/drbd.conf",
             "include \"drbd.d/global_common.conf\";\ninclude \"drbd.d/*.res\";\n",
         );
-        self.put(name, "/etc/xen/drbd-auto/.keep", "");
+        if !self.with(|f| f.is_in_folder()) {
+            self.put(name, "/etc/xen/drbd-auto/.keep", "");
+        }
         self.put(name, SCRIPT_PATH, OUR_SCRIPT);
-        if generation == DrbdVersion::V84 {
+        if self.with(|f| f.host(name).drbd) == DrbdVersion::V84 {
             self.put(name, "/sys/module/drbd/parameters/disable_sendpage", "Y\n");
         }
     }

@@ -100,6 +100,11 @@ enum Verb {
         /// The host
         host: String,
     },
+    /// Replace a host with a new machine: its files and disks are lost
+    Replace {
+        /// The host
+        host: String,
+    },
     /// Let time pass
     Pass {
         /// How many simulated seconds
@@ -187,6 +192,12 @@ fn perform(cli: &Cli) -> Result<ExitCode, Fault> {
                     folder.power_off(&host)
                 })?
             );
+        }
+        Verb::Replace { host } => {
+            let folder = folder()?;
+            let host = named(&folder, host)?;
+            changed(&folder, Action::Replace(host.clone()))?;
+            println!("{host} is a new machine: blank disks, no keys, no table, no domU configs");
         }
         Verb::Pass { seconds } => {
             let folder = folder()?;

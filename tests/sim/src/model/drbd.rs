@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Protocol, Replication, Role};
 
+/// The data generation of new meta data (`UUID_JUST_CREATED`). It is older than any other.
+pub const JUST_CREATED: u64 = 4;
+
 /// One resource on all its hosts.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Resource {
@@ -90,6 +93,9 @@ pub struct Replica {
     /// DRBD 9: `disk none`.
     #[serde(default)]
     pub client: bool,
+    /// The disk has no meta data yet.
+    #[serde(default)]
+    pub blank: bool,
     /// How many KiB of the disk have changed without DRBD's knowledge.
     #[serde(default)]
     pub corrupt: u64,
@@ -196,6 +202,7 @@ impl Replica {
             explicit: false,
             disks: vec![Disk::UpToDate; volumes],
             client: false,
+            blank: false,
             corrupt: 0,
             current: generation,
             history: Vec::new(),
@@ -225,6 +232,25 @@ impl Replica {
         }
         let here = 1 + self.connected().count();
         here * 2 > self.peers.len() + 1
+    }
+
+    /// `drbdadm create-md`: the disks are Inconsistent, and nothing is known of the peers.
+    pub(crate) fn create_meta_data(&mut self) {
+        let volumes = self.disks.len();
+        let mut new = Replica::new(self.node_id, self.configured.clone(), volumes, JUST_CREATED);
+        new.disks.fill(Disk::Inconsistent);
+        for peer in self.peers.keys() {
+            new.peers.insert(peer.clone(), PeerLink::new(volumes));
+        }
+        *self = new;
+    }
+
+    /// Puts in new disks, which have neither data nor meta data.
+    pub(crate) fn replace_disks(&mut self) {
+        if !self.client {
+            self.create_meta_data();
+            self.blank = true;
+        }
     }
 
     /// Forgets everything but the disks and the generations in their meta data.
@@ -517,12 +543,12 @@ impl Fleet {
         }
     }
 
-    /// `drbdadm up`. False if the resource is up already.
+    /// `drbdadm up`. False if the resource is up already, or has no meta data.
     pub fn drbd_up(&mut self, host: &str, resource: &str) -> bool {
         let Some(replica) = self.replica_mut(host, resource) else {
             return false;
         };
-        if replica.up {
+        if replica.up || replica.blank {
             return false;
         }
         replica.up = true;

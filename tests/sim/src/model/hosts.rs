@@ -440,6 +440,16 @@ impl Files {
         }
     }
 
+    /// Removes all files. Directories stay, because a prompt may be open in one.
+    pub(crate) fn erase(&mut self) {
+        match self {
+            Files::Memory(map) => map.clear(),
+            Files::Folder(root) => remove_files(root),
+        }
+        // Its files are written again only where their directory is missing.
+        self.forget_below("/sys/");
+    }
+
     /// Empties `/run` for a reboot.
     fn forget_below(&mut self, prefix: &str) {
         match self {
@@ -447,6 +457,17 @@ impl Files {
             Files::Folder(root) => {
                 let _ = std::fs::remove_dir_all(below(root, prefix.trim_end_matches('/')));
             }
+        }
+    }
+}
+
+/// Removes the files below a directory, and follows no link.
+fn remove_files(folder: &std::path::Path) {
+    for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            remove_files(&entry.path());
+        } else {
+            let _ = std::fs::remove_file(entry.path());
         }
     }
 }

@@ -4,7 +4,7 @@
 //! writes without a peer begins a new one: DRBD 8 when the peer is lost, DRBD 9 with the first
 //! write. When two replicas connect, they compare their generations.
 
-use crate::model::drbd::replace;
+use crate::model::drbd::{JUST_CREATED, replace};
 use crate::model::{Fleet, Millis};
 use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Replication, Role};
 
@@ -299,9 +299,9 @@ impl Fleet {
         };
         if first.current == second.current {
             Comparison::Same
-        } else if first.history.contains(&second.current) {
+        } else if second.current == JUST_CREATED || first.history.contains(&second.current) {
             Comparison::FirstNewer
-        } else if second.history.contains(&first.current) {
+        } else if first.current == JUST_CREATED || second.history.contains(&first.current) {
             Comparison::SecondNewer
         } else {
             Comparison::SplitBrain

@@ -1,7 +1,7 @@
 //! `drbdadm`: its command line, and the commands that only print.
 
 use crate::model::{Fleet, Replica, Resource, Version};
-use crate::programs::{Ctx, Printed, drbd_text, drbdadm_change, drbdadm_conf, misc};
+use crate::programs::{Ctx, Printed, drbd_text, drbdadm_change, drbdadm_conf, drbdadm_disk, misc};
 use xen_drbd::core::drbd::{Disk, DrbdVersion};
 
 /// A resource or volume on the command line.
@@ -83,7 +83,7 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
 }
 
 /// The commands that are simulated, besides `sh-resources`.
-const COMMANDS: [&str; 29] = [
+const COMMANDS: [&str; 30] = [
     "role",
     "state",
     "cstate",
@@ -95,6 +95,7 @@ const COMMANDS: [&str; 29] = [
     "disk-options",
     "connect",
     "disconnect",
+    "create-md",
     "up",
     "down",
     "adjust",
@@ -330,6 +331,9 @@ fn show_one(
         return Printed::default();
     };
     match command {
+        "dstate" | "get-gi" if replica.blank => {
+            drbdadm_disk::no_meta_data(generation, resource, command)
+        }
         // drbdadm reads the meta data, which has Consistent instead of UpToDate.
         "dstate" if !replica.up => {
             let disks = volumes(resource, target).into_iter();

@@ -5,7 +5,7 @@ use crate::model::Fleet;
 use crate::model::drbd::Refusal;
 use crate::model::net_options::NetRefusal;
 use crate::programs::drbdadm::{Arguments, Target, no_minor, terminated};
-use crate::programs::{Ctx, Printed};
+use crate::programs::{Ctx, Printed, drbdadm_disk};
 use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Role};
 
 /// Runs a command for each resource on the command line.
@@ -58,11 +58,15 @@ fn action(
     target: &Target,
 ) -> Printed {
     let name = target.resource.as_str();
-    let Some(replica) = f.replica(host, name) else {
+    let (Some(resource), Some(replica)) = (f.resource(name), f.replica(host, name)) else {
         return Printed::default();
     };
     let up = replica.up;
     match command {
+        "create-md" => drbdadm_disk::create_md(f, host, arguments, name),
+        "up" | "adjust" | "attach" if replica.blank => {
+            drbdadm_disk::no_meta_data(arguments.generation, resource, "apply-al")
+        }
         "primary" | "secondary" if !up => not_up(f, arguments.generation, command, name),
         "primary" => {
             let force = arguments

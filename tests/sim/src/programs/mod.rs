@@ -7,6 +7,7 @@ pub mod drbd_text;
 pub mod drbdadm;
 pub mod drbdadm_change;
 pub mod drbdadm_conf;
+pub mod drbdadm_disk;
 pub mod drbdsetup;
 pub mod misc;
 pub mod ssh;

@@ -25,13 +25,26 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
         Ok(connection) => connection,
         Err(printed) => return printed,
     };
-    let printed = as_process(
-        ctx,
-        &connection.there,
-        &connection.argv,
-        Some(connection.environment.clone()),
-    );
+    let printed = install_key(ctx, &connection).unwrap_or_else(|| {
+        let environment = Some(connection.environment.clone());
+        as_process(ctx, &connection.there, &connection.argv, environment)
+    });
     finish_answer(ctx, &connection, printed)
+}
+
+/// There is no shell here, so this does what the script of `xen-migrate setup --install` does for
+/// a new key. `None` for any other command.
+fn install_key(ctx: &Ctx<'_>, connection: &Connection) -> Option<Printed> {
+    let [umask, _, assignment, ..] = &connection.argv[..] else {
+        return None;
+    };
+    let line = assignment.strip_prefix("line=")?.strip_suffix(';')?;
+    (umask == "umask").then(|| {
+        let (there, path) = (&connection.there, "/root/.ssh/authorized_keys");
+        let before = ctx.lab.file(there, path).unwrap_or_default();
+        ctx.lab.put(there, path, &format!("{before}{line}\n"));
+        Printed::default()
+    })
 }
 
 /// An authenticated connection.

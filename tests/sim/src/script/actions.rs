@@ -87,6 +87,7 @@ pub(super) fn action(text: &str) -> Result<Action, String> {
         ["end", "transport", guest] => Action::EndTransport(s(guest)),
         ["power", "off", host] => Action::PowerOff(s(host)),
         ["boot", host] => Action::Boot(s(host)),
+        ["replace", host] => Action::Replace(s(host)),
         ["write", host, path, ..] => {
             let written = text
                 .split_once(": ")

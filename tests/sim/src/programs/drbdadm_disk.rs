@@ -1,0 +1,56 @@
+//! `drbdadm create-md`, and disks without meta data. The messages are the main ones of
+//! `drbdmeta.c` in drbd-utils; they were not recorded.
+
+use crate::model::{Fleet, Resource};
+use crate::programs::Printed;
+use crate::programs::drbdadm::Arguments;
+use xen_drbd::core::drbd::DrbdVersion;
+
+const CREATED: &str = "initializing activity log\nWriting meta data...\nNew drbd meta data block successfully created.\n";
+
+const NOT_CONFIRMED: &str = "Do you really want to overwrite the existing meta-data?\nstdin not a TTY, not waiting for confirmation\n";
+
+/// Asks nothing: existing meta data is overwritten only with `--force`.
+pub fn create_md(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, name: &str) -> Printed {
+    let (Some(resource), Some(replica)) = (f.resource(name), f.replica(host, name)) else {
+        return Printed::default();
+    };
+    let refuse = |code: i32, why: &str| {
+        let ended = terminated(arguments.generation, resource, "create-md", code);
+        Printed::fail(code, format!("{why}{ended}"))
+    };
+    if replica.client {
+        return Printed::default();
+    }
+    if replica.up {
+        let minor = resource.volumes[0].minor;
+        return refuse(20, &format!("Device '{minor}' is configured!\n"));
+    }
+    if !replica.blank && !arguments.options.contains(&"--force") {
+        return refuse(1, NOT_CONFIRMED);
+    }
+    let printed = Printed::ok(CREATED.repeat(resource.volumes.len()));
+    f.replica_mut(host, name)
+        .expect("just seen")
+        .create_meta_data();
+    f.log(format!("{host}: {name} has new meta data"));
+    printed
+}
+
+/// The error of a command of `drbdmeta` on a blank disk.
+pub fn no_meta_data(generation: DrbdVersion, resource: &Resource, command: &str) -> Printed {
+    let ended = terminated(generation, resource, command, 255);
+    Printed::fail(1, format!("No valid meta data found\n{ended}"))
+}
+
+fn terminated(generation: DrbdVersion, resource: &Resource, command: &str, code: i32) -> String {
+    let format = if generation == DrbdVersion::V9 {
+        "v09"
+    } else {
+        "v08"
+    };
+    let (minor, disk) = (resource.volumes[0].minor, &resource.volumes[0].disk);
+    format!(
+        "Command 'drbdmeta {minor} {format} {disk} internal {command}' terminated with exit code {code}\n"
+    )
+}
