@@ -289,6 +289,42 @@ fn what_was_started_at_boot_by_its_init_script_is_started_by_its_unit() {
     assert!(enabled.symlink_metadata().is_err());
 }
 
+/// Runs the commands of "Switch over" in docs/article.md, with their paths below DESTDIR.
+#[test]
+fn the_articles_scripts_give_way_as_the_manual_prints_it() {
+    let page = include_str!("../../docs/article.md");
+    let commands = page.split("```").find_map(|it| it.strip_prefix("sh\n"));
+    let commands = commands.unwrap().replace(" /", " ./");
+    // The old script creates its state file only when it is used.
+    for has_state_file in [true, false] {
+        let dest = DestDir::new();
+        fs::create_dir(dest.dir.join("root")).unwrap();
+        for script in [dest.bin("xen-migrate"), dest.init()] {
+            fs::create_dir_all(script.parent().unwrap()).unwrap();
+            // Written by another process, or a parallel test could keep it open for writing.
+            let write =
+                "printf '#!/bin/sh\\n# Provides: xen-drbd-auto\\n' >\"$0\"; chmod a+x \"$0\"";
+            let written = Command::new("sh").args(["-c", write]).arg(script).status();
+            assert!(written.unwrap().success());
+        }
+        let table = dest.dir.join("etc/xen/migrate-tab.txt");
+        fs::write(&table, "web dom0-beta --live\n").unwrap();
+        let state_file = dest.dir.join("etc/xen/migrate-status.txt");
+        if has_state_file {
+            fs::write(&state_file, "").unwrap();
+        }
+        dest.run("install", 1);
+
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", &commands]).current_dir(&dest.dir);
+        let typed = shell.output().unwrap();
+        assert!(typed.status.success(), "{typed:?}");
+        dest.run("install", 0);
+        assert!(dest.dir.join("root/old-scripts/xen-migrate").is_file());
+        assert!(table.exists() && !state_file.exists());
+    }
+}
+
 #[test]
 fn all_units_are_installed_and_none_is_enabled() {
     let dest = DestDir::new();
