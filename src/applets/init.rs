@@ -52,6 +52,9 @@ pub fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
             let is_listed = peer.listed.iter().any(|listed| listed.domu == *domu);
             is_listed.then_some(&peer.host)
         });
+        if home.is_some() && snapshot.running().is_none() {
+            continue;
+        }
         if let Some(home) = home {
             let text = msg!("{} is visiting; its home is {}.", domu, home);
             let command = "xen-migrate rebalance".to_string();

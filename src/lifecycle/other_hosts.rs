@@ -10,6 +10,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::inventory;
 use crate::msg;
+use crate::peer::PeerFault;
 use crate::peer::{RemoteHost, ssh};
 use crate::system::To;
 
@@ -101,8 +102,12 @@ impl OtherHosts {
                 }));
             } else if mark.replaces(there.mark()) {
                 let peer = RemoteHost::new(context.system, &here.host, host);
-                if let Err(error) = peer.lifecycle(&here.domu, &request) {
-                    untold.push(UntoldHost::Missed(host.clone(), error.message()));
+                match peer.lifecycle(&here.domu, &request) {
+                    Ok(()) => {}
+                    Err(error) if error.fault == PeerFault::Refused => {
+                        untold.push(UntoldHost::Refused(host.clone(), error.message()));
+                    }
+                    Err(error) => untold.push(UntoldHost::Missed(host.clone(), error.message())),
                 }
             }
         }
@@ -112,6 +117,8 @@ impl OtherHosts {
 
 pub(super) enum UntoldHost {
     Missed(HostName, Message),
+    /// It does not take a mark from this host.
+    Refused(HostName, Message),
     /// Its version knows no marks, and could start the domU from this file.
     Older {
         host: HostName,
@@ -122,7 +129,7 @@ pub(super) enum UntoldHost {
 impl UntoldHost {
     pub fn report(&self, context: Context<'_>, domu: &DomuName, mark: &StopMark) {
         let (what, advice) = match self {
-            UntoldHost::Missed(host, why) => {
+            UntoldHost::Missed(host, why) | UntoldHost::Refused(host, why) => {
                 let what = if mark.off {
                     msg!("Warning: {} was not told, and may start it: {}", host, why)
                 } else {
@@ -133,11 +140,12 @@ impl UntoldHost {
                     )
                 };
                 let verb = if mark.off { "stop" } else { "start" };
-                let again = format!("xen-migrate {verb} {domu}");
-                (
-                    what,
-                    Advice::Fix(again).when(msg!("{} is reachable again", host)),
-                )
+                let again = Advice::Fix(format!("xen-migrate {verb} {domu}"));
+                if let UntoldHost::Refused(..) = self {
+                    (what, again.on(host))
+                } else {
+                    (what, again.when(msg!("{} is reachable again", host)))
+                }
             }
             UntoldHost::Older { .. } if !mark.off => return,
             UntoldHost::Older { host, config } => {

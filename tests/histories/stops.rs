@@ -35,7 +35,8 @@ impl Stops {
             if matches!(verb, "stop" | "forget") && !is_refused {
                 self.asked.insert(domu.name);
             }
-            if program == "xen-migrate" && verb == "start" && ran.code == 0 && reaches_all(domu) {
+            let has_told_all = ran.code == 0 && !ran.err.contains("was not told");
+            if program == "xen-migrate" && verb == "start" && has_told_all && reaches_all(domu) {
                 self.asked.remove(domu.name);
             }
             // Whoever names a domU may start it.
