@@ -129,10 +129,13 @@ impl FromStr for Rate {
         let at = text.find(char::is_alphabetic).unwrap_or(text.len());
         let (number, unit) = text.split_at(at);
         let number: f64 = number.trim().parse().map_err(|_| EXPECTED)?;
-        if number == 0.0 {
+        if number == 0.0 && unit.is_empty() {
             return Ok(Rate::UNLIMITED);
         }
         let unit = bytes_in(unit.strip_suffix("/s").unwrap_or(unit)).ok_or(EXPECTED)?;
+        if number == 0.0 {
+            return Ok(Rate::UNLIMITED);
+        }
         let rate = Rate((number * unit / 1024.0).round() as u32);
         if rate.0 < Rate::LOWEST.0 {
             return Err("at least 100K");
@@ -197,6 +200,7 @@ mod tests {
     fn what_is_ambiguous_or_too_slow_is_refused() {
         for text in [
             "", "50", "M", "50Mb", "50mbps", "-5M", "99K", "1,5M", "1e3M", "inf", "NaN", "5é",
+            "0x10M",
         ] {
             assert!(text.parse::<Rate>().is_err(), "{text}");
         }
