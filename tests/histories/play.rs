@@ -119,6 +119,7 @@ fn judge_unattended(game: &Game<'_>, without_power: &BTreeSet<&str>) -> Verdict 
 fn play(game: &mut Game<'_>, step: Step) -> Verdict {
     match step {
         Step::Type(command, accident) => type_command(game, command, accident),
+        Step::Fail(target, Fault::GuestReboots) => reboot(game, resolve(game, target).0),
         Step::Fail(target, fault) => {
             let (domu, host) = resolve(game, target);
             game.play(fault_line(fault, domu, host))
@@ -139,6 +140,19 @@ fn play(game: &mut Game<'_>, step: Step) -> Verdict {
             reports::judge(game)
         }
     }
+}
+
+/// A guest comes back from a reboot, whatever has become of the other hosts.
+fn reboot(game: &mut Game<'_>, domu: &Domu) -> Verdict {
+    let sole_owner = |game: &Game<'_>| game.truth(|fleet| truth::sole_owner(fleet, domu));
+    let before = sole_owner(game);
+    game.play(format!("guest {} reboots", domu.name))?;
+    game.play("wait 30s")?;
+    if before.is_some() && sole_owner(game) != before {
+        let what = format!("{} does not come back from a reboot", domu.name);
+        game.note(fail(Rule::Unattended, what, &[]));
+    }
+    Ok(())
 }
 
 fn boot(game: &mut Game<'_>, host: &str) -> Verdict {

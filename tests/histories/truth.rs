@@ -29,6 +29,17 @@ pub fn runs_without_disks(fleet: &Fleet, domu: &Domu) -> bool {
         .any(|(_, copy)| copy.executes() && copy.disks.iter().any(|disk| disk.state != 4))
 }
 
+/// The host that runs the domU with all its disks, if no other has a domain of it or is Primary.
+pub fn sole_owner(fleet: &Fleet, domu: &Domu) -> Option<&'static str> {
+    let host = runs_on(fleet, domu)?;
+    let replicas = replicas(fleet, domu);
+    let has_right_roles = replicas
+        .iter()
+        .all(|(on, _, replica)| (replica.role == Role::Primary) == (*on == host));
+    let is_alone = copies(fleet, domu).len() == 1;
+    (is_alone && has_right_roles && !runs_without_disks(fleet, domu)).then_some(host)
+}
+
 pub fn is_on(fleet: &Fleet, host: &str) -> bool {
     fleet.host(host).powered
 }
