@@ -147,11 +147,24 @@ impl Process {
 }
 
 /// The children of a process, zombies included. This reads all of `/proc`, because not every kernel
-/// has `/proc/PID/task/PID/children`.
+/// has `/proc/PID/task/TID/children`, and that can leave one out while another ends.
 fn children(parent: u32) -> Vec<Process> {
+    // Such as the ssh of `reverse`, which is watched every second on a host that is busy receiving.
+    if is_childless(parent) {
+        return Vec::new();
+    }
     let mut children = processes();
     children.retain(|process| process.parent == parent);
     children
+}
+
+/// False if the kernel does not tell.
+fn is_childless(pid: u32) -> bool {
+    let Ok(threads) = fs::read_dir(format!("/proc/{pid}/task")) else {
+        return false;
+    };
+    let mut lists = threads.map(|thread| fs::read(thread?.path().join("children")));
+    lists.all(|list| list.is_ok_and(|list| list.is_empty()))
 }
 
 fn processes() -> Vec<Process> {
