@@ -103,6 +103,9 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
         (RequestKind::Look { domu, resources }, Some(_)) => {
             Answer::Look(Box::new(look_at(context, &domu, &resources)?))
         }
+        (RequestKind::Glance { domu }, Some(peer)) => {
+            Answer::Look(Box::new(glance_at(context, peer, &domu)?))
+        }
         (RequestKind::Finish { domu, resources }, Some(peer)) => {
             Answer::Look(Box::new(finish(context, peer, &domu, &resources)?))
         }
@@ -217,6 +220,22 @@ fn look_at(
 ) -> Result<DomuSnapshot, Message> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
     Ok(host_state.snapshot(context.system, domu, resources, Purpose::General)?)
+}
+
+fn glance_at(
+    context: Context<'_>,
+    peer: &HostName,
+    domu: &DomuName,
+) -> Result<DomuSnapshot, Message> {
+    let system = context.system;
+    let host_state = inspect::host_state(system, context.toolstack)?;
+    let here = host_state.snapshot_of_domains(system, domu);
+    let is_visitor = here.row.as_ref().is_some_and(|row| row.visits_from(peer));
+    // For a host without a key, the peer makes the checks, and needs everything for them.
+    if is_visitor && here.running().is_some() && !here.has_no_key {
+        return Ok(here);
+    }
+    Ok(host_state.snapshot(system, domu, &[], Purpose::General)?)
 }
 
 /// How long [`finish`] waits for the process that received the memory. It ends at the same time as

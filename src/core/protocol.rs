@@ -30,7 +30,13 @@ pub enum RequestKind {
         /// Its resources, as the peer knows them.
         resources: Vec<ResourceName>,
     },
-    /// The same for several domUs, so that a plan for all of them costs one request for each peer.
+    /// The same before a `Send`, which looks at everything again. For a domU that runs here and
+    /// came from the peer, the reply leaves out disks, config and memory. Older versions refuse
+    /// this verb, and are sent `Look`.
+    Glance {
+        domu: DomuName,
+    },
+    /// `Look` for several domUs, so that a plan for all of them costs one request for each peer.
     Looks {
         /// At least one.
         domus: Vec<(DomuName, Vec<ResourceName>)>,
@@ -155,6 +161,7 @@ impl fmt::Display for Request {
         let request = match &self.kind {
             RequestKind::Ping => "ping".to_string(),
             RequestKind::Look { domu, resources } => format!("look {domu}{}", all(resources)),
+            RequestKind::Glance { domu } => format!("glance {domu}"),
             RequestKind::Finish { domu, resources } => format!("finish {domu}{}", all(resources)),
             RequestKind::Looks { domus } => {
                 let word = |(domu, names): &(DomuName, Vec<ResourceName>)| {
@@ -336,6 +343,7 @@ fn of_domu(verb: &str, domu: DomuName, words: &[&str]) -> Option<RequestKind> {
             let request = LifecycleRequest::from_words(words)?;
             RequestKind::Lifecycle { domu, request }
         }
+        ("glance", []) => RequestKind::Glance { domu },
         ("settle", []) => RequestKind::Settle { domu },
         ("reverse", []) => RequestKind::Reverse { domu },
         ("keep", [text]) => {
@@ -528,6 +536,7 @@ mod tests {
             "xen-migrate/1 from=dom0-alpha do web expect=r0,r1 open=r0 open=r1 primary=r0",
             "xen-migrate/1 from=dom0-alpha send web --live",
             "xen-migrate/1 from=dom0-alpha settle web",
+            "xen-migrate/1 from=dom0-alpha glance web",
             "xen-migrate/1 from=dom0-alpha lifecycle web stop 300",
             "xen-migrate/1 from=dom0-alpha receive web dom0-beta xl -t migrate-receive -e",
             "xen-migrate/1 from=dom0-alpha receive web promote=r0 primary=r0,r1 dom0-beta xl migrate-receive",
@@ -649,6 +658,7 @@ mod tests {
             "xen-migrate/1 survey -x",
             "xen-migrate/1 do web destroy=1",
             "xen-migrate/1 settle web now",
+            "xen-migrate/1 glance web r0",
             "xen-migrate/1 receive web dom0-beta xm migrate-receive",
             "xen-migrate/1 receive web promote= dom0-beta xl migrate-receive",
             "xen-migrate/1 receive web promote=r0;id dom0-beta xl migrate-receive",
@@ -699,6 +709,7 @@ mod tests {
             "do",
             "send",
             "settle",
+            "glance",
             "receive",
             "web",
             "-x",

@@ -22,7 +22,7 @@ use crate::host::{
     conflicts, details, domu_lock, domu_notes, hostname, inventory, login_scope, status_file,
 };
 use crate::migration::progress::Progress;
-use crate::migration::search::{Found, PeerLook, find};
+use crate::migration::search::{Depth, Found, PeerLook, find};
 use crate::migration::session::{self, Session};
 use crate::migration::{self, crash, events, migrate, wire};
 use crate::msg;
@@ -35,7 +35,13 @@ pub fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> Command
     conflicts::refuse_where_clustered(context.system, domu)?;
     let us = &hostname::host(context.system)?;
     let mut session = Session::start(context, us, domu, &format!("xen-migrate reverse {domu}"))?;
-    let (looked, early) = look_while_asking(&mut session);
+    // The peer makes the checks. Only a dry run and the plan of `--json` need their facts here.
+    let depth = if how.dry_run || context.events.is_some() {
+        Depth::Everything
+    } else {
+        Depth::Glance
+    };
+    let (looked, early) = look_while_asking(&mut session, depth);
     let (host_state, here) = looked?;
     if let Some(exit) = at_home(context, &here)? {
         return Ok(exit);
@@ -123,6 +129,7 @@ fn clear_trail(session: &mut Session<'_>, before: &DomuSnapshot, found: &Found<'
 /// Looks at this host. If the state file has the domU on another one, that is asked meanwhile.
 fn look_while_asking<'a>(
     session: &mut Session<'a>,
+    depth: Depth,
 ) -> (
     CommandResult<(HostState, DomuSnapshot)>,
     Option<PeerLook<'a>>,
@@ -135,7 +142,7 @@ fn look_while_asking<'a>(
         .map(|row| row.host);
     let mut looked = None;
     let early = away_on.map(|host| {
-        PeerLook::at(context, &us, &host, &domu, &mut || {
+        PeerLook::at(context, &us, &host, &domu, depth, &mut || {
             looked = Some(look_here(session));
         })
     });
@@ -189,7 +196,7 @@ fn options(
         }
         None => migrate_options::live(toolstack),
     };
-    if there.offers.is_some() {
+    if !there.is_older_version() {
         words.extend(ignored.iter().copied().map(migrate_options::ignore_word));
         return words;
     }

@@ -15,16 +15,27 @@ pub(crate) struct PeerLook<'a> {
     answer: Result<DomuSnapshot, PeerError>,
 }
 
+#[derive(Clone, Copy)]
+pub(crate) enum Depth {
+    Everything,
+    /// See [`RemoteHost::glance`].
+    Glance,
+}
+
 impl<'a> PeerLook<'a> {
     pub fn at(
         context: Context<'a>,
         us: &HostName,
         host: &HostName,
         domu: &DomuName,
+        depth: Depth,
         meanwhile: &mut dyn FnMut(),
     ) -> PeerLook<'a> {
         let peer = RemoteHost::connected(context.system, us, host);
-        let answer = peer.look_beside(domu, &[], meanwhile);
+        let answer = match depth {
+            Depth::Everything => peer.look_beside(domu, &[], meanwhile),
+            Depth::Glance => peer.glance(domu, meanwhile),
+        };
         PeerLook { peer, answer }
     }
 }
@@ -53,7 +64,9 @@ pub(crate) fn find<'a>(
     while let Some(host) = trail.next_host() {
         let PeerLook { peer, answer } = early
             .take_if(|early| early.peer.host == host)
-            .unwrap_or_else(|| PeerLook::at(context, us, &host, domu, &mut || ()));
+            .unwrap_or_else(|| {
+                PeerLook::at(context, us, &host, domu, Depth::Everything, &mut || ())
+            });
         let there = match answer {
             Ok(there) => there,
             Err(error) => {

@@ -289,6 +289,19 @@ impl<'a> RemoteHost<'a> {
         self.snapshot(domu, kind, work)
     }
 
+    /// Looks only as far as it takes to ask for the domU, while `work` goes on here.
+    pub fn glance(
+        &self,
+        domu: &DomuName,
+        work: &mut dyn FnMut(),
+    ) -> Result<DomuSnapshot, PeerError> {
+        let kind = RequestKind::Glance { domu: domu.clone() };
+        match self.snapshot(domu, kind, work) {
+            Err(error) if error.is_unknown_request() => self.look(domu, &[]),
+            result => result,
+        }
+    }
+
     /// After a migration that `xl` calls successful: the peer cleans up while `work` goes on here,
     /// and returns the state afterwards. An older version only returns the state.
     pub fn finish(

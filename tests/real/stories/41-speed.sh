@@ -23,42 +23,59 @@ last_pause() {
 		awk 'p && $2 != on { gap = $1 - p } { p = $1; on = $2 } END { printf "%.1f", gap }'
 }
 
+# Each has a list of seconds for each name.
 declare -A took paused
 timed() { # name, a|b where it is typed, command, a|b where the domU is then
 	local begin=$EPOCHREALTIME
 	on "$2" "$3"
-	took[$1]=$(since "$begin")
+	took[$1]+=" $(since "$begin")"
 	gives 0
 	expect_runs_on "$4"
 	beats_go_on "$4"
-	paused[$1]=$(last_pause)
+	paused[$1]+=" $(last_pause)"
 }
 
-ratio() { awk -v a="$1" -v b="$2" 'BEGIN { printf "%.2f", a / b }'; }
+median() { # list
+	xargs -n 1 <<<"$1" | sort -n | awk '{ v[NR] = $1 } END { printf "%.1f", (v[int((NR + 1) / 2)] + v[int(NR / 2) + 1]) / 2 }'
+}
 
-compare() { # the link in words
+ratio() { # name, name
+	awk -v a="$(median "${took[$1]}")" -v b="$(median "${took[$2]}")" 'BEGIN { printf "%.2f", a / b }'
+}
+
+round() {
 	timed xl a 'xl migrate web dom0-b' b
 	timed xl_back b 'xl migrate web dom0-a' a
 	timed migrate a 'xen-migrate migrate web -v' b
 	timed reverse a 'xen-migrate reverse web -v' a
-	say "$1: migrate ${took[migrate]} s, xl migrate ${took[xl]} s: $(ratio "${took[migrate]}" "${took[xl]}")"
-	say "$1: reverse ${took[reverse]} s: $(ratio "${took[reverse]}" "${took[migrate]}") of migrate"
-	say "$1: pauses there and back ${paused[migrate]} and ${paused[reverse]} s, with xl migrate ${paused[xl]} and ${paused[xl_back]} s"
+}
+
+report() { # the link in words
+	local name
+	for name in "${!took[@]}"; do
+		say "$1: $name took${took[$name]} s, with pauses of${paused[$name]} s"
+	done
+	say "$1: migrate takes $(ratio migrate xl) of xl migrate, reverse $(ratio reverse migrate) of migrate"
+	say "$1: median pause $(median "${paused[migrate]} ${paused[reverse]}") s, with xl migrate $(median "${paused[xl]} ${paused[xl_back]}") s"
 }
 
 # Plain xl migrate needs both.
 root_ssh
 file_says yes
 busy_domu
-compare 'no limit'
-timed limited a 'xen-migrate migrate web -v --bwlimit 8Mbit' b
-say "--bwlimit 8Mbit: migrate ${took[limited]} s, pause ${paused[limited]} s"
-on a 'xen-migrate reverse web'
-gives 0
-beats_go_on a
+# The speed of an emulated host varies by a quarter from one minute to the next.
+for _ in 1 2 3; do
+	round
+	timed limited a 'xen-migrate migrate web -v --bwlimit 8Mbit' b
+	timed limited a 'xen-migrate reverse web -v --bwlimit 8Mbit' a
+done
+report 'no limit'
+say "--bwlimit 8Mbit: median pause $(median "${paused[limited]}") s"
+took=() paused=()
 together 'a b' 0 'tc qdisc add dev xenbr0 root tbf rate 8mbit burst 32kb latency 50ms'
 for host in a b; do [ "${rcs[$host]}" = 0 ] || fail "tc on dom0-$host: ${outs[$host]}"; done
-compare '8 Mbit/s'
+round
+report '8 Mbit/s'
 together 'a b' 0 'tc qdisc del dev xenbr0 root'
 record_is a none
 record_is b none
