@@ -80,6 +80,22 @@ fn stop_start_and_forget_work_at_home_and_name_the_peer_that_cannot_be_told() {
 
 #[test]
 #[ignore = "builds the released executable, which takes minutes and needs the git history"]
+fn forget_names_the_peer_whose_state_file_keeps_the_domu() {
+    let pair = MixedPair::new();
+    pair.expect("xen-migrate migrate web", 0, "now running");
+    let mut shutdown = pair
+        .folder
+        .command("dom0-beta", &["xl", "shutdown", "-w", "web"]);
+    assert!(shutdown.output().unwrap().status.success());
+    pair.expect(
+        "xen-migrate forget web",
+        6,
+        "dom0-beta has an older xen-migrate, and still knows web",
+    );
+}
+
+#[test]
+#[ignore = "builds the released executable, which takes minutes and needs the git history"]
 fn what_needs_the_peer_is_refused_and_leaves_the_domu_running() {
     let pair = MixedPair::new();
     pair.expect("xen-migrate migrate web --cold", 3, "too old for --cold");
