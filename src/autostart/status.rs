@@ -9,6 +9,7 @@ use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::DomuState;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, join};
+use crate::core::similar::did_you_mean;
 use crate::core::status_file::Moment;
 use crate::core::table_cell::{Color, TableCell};
 use crate::fleet::LocalStatus;
@@ -395,7 +396,10 @@ pub fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i32> {
             0 => msg!("not run since boot\n  Fix: xen-drbd-auto start"),
             _ => msg!("no config for {} in {}", domu, FOLDER),
         };
-        return Err(Failure::new(Exit::Usage, text));
+        let names: Vec<&str> = domus.iter().map(|(file, it)| it.name(file)).collect();
+        let find = Advice::See(format!("xen-migrate where {domu}"));
+        let advice = did_you_mean(domu.as_str(), &names).unwrap_or(find);
+        return Err(Failure::new(Exit::Usage, text).advise(advice));
     };
     let path = format!("{}/{file}", FOLDER);
     context.console.tell(To::Out, &msg!("{} ({})", domu, path));

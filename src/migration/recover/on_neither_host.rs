@@ -39,7 +39,7 @@ fn both_without_it(session: &mut Session<'_>) -> CommandResult<Option<[DomuSnaps
 
 /// If the domU is on neither host, and still is not after the time that a reboot may take, takes the
 /// migration out of both state files. From then on the domU is stopped on the source, at home or
-/// visiting, and can be started there like any other. `None`: it is on one of the hosts, or that is
+/// visiting, and can be started there like any other; or at its home, if that has asked. `None`: it is on one of the hosts, or that is
 /// unknown; `outcome` is up to date.
 pub(crate) fn close(
     session: &mut Session<'_>,
@@ -69,7 +69,12 @@ pub(crate) fn close(
     }
     let [here, there] = snapshots;
     let comes = here.row.as_ref().is_some_and(|row| row.state.comes());
-    let stayed = migration.row_when_stayed(&domu).filter(|_| !comes);
+    // A home that asks may be booting, and then starts it. No daemon need be running on this host.
+    let homes = migration.home.as_ref().zip(context.asked_by);
+    let is_left_to_home = homes.is_some_and(|(home, asker)| home.same_host(asker));
+    let stayed = migration
+        .row_when_stayed(&domu)
+        .filter(|_| !comes && !is_left_to_home);
     let row = stayed.map_or(Action::ClearStatus, Action::WriteStatus);
     let visits = |row: &StatusRow| row.state.in_flight() || row.visits_from(&here.host);
     let is_told = there.row.as_ref().is_some_and(visits);
