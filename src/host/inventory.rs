@@ -39,9 +39,10 @@ pub fn survey_of(
     asker: Option<&HostName>,
 ) -> Result<Inventory, LookError> {
     let system = context.system;
-    let asked = |domu: &DomuName| scope.has(domu);
-    let is_ours = |name: &str| name == "(null)" || domu_of(name).is_some_and(|domu| asked(&domu));
     let mut configs = host_state.all_configs(system).to_vec();
+    let users = users_of_disks(&host_state, &configs, scope);
+    let asked = |domu: &DomuName| scope.has(domu) || users.contains(domu);
+    let is_ours = |name: &str| name == "(null)" || domu_of(name).is_some_and(|domu| asked(&domu));
     configs.retain(|c| asked(&c.domu));
     let health = match scope.health {
         true => Some(health::look(context, &host_state, scope, &configs, asker)?),
@@ -106,6 +107,23 @@ pub fn survey_of(
         health: health.map(Box::new),
         host: host_state.host,
     })
+}
+
+/// The domUs that run here on the disks of those that are asked for, as after a rename. Without
+/// them, the disks would seem to be Primary for no reason.
+fn users_of_disks(host_state: &HostState, configs: &[Config], scope: &Scope) -> Vec<DomuName> {
+    if scope.domus.is_empty() || scope.health {
+        return Vec::new();
+    }
+    let (asked, others): (Vec<&Config>, Vec<&Config>) =
+        configs.iter().partition(|config| scope.has(&config.domu));
+    let disks: HashSet<&ResourceName> = asked.iter().flat_map(|it| &it.resources).collect();
+    others
+        .into_iter()
+        .filter(|config| config.resources.iter().any(|name| disks.contains(name)))
+        .filter(|config| host_state.has_domain(&config.domu))
+        .map(|config| config.domu.clone())
+        .collect()
 }
 
 /// The domUs that a process works on, and those of them that are only being received.

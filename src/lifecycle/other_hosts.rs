@@ -10,8 +10,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::inventory;
 use crate::msg;
-use crate::peer::PeerFault;
-use crate::peer::{RemoteHost, ssh};
+use crate::peer::{PeerFault, RemoteHost, ssh};
 use crate::system::To;
 
 pub(super) struct OtherHosts {

@@ -296,7 +296,11 @@ impl<'a> Domu<'a> {
             PrimaryFix::DemoteHere
         };
         if on.copies.is_empty() {
-            return Some(match user_of_disks(on) {
+            // Only a config is left under the old name of a domU that was renamed.
+            if disk.user.is_some() && self.home().is_none() {
+                return None;
+            }
+            return Some(match user_of_disks(on).or(disk.user) {
                 Some(user) => Problem::DiskUsedBy(name, user.clone()),
                 None if is_dual => Problem::DualPrimary(name, fix),
                 None => Problem::PrimaryWithoutDomu(name, fix),

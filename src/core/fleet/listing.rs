@@ -75,6 +75,9 @@ impl Fleet {
                     on.disks.extend(index.disk(disk.name()));
                 }
             }
+            for disk in &mut on.disks {
+                disk.user = index.users.get(disk.name()).copied();
+            }
         }
         Domu::new(domu.clone(), hosts, Some(self))
     }
@@ -99,6 +102,8 @@ struct InventoryIndex<'a> {
     snapshots: HashMap<&'a DomuName, &'a DomuSnapshot>,
     activities: HashMap<&'a DomuName, Activity>,
     awaited: HashSet<&'a DomuName>,
+    /// The domUs that have a domain here, by the resources in their configs.
+    users: HashMap<&'a ResourceName, &'a DomuName>,
     replicas: HashMap<&'a ResourceName, &'a Replica>,
     files: HashMap<&'a ResourceName, &'a Configured>,
     unshown: HashMap<&'a ResourceName, Vec<Option<HostName>>>,
@@ -127,8 +132,15 @@ impl<'a> InventoryIndex<'a> {
         }
         let checked = inventory.health.iter().flat_map(|health| &health.ends);
         let snapshots = inventory.ends.iter().chain(checked);
+        let mut users = HashMap::new();
+        for config in &inventory.configs {
+            if copies.contains_key(&config.domu) {
+                users.extend(config.resources.iter().map(|name| (name, &config.domu)));
+            }
+        }
         InventoryIndex {
             inventory,
+            users,
             copies,
             rows: inventory.rows.iter().map(|it| (&it.domu, it)).collect(),
             listed: inventory

@@ -42,6 +42,8 @@ pub struct DiskOnHost<'a> {
     /// `None`: the host has a release that does not send its drbd.conf.
     pub file: Option<&'a Configured>,
     pub links: Vec<DrbdLink<'a>>,
+    /// A domU that has a domain on this host and the resource in its config, if that is known.
+    pub user: Option<&'a DomuName>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -165,6 +167,7 @@ impl<'a> DiskOnHost<'a> {
     pub fn new(replica: &'a Replica, file: Option<&'a Configured>) -> DiskOnHost<'a> {
         DiskOnHost {
             replica,
+            user: None,
             file,
             links: links(replica, file),
         }
