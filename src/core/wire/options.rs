@@ -125,7 +125,7 @@ impl FromStr for Rate {
     /// `50M` is 50 MiB/s, as for DRBD's rates. A number needs its unit, because tools disagree on
     /// what it means without one.
     fn from_str(text: &str) -> Result<Rate, Self::Err> {
-        const EXPECTED: &str = "a rate such as 50M";
+        const EXPECTED: &str = "e.g. 50M or 400Mbit";
         let at = text.find(char::is_alphabetic).unwrap_or(text.len());
         let (number, unit) = text.split_at(at);
         let number: f64 = number.trim().parse().map_err(|_| EXPECTED)?;
