@@ -2,7 +2,7 @@
 
 use crate::failure::{Rule, Verdict, fail};
 use crate::game::Game;
-use crate::site::Domu;
+use crate::site::{Domu, Keys};
 use crate::steps::{Accident, Command, Fault, Interruption, Moment, Pick, Step, Target, Verb};
 use crate::{operator, reports, results, stops, truth};
 use sim::Fleet;
@@ -146,9 +146,13 @@ fn play(game: &mut Game<'_>, step: Step) -> Verdict {
 fn reboot(game: &mut Game<'_>, domu: &Domu) -> Verdict {
     let sole_owner = |game: &Game<'_>| game.truth(|fleet| truth::sole_owner(fleet, domu));
     let before = sole_owner(game);
+    let is_unguarded = game.site.toolstack == "xm" || game.site.keys != Keys::BothWays;
+    let is_excused = is_unguarded
+        && domu.setup.is_phy
+        && game.truth(|fleet| truth::is_auto_promoted(fleet, domu));
     game.play(format!("guest {} reboots", domu.name))?;
     game.play("wait 30s")?;
-    if before.is_some() && sole_owner(game) != before {
+    if before.is_some() && sole_owner(game) != before && !is_excused {
         let what = format!("{} does not come back from a reboot", domu.name);
         game.note(fail(Rule::Unattended, what, &[]));
     }

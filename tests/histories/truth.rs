@@ -79,6 +79,14 @@ fn replicas<'a>(fleet: &'a Fleet, domu: &Domu) -> Vec<(&'a str, &'a str, &'a Rep
     replicas
 }
 
+/// DRBD 9 has promoted a disk when it was opened, and demotes it when it is closed.
+pub fn is_auto_promoted(fleet: &Fleet, domu: &Domu) -> bool {
+    let replicas = replicas(fleet, domu);
+    replicas
+        .iter()
+        .any(|(.., it)| it.role == Role::Primary && !it.explicit)
+}
+
 pub fn is_primary_anywhere(fleet: &Fleet, domu: &Domu) -> bool {
     let replicas = replicas(fleet, domu);
     replicas.iter().any(|(.., it)| it.role == Role::Primary)
