@@ -7,6 +7,8 @@
 //! hand-over), which the bound ignores.
 
 use crate::table::{Limit, Row};
+use proptest::strategy::{Strategy, ValueTree};
+use proptest::test_runner::{Config, RngSeed, TestRunner};
 use std::collections::BTreeMap;
 use xen_drbd::core::batch::queue::Queues;
 use xen_drbd::core::batch::{Choice, PlacementRequest, Plan, Target};
@@ -97,12 +99,15 @@ fn case(seed: u64, net: &Net) -> (f64, f64) {
 
 /// Random domUs and targets. Each domU can go to some of the targets, and prefers a different one.
 fn fleet(seed: u64) -> (Vec<PlacementRequest>, Vec<Target>) {
-    let mut state = seed * 2 + 0x9e37_79b9_7f4a_7c15;
+    let mut runner = TestRunner::new(Config {
+        rng_seed: RngSeed::Fixed(seed),
+        ..Config::default()
+    });
     let mut roll = |below: u64| {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        state % below
+        (0..below)
+            .new_tree(&mut runner)
+            .expect("a number")
+            .current()
     };
     let host = |n: usize| format!("dom0-{n}").parse().expect("a name");
     let mut free = [0u64; 8];
