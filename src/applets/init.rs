@@ -52,10 +52,10 @@ pub fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
             let is_listed = peer.listed.iter().any(|listed| listed.domu == *domu);
             is_listed.then_some(&peer.host)
         });
-        if home.is_some() && snapshot.running().is_none() {
-            continue;
-        }
         if let Some(home) = home {
+            if snapshot.running().is_none() {
+                continue;
+            }
             let text = msg!("{} is visiting; its home is {}.", domu, home);
             let command = "xen-migrate rebalance".to_string();
             let bring = Advice::If(msg!("it should go home"), command);

@@ -33,7 +33,7 @@ pub fn status(context: Context<'_>, as_json: bool, colors: bool) -> CommandResul
     let mut input = StatusInput::look(system);
     let foreign = Foreign::look(system);
     if !as_json {
-        input.changed = changes(context, &input).unwrap_or_default();
+        input.changed = changes(context, &input, |_| true).unwrap_or_default();
     }
     let (code, text, fix) = input.daemon_state(context);
     if as_json {
@@ -89,7 +89,11 @@ struct Change {
 }
 
 /// By config file. Those that wait are left out while the daemon checks them.
-fn changes(context: Context<'_>, input: &StatusInput) -> Option<BTreeMap<String, Change>> {
+fn changes(
+    context: Context<'_>,
+    input: &StatusInput,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Option<BTreeMap<String, Change>> {
     let (system, history) = (context.system, &input.history);
     if history.domus.is_empty() {
         return None;
@@ -102,7 +106,7 @@ fn changes(context: Context<'_>, input: &StatusInput) -> Option<BTreeMap<String,
         let (Some(last), Ok(planned)) = (history.last(&file), planned) else {
             continue;
         };
-        if is_watched && !last.is_final() {
+        if !is_wanted(&file) || is_watched && !last.is_final() {
             continue;
         }
         let worker = facts::worker(system, &planned.domu);
@@ -407,7 +411,8 @@ pub fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i32> {
         context.console.say(To::Out, &line(context, entry));
     }
     // Advice of earlier times no longer helps.
-    let changed = changes(context, &StatusInput::look(system)).unwrap_or_default();
+    let input = StatusInput::look(system);
+    let changed = changes(context, &input, |other| other == file).unwrap_or_default();
     let now = match changed.get(file) {
         Some(change) => Some(change.in_words(known.name(file))),
         None => known.entries.last().map(|last| in_words(&last.outcome)),

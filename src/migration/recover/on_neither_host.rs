@@ -39,8 +39,8 @@ fn both_without_it(session: &mut Session<'_>) -> CommandResult<Option<[DomuSnaps
 
 /// If the domU is on neither host, and still is not after the time that a reboot may take, takes the
 /// migration out of both state files. From then on the domU is stopped on the source, at home or
-/// visiting, and can be started there like any other; or at its home, if that has asked. `None`: it is on one of the hosts, or that is
-/// unknown; `outcome` is up to date.
+/// visiting, and can be started there like any other; or at its home, if that has asked. `None`:
+/// it is on one of the hosts, or that is unknown; `outcome` is up to date.
 pub(crate) fn close(
     session: &mut Session<'_>,
     migration: &Migration,
