@@ -16,10 +16,10 @@ lab() {
 fail() {
 	{
 		echo "FAILED: $name: $*"
-		any crm_mon -1 -r -f || :
-		lab status
-		for node in $real; do options "$node" | diff "$dir/options-$node" - || :; done
 		grep -h ocf-exit-reason "$CLUSTER_DIR"/*/var/log/pacemaker/pacemaker.log | tail -n 20 || :
+		lab status
+		any crm_mon -1 -r -f || :
+		for node in $real; do options "$node" | diff "$dir/options-$node" - || :; done
 	} >"$dir/why" 2>&1
 	cat "$dir/why" >&2
 	echo "$name" >>"$RUN_DIR/failed"
@@ -194,6 +194,11 @@ meta() {
 
 move() {
 	any crm_resource -r $domu --move --node "$1" >/dev/null 2>&1
+}
+
+# Until `refresh`.
+ban() {
+	any crm_resource -r $domu --ban --node "$1" >/dev/null 2>&1
 }
 
 # After a migration that failed, as docs/pacemaker.md has it.

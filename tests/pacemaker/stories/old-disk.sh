@@ -10,6 +10,8 @@ lab pass 3600
 sleep 20
 still_runs_on ""
 # The other host is still being asked to start it, and does when it has the last hour, too.
+# A host that joins can cause an election, and a new DC does not know of that start: it would begin another on dom0-alpha.
+ban $a
 lab mend $a $b
 boot $a
 runs_on $b
