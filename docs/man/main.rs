@@ -26,7 +26,8 @@ fn main() -> io::Result<()> {
 }
 
 fn pages(prose: &str, language: &Language, man: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(prose))? {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name(prose);
+    for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         let (Some(name), Some(section)) = (text(path.file_stem()), text(path.extension())) else {
             continue;
