@@ -228,14 +228,14 @@ fn glance_at(
     domu: &DomuName,
 ) -> Result<DomuSnapshot, Message> {
     let system = context.system;
-    let host_state = inspect::host_state(system, context.toolstack)?;
+    let host_state = inspect::host_state_without_drbd(system, context.toolstack)?;
     let here = host_state.snapshot_of_domains(system, domu);
     let is_visitor = here.row.as_ref().is_some_and(|row| row.visits_from(peer));
     // For a host without a key, the peer makes the checks, and needs everything for them.
     if is_visitor && here.running().is_some() && !here.has_no_key {
         return Ok(here);
     }
-    Ok(host_state.snapshot(system, domu, &[], Purpose::General)?)
+    look_at(context, domu, &[])
 }
 
 /// How long [`finish`] waits for the process that received the memory. It ends at the same time as
@@ -320,6 +320,9 @@ fn act(
     }
     let mut done = Vec::new();
     let mut before: Option<HostState> = None;
+    if actions == [Action::Arrived] && has_nothing_open(context, domu)? {
+        before = Some(inspect::host_state_without_drbd(system, context.toolstack)?);
+    }
     for action in actions {
         let now = match permitted(context, peer, domu, action, before.take()) {
             // Later, a refusal would still mean that no changes were made.
@@ -348,6 +351,13 @@ fn act(
         done.extend(action.word());
     }
     Ok(Answer::Done { done, failed: None })
+}
+
+/// Whether the state file has no resource of the domU whose options are still to be restored.
+fn has_nothing_open(context: Context<'_>, domu: &DomuName) -> Result<bool, Message> {
+    let us = hostname::host(context.system)?;
+    let status_file = status_file::read(context.system, &us)?;
+    Ok(status_file.row(domu).is_none_or(|row| row.open.is_empty()))
 }
 
 /// Logs an action, and returns why it failed.

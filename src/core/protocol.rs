@@ -31,7 +31,7 @@ pub enum RequestKind {
         resources: Vec<ResourceName>,
     },
     /// The same before a `Send`, which looks at everything again. For a domU that runs here and
-    /// came from the peer, the reply leaves out disks, config and memory. Older versions refuse
+    /// came from the peer, the reply leaves out DRBD, config and memory. Older versions refuse
     /// this verb, and are sent `Look`.
     Glance {
         domu: DomuName,

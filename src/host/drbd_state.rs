@@ -60,6 +60,14 @@ pub(super) fn drbd_files_told(
 }
 
 impl DrbdState {
+    /// For a caller that does not need DRBD. It counts as unseen, not as a host without resources.
+    pub(super) fn unread() -> DrbdState {
+        DrbdState {
+            unseen: vec!["drbd.conf was not read".to_string()],
+            ..DrbdState::default()
+        }
+    }
+
     pub(super) fn with_replicas(mut self, system: &dyn System) -> DrbdState {
         match self.replicas_now(system) {
             Ok(replicas) => self.replicas = replicas,

@@ -123,19 +123,33 @@ pub struct KnownHost {
 /// Looks at this host. `wanted`: the toolstack of `--toolstack`.
 pub fn host_state(system: &dyn System, wanted: Option<Toolstack>) -> Result<HostState, LookError> {
     let host = hostname::host(system)?;
-    let known = |toolstack| KnownHost {
-        host: host.clone(),
-        toolstack,
-        drbd: None,
-        info: Rc::default(),
-        configs: ConfigReader::default(),
-    };
+    let known = |toolstack| KnownHost::new(&host, toolstack);
     let look = |toolstack| known(toolstack).domains_and_drbd(system);
     let (toolstack, (domains, drbd)) = xen::first_answer(wanted, look)?;
     known(toolstack).with(system, domains, drbd)
 }
 
+/// The same without DRBD, for a question that is only about domains and the state file.
+pub fn host_state_without_drbd(
+    system: &dyn System,
+    wanted: Option<Toolstack>,
+) -> Result<HostState, LookError> {
+    let host = hostname::host(system)?;
+    let (toolstack, domains) = xen::first_answer(wanted, |it| xen::domains(system, it))?;
+    KnownHost::new(&host, toolstack).with(system, domains, DrbdState::unread())
+}
+
 impl KnownHost {
+    fn new(host: &HostName, toolstack: Toolstack) -> KnownHost {
+        KnownHost {
+            host: host.clone(),
+            toolstack,
+            drbd: None,
+            info: Rc::default(),
+            configs: ConfigReader::default(),
+        }
+    }
+
     /// Looks at everything else. Fails if the toolstack has been replaced meanwhile: it lists no
     /// domains then.
     pub fn look(self, system: &dyn System) -> Result<HostState, LookError> {
@@ -153,6 +167,15 @@ impl KnownHost {
             options: options.into(),
             ..self.with(system, domains, drbd)?
         })
+    }
+
+    /// The same for a caller that needs no options of DRBD. They are read if it asks for them.
+    pub fn look_at_domains(self, system: &dyn System) -> Result<HostState, LookError> {
+        let Some(drbd) = self.drbd.clone() else {
+            return self.look(system);
+        };
+        let domains = xen::domains(system, self.toolstack)?;
+        self.with(system, domains, drbd)
     }
 
     /// Runs both programs beside each other.

@@ -10,7 +10,7 @@ use crate::core::message::Message;
 use crate::core::migration::by_hand::go_on;
 use crate::core::migration::precheck::{self, Check};
 use crate::core::migration::{Migration, arrival, plan};
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::{DomuName, HostName, unique};
 use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::core::{migrate_options, migrate_tab};
@@ -42,13 +42,17 @@ pub fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> Command
         Depth::Glance
     };
     let (looked, early) = look_while_asking(&mut session, depth);
-    let (host_state, here) = looked?;
+    let (host_state, mut here) = looked?;
     if let Some(exit) = at_home(context, &here)? {
         return Ok(exit);
     }
     let hosts = hosts_to_ask(context, &host_state, &here)?;
     let found = find(context, &here, &hosts, early)?;
     let there = &found.there;
+    // The first look may have left out the disks, which matter only in these cases.
+    if there.running().is_none() || there.has_no_key {
+        here = session.look_in(&host_state)?;
+    }
     if there.running().is_none() {
         let interrupted = there.row.as_ref().filter(|row| row.state.in_flight());
         let failure = interrupted.map(session::interrupted);
@@ -143,16 +147,22 @@ fn look_while_asking<'a>(
     let mut looked = None;
     let early = away_on.map(|host| {
         PeerLook::at(context, &us, &host, &domu, depth, &mut || {
-            looked = Some(look_here(session));
+            looked = Some(look_here(session, depth));
         })
     });
-    (looked.unwrap_or_else(|| look_here(session)), early)
+    let looked = looked.unwrap_or_else(|| look_here(session, Depth::Everything));
+    (looked, early)
 }
 
-fn look_here(session: &mut Session<'_>) -> CommandResult<(HostState, DomuSnapshot)> {
+fn look_here(session: &mut Session<'_>, depth: Depth) -> CommandResult<(HostState, DomuSnapshot)> {
     let host_state = session::host_state(session.context)?;
     migrate::tell_faults(session.context, &host_state.table, &session.domu);
-    let here = session.look_in(&host_state)?;
+    let mut here = session.domains_in(&host_state);
+    // With a third host, the disks tell where else the domU may be, or may have been.
+    let is_pair = unique(host_state.drbd.peer_names()).len() == 1;
+    if depth == Depth::Everything || !is_pair || !here.copies.is_empty() {
+        here = session.look_in(&host_state)?;
+    }
     Ok((host_state, here))
 }
 

@@ -15,7 +15,7 @@ pub(crate) struct PeerLook<'a> {
     answer: Result<DomuSnapshot, PeerError>,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Depth {
     Everything,
     /// See [`RemoteHost::glance`].

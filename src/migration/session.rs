@@ -21,7 +21,7 @@ use crate::host::domu_lock;
 use crate::host::inspect::{self, DrbdState, HostState, KnownHost, LookError, Purpose};
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost, ssh};
-use crate::system::{Holder, HolderState, LockError, LockGuard, SleepEnd, To};
+use crate::system::{Holder, HolderState, LockError, LockGuard, SleepEnd, System, To};
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
@@ -122,27 +122,35 @@ impl<'a> Session<'a> {
 
     /// Looks at the domU on this host.
     pub fn look_here(&mut self) -> Result<DomuSnapshot, Failure> {
-        let host_state = self.look_at_host()?;
+        let host_state = self.look_at_host(KnownHost::look)?;
         self.look_in(&host_state)
     }
 
-    /// The same without disks and config, which is quicker.
+    /// The same without disks, DRBD options and config, which is quicker.
     pub fn look_at_domains(&mut self) -> Result<DomuSnapshot, Failure> {
-        let host_state = self.look_at_host()?;
-        self.known = Some(host_state.known_with_drbd());
-        Ok(host_state.snapshot_of_domains(self.context.system, &self.domu))
+        let host_state = self.look_at_host(KnownHost::look_at_domains)?;
+        Ok(self.domains_in(&host_state))
     }
 
-    fn look_at_host(&mut self) -> Result<HostState, Failure> {
+    /// The same, if this host has just been looked at.
+    pub fn domains_in(&mut self, host_state: &HostState) -> DomuSnapshot {
+        self.known = Some(host_state.known_with_drbd());
+        host_state.snapshot_of_domains(self.context.system, &self.domu)
+    }
+
+    fn look_at_host(
+        &mut self,
+        look_again: fn(KnownHost, &dyn System) -> Result<HostState, LookError>,
+    ) -> Result<HostState, Failure> {
         let (system, toolstack) = (self.context.system, self.context.toolstack);
         let host_state = match self.known.take() {
-            Some(known) => known.look(system),
+            Some(known) => look_again(known, system),
             None => inspect::host_state(system, toolstack),
         };
         host_state.map_err(|error| self.look_error(error))
     }
 
-    /// The same, if this host has just been looked at.
+    /// [`Session::look_here`], if this host has just been looked at.
     pub fn look_in(&mut self, host_state: &HostState) -> Result<DomuSnapshot, Failure> {
         let system = self.context.system;
         let here = host_state.snapshot(system, &self.domu, &self.resources, Purpose::Sending);
