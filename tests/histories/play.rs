@@ -149,7 +149,8 @@ fn reboot(game: &mut Game<'_>, domu: &Domu) -> Verdict {
     let is_unguarded = game.site.toolstack == "xm" || game.site.keys != Keys::BothWays;
     let is_excused = is_unguarded
         && domu.setup.is_phy
-        && game.truth(|fleet| truth::is_auto_promoted(fleet, domu));
+        && game.truth(|fleet| truth::is_auto_promoted(fleet, domu))
+        && game.truth(|fleet| truth::lacks_a_peer(fleet, domu));
     game.play(format!("guest {} reboots", domu.name))?;
     game.play("wait 30s")?;
     if before.is_some() && sole_owner(game) != before && !is_excused {

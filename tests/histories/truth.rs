@@ -87,6 +87,17 @@ pub fn is_auto_promoted(fleet: &Fleet, domu: &Domu) -> bool {
         .any(|(.., it)| it.role == Role::Primary && !it.explicit)
 }
 
+/// A Primary of the domU lacks a peer, whether DRBD has noticed that or not.
+pub fn lacks_a_peer(fleet: &Fleet, domu: &Domu) -> bool {
+    let replicas = replicas(fleet, domu);
+    let mut primaries = replicas.iter().filter(|(.., it)| it.role == Role::Primary);
+    primaries.any(|(host, _, replica)| {
+        let reached = replica.connected();
+        let reached = reached.filter(|(peer, _)| fleet.drbd_path(host, peer));
+        reached.count() < replica.peers.len()
+    })
+}
+
 pub fn is_primary_anywhere(fleet: &Fleet, domu: &Domu) -> bool {
     let replicas = replicas(fleet, domu);
     replicas.iter().any(|(.., it)| it.role == Role::Primary)
