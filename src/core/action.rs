@@ -165,6 +165,8 @@ impl Action {
         match self {
             Action::WriteStatus(row) => match row.state {
                 state if state.in_flight() => msg!("saving migration state"),
+                // This row is only for the options of DRBD, also on a host that the domU has left.
+                MigrationState::Here => msg!("saving migration state"),
                 MigrationState::Away | MigrationState::Passed => {
                     msg!("saving that {} is on {}", row.domu, row.host)
                 }
