@@ -164,13 +164,12 @@ impl Action {
     pub fn message(&self) -> Message {
         match self {
             Action::WriteStatus(row) => match row.state {
-                state if state.in_flight() => msg!("saving migration state"),
-                // This row is only for the options of DRBD, also on a host that the domU has left.
-                MigrationState::Here => msg!("saving migration state"),
                 MigrationState::Away | MigrationState::Passed => {
                     msg!("saving that {} is on {}", row.domu, row.host)
                 }
-                _ => msg!("saving that {} is here", row.domu),
+                MigrationState::Visiting => msg!("saving that {} is here", row.domu),
+                // Also `Here`, which a host that the domU has left writes for DRBD's options.
+                _ => msg!("saving migration state"),
             },
             Action::ExpectIncoming { .. } => msg!("saving migration state"),
             Action::Arrived => msg!("saving that the domU has arrived"),

@@ -233,17 +233,18 @@ fn unseen_target(
     session: &Session<'_>,
     here: &DomuSnapshot,
     to: &HostName,
-    mut error: PeerError,
+    error: PeerError,
 ) -> Failure {
     if let Some(note) = twice_warning(here) {
         session::tell_note(session.context, &here.domu, &note);
     }
     // The person is on the target, and has to be told which host has the problem.
     if session.context.asked_by.is_some() {
-        error.advice = error.advice.map(|advice| advice.on(&here.host));
-        let failure = Failure::from(error);
-        let text = msg!("{}: {}", here.host, failure.text);
-        return Failure { text, ..failure };
+        let why = search::unreachable(session.context, &here.host, &error).text;
+        return Failure {
+            text: msg!("{}: {}", here.host, why),
+            ..error.into()
+        };
     }
     // The table may have a typing error in the host's name.
     let meant = here.host_of_disks_meant_by(to);
