@@ -1,5 +1,5 @@
-//! What 0.2.0 has added, with a peer that runs the released executable: each command does what it
-//! can, and says what it cannot. `tests/released` tries what that release itself offered.
+//! What 0.1.0 lacks, with a peer that runs that release: each command does what it can, and says
+//! what it cannot. `tests/released` tries what each release itself offered, also 0.2.0.
 
 #![expect(
     clippy::disallowed_methods,
