@@ -4,6 +4,7 @@
 mod article;
 mod bad_input;
 mod batch;
+mod block_drbd;
 mod boot_folder;
 mod completion;
 mod french;
