@@ -6,7 +6,7 @@ use crate::cli::xen_migrate::XenMigrateCli;
 use crate::core::migration::precheck::Check;
 use crate::core::names::HostName;
 use crate::core::{migrate_tab, plain_text, status_file};
-use crate::host::autostart_files;
+use crate::host::store::autostart_files;
 use crate::system::System;
 use clap::{Arg, Command, CommandFactory, ValueHint};
 use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate};

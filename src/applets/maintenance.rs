@@ -4,7 +4,8 @@ use crate::cli::xen_migrate::MaintenanceArgs;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
-use crate::host::{hostname, maintenance};
+use crate::host::observe::hostname;
+use crate::host::store::maintenance;
 use crate::msg;
 use crate::system::To;
 

@@ -20,14 +20,14 @@ use crate::core::snapshot::{DomuSnapshot, may_fetch_by_files};
 use crate::core::status_file::StatusRow;
 use crate::core::wire::options::WireOptions;
 use crate::fleet;
-use crate::host::actions::{self, Cause};
+use crate::host::act::actions::{self, Cause};
+use crate::host::act::outdate;
 use crate::host::context::Context;
-use crate::host::domu_lock::{lock_name, receive_lock_name};
-use crate::host::history::Recording;
-use crate::host::inspect::{self, HostState, Purpose};
-use crate::host::{
-    config_copies, details, hostname, maintenance, migrate_tab, outdate, reachability, status_file,
-};
+use crate::host::observe::inspect::{self, HostState, Purpose};
+use crate::host::observe::{details, hostname, reachability};
+use crate::host::store::domu_lock::{lock_name, receive_lock_name};
+use crate::host::store::history::Recording;
+use crate::host::store::{config_copies, maintenance, migrate_tab, status_file};
 use crate::lifecycle;
 use crate::migration::{self, receive, recover};
 use crate::msg;

@@ -7,8 +7,8 @@ use crate::autostart::{metrics, poll, service, single, status};
 use crate::cli::xen_drbd_auto::XenDrbdAutoVerb;
 use crate::core::exit::{CommandResult, Exit};
 use crate::failover;
-use crate::host::conflicts;
 use crate::host::context::Context;
+use crate::host::observe::conflicts;
 use crate::system::To;
 
 pub fn run(context: Context<'_>, verb: &XenDrbdAutoVerb) -> CommandResult<i32> {

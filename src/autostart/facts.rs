@@ -6,9 +6,9 @@ use crate::core::autostart::{Decision, DomuFacts, decide};
 use crate::core::names::DomuName;
 use crate::core::snapshot::copy_name;
 use crate::core::xen::Domain;
-use crate::host::autostart_files::PlannedStart;
-use crate::host::domu_lock;
-use crate::host::inspect::HostState;
+use crate::host::observe::inspect::HostState;
+use crate::host::store::autostart_files::PlannedStart;
+use crate::host::store::domu_lock;
 use crate::system::{Holder, System};
 
 /// The process that migrates, receives or starts the domU.

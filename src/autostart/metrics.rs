@@ -10,8 +10,9 @@ use crate::core::names::{DomuName, join};
 use crate::core::status_file::{MigrationState, Moment, StatusFile};
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
-use crate::host::last_migration::{self, Took};
-use crate::host::{autostart_files, hostname, inspect, status_file};
+use crate::host::observe::{hostname, inspect};
+use crate::host::store::last_migration::{self, Took};
+use crate::host::store::{autostart_files, status_file};
 use crate::system::{Holder, HolderState, To};
 
 /// Prints the metrics. The exit code is always 0, because alerts are the job of Prometheus.

@@ -8,7 +8,7 @@ use crate::core::lifecycle::request::DEFAULT_TIMEOUT;
 use crate::core::names::{DomuName, HostName, join};
 use crate::core::status_file::MigrationState;
 use crate::host::context::Context;
-use crate::host::inspect::HostState;
+use crate::host::observe::inspect::HostState;
 use crate::lifecycle::cold::{self, ColdOptions};
 use crate::migration::{recover, session};
 use crate::system::To;

@@ -4,7 +4,7 @@ use crate::batch::request::BatchRequest;
 use crate::core::exit::{Exit, Failure};
 use crate::core::lock_holder;
 use crate::host::context::Context;
-use crate::host::shutdown_mark;
+use crate::host::store::shutdown_mark;
 use crate::msg;
 use crate::system::{LockError, LockGuard, SleepEnd};
 use std::time::Duration;

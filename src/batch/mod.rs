@@ -33,9 +33,9 @@ use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::names::HostName;
 use crate::core::similar::nearest;
-use crate::host;
 use crate::host::context::Context;
-use crate::host::{hostname, maintenance, shutdown_mark, status_file};
+use crate::host::observe::hostname;
+use crate::host::store::{maintenance, shutdown_mark, status_file};
 use crate::migration::{reverse as reverse_one, verbosity};
 use crate::msg;
 
@@ -64,7 +64,7 @@ pub fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
 /// word is no domU of the table, and is the name of a host or close to one.
 fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
     let mut args = args.clone();
-    let Ok(table) = host::migrate_tab::read(context.system) else {
+    let Ok(table) = crate::host::store::migrate_tab::read(context.system) else {
         return args;
     };
     if let [others @ .., DomuWord::Domu(last)] = args.which.words.as_slice()

@@ -17,9 +17,9 @@ use crate::core::snapshot::{DomuSnapshot, resources_of};
 use crate::core::status_file::MigrationState;
 use crate::fleet;
 use crate::host::context::Context;
-use crate::host::details::Inquiries;
-use crate::host::inspect::{LookError, Purpose};
-use crate::host::{self, conflicts, hostname};
+use crate::host::observe::details::Inquiries;
+use crate::host::observe::inspect::{LookError, Purpose};
+use crate::host::observe::{conflicts, hostname};
 use crate::migration::{self, migrate, session};
 use crate::msg;
 use crate::peer::ssh;
@@ -27,7 +27,7 @@ use crate::peer::ssh;
 /// Migrates one domU to the first host of its entry that accepts it, or to the host of `--to`.
 pub(super) fn one(context: Context<'_>, domu: &DomuName, args: &Migrate) -> CommandResult {
     conflicts::refuse_where_clustered(context.system, domu)?;
-    let table = host::migrate_tab::read(context.system)?;
+    let table = crate::host::store::migrate_tab::read(context.system)?;
     let hosts = table.entry(domu).map_or(0, |entry| entry.hosts.len());
     let us = hostname::host(context.system)?;
     // With one host there is no choice, and `migrate::run` prints all objections itself.

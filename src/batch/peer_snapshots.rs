@@ -6,7 +6,7 @@ use crate::core::migration::precheck::Objection;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
-use crate::host::inventory;
+use crate::host::observe::inventory;
 use crate::msg;
 use crate::peer::{Meant, PeerError, PeerFault, ssh};
 

@@ -11,7 +11,7 @@ use crate::core::migration::precheck::{Check, Objection};
 use crate::core::names::{DomuName, HostName};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::host::context::Context;
-use crate::host::shutdown_mark;
+use crate::host::store::shutdown_mark;
 use crate::migration::recover;
 use crate::msg;
 use crate::system::SleepEnd;

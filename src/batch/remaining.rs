@@ -5,7 +5,7 @@ use crate::core::names::DomuName;
 use crate::core::snapshot::{CopyName, copy_name};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::Domain;
-use crate::host::inspect::HostState;
+use crate::host::observe::inspect::HostState;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Here {

@@ -3,7 +3,7 @@
 use crate::batch::result::BatchEnd;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::host::context::Context;
-use crate::host::maintenance;
+use crate::host::store::maintenance;
 use crate::messages::Language;
 use crate::msg;
 use crate::system::{Console, SleepEnd, To};

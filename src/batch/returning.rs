@@ -11,8 +11,8 @@ use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::{DomuSnapshot, copy_name};
 use crate::core::status_file::{MigrationState, Moment};
-use crate::host::details::Inquiries;
-use crate::host::inspect::{LookError, Purpose};
+use crate::host::observe::details::Inquiries;
+use crate::host::observe::inspect::{LookError, Purpose};
 use crate::msg;
 
 /// The search for one domU.

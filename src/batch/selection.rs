@@ -8,7 +8,7 @@ use crate::core::exit::Failure;
 use crate::core::names::DomuName;
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::fleet;
-use crate::host::inspect::LookError;
+use crate::host::observe::inspect::LookError;
 use crate::migration::migrate;
 use crate::msg;
 

@@ -10,7 +10,7 @@ use crate::core::exit::Exit;
 use crate::core::migration::precheck::Check;
 use crate::core::wire::options::WireOptions;
 use crate::host::context::Context;
-use crate::host::domu_lock;
+use crate::host::store::domu_lock;
 use crate::msg;
 use crate::system::{LockSignal, WorkerEvent};
 use std::collections::BTreeSet;

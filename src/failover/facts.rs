@@ -11,10 +11,10 @@ use crate::core::fleet::Fleet;
 use crate::core::inventory::Scope;
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen, resources_of};
 use crate::fleet::{self, FleetRequest, WithoutKey};
-use crate::host::autostart_files::{self, PlannedStart};
 use crate::host::context::Context;
-use crate::host::inspect::HostState;
-use crate::host::inventory;
+use crate::host::observe::inspect::HostState;
+use crate::host::observe::inventory;
+use crate::host::store::autostart_files::{self, PlannedStart};
 
 /// This host, at one moment.
 pub(super) struct LocalLook {

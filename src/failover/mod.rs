@@ -19,7 +19,7 @@ use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::host::context::Context;
-use crate::host::{cluster_status, conflicts};
+use crate::host::observe::{cluster_status, conflicts};
 use crate::migration::verbosity::{self, Chosen};
 use crate::msg;
 

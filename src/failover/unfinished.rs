@@ -7,9 +7,9 @@ use crate::core::fleet::is_left_over;
 use crate::core::names::DomuName;
 use crate::core::snapshot::copy_name;
 use crate::core::xen::Domain;
-use crate::host::actions;
+use crate::host::act::actions;
 use crate::host::context::Context;
-use crate::host::inspect::HostState;
+use crate::host::observe::inspect::HostState;
 use crate::msg;
 use crate::system::To;
 

@@ -11,8 +11,8 @@ use crate::core::fleet::{
 use crate::core::inventory::{Inventory, Reachability, Scope};
 use crate::core::names::{DomuName, HostName, add_host};
 use crate::host::context::Context;
-use crate::host::inspect::LookError;
-use crate::host::inventory::AT_ONCE;
+use crate::host::observe::inspect::LookError;
+use crate::host::observe::inventory::AT_ONCE;
 use crate::msg;
 use crate::peer::ssh::{self, Trouble};
 use crate::peer::{PeerError, PeerFault, RemoteHost, printable, retry};

@@ -4,7 +4,7 @@ use crate::core::file_error::{self, Fault};
 use crate::core::migrate_options;
 use crate::core::migrate_tab::TableEntry;
 use crate::core::names::DomuName;
-use crate::host::inspect::HostState;
+use crate::host::observe::inspect::HostState;
 use crate::system::System;
 use std::path::Path;
 

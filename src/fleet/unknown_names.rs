@@ -6,7 +6,7 @@ use crate::core::fleet::Domu;
 use crate::core::names::{DomuName, HostName, join};
 use crate::core::similar::nearest;
 use crate::host::context::Context;
-use crate::host::inspect::{HostState, Purpose};
+use crate::host::observe::inspect::{HostState, Purpose};
 use crate::msg;
 use crate::system::System;
 

@@ -1,34 +1,6 @@
-//! This Dom0: what is there, what is done, and the files that it keeps.
+//! This Dom0: what it shows, what is done to it, and the files that it keeps.
 
-pub mod actions;
-pub mod add_lines;
-pub mod autostart_files;
-pub(crate) mod brief_lock;
-mod cib;
-pub mod cluster_status;
-pub mod config_copies;
-mod config_search;
-pub mod conflicts;
+pub mod act;
 pub mod context;
-pub mod details;
-pub mod domu_configs;
-mod domu_disks;
-pub mod domu_lock;
-pub mod domu_notes;
-mod domu_snapshot;
-mod drbd_state;
-mod health;
-pub mod history;
-pub mod hostname;
-pub(crate) mod hotplug_script;
-pub mod inspect;
-pub mod inventory;
-pub mod last_migration;
-pub mod login_scope;
-pub mod maintenance;
-pub mod migrate_tab;
-pub mod outdate;
-pub mod reachability;
-pub mod shutdown_list;
-pub mod shutdown_mark;
-pub mod status_file;
+pub mod observe;
+pub mod store;

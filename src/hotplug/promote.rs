@@ -4,7 +4,7 @@ use crate::autostart;
 use crate::core::autostart::claim::{Proof, holds};
 use crate::core::autostart::hotplug::{has_primary_peer, no_primary_peer};
 use crate::core::message::Message;
-use crate::host::actions;
+use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::hotplug::reservation::{self, Reservation, ReservedFor};
 use crate::hotplug::resource::LockedResource;

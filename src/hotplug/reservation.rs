@@ -8,7 +8,7 @@ use crate::core::message::Message;
 use crate::core::names::ResourceName;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
-use crate::host::hotplug_script;
+use crate::host::observe::hotplug_script;
 use crate::hotplug::caller::{self, XlProcess};
 use crate::hotplug::resource::LockedResource;
 use crate::msg;

@@ -8,7 +8,7 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, add_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
-use crate::host::inventory;
+use crate::host::observe::inventory;
 use crate::msg;
 use crate::peer::{PeerFault, RemoteHost, ssh};
 use crate::system::To;

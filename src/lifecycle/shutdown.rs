@@ -4,7 +4,7 @@ use crate::core::drbd::Role;
 use crate::core::message::Message;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::xen::ShutdownReason;
-use crate::host::actions;
+use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::{msg, xen};
 use std::time::Duration;

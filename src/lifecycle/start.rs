@@ -10,7 +10,7 @@ use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::names::DomuName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
-use crate::host::{config_copies, domu_notes, status_file};
+use crate::host::store::{config_copies, domu_notes, status_file};
 use crate::lifecycle::other_hosts::{OtherHosts, hosts_of};
 use crate::lifecycle::{LockedDomu, new_mark, newest_mark};
 use crate::migration::verbosity;

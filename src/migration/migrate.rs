@@ -11,20 +11,21 @@ use crate::core::names::DomuName;
 use crate::core::status_file::MigrationState;
 use crate::fleet;
 use crate::host::context::Context;
-use crate::host::inspect::Purpose;
-use crate::host::{self, domu_lock, inspect, status_file};
+use crate::host::observe::inspect;
+use crate::host::observe::inspect::Purpose;
+use crate::host::store::{domu_lock, status_file};
 use crate::migration::{self, session};
 use crate::msg;
 use crate::system::{System, To};
 
 pub fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> CommandResult {
     let system = context.system;
-    let table = host::migrate_tab::read(system)?;
+    let table = crate::host::store::migrate_tab::read(system)?;
     tell_faults(context, &table, domu);
     let Some(entry) = table.entry(domu) else {
         return Err(not_in_table(context, &session::host_state(context)?, domu));
     };
-    let us = host::hostname::host(system)?;
+    let us = crate::host::observe::hostname::host(system)?;
     let status_file = status_file::read(system, &us)?;
     // If the domU was migrated before, that host is asked about it, even if it is not the first in
     // the table.

@@ -4,7 +4,7 @@ use crate::core::event::Event;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::host::context::Context;
-use crate::host::last_migration;
+use crate::host::store::last_migration;
 use crate::msg;
 use crate::system::progress_bar;
 use indicatif::{MultiProgress, ProgressBar};

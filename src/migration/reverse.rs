@@ -15,12 +15,12 @@ use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::core::{migrate_options, migrate_tab};
 use crate::fleet;
+use crate::host::act::login_scope;
 use crate::host::context::Context;
-use crate::host::history::Recording;
-use crate::host::inspect::{HostState, Purpose};
-use crate::host::{
-    conflicts, details, domu_lock, domu_notes, hostname, inventory, login_scope, status_file,
-};
+use crate::host::observe::inspect::{HostState, Purpose};
+use crate::host::observe::{conflicts, details, hostname, inventory};
+use crate::host::store::history::Recording;
+use crate::host::store::{domu_lock, domu_notes, status_file};
 use crate::migration::progress::Progress;
 use crate::migration::search::{Depth, Found, PeerLook, find};
 use crate::migration::session::{self, Session};

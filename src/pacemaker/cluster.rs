@@ -2,7 +2,7 @@
 
 use crate::core::fencing::{ClusterView, PeerInCluster};
 use crate::core::names::HostName;
-use crate::host::cluster_status::crm_mon;
+use crate::host::observe::cluster_status::crm_mon;
 use crate::system::{CallError, System};
 
 #[derive(Debug, Default, PartialEq, Eq)]

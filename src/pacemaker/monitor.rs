@@ -5,7 +5,7 @@ use crate::core::names::DomuName;
 use crate::core::snapshot::{CopyName, copy_name};
 use crate::core::xen::{Domain, ShutdownReason, Toolstack};
 use crate::host::context::Context;
-use crate::host::domu_lock;
+use crate::host::store::domu_lock;
 use crate::pacemaker::Resource;
 use crate::system::{SleepEnd, System};
 use crate::xen;

@@ -17,7 +17,7 @@ use crate::core::status_file::MigrationState;
 use crate::drbd;
 use crate::fleet::{LocalStatus, not_found, table_faults};
 use crate::host::context::Context;
-use crate::host::last_migration;
+use crate::host::store::last_migration;
 use crate::msg;
 use crate::system::{System, To};
 

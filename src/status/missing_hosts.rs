@@ -4,7 +4,7 @@ use crate::core::advice::{self, Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::fleet::{Domu, Fleet, Location, NoAnswer, Orphan, Orphans};
 use crate::core::names::{DomuName, HostName, join};
-use crate::host::conflicts::ClusterDomus;
+use crate::host::observe::conflicts::ClusterDomus;
 use crate::msg;
 use crate::system::System;
 

@@ -8,7 +8,7 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, join};
 use crate::fleet::{ask_all, elsewhere, not_found};
 use crate::host::context::Context;
-use crate::host::inspect;
+use crate::host::observe::inspect;
 use crate::msg;
 use crate::system::To;
 

@@ -9,7 +9,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::StatusRow;
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
-use crate::host::inventory;
+use crate::host::observe::inventory;
 use crate::migration::session::{self, Session};
 use crate::msg;
 use crate::peer::ssh;

@@ -11,10 +11,11 @@ use crate::core::snapshot::{
 use crate::core::wire::WireAbilities;
 use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
-use crate::host::domu_lock::{lock_name, receive_lock_name};
-use crate::host::inspect::{HostState, LookError};
-use crate::host::{autostart_files, domu_notes};
-use crate::host::{details, hostname, inventory, maintenance, shutdown_mark};
+use crate::host::observe::inspect::{HostState, LookError};
+use crate::host::observe::{details, hostname, inventory};
+use crate::host::store::domu_lock::{lock_name, receive_lock_name};
+use crate::host::store::{autostart_files, domu_notes};
+use crate::host::store::{maintenance, shutdown_mark};
 use crate::peer::ssh;
 use crate::system::{Call, System};
 use crate::xen::{self, XenError};

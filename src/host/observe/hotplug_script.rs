@@ -2,7 +2,7 @@
 
 use crate::core::snapshot::{DomuSnapshot, Promoter, resources_of};
 use crate::host::context::Context;
-use crate::host::inventory::BLOCK_DRBD;
+use crate::host::observe::inventory::BLOCK_DRBD;
 use crate::system::System;
 use std::io;
 use std::path::Path;

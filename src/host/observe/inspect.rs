@@ -15,11 +15,11 @@ use crate::core::snapshot::copy_name;
 use crate::core::status_file::{PATH, StatusFile};
 use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
-use crate::host::domu_configs::ConfigReader;
-use crate::host::drbd_state::drbd_files_told;
-use crate::host::hostname;
-use crate::host::migrate_tab;
-use crate::host::status_file;
+use crate::host::observe::domu_configs::ConfigReader;
+use crate::host::observe::drbd_state::drbd_files_told;
+use crate::host::observe::hostname;
+use crate::host::store::migrate_tab;
+use crate::host::store::status_file;
 use crate::msg;
 use crate::system::System;
 use crate::xen::{self, XenError};
@@ -29,8 +29,8 @@ use std::path::Path;
 use std::rc::Rc;
 use thiserror::Error;
 
-pub use crate::host::domu_snapshot::Purpose;
-pub use crate::host::drbd_state::{DrbdState, drbd_files, drbd_state};
+pub use crate::host::observe::domu_snapshot::Purpose;
+pub use crate::host::observe::drbd_state::{DrbdState, drbd_files, drbd_state};
 
 /// Why this host could not be looked at, or its state file not be changed.
 #[derive(Debug, Error)]
@@ -49,7 +49,7 @@ pub enum LookError {
 }
 
 impl LookError {
-    pub(super) fn unreadable(path: &str, why: &io::Error) -> LookError {
+    pub(crate) fn unreadable(path: &str, why: &io::Error) -> LookError {
         LookError::Faulty {
             why: format!("{path}: {why}"),
             advice: format!("See: ls -l {path}"),

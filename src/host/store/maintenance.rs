@@ -5,7 +5,7 @@
 use crate::cli::common::LONGEST_REASON;
 use crate::core::message::Message;
 use crate::core::status_file::Moment;
-use crate::host::shutdown_mark;
+use crate::host::store::shutdown_mark;
 use crate::msg;
 use crate::system::{System, shortened};
 use std::io;

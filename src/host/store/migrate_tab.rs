@@ -4,7 +4,7 @@ use crate::core::advice::Advice;
 use crate::core::migrate_tab::{self, MOST_ENTRIES, Table};
 use crate::core::names::HostName;
 use crate::core::plain_text;
-use crate::host::inspect::LookError;
+use crate::host::observe::inspect::LookError;
 use crate::system::System;
 use std::io;
 use std::path::Path;
@@ -31,7 +31,7 @@ pub fn read(system: &dyn System) -> Result<Table, LookError> {
 }
 
 /// Refuses a table, or a state file, with too many entries.
-pub(super) fn check_length(path: &str, text: &str) -> Result<(), LookError> {
+pub(crate) fn check_length(path: &str, text: &str) -> Result<(), LookError> {
     if migrate_tab::is_too_long(text) {
         return Err(LookError::Faulty {
             why: format!("{path}: too many entries, the limit is {MOST_ENTRIES}"),

@@ -12,9 +12,9 @@
 use crate::core::exit::{Exit, Failure};
 use crate::core::names::DomuName;
 use crate::core::status_file::{MigrationState, Moment, StatusFile, StatusRow};
-use crate::host::brief_lock::brief_lock;
 use crate::host::context::Context;
-use crate::host::shutdown_mark::goes_down;
+use crate::host::store::brief_lock::brief_lock;
+use crate::host::store::shutdown_mark::goes_down;
 use crate::msg;
 use crate::system::{System, To};
 use std::io;

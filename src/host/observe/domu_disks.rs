@@ -5,8 +5,8 @@ use crate::core::drbd::DrbdVersion;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::{DiskSeen, Promoter};
 use crate::core::xen::DomainDisk;
-use crate::host::hotplug_script;
-use crate::host::inspect::HostState;
+use crate::host::observe::hotplug_script;
+use crate::host::observe::inspect::HostState;
 use crate::system::System;
 use std::path::Path;
 

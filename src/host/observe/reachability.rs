@@ -4,8 +4,8 @@
 use crate::core::fleet::connected_to;
 use crate::core::inventory::Reachability;
 use crate::core::names::HostName;
-use crate::host::inspect;
-use crate::host::inventory;
+use crate::host::observe::inspect;
+use crate::host::observe::inventory;
 use crate::peer::ssh::Trouble;
 use crate::peer::{PeerError, PeerFault, Pong, RemoteHost};
 use crate::system::System;

@@ -1,7 +1,7 @@
 //! The names of this host.
 
 use crate::core::names::{BadName, HostName};
-use crate::host::inspect::LookError;
+use crate::host::observe::inspect::LookError;
 use crate::system::{Call, System};
 use std::path::Path;
 
