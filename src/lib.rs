@@ -17,6 +17,7 @@ pub mod messages;
 pub mod migration;
 pub mod pacemaker;
 pub mod peer;
+pub mod start;
 pub mod status;
 pub mod system;
 pub mod xen;

@@ -1,14 +1,15 @@
 //! xen-drbd-auto: a function for each verb.
 
 use crate::applets::{lock_keeper, lsb_header};
-use crate::autostart::peers::StartCause;
 use crate::autostart::round::Trigger;
-use crate::autostart::{metrics, poll, service, single, status};
+use crate::autostart::{metrics, poll, service, status};
 use crate::cli::xen_drbd_auto::XenDrbdAutoVerb;
 use crate::core::exit::{CommandResult, Exit};
 use crate::failover;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
+use crate::start::peers::StartCause;
+use crate::start::single;
 use crate::system::To;
 
 pub fn run(context: Context<'_>, verb: &XenDrbdAutoVerb) -> CommandResult<i32> {

@@ -3,7 +3,7 @@
 //!
 //! It asks no other host, because it runs so often. An unknown value is left out: 0 would be wrong.
 
-use crate::core::autostart::history::History;
+use crate::core::autostart::diary::Diary;
 use crate::core::exit::CommandResult;
 use crate::core::fleet::{Domu, DomuState, DrbdHealth};
 use crate::core::names::{DomuName, join};
@@ -19,7 +19,7 @@ use crate::system::{Holder, HolderState, To};
 pub fn print(context: Context<'_>) -> CommandResult<i32> {
     let system = context.system;
     let input = MetricsInput {
-        history: autostart_files::try_history(system).ok(),
+        diary: autostart_files::try_diary(system).ok(),
         daemon: system.lock_holder(autostart_files::DAEMON),
         status_file: hostname::host(system)
             .ok()
@@ -65,7 +65,7 @@ impl DomuLabels {
 
 struct MetricsInput {
     /// `None` if the file cannot be read.
-    history: Option<History>,
+    diary: Option<Diary>,
     daemon: Option<Holder>,
     /// `None` if the file is damaged.
     status_file: Option<StatusFile>,
@@ -91,8 +91,8 @@ impl MetricsInput {
                 u64::from(self.daemon.is_some()),
             );
         }
-        if let Some(history) = &self.history {
-            self.write_autostart(&mut output, history);
+        if let Some(diary) = &self.diary {
+            self.write_autostart(&mut output, diary);
         }
         output.one(
             "xen_drbd_record_readable",
@@ -128,13 +128,8 @@ impl MetricsInput {
         output.0
     }
 
-    fn write_autostart(&self, output: &mut MetricsText, history: &History) {
-        let last = || {
-            history
-                .domus
-                .values()
-                .filter_map(|domu| domu.entries.last())
-        };
+    fn write_autostart(&self, output: &mut MetricsText, diary: &Diary) {
+        let last = || diary.domus.values().filter_map(|domu| domu.entries.last());
         let count = |word| {
             let count = last().filter(|e| e.outcome.word() == word).count();
             (labels(&[("decision", word)]), count as u64)
@@ -145,7 +140,7 @@ impl MetricsInput {
             DECISIONS.map(count),
         );
         // If an admin has stopped the daemon, no domU is waiting, and there must be no alert.
-        let waiting = history.waiting().filter(|_| history.stopped.is_none());
+        let waiting = diary.waiting().filter(|_| diary.stopped.is_none());
         output.metric(
             "xen_drbd_waiting_seconds",
             "How long a domU has been waiting to be started.",
@@ -163,9 +158,9 @@ impl MetricsInput {
         output.one(
             "xen_drbd_daemon_wanted",
             "Whether there is something to wait for.",
-            u64::from(history.wants_a_daemon()),
+            u64::from(diary.wants_a_daemon()),
         );
-        if let Some(at) = history.next_look.filter(|_| self.daemon.is_some()) {
+        if let Some(at) = diary.next_look.filter(|_| self.daemon.is_some()) {
             output.one(
                 "xen_drbd_next_look_timestamp_seconds",
                 "When the daemon looks again at the latest.",
@@ -175,7 +170,7 @@ impl MetricsInput {
         output.one(
             "xen_drbd_guards",
             "DRBD resources under a guard that a claim has not taken off.",
-            history.guarded.len() as u64,
+            diary.guarded.len() as u64,
         );
     }
 }
@@ -232,29 +227,29 @@ fn labels(labels: &[(&str, &str)]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::autostart::Decision;
-    use crate::core::autostart::history::LookResult;
+    use crate::core::autostart::diary::LookResult;
     use crate::core::migration::testing::pair;
+    use crate::core::start::Decision;
     use crate::core::status_file::StatusRow;
     use std::collections::BTreeSet;
 
     fn input() -> MetricsInput {
-        let mut history = History {
+        let mut diary = Diary {
             version: 1,
-            ..History::default()
+            ..Diary::default()
         };
         let wait = |why: &str| {
             LookResult::Decided(Decision::wait(crate::core::message::Message::plain(why)))
         };
-        history.note(
+        diary.note(
             "mail.cfg",
             Some("mail"),
             Moment(100),
             LookResult::Started(crate::msg!("all well")),
         );
-        history.note("web.cfg", Some("web"), Moment(100), wait("not connected"));
-        history.note("web.cfg", Some("web"), Moment(160), wait("a resync"));
-        history.note(
+        diary.note("web.cfg", Some("web"), Moment(100), wait("not connected"));
+        diary.note("web.cfg", Some("web"), Moment(160), wait("a resync"));
+        diary.note(
             "a\"b\\c",
             None,
             Moment(170),
@@ -282,7 +277,7 @@ mod tests {
             ended: Moment(50),
         };
         MetricsInput {
-            history: Some(history),
+            diary: Some(diary),
             daemon: Some(Holder::awake("waiting")),
             status_file: Some(StatusFile {
                 rows,
@@ -347,9 +342,9 @@ mod tests {
     }
 
     #[test]
-    fn an_unreadable_history_or_lock_is_not_zero() {
+    fn an_unreadable_diary_or_lock_is_not_zero() {
         let text = MetricsInput {
-            history: None,
+            diary: None,
             ..input()
         }
         .text();
@@ -377,7 +372,7 @@ mod tests {
         well_formed(&input().text());
         well_formed(
             &MetricsInput {
-                history: Some(History::default()),
+                diary: Some(Diary::default()),
                 daemon: None,
                 status_file: None,
                 took: None,

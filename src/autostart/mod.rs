@@ -1,13 +1,8 @@
-//! Starts domUs when DRBD proves that no other host runs them.
+//! `xen-drbd-auto`: starts the domUs of its folder at boot, and waits for those that cannot start yet.
 
-pub mod claim;
-pub mod create;
-pub(crate) mod facts;
 pub mod metrics;
 pub mod pause;
-pub mod peers;
 pub mod poll;
 pub mod round;
 pub mod service;
-pub mod single;
 pub mod status;

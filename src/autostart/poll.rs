@@ -7,7 +7,7 @@
 use crate::autostart::round::{self, Trigger};
 use crate::autostart::service;
 use crate::cli::xen_drbd_auto::StartOptions;
-use crate::core::autostart::history::{
+use crate::core::autostart::diary::{
     LONGEST_PAUSE, PRIMARY_FOR_GOOD, REBOOTS_WITHIN, SHORTEST_PAUSE,
 };
 use crate::core::drbd::Replica;
@@ -19,6 +19,7 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, KnownHost};
 use crate::host::store::autostart_files;
 use crate::migration::recover;
+use crate::start::lock::lock;
 use crate::system::console::Redirected;
 use crate::system::{Flow, LockGuard, System};
 use std::time::Duration;
@@ -60,7 +61,7 @@ pub struct Daemon {
 impl Daemon {
     /// Takes the lock of the daemon. Fails if another daemon is running.
     pub fn new(system: &dyn System) -> Result<Daemon, Failure> {
-        let lock = round::lock(system, autostart_files::DAEMON, "xen-drbd-auto waiting")?;
+        let lock = lock(system, autostart_files::DAEMON, "xen-drbd-auto waiting")?;
         Ok(Daemon {
             all: false,
             trigger: Trigger::Recheck,
@@ -75,7 +76,7 @@ impl Daemon {
     pub fn turn(&mut self, context: Context<'_>) -> Turn {
         let system = context.system;
         if system.stopping() {
-            let lock = round::lock(system, autostart_files::ROUND, "xen-drbd-auto ending");
+            let lock = lock(system, autostart_files::ROUND, "xen-drbd-auto ending");
             return self.end(context, lock.is_ok());
         }
         self.seen = None;
@@ -83,7 +84,7 @@ impl Daemon {
         let all = std::mem::take(&mut self.all) | system.reloading();
         // Held until the end of the turn, so that a `start` finds this daemon either waiting or
         // gone.
-        let lock = round::lock(
+        let lock = lock(
             system,
             autostart_files::ROUND,
             "xen-drbd-auto looking again",
@@ -110,22 +111,22 @@ impl Daemon {
             .filter(|drbd| drbd.unseen.is_empty() && drbd.generation.is_some())
             .map(|drbd| drbd.replicas.clone());
         self.known = host_state.map(|state| (state.known(), detected.unwrap_or(now)));
-        if !round.history.must_wait() || system.stopping() {
+        if !round.diary.must_wait() || system.stopping() {
             return self.end(context, true);
         }
 
         let mut pause = random_pause(system);
-        if round.history.awaits_a_reboot() {
+        if round.diary.awaits_a_reboot() {
             pause = pause.min(Duration::from_secs(REBOOTS_WITHIN));
         }
-        if round.history.awaits_a_peers_start() {
+        if round.diary.awaits_a_peers_start() {
             pause = pause.min(Duration::from_secs(PRIMARY_FOR_GOOD));
         }
         if recover_now {
             pause = Duration::ZERO;
         }
-        round.history.next_look = Some(Moment::from(system.now() + pause));
-        if let Err(why) = autostart_files::save(system, &round.history) {
+        round.diary.next_look = Some(Moment::from(system.now() + pause));
+        if let Err(why) = autostart_files::save(system, &round.diary) {
             system.log(&why.english());
         }
         round.watched.sort_unstable();
@@ -170,15 +171,15 @@ impl Daemon {
     }
 
     /// Ends the daemon. `may_write`: the lock for a round is held. Otherwise another process is
-    /// running a round, and writes the history itself.
+    /// running a round, and writes the diary itself.
     fn end(&mut self, context: Context<'_>, may_write: bool) -> Turn {
         let system = context.system;
-        let mut history = autostart_files::history(system, context.console);
-        history.next_look = None;
-        history.stopped =
-            (system.stopping() && history.must_wait()).then(|| Moment::from(system.now()));
+        let mut diary = autostart_files::diary(system, context.console);
+        diary.next_look = None;
+        diary.stopped =
+            (system.stopping() && diary.must_wait()).then(|| Moment::from(system.now()));
         if may_write {
-            let _ = autostart_files::save(system, &history);
+            let _ = autostart_files::save(system, &diary);
         }
         self.lock = None;
         // A `reload` may have sent its signal just before the lock was released. A later one finds
@@ -196,7 +197,7 @@ impl Daemon {
                 watched: vec![],
             };
         }
-        system.log(if history.must_wait() {
+        system.log(if diary.must_wait() {
             "the waiting was ended"
         } else {
             "nothing waits any more: the daemon goes"
@@ -231,10 +232,10 @@ pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i
     // The service replaces a daemon that an admin has started. There can be only one, and if the
     // service failed, the service manager would not start it again.
     let replaced = start.is_some() && service::stop_daemon(context)?;
-    // If the history wants a daemon and none was running, the last one has crashed, and the service
+    // If the diary wants a daemon and none was running, the last one has crashed, and the service
     // manager has restarted it. Then the earlier decisions stay valid. Otherwise a domU that an
     // admin has shut down since would be started again.
-    let before = autostart_files::history(system, context.console);
+    let before = autostart_files::diary(system, context.console);
     let resumes = start.is_some() && !replaced && before.wants_a_daemon() && !before.unfinished;
     let mut daemon = Daemon::new(system)?;
     daemon.all = start.is_some() && !resumes;
@@ -250,7 +251,7 @@ pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i
         let turn = daemon.turn(context);
         if std::mem::take(&mut is_first) {
             // `start` prints these warnings, and a service has them in its journal.
-            service::remark(context, &autostart_files::history(system, context.console));
+            service::remark(context, &autostart_files::diary(system, context.console));
         }
         match turn {
             Turn::Done => {

@@ -1,26 +1,26 @@
 //! One round: checks all domUs, starts those that are safe, and saves the results.
 
-use crate::autostart::claim::{self, Claim};
-use crate::autostart::facts::{copies, decision, decision_with, saved_options, worker};
 use crate::autostart::pause::StartPause;
-use crate::autostart::peers::{Peers, StartCause};
 use crate::cli::xen_drbd_auto::StartOptions;
-use crate::core::autostart::Decision;
-use crate::core::autostart::history::{History, HistoryEntry, LookResult};
+use crate::core::autostart::diary::{Diary, DiaryEntry, LookResult};
 use crate::core::exit::{Exit, Failure, failed};
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
-use crate::core::snapshot::resources_of;
+use crate::core::start::Decision;
 use crate::core::status_file::Moment;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::inspect::{self, HostState, KnownHost, LookError};
 use crate::host::store::autostart_files::{self, NamedConfig, PlannedStart};
+use crate::host::store::domu_lock;
 use crate::host::store::history::Recording;
-use crate::host::store::{domu_lock, maintenance};
 use crate::msg;
-use crate::system::{LockError, LockGuard, System, To};
+use crate::start::claim::{self, Claim};
+use crate::start::facts::{copies, decision, saved_options};
+use crate::start::peers::{Peers, StartCause};
+use crate::start::single::check_domu;
+use crate::system::{System, To};
 use crate::xen::ConfigError;
 use std::collections::BTreeSet;
 
@@ -38,33 +38,15 @@ pub enum Trigger {
 /// The result of a round.
 #[derive(Debug)]
 pub struct Round {
-    pub history: History,
+    pub diary: Diary,
     /// The DRBD resources of the waiting domUs. If one changes, the daemon checks again.
     pub watched: Vec<ResourceName>,
     /// `None` if the state of this host could not be read.
     pub host_state: Option<HostState>,
     /// [`Exit::Usage`] if a config, the table or the state file has an error.
     pub exit: Exit,
-    /// Why the history could not be saved.
+    /// Why the diary could not be saved.
     pub save_error: Option<Message>,
-}
-
-/// Takes the lock for a round, or that of the daemon.
-pub fn lock(system: &dyn System, name: &str, purpose: &str) -> Result<Box<dyn LockGuard>, Failure> {
-    system.lock(name, purpose).map_err(|error| match error {
-        LockError::Held(who) if name == autostart_files::DAEMON => {
-            let text = msg!("another daemon is already running: {}", who);
-            Failure::new(Exit::Refused, text)
-        }
-        LockError::Held(who) => {
-            let text = msg!(
-                "another start is running: {}\n  Try again when it has finished.",
-                who
-            );
-            Failure::new(Exit::Refused, text)
-        }
-        LockError::Io(why) => failed(msg!("the lock {}: {}", name, why)),
-    })
 }
 
 /// Runs a round. The caller holds the [`lock`]. `all`: it checks all domUs in the config folder, not
@@ -77,14 +59,14 @@ pub fn run(
 ) -> Result<Round, Failure> {
     let system = context.system;
     let is_start = matches!(trigger, Trigger::Start(_));
-    let mut history = begin_history(context, trigger, all);
+    let mut diary = begin_diary(context, trigger, all);
     let refreshed = known.and_then(|known| known.look(system).ok());
     let host_state = refreshed.map_or_else(|| inspect::host_state(system, context.toolstack), Ok);
     let host_state = match host_state {
         Ok(host_state) => host_state,
         Err(error) => {
             let is_in_a_file = matches!(error, LookError::Faulty { .. });
-            let mut round = all_wait(context, history, all, error.into());
+            let mut round = all_wait(context, diary, all, error.into());
             if is_in_a_file {
                 round.exit = Exit::Usage;
             }
@@ -94,101 +76,101 @@ pub fn run(
     let configs = match autostart_files::configs(system, &host_state) {
         Ok(configs) => configs,
         Err(why) if is_start => return Err(failed(why)),
-        Err(why) => return Ok(all_wait(context, history, all, why)),
+        Err(why) => return Ok(all_wait(context, diary, all, why)),
     };
     let files = configs.iter().map(|(file, _)| file).collect();
-    forget_missing_files(context, &mut history, &files, is_start);
+    forget_missing_files(context, &mut diary, &files, is_start);
 
-    let mut round = Round::new(history);
+    let mut round = Round::new(diary);
     round.check_configs(context, &host_state, &configs, all);
-    round.history.unfinished &= !all || system.stopping();
-    restore_interrupted(context, &mut round.history);
-    let guarded = round.history.guarded.keys().cloned();
+    round.diary.unfinished &= !all || system.stopping();
+    restore_interrupted(context, &mut round.diary);
+    let guarded = round.diary.guarded.keys().cloned();
     round.watched.extend(guarded);
     round.save(system);
     round.host_state = Some(host_state);
     Ok(round)
 }
 
-/// Reads the history and notes the options of this round.
-fn begin_history(context: Context<'_>, trigger: Trigger, all: bool) -> History {
+/// Reads the diary and notes the options of this round.
+fn begin_diary(context: Context<'_>, trigger: Trigger, all: bool) -> Diary {
     let system = context.system;
-    let mut history = autostart_files::history_to_continue(system, context.console);
+    let mut diary = autostart_files::diary_to_continue(system, context.console);
     match trigger {
         Trigger::Start(options) => {
-            history.trust_quorum = options.trust_quorum;
-            history.jobs = options.jobs.get();
+            diary.trust_quorum = options.trust_quorum;
+            diary.jobs = options.jobs.get();
         }
         // An admin may have started the crashed daemon without `--trust-quorum`.
         Trigger::Resume(options) => {
-            history.trust_quorum &= options.trust_quorum;
-            history.jobs = options.jobs.get();
+            diary.trust_quorum &= options.trust_quorum;
+            diary.jobs = options.jobs.get();
         }
         Trigger::Recheck => {}
     }
-    history.version = 1;
-    history.stopped = None;
+    diary.version = 1;
+    diary.stopped = None;
     if all {
-        history.unfinished = true;
-        let _ = autostart_files::save(system, &history);
+        diary.unfinished = true;
+        let _ = autostart_files::save(system, &diary);
     }
-    history
+    diary
 }
 
-/// Removes domUs without a config file from the history. Only a `start` removes those that are
+/// Removes domUs without a config file from the diary. Only a `start` removes those that are
 /// still waiting: the folder may not be mounted, or an editor may be replacing the file.
 fn forget_missing_files(
     context: Context<'_>,
-    history: &mut History,
+    diary: &mut Diary,
     files: &BTreeSet<&String>,
     is_start: bool,
 ) {
-    for file in history.keep_only(files, !is_start) {
+    for file in diary.keep_only(files, !is_start) {
         let why = format!(
             "{}/{file} is gone\n  If it was removed on purpose: xen-drbd-auto start",
             autostart_files::FOLDER
         );
         let text = msg!("{}: waiting: {}", file, why);
         context.console.tell(To::Out, &text);
-        note_wait(context.system, history, &file, Message::plain(why));
+        note_wait(context.system, diary, &file, Message::plain(why));
     }
 }
 
 /// Notes that the domU of a config waits, if the config itself could not be read.
-fn note_wait(system: &dyn System, history: &mut History, file: &str, why: Message) {
-    let domu = history.domus.get(file).and_then(|domu| domu.domu.clone());
+fn note_wait(system: &dyn System, diary: &mut Diary, file: &str, why: Message) {
+    let domu = diary.domus.get(file).and_then(|domu| domu.domu.clone());
     let result = LookResult::Decided(Decision::wait(why));
-    history.note(file, domu.as_deref(), Moment::from(system.now()), result);
+    diary.note(file, domu.as_deref(), Moment::from(system.now()), result);
 }
 
 /// The round if the state of this host could not be read: all domUs wait.
-fn all_wait(context: Context<'_>, mut history: History, all: bool, why: Message) -> Round {
+fn all_wait(context: Context<'_>, mut diary: Diary, all: bool, why: Message) -> Round {
     let system = context.system;
     let files = match autostart_files::names(system) {
         // Every domU has a decision now, and the next checks include them all.
         Ok(files) => {
-            history.unfinished &= !all;
+            diary.unfinished &= !all;
             files
         }
-        Err(_) => history.domus.keys().cloned().collect(),
+        Err(_) => diary.domus.keys().cloned().collect(),
     };
     for file in files {
-        if all || !history.last(&file).is_some_and(HistoryEntry::is_final) {
-            note_wait(system, &mut history, &file, why.clone());
+        if all || !diary.last(&file).is_some_and(DiaryEntry::is_final) {
+            note_wait(system, &mut diary, &file, why.clone());
         }
     }
     context
         .console
         .tell(To::Err, &msg!("no domU can be started: {}", why));
-    let mut round = Round::new(history);
+    let mut round = Round::new(diary);
     round.save(system);
     round
 }
 
 impl Round {
-    fn new(history: History) -> Round {
+    fn new(diary: Diary) -> Round {
         Round {
-            history,
+            diary,
             watched: vec![],
             host_state: None,
             exit: Exit::Done,
@@ -196,9 +178,9 @@ impl Round {
         }
     }
 
-    /// Saves the history. An error does not stop the round, and the daemon goes on waiting.
+    /// Saves the diary. An error does not stop the round, and the daemon goes on waiting.
     fn save(&mut self, system: &dyn System) {
-        self.save_error = autostart_files::save(system, &self.history).err();
+        self.save_error = autostart_files::save(system, &self.diary).err();
     }
 
     /// Decides about each domU in the order of the file names, and creates those that are safe, as
@@ -220,25 +202,25 @@ impl Round {
         let peers = &mut Peers::new(cause);
         let pause = &mut StartPause::read(context);
         for (file, planned) in configs {
-            let last = self.history.last(file);
-            if !all && last.is_some_and(HistoryEntry::is_final) {
+            let last = self.diary.last(file);
+            if !all && last.is_some_and(DiaryEntry::is_final) {
                 continue;
             }
             // Before the claim, so that no disk is Primary for nothing during the pause.
             if let Ok(planned) = planned
                 && pause.is_set()
-                && let Decision::Claim(_) = decision(host_state, planned, &self.history, None)
+                && let Decision::Claim(_) = decision(host_state, planned, &self.diary, None)
             {
                 pause.wait(context);
                 if system.stopping() {
                     break;
                 }
             }
-            match check_config(system, host_state, file, planned, &mut self.history, peers) {
+            match check_config(system, host_state, file, planned, &mut self.diary, peers) {
                 Err(result) => self.add_result(context, file, planned.as_ref().ok(), result),
                 Ok(claim) => claims.push(claim),
             }
-            if claims.len() >= usize::from(self.history.jobs).max(1) {
+            if claims.len() >= usize::from(self.diary.jobs).max(1) {
                 self.create(context, std::mem::take(&mut claims), pause);
             }
             if system.stopping() {
@@ -257,7 +239,7 @@ impl Round {
             .iter()
             .map(|claim| claim.recording(context).at_boot(context))
             .collect();
-        let results = claim::create(context.system, claims, &mut self.history);
+        let results = claim::create(context.system, claims, &mut self.diary);
         for ((planned, result), recording) in results.into_iter().zip(recordings) {
             // A start that fails is tried again and again, and would fill the history.
             if matches!(result, LookResult::Started(_)) {
@@ -269,7 +251,7 @@ impl Round {
         }
     }
 
-    /// Prints a result, logs it if it is new, and adds it to the history.
+    /// Prints a result, logs it if it is new, and adds it to the diary.
     fn add_result(
         &mut self,
         context: Context<'_>,
@@ -283,7 +265,7 @@ impl Round {
         let is_fault = matches!(result, LookResult::Decided(Decision::Fault(_)));
         let stream = if is_fault { To::Err } else { To::Out };
         context.console.tell(stream, &line);
-        let last = self.history.last(file);
+        let last = self.diary.last(file);
         if last.is_none_or(|last| last.outcome != result) {
             system.log(&line.english().replace('\n', "; "));
         }
@@ -301,7 +283,7 @@ impl Round {
         }
         let was_claimed = !matches!(result, LookResult::Decided(_));
         let now = Moment::from(system.now());
-        self.history.note(file, domu, now, result);
+        self.diary.note(file, domu, now, result);
         // A crash during the next claim must not lose this result. Mere decisions are saved with
         // the next claim, or at the end of the round.
         if was_claimed {
@@ -315,10 +297,10 @@ fn check_config<'a>(
     host_state: &HostState,
     file: &str,
     planned: &'a Result<PlannedStart, ConfigError>,
-    history: &mut History,
+    diary: &mut Diary,
     peers: &mut Peers,
 ) -> Result<Claim<'a>, LookResult> {
-    let options = saved_options(history);
+    let options = saved_options(diary);
     let decision = match planned {
         Err(ConfigError::Unseen(why)) => Decision::wait(why.into()),
         Err(why) => Decision::Fault(why.into()),
@@ -329,45 +311,17 @@ fn check_config<'a>(
                 autostart_files::FOLDER,
                 file
             )),
-            None => return check_domu(system, host_state, planned, history, options, peers),
+            None => return check_domu(system, host_state, planned, diary, options, peers),
         },
-    };
-    Err(LookResult::Decided(decision))
-}
-
-/// Decides about one domU, and begins a claim if it may be started.
-pub(super) fn check_domu<'a>(
-    system: &'a dyn System,
-    host_state: &HostState,
-    planned: &'a PlannedStart,
-    history: &mut History,
-    options: StartOptions,
-    peers: &mut Peers,
-) -> Result<Claim<'a>, LookResult> {
-    let busy = worker(system, &planned.domu);
-    let decided = decision_with(host_state, planned, history, options, busy);
-    let decided = peers.unless_kept_off(system, host_state, planned, decided);
-    let two_primaries = resources_of(&planned.disks).into_iter().any(|name| {
-        let file = host_state.drbd.file(name);
-        file.is_some_and(|file| file.options.two_primaries)
-    });
-    let now = Moment::from(system.now());
-    let file = planned.file().unwrap_or(&planned.path);
-    let decision = match history.delay_claim(file, now, decided, two_primaries) {
-        Decision::Claim(_) => match maintenance::closed(system) {
-            Some(why) => Decision::wait(why),
-            None => return Claim::begin(system, host_state, planned, history, options, peers),
-        },
-        decision => decision,
     };
     Err(LookResult::Decided(decision))
 }
 
 /// Restores the DRBD roles and options that an interrupted claim has left, if no claim of this
 /// round has done so. During a migration of the domU they belong to the migration.
-fn restore_interrupted(context: Context<'_>, history: &mut History) {
+fn restore_interrupted(context: Context<'_>, diary: &mut Diary) {
     let system = context.system;
-    for (name, domu) in history.guarded.clone() {
+    for (name, domu) in diary.guarded.clone() {
         let purpose = format!("xen-drbd-auto: the options of {name} again");
         let Ok(_lock) = system.lock(&domu_lock::lock_name(&domu), &purpose) else {
             continue;
@@ -400,8 +354,8 @@ fn restore_interrupted(context: Context<'_>, history: &mut History) {
         };
         match restored {
             Ok(()) => {
-                history.release(&name);
-                let _ = autostart_files::save(system, history);
+                diary.release(&name);
+                let _ = autostart_files::save(system, diary);
             }
             Err(why) => system.log(&format!(
                 "{name}: the options of drbd.conf are not restored yet: {}",

@@ -2,19 +2,18 @@
 
 use crate::autostart::round::Trigger;
 use crate::autostart::{round, status};
-use crate::core::autostart::history::History;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::autostart::diary::Diary;
+use crate::core::exit::{CommandResult, Failure, failed};
 use crate::core::message::Message;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::Foreign;
 use crate::host::store::autostart_files;
 use crate::msg;
-use crate::system::{LockGuard, LockSignal, System, To};
+use crate::start::lock::lock;
+use crate::start::lock::lock_round;
+use crate::system::{LockSignal, System, To};
 use std::time::Duration;
-
-/// How long to wait for another round, which may be creating one domU after the other.
-const ROUND_LIMIT: Duration = Duration::from_secs(300);
 
 /// How long to wait for the daemon to stop. It may be running `xl create`, which has a limit of
 /// five minutes, and then destroy the unfinished domU.
@@ -31,8 +30,8 @@ pub fn start(context: Context<'_>, trigger: Trigger) -> CommandResult<i32> {
     // unnoticed.
     let _lock = lock_round(context, "xen-drbd-auto start")?;
     let round = round::run(context, trigger, true, None)?;
-    remark(context, &round.history);
-    if round.history.domus.is_empty() {
+    remark(context, &round.diary);
+    if round.diary.domus.is_empty() {
         let text = msg!("No domU configs in {}.", autostart_files::FOLDER);
         context.console.tell(To::Out, &text);
     }
@@ -41,8 +40,8 @@ pub fn start(context: Context<'_>, trigger: Trigger) -> CommandResult<i32> {
             "cancelled, some domUs were not checked\n  Fix: xen-drbd-auto start",
         ));
     }
-    if round.history.must_wait() {
-        leave_to_daemon(context, &round.history)?;
+    if round.diary.must_wait() {
+        leave_to_daemon(context, &round.diary)?;
     }
     match round.save_error {
         Some(why) => Err(failed(cannot_save(&why))),
@@ -50,31 +49,13 @@ pub fn start(context: Context<'_>, trigger: Trigger) -> CommandResult<i32> {
     }
 }
 
-/// No domU is started if the history file cannot be written: after a crash, nothing would show
+/// No domU is started if the diary cannot be written: after a crash, nothing would show
 /// which DRBD options must be restored.
 fn cannot_save(why: &Message) -> Message {
     msg!(
         "cannot write to /run/xen-drbd-auto, so no domU is started: {}\n  Free space in /run, then run: xen-drbd-auto reload",
         why
     )
-}
-
-/// Takes the lock for a round. If the daemon holds it, this waits until its round is over.
-pub fn lock_round(context: Context<'_>, purpose: &str) -> Result<Box<dyn LockGuard>, Failure> {
-    let system = context.system;
-    let start = system.clock();
-    loop {
-        match round::lock(system, autostart_files::ROUND, purpose) {
-            Err(failure)
-                if failure.exit == Exit::Refused
-                    && !system.stopping()
-                    && system.clock().saturating_sub(start) < ROUND_LIMIT =>
-            {
-                system.sleep_uninterrupted(Duration::from_millis(500));
-            }
-            ended => return ended,
-        }
-    }
 }
 
 /// Sends the daemon a signal. False: there is none.
@@ -84,9 +65,9 @@ fn signal(system: &dyn System, what: LockSignal) -> Result<bool, Failure> {
 }
 
 /// Leaves the waiting domUs to the running daemon, or starts one.
-fn leave_to_daemon(context: Context<'_>, history: &History) -> Result<(), Failure> {
+fn leave_to_daemon(context: Context<'_>, diary: &Diary) -> Result<(), Failure> {
     let system = context.system;
-    let waiting = history.waits_for();
+    let waiting = diary.waits_for();
     if !signal(system, LockSignal::Reload)? {
         let mut argv = vec!["xen-drbd-auto".to_string()];
         argv.extend(context.common_options());
@@ -153,16 +134,16 @@ pub fn stop_daemon(context: Context<'_>) -> Result<bool, Failure> {
 /// reports that it is missing.
 pub fn note_stopped(context: Context<'_>) {
     let system = context.system;
-    let Ok(_lock) = round::lock(system, autostart_files::ROUND, "xen-drbd-auto stop") else {
+    let Ok(_lock) = lock(system, autostart_files::ROUND, "xen-drbd-auto stop") else {
         return;
     };
     if system.lock_holder(autostart_files::DAEMON).is_some() {
         return;
     }
-    let mut history = autostart_files::history(system, context.console);
-    if history.wants_a_daemon() {
-        history.stopped = Some(Moment::from(system.now()));
-        if let Err(why) = autostart_files::save(system, &history) {
+    let mut diary = autostart_files::diary(system, context.console);
+    if diary.wants_a_daemon() {
+        diary.stopped = Some(Moment::from(system.now()));
+        if let Err(why) = autostart_files::save(system, &diary) {
             system.log(&why.english());
         }
     }
@@ -183,9 +164,9 @@ pub fn reload(context: Context<'_>) -> CommandResult<i32> {
 
 /// Warns of other services that would start the same domUs, and of files in the folder that are not
 /// configs.
-pub fn remark(context: Context<'_>, history: &History) {
+pub fn remark(context: Context<'_>, diary: &Diary) {
     let system = context.system;
-    status::remarks(context, history, &Foreign::look(system));
+    status::remarks(context, diary, &Foreign::look(system));
     for (file, why) in autostart_files::ignored_files(system) {
         let text = msg!("{}: ignored, {}", file, why);
         context.console.tell(To::Out, &text);

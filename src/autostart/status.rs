@@ -1,15 +1,13 @@
 //! `status` and `explain`: the decisions and the evidence for them.
 
-use crate::autostart::facts;
-use crate::autostart::peers::{self, Peers};
 use crate::core::advice::{Advice, Note};
-use crate::core::autostart::history::{DomuHistory, History, HistoryEntry, LookResult};
-use crate::core::autostart::{Decision, Evidence};
+use crate::core::autostart::diary::{Diary, DiaryEntry, DomuDiary, LookResult};
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::DomuState;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, join};
 use crate::core::similar::did_you_mean;
+use crate::core::start::{Decision, Evidence};
 use crate::core::status_file::Moment;
 use crate::core::table_cell::{Color, TableCell};
 use crate::fleet::LocalStatus;
@@ -20,6 +18,8 @@ use crate::host::store::autostart_files::{self, FOLDER};
 use crate::host::store::maintenance;
 use crate::messages::layout;
 use crate::msg;
+use crate::start::facts;
+use crate::start::peers::{self, Peers};
 use crate::system::{Holder, HolderState, System, To};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -54,23 +54,23 @@ pub fn status(context: Context<'_>, as_json: bool, colors: bool) -> CommandResul
     for advice in &advice {
         console.say(To::Err, &advice.to_message().english());
     }
-    remarks(context, &input.history, &foreign);
+    remarks(context, &input.diary, &foreign);
     Ok(code)
 }
 
 /// Warns of other services that would start the same domUs.
-pub fn remarks(context: Context<'_>, history: &History, foreign: &Foreign) {
-    for (file, history) in &history.domus {
-        remarks_on(context, file, history, foreign);
+pub fn remarks(context: Context<'_>, diary: &Diary, foreign: &Foreign) {
+    for (file, diary) in &diary.domus {
+        remarks_on(context, file, diary, foreign);
     }
     for note in foreign.of_all() {
         remark(context, "WARNING", note);
     }
 }
 
-fn remarks_on(context: Context<'_>, file: &str, history: &DomuHistory, foreign: &Foreign) {
-    for note in foreign.of(context.system, file, history.domu.as_deref()) {
-        remark(context, history.name(file), &note);
+fn remarks_on(context: Context<'_>, file: &str, diary: &DomuDiary, foreign: &Foreign) {
+    for note in foreign.of(context.system, file, diary.domu.as_deref()) {
+        remark(context, diary.name(file), &note);
     }
 }
 
@@ -95,8 +95,8 @@ fn changes(
     input: &StatusInput,
     is_wanted: impl Fn(&str) -> bool,
 ) -> Option<BTreeMap<String, Change>> {
-    let (system, history) = (context.system, &input.history);
-    if history.domus.is_empty() {
+    let (system, diary) = (context.system, &input.diary);
+    if diary.domus.is_empty() {
         return None;
     }
     let is_watched = input.daemon.is_some() || input.round.is_some();
@@ -104,14 +104,14 @@ fn changes(
     let mut peers = Peers::default();
     let (mut names, mut decisions) = (Vec::new(), Vec::new());
     for (file, planned) in autostart_files::configs(system, &host_state).ok()? {
-        let (Some(last), Ok(planned)) = (history.last(&file), planned) else {
+        let (Some(last), Ok(planned)) = (diary.last(&file), planned) else {
             continue;
         };
         if !is_wanted(&file) || is_watched && !last.is_final() {
             continue;
         }
         let worker = facts::worker(system, &planned.domu);
-        let mut now = facts::decision(&host_state, &planned, history, worker);
+        let mut now = facts::decision(&host_state, &planned, diary, worker);
         if now.finds_no_domu() {
             now = peers::kept_off(system, &planned.domu).unwrap_or(now);
         }
@@ -142,7 +142,7 @@ fn changes(
     Some(changes)
 }
 
-fn still_holds(last: &HistoryEntry, now: &Decision) -> bool {
+fn still_holds(last: &DiaryEntry, now: &Decision) -> bool {
     let decided = LookResult::Decided(now.clone());
     match (&last.outcome, now) {
         (LookResult::Started(_) | LookResult::Forced(_), Decision::Exists(seen)) => seen.well,
@@ -190,7 +190,7 @@ fn first_line(reason: &Message) -> TableCell {
 }
 
 struct StatusInput {
-    history: History,
+    diary: Diary,
     changed: BTreeMap<String, Change>,
     daemon: Option<Holder>,
     /// The process that holds the lock for a round.
@@ -203,9 +203,9 @@ struct StatusInput {
 impl StatusInput {
     fn look(system: &dyn System) -> StatusInput {
         let mut unseen = Vec::new();
-        let history = autostart_files::try_history(system).unwrap_or_else(|why| {
+        let diary = autostart_files::try_diary(system).unwrap_or_else(|why| {
             unseen.push(why);
-            History::default()
+            Diary::default()
         });
         let mut holder = |name| {
             let holder = system.lock_holder(name);
@@ -219,11 +219,11 @@ impl StatusInput {
         let round = holder(autostart_files::ROUND);
         let now = Moment::from(system.now());
         let round_state = round.as_ref().map(|who| who.state);
-        let late = history
+        let late = diary
             .next_look
             .filter(|due| daemon.is_some() && is_late(*due, now, round_state));
         StatusInput {
-            history,
+            diary,
             changed: BTreeMap::new(),
             daemon,
             round,
@@ -233,8 +233,8 @@ impl StatusInput {
     }
 
     fn json(&self, system: &dyn System, foreign: &Foreign) -> serde_json::Value {
-        let (history, daemon) = (&self.history, &self.daemon);
-        let domu = |(file, domu): (&String, &DomuHistory)| {
+        let (diary, daemon) = (&self.diary, &self.daemon);
+        let domu = |(file, domu): (&String, &DomuDiary)| {
             let last = domu.entries.last();
             json!({
                 "file": file,
@@ -252,10 +252,10 @@ impl StatusInput {
             "version": 1,
             "daemon": daemon,
             "late": self.late.is_some(),
-            "next_look": history.next_look.filter(|_| daemon.is_some()).map(|m| m.to_string()),
-            "stopped": history.stopped.filter(|_| daemon.is_none()).map(|m| m.to_string()),
-            "guarded": history.guarded.keys().map(|r| r.as_str()).collect::<Vec<_>>(),
-            "domus": history.domus.iter().map(domu).collect::<Vec<_>>(),
+            "next_look": diary.next_look.filter(|_| daemon.is_some()).map(|m| m.to_string()),
+            "stopped": diary.stopped.filter(|_| daemon.is_none()).map(|m| m.to_string()),
+            "guarded": diary.guarded.keys().map(|r| r.as_str()).collect::<Vec<_>>(),
+            "domus": diary.domus.iter().map(domu).collect::<Vec<_>>(),
             "notes": foreign.of_all(),
             "unseen": self.unseen,
         })
@@ -266,7 +266,7 @@ impl StatusInput {
         let heads = [msg!("DOMU"), msg!("STATE"), msg!("SINCE"), msg!("REASON")];
         let mut rows = vec![heads.map(TableCell::plain).to_vec()];
         let mut advice = Vec::new();
-        for (file, domu) in &self.history.domus {
+        for (file, domu) in &self.diary.domus {
             let Some(last) = domu.entries.last() else {
                 continue;
             };
@@ -292,7 +292,7 @@ impl StatusInput {
 
     /// The exit code, the state of the daemon, and the command that fixes it.
     fn daemon_state(&self, context: Context<'_>) -> (i32, Message, Option<String>) {
-        let history = &self.history;
+        let diary = &self.diary;
         let time = |at: Option<Moment>| at.map_or("-".to_string(), |at| context.console.time(at));
         let start = Some("xen-drbd-auto start".to_string());
         let is_known = |who: &&Holder| who.state != HolderState::Unknown;
@@ -306,40 +306,40 @@ impl StatusInput {
                 } else if self.late.is_some() {
                     let text = msg!("daemon: not responding since {}", time(self.late));
                     (1, text, Some("xen-drbd-auto restart".to_string()))
-                } else if history.next_look.is_none() {
+                } else if diary.next_look.is_none() {
                     let text = msg!(
                         "daemon: waiting for {} (pid {}), checking now",
-                        history.waits_for(),
+                        diary.waits_for(),
                         pid
                     );
                     (0, text, None)
                 } else {
                     let text = msg!(
                         "daemon: waiting for {} (pid {}), next check {}",
-                        history.waits_for(),
+                        diary.waits_for(),
                         pid,
-                        time(history.next_look)
+                        time(diary.next_look)
                     );
                     (0, text, None)
                 }
             }
-            // Without the history file it is not known whether a daemon should be running.
+            // Without the diary it is not known whether a daemon should be running.
             _ if !self.unseen.is_empty() => (4, msg!("daemon: unknown"), start),
             // It may take minutes, and starts a daemon at its end if that is needed.
             (None, Some(who)) => (0, msg!("starting domUs now: {}", who), None),
-            _ if history.version == 0 => match autostart_files::names(context.system) {
+            _ if diary.version == 0 => match autostart_files::names(context.system) {
                 Ok(files) if files.is_empty() => {
                     let text = msg!("No domU to start at boot: {} is empty.", FOLDER);
                     (3, text, None)
                 }
                 _ => (3, msg!("Not run since boot."), start),
             },
-            _ if history.wants_a_daemon() => {
-                let text = msg!("daemon: CRASHED, still waiting for {}", history.waits_for());
+            _ if diary.wants_a_daemon() => {
+                let text = msg!("daemon: CRASHED, still waiting for {}", diary.waits_for());
                 (1, text, start)
             }
-            _ if history.must_wait() => {
-                let text = msg!("daemon: stopped at {}", time(history.stopped));
+            _ if diary.must_wait() => {
+                let text = msg!("daemon: stopped at {}", time(diary.stopped));
                 (3, text, start)
             }
             _ => (0, self.finished(), None),
@@ -350,14 +350,13 @@ impl StatusInput {
 
     fn finished(&self) -> Message {
         let is_well =
-            |file: &String, domu: &DomuHistory| match self.changed.get(file).map(|it| &it.decision)
-            {
+            |file: &String, domu: &DomuDiary| match self.changed.get(file).map(|it| &it.decision) {
                 Some(Decision::Claim(_) | Decision::Wait(_)) => true,
                 Some(now) => now.is_well(),
                 None => domu.entries.last().is_none_or(|e| e.outcome.is_well()),
             };
         let domus = self
-            .history
+            .diary
             .domus
             .iter()
             .filter(|(file, domu)| !is_well(file, domu));
@@ -371,7 +370,7 @@ impl StatusInput {
 }
 
 /// Older versions have given two starts in a row one entry.
-fn began(entry: &HistoryEntry) -> Moment {
+fn began(entry: &DiaryEntry) -> Moment {
     match entry.outcome {
         LookResult::Started(_) | LookResult::Forced(_) => entry.until,
         _ => entry.since,
@@ -387,9 +386,9 @@ fn is_late(due: Moment, now: Moment, round: Option<HolderState>) -> bool {
 /// Shows every decision about one domU.
 pub fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i32> {
     let system = context.system;
-    let history = autostart_files::history(system, context.console);
-    let domus = &history.domus;
-    let is_named = |known: &DomuHistory| known.domu.as_deref() == Some(domu.as_str());
+    let diary = autostart_files::diary(system, context.console);
+    let domus = &diary.domus;
+    let is_named = |known: &DomuDiary| known.domu.as_deref() == Some(domu.as_str());
     let by_name = domus.iter().find(|(_, known)| is_named(known));
     let is_its_file = |file: &str| {
         let stem = file.rsplit_once('.').map_or(file, |(stem, _)| stem);
@@ -397,7 +396,7 @@ pub fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i32> {
     };
     let found = by_name.or_else(|| domus.iter().find(|(file, _)| is_its_file(file)));
     let Some((file, known)) = found else {
-        let text = match history.version {
+        let text = match diary.version {
             0 => msg!("not run since boot\n  Fix: xen-drbd-auto start"),
             _ => msg!("no config for {} in {}", domu, FOLDER),
         };
@@ -422,7 +421,7 @@ pub fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i32> {
         let advice = advice.to_message().english();
         context.console.say(To::Out, &format!("  {advice}"));
     }
-    if let Some(at) = history.next_look.filter(|_| known.waits())
+    if let Some(at) = diary.next_look.filter(|_| known.waits())
         && system.lock_holder(autostart_files::DAEMON).is_some()
     {
         let at = context.console.time(at);
@@ -434,7 +433,7 @@ pub fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i32> {
 }
 
 /// The further lines of a config error show the place in the file, so they are not shortened.
-fn line(context: Context<'_>, entry: &HistoryEntry) -> String {
+fn line(context: Context<'_>, entry: &DiaryEntry) -> String {
     let evidence = entry.outcome.evidence().reason.english();
     let (first, rest) = evidence.split_at(evidence.find('\n').unwrap_or(evidence.len()));
     let times = match entry.times {

@@ -44,6 +44,7 @@ pub(crate) mod property;
 pub mod protocol;
 pub mod similar;
 pub mod snapshot;
+pub mod start;
 pub mod status_file;
 pub mod table_cell;
 pub mod wire;

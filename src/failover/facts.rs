@@ -1,7 +1,6 @@
 //! Gathers what [`crate::core::failover`] decides by.
 
 use super::unfinished;
-use crate::autostart::facts;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::exit::CommandResult;
 use crate::core::failover::{
@@ -15,6 +14,7 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::store::autostart_files::{self, PlannedStart};
+use crate::start::facts;
 
 /// This host, at one moment.
 pub(super) struct LocalLook {
@@ -31,20 +31,20 @@ impl LocalLook {
         args: &FailoverArgs,
     ) -> LocalLook {
         let domu = &planned.domu;
-        let mut history = autostart_files::history(context.system, context.console);
+        let mut diary = autostart_files::diary(context.system, context.console);
         if let Some(row) = host_state.status_file.row(domu)
             && row.state.in_flight()
         {
             for name in &row.open {
-                history.guard(name, domu);
+                diary.guard(name, domu);
             }
         }
         let mut without = unfinished::as_if_removed(&host_state, domu);
         without.status_file.forget(domu);
         let facts = LocalFacts {
             disks: resources_of(&planned.disks).into_iter().cloned().collect(),
-            boot_decision: facts::decision(&without, planned, &history, None),
-            promoted: history.guarded_for(domu),
+            boot_decision: facts::decision(&without, planned, &diary, None),
+            promoted: diary.guarded_for(domu),
             old_data: if args.only_up_to_date {
                 OldData::Refused
             } else {

@@ -2,11 +2,10 @@
 
 use super::facts::{self, LocalLook};
 use super::start::{self, StartResult};
-use crate::autostart::single;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
-use crate::core::autostart::history::LookResult;
+use crate::core::autostart::diary::LookResult;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::failover::{FailoverPlan, LocalCopies, local_copies};
@@ -26,6 +25,7 @@ use crate::host::store::{config_copies, domu_lock, domu_notes, history};
 use crate::migration::session::{self, Session};
 use crate::msg;
 use crate::peer::RemoteHost;
+use crate::start::single;
 use crate::system::SleepEnd;
 use crate::system::To;
 use std::time::Duration;

@@ -2,12 +2,10 @@
 
 use super::facts::LocalLook;
 use super::unfinished;
-use crate::autostart::claim::Claim;
-use crate::autostart::service;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
-use crate::core::autostart::history::{LookResult, REBOOTS_WITHIN};
+use crate::core::autostart::diary::{LookResult, REBOOTS_WITHIN};
 use crate::core::exit::{CommandResult, failed};
 use crate::core::failover::{FailoverPlan, check_unchanged};
 use crate::core::fleet::DomuOnHost;
@@ -17,6 +15,8 @@ use crate::host::context::Context;
 use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::migration::session::{self, Session};
 use crate::msg;
+use crate::start::claim::Claim;
+use crate::start::lock::lock_round;
 use crate::system::{SleepEnd, To};
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ pub(super) fn start(
     wait_for_reboot(context, before, plan)?;
     // Held until the disks are Primary. From then on, other starts see that the disks are in use,
     // and the domU's own lock is enough.
-    let round = service::lock_round(context, &format!("xen-migrate failover {domu}"))?;
+    let round = lock_round(context, &format!("xen-migrate failover {domu}"))?;
     // Waiting for silent hosts takes long.
     let now = LocalLook::new(context, session::host_state(context)?, planned, args);
     let (was, is) = (
@@ -59,19 +59,19 @@ pub(super) fn start(
         save(session, entry, Action::WriteStatus(row))?;
     }
     let proofs = plan.proofs(&now.facts.disks);
-    let mut history = autostart_files::history_to_continue(system, context.console);
-    history.version = 1;
-    let claim = Claim::new(system, now.host_state, planned, proofs).promote(&mut history);
+    let mut diary = autostart_files::diary_to_continue(system, context.console);
+    diary.version = 1;
+    let claim = Claim::new(system, now.host_state, planned, proofs).promote(&mut diary);
     drop(round);
     let result = match claim {
-        Ok(claim) => claim.finish(&mut history),
+        Ok(claim) => claim.finish(&mut diary),
         Err(ended) => ended,
     };
     let started = StartResult {
         result,
-        left: history.guarded_for(domu),
+        left: diary.guarded_for(domu),
     };
-    update_history(context, args, planned, &now.facts.disks, &started);
+    update_diary(context, args, planned, &now.facts.disks, &started);
     Ok(started)
 }
 
@@ -106,9 +106,9 @@ fn wait_for_reboot(
     Ok(())
 }
 
-/// Notes in the history of `xen-drbd-auto` that the domU was started, so that the daemon no longer
+/// Notes in the diary of `xen-drbd-auto` that the domU was started, so that the daemon no longer
 /// waits for it, and which of its disks need no more cleanup.
-fn update_history(
+fn update_diary(
     context: Context<'_>,
     args: &FailoverArgs,
     planned: &PlannedStart,
@@ -116,18 +116,18 @@ fn update_history(
     started: &StartResult,
 ) {
     let (system, domu) = (context.system, &planned.domu);
-    let Ok(_round) = service::lock_round(context, &format!("xen-migrate failover {domu}")) else {
+    let Ok(_round) = lock_round(context, &format!("xen-migrate failover {domu}")) else {
         return;
     };
-    let mut history = autostart_files::history(system, context.console);
+    let mut diary = autostart_files::diary(system, context.console);
     for name in disks.iter().filter(|name| !started.left.contains(name)) {
-        history.release(name);
+        diary.release(name);
     }
-    // The history has only configs from the folder of `xen-drbd-auto`.
+    // The diary has only configs from the folder of `xen-drbd-auto`.
     if let (LookResult::Started(_), Some(file)) = (&started.result, planned.file()) {
         let forced = LookResult::Forced(msg!("failover: {}", args.reason));
         let now = Moment::from(system.now());
-        history.note(file, Some(domu.as_str()), now, forced);
+        diary.note(file, Some(domu.as_str()), now, forced);
     }
-    let _ = autostart_files::save(system, &history);
+    let _ = autostart_files::save(system, &diary);
 }

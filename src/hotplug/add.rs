@@ -1,11 +1,10 @@
 //! `block-drbd add`: finds out why Xen wants the disk, and attaches it if that is safe.
 
-use crate::autostart::facts;
 use crate::core::advice::{self, Advice};
-use crate::core::autostart::hotplug::{self, Attach, AttachFacts, Mode, Occasion};
 use crate::core::domu_config::disks::script_target;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
+use crate::core::start::hotplug::{self, Attach, AttachFacts, Mode, Occasion};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
@@ -15,6 +14,7 @@ use crate::hotplug::caller::{self, XlProcess};
 use crate::hotplug::resource::LockedResource;
 use crate::hotplug::{promote, reservation};
 use crate::msg;
+use crate::start::facts;
 use crate::system::System;
 use crate::xen;
 use crate::xen::store::{self, Backend, ListedBackend};
@@ -121,7 +121,7 @@ impl<'a> NewDisk<'a> {
         if self.backend.by_xend && row.as_ref().is_some_and(|row| row.state.comes()) {
             (row, busy) = (None, None);
         }
-        let history = autostart_files::try_history(system);
+        let diary = autostart_files::try_diary(system);
         Ok(hotplug::attach(&AttachFacts {
             domu: &domu,
             occasion,
@@ -129,7 +129,7 @@ impl<'a> NewDisk<'a> {
             file: &self.resource.file,
             row: row.as_ref(),
             is_shared: self.is_shared(),
-            trust_quorum: history.is_ok_and(|history| history.trust_quorum),
+            trust_quorum: diary.is_ok_and(|diary| diary.trust_quorum),
             busy,
             errors: &errors,
         }))

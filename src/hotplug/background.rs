@@ -1,18 +1,18 @@
 //! Short-lived processes that demote a resource when no other process is left to do it.
 
-use crate::autostart::facts;
 use crate::cli::block_drbd::BackgroundTask;
-use crate::core::autostart::hotplug::has_primary_peer;
 use crate::core::drbd::Role;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::snapshot::{CopyName, copy_name};
+use crate::core::start::hotplug::has_primary_peer;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::{hostname, inspect};
 use crate::host::store::status_file;
 use crate::hotplug::reservation::{self, ReservedFor};
 use crate::hotplug::resource::LockedResource;
+use crate::start::facts;
 use crate::system::{Flow, SleepEnd, System};
 use crate::xen::store;
 use std::time::Duration;

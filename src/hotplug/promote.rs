@@ -1,14 +1,14 @@
 //! The two ways to promote a resource and attach a disk of it. A failure undoes the promotion.
 
-use crate::autostart;
-use crate::core::autostart::claim::{Proof, holds};
-use crate::core::autostart::hotplug::{has_primary_peer, no_primary_peer};
 use crate::core::message::Message;
+use crate::core::start::claim::{Proof, holds};
+use crate::core::start::hotplug::{has_primary_peer, no_primary_peer};
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::hotplug::reservation::{self, Reservation, ReservedFor};
 use crate::hotplug::resource::LockedResource;
 use crate::msg;
+use crate::start::claim::set_fencing;
 use crate::xen::store::{self, Backend};
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ pub(super) fn beside_primary(
     attached
 }
 
-/// The steps of [`crate::core::autostart::claim`], with the attachment in place of the creation.
+/// The steps of [`crate::core::start::claim`], with the attachment in place of the creation.
 pub(super) fn claim(
     context: Context<'_>,
     resource: &mut LockedResource<'_>,
@@ -62,7 +62,7 @@ pub(super) fn claim(
 }
 
 fn promote_under_fencing(resource: &mut LockedResource<'_>, proof: Proof) -> Result<(), Message> {
-    autostart::claim::set_fencing(resource.system, &resource.drbd, resource.name(), proof)?;
+    set_fencing(resource.system, &resource.drbd, resource.name(), proof)?;
     // Only once: a host that has won may allow two Primaries again.
     resource.promote(Duration::ZERO)?;
     holds(&resource.replica, &resource.file, proof)

@@ -1,7 +1,7 @@
 //! `block-drbd remove`: demotes the resource, unless the guest comes back or others use it.
 
-use crate::core::autostart::hotplug::may_restart;
 use crate::core::message::Message;
+use crate::core::start::hotplug::may_restart;
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
 use crate::hotplug::caller::XlProcess;

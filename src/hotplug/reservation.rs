@@ -3,9 +3,9 @@
 //! As long as it is Primary, no other host starts the guest, and DRBD need not agree to another
 //! promotion. A process in the background demotes it if the disk is not attached after all.
 
-use crate::core::autostart::hotplug::Mode;
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
+use crate::core::start::hotplug::Mode;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::hotplug_script;

@@ -79,8 +79,8 @@ impl<'a> LockedResource<'a> {
 
     /// The domU that `xen-drbd-auto` or `failover` is starting on this resource.
     pub fn claimed_for(&self) -> Option<DomuName> {
-        let mut history = autostart_files::try_history(self.system).ok()?;
-        let domu = history.guarded.remove(self.name())?;
+        let mut diary = autostart_files::try_diary(self.system).ok()?;
+        let domu = diary.guarded.remove(self.name())?;
         self.system.lock_holder(&domu_lock::lock_name(&domu))?;
         Some(domu)
     }

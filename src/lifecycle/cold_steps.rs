@@ -1,15 +1,13 @@
 //! The steps of a cold move on this host. The caller holds the domU's lock. The state files have the
 //! move like a live migration, so `recover` ends it if it is interrupted.
 
-use crate::autostart::claim::Claim;
-use crate::autostart::{service, single};
 use crate::core::action::Action;
-use crate::core::autostart::claim::{Proof, proof};
-use crate::core::autostart::history::LookResult;
+use crate::core::autostart::diary::LookResult;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migration::Migration;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, resources_of};
+use crate::core::start::claim::{Proof, proof};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::host::act::actions::{self, Cause};
 use crate::host::context::Context;
@@ -19,6 +17,9 @@ use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::host::store::{domu_lock, shutdown_list, status_file};
 use crate::lifecycle::shutdown::{OnSignal, shut_down};
 use crate::msg;
+use crate::start::claim::Claim;
+use crate::start::lock::lock_round;
+use crate::start::single;
 use std::time::Duration;
 
 pub(super) fn way_to(context: Context<'_>, source: &DomuSnapshot, to: &HostName) -> Migration {
@@ -118,8 +119,7 @@ fn start(context: Context<'_>, host_state: HostState, row: &StatusRow) -> Result
     let planned =
         single::find_config(context, &host_state, domu).map_err(|failure| failure.text)?;
     let proofs = proofs(&host_state, &planned)?;
-    let _round =
-        service::lock_round(context, "xen-migrate --cold").map_err(|failure| failure.text)?;
+    let _round = lock_round(context, "xen-migrate --cold").map_err(|failure| failure.text)?;
     // The start changes options of DRBD for a moment, which `recover` has to know after a crash.
     let open = proofs.iter().map(|(name, _)| name.clone()).collect();
     write_row(
@@ -130,17 +130,17 @@ fn start(context: Context<'_>, host_state: HostState, row: &StatusRow) -> Result
             ..row.clone()
         }),
     )?;
-    let mut history = autostart_files::history_to_continue(system, context.console);
-    history.version = 1;
+    let mut diary = autostart_files::diary_to_continue(system, context.console);
+    diary.version = 1;
     let mut claim = Claim::new(system, host_state, &planned, proofs).even_if_cancelled();
     if row.state == MigrationState::Leaving {
         claim = claim.even_if_diskless();
     }
-    let result = match claim.promote(&mut history) {
-        Ok(claim) => claim.finish(&mut history),
+    let result = match claim.promote(&mut diary) {
+        Ok(claim) => claim.finish(&mut diary),
         Err(ended) => ended,
     };
-    if let Err(why) = autostart_files::save(system, &history) {
+    if let Err(why) = autostart_files::save(system, &diary) {
         system.log(&why.english());
     }
     match result {

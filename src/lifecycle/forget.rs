@@ -18,7 +18,7 @@ use crate::lifecycle::other_hosts::{OtherHosts, hosts_of};
 use crate::migration::{self, session, verbosity};
 use crate::peer::RemoteHost;
 use crate::system::System;
-use crate::{autostart, fleet, msg};
+use crate::{fleet, msg};
 
 pub fn run(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     let context = Context {
@@ -35,7 +35,7 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     let mut hosts = hosts_of(here);
     if here.replicas.is_empty() {
         // Its entry and its resources may be gone already, and with them the names of its hosts.
-        hosts.extend(autostart::peers::other_hosts(&locked.host_state));
+        hosts.extend(crate::start::peers::other_hosts(&locked.host_state));
     }
     let others = OtherHosts::look(context, here, hosts);
     check(here, &others, args)?;

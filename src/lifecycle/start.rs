@@ -1,8 +1,6 @@
 //! `xen-migrate start DOMU`: starts the domU here with the checks of a start at boot, and takes back
 //! a `stop`.
 
-use crate::autostart::peers::StartCause;
-use crate::autostart::single;
 use crate::cli::lifecycle::StartArgs;
 use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::action::Action;
@@ -16,6 +14,8 @@ use crate::lifecycle::{LockedDomu, new_mark, newest_mark};
 use crate::migration::verbosity;
 use crate::msg;
 use crate::peer::RemoteHost;
+use crate::start::peers::StartCause;
+use crate::start::single;
 
 pub fn run(context: Context<'_>, args: &StartArgs) -> CommandResult {
     let context = Context {

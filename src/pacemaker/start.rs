@@ -1,7 +1,5 @@
 //! The action `start`: starts the domU as soon as it is certain that no other host runs it.
 
-use crate::autostart::peers::StartCause;
-use crate::autostart::single;
 use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fencing::DataState;
@@ -16,6 +14,8 @@ use crate::migration::recover;
 use crate::msg;
 use crate::pacemaker::{Resource, cluster, forget, old_data, saved};
 use crate::peer::RemoteHost;
+use crate::start::peers::StartCause;
+use crate::start::single;
 use crate::system::SleepEnd;
 use std::time::Duration;
 

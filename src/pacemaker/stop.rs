@@ -113,10 +113,10 @@ fn end_and_lock(context: Context<'_>, lock: &str) -> CommandResult<Box<dyn LockG
     }
 }
 
-/// The domU's DRBD resources, as far as the host's state or the history shows them.
+/// The domU's DRBD resources, as far as the host's state or the diary shows them.
 fn disks_of(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName> {
     let system = context.system;
-    let known = autostart_files::try_history(system).map(|history| history.guarded_for(domu));
+    let known = autostart_files::try_diary(system).map(|diary| diary.guarded_for(domu));
     let known = known.unwrap_or_default();
     let host_state = inspect::host_state(system, context.toolstack);
     let seen = host_state

@@ -1,7 +1,7 @@
 //! The block backends in xenstore, through Xen's `xenstore-*` programs.
 
-use crate::core::autostart::hotplug::{DRBD_MAJOR, Mode};
 use crate::core::message::Message;
+use crate::core::start::hotplug::{DRBD_MAJOR, Mode};
 use crate::system::{Call, Output, System};
 use std::collections::BTreeMap;
 

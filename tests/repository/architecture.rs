@@ -11,11 +11,12 @@ const LONGER: [(&str, &str); 0] = [];
 
 /// The folders of `src`, from the command line down to the decisions. Each may import only folders
 /// below it. Those on one line may import each other in one direction.
-const LAYERS: [&[&str]; 11] = [
+const LAYERS: [&[&str]; 12] = [
     &["applets"],
     &["pacemaker"],
     &["batch", "failover", "hotplug", "lifecycle", "status"],
     &["migration", "autostart"],
+    &["start"],
     &["fleet"],
     &["host"],
     &["xen", "drbd", "peer"],

@@ -1,11 +1,11 @@
 //! What DRBD on this host says about a failover: whether it is possible, and what may be lost.
 
 use super::FailoverRefusal;
-use crate::core::autostart::Decision;
 use crate::core::drbd::{Disk, Protocol};
 use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::ResourceName;
+use crate::core::start::Decision;
 use crate::msg;
 
 #[derive(Debug, Clone)]

@@ -16,12 +16,12 @@ pub use disks::{LocalFacts, OldData};
 pub use refusal::FailoverRefusal;
 
 use crate::core::advice::Advice;
-use crate::core::autostart::claim::Proof;
 use crate::core::command::OwnCommand;
 use crate::core::fleet::{Domu, DomuOnHost, Fleet, is_left_over};
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::start::claim::Proof;
 use crate::msg;
 use dead_hosts::DeadHosts;
 use disks::forced_disks;

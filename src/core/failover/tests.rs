@@ -1,11 +1,11 @@
 use super::*;
-use crate::core::autostart::Decision;
 use crate::core::drbd::{Connection, Disk};
 use crate::core::fleet::testing::{TestHosts, host, no_answer, web};
 use crate::core::fleet::{NoAnswerKind, Testimony};
 use crate::core::inventory::Reachability;
 use crate::core::migration::testing::{copy, pair, row};
 use crate::core::snapshot::CopyName;
+use crate::core::start::Decision;
 use crate::core::status_file::MigrationState;
 use FailoverRefusal as Refusal;
 

@@ -73,8 +73,8 @@ impl HostState {
             names.filter_map(|name| self.drbd.replica_by(system, name, self.options.get()));
         seen.replicas = replicas.collect();
         if seen.row.is_none() && seen.is_at_home() && seen.is_stopped_everywhere() {
-            let history = autostart_files::try_history(system);
-            seen.was_shut_down = history.is_ok_and(|history| history.has_run_here(domu));
+            let diary = autostart_files::try_diary(system);
+            seen.was_shut_down = diary.is_ok_and(|diary| diary.has_run_here(domu));
         }
         // If the domU migrated, another domU here would lose these resources. Without a copy here
         // there is nothing to migrate.

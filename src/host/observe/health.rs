@@ -40,7 +40,7 @@ pub(super) fn look(
         .iter()
         .filter_map(|name| of_an_end(name).or_else(|| drbd.replica(system, name)))
         .collect();
-    let history = autostart_files::history(system, context.console);
+    let diary = autostart_files::diary(system, context.console);
     // If no `on` section of drbd.conf names this host, it was perhaps renamed.
     let other_names = match drbd.files.resources.is_empty() && drbd.unseen.is_empty() {
         true => drbd.files.hosts.clone(),
@@ -64,8 +64,8 @@ pub(super) fn look(
         resources,
         after_split_brain: drbd.files.after_split_brain.clone(),
         promoted_at_boot: drbd.files.promoted_at_boot.clone(),
-        daemon_died: history.version > 0
-            && history.wants_a_daemon()
+        daemon_died: diary.version > 0
+            && diary.wants_a_daemon()
             && system.lock_holder(autostart_files::DAEMON).is_none(),
         way_back: asker.and_then(|asker| no_way_back(system, host_state, asker)),
         ends,

@@ -68,8 +68,8 @@ pub fn survey_of(
     drbd.files.resources.retain(|file| mine(&file.resource));
     status_file.rows.retain(|row| asked(&row.domu));
     table.entries.retain(|entry| asked(&entry.domu));
-    let history = autostart_files::try_history(system).unwrap_or_default();
-    let awaited: HashSet<&str> = history
+    let diary = autostart_files::try_diary(system).unwrap_or_default();
+    let awaited: HashSet<&str> = diary
         .waiting()
         .filter_map(|(_, waits)| waits.domu.as_deref())
         .collect();

@@ -1,6 +1,6 @@
 //! The configs in `/etc/xen/drbd-auto`, and the files of `xen-drbd-auto` in `/run`.
 
-use crate::core::autostart::history::History;
+use crate::core::autostart::diary::Diary;
 use crate::core::domu_config;
 use crate::core::domu_config::DomuConfig;
 use crate::core::file_error::{printable, quoted};
@@ -21,7 +21,7 @@ use std::path::Path;
 pub const FOLDER: &str = "/etc/xen/drbd-auto";
 
 /// The decisions since boot.
-pub const HISTORY_FILE: &str = "/run/xen-drbd-auto/diary.json";
+pub const DIARY_FILE: &str = "/run/xen-drbd-auto/diary.json";
 
 /// The lock for a round, in which domUs are checked and started.
 pub const ROUND: &str = "xen-drbd-auto";
@@ -41,7 +41,7 @@ pub struct PlannedStart {
 }
 
 impl PlannedStart {
-    /// Its name in the history; `None` if it is not in [`FOLDER`].
+    /// Its name in the diary; `None` if it is not in [`FOLDER`].
     pub fn file(&self) -> Option<&str> {
         self.path.strip_prefix(FOLDER)?.strip_prefix('/')
     }
@@ -216,22 +216,22 @@ fn plan(
     })
 }
 
-/// Reads the history. If the file is damaged, this reports it and returns an empty history, because
+/// Reads the diary. If the file is damaged, this reports it and returns an empty diary, because
 /// new checks give the same decisions again.
-pub fn history(system: &dyn System, console: &dyn Console) -> History {
-    try_history(system).unwrap_or_else(|damage| {
+pub fn diary(system: &dyn System, console: &dyn Console) -> Diary {
+    try_diary(system).unwrap_or_else(|damage| {
         console.say(To::Err, &damage);
-        History::default()
+        Diary::default()
     })
 }
 
-/// Like [`history`], for callers that write the file again. A damaged file is copied first, because
+/// Like [`diary`], for callers that write the file again. A damaged file is copied first, because
 /// it may show which DRBD options must be restored.
-pub fn history_to_continue(system: &dyn System, console: &dyn Console) -> History {
-    try_history(system).unwrap_or_else(|damage| {
-        let aside = format!("{HISTORY_FILE}.damaged");
+pub fn diary_to_continue(system: &dyn System, console: &dyn Console) -> Diary {
+    try_diary(system).unwrap_or_else(|damage| {
+        let aside = format!("{DIARY_FILE}.damaged");
         let kept = system
-            .read(Path::new(HISTORY_FILE))
+            .read(Path::new(DIARY_FILE))
             .and_then(|text| system.replace(Path::new(&aside), &text));
         let kept = match kept {
             Ok(()) => format!("kept as {aside}"),
@@ -240,27 +240,27 @@ pub fn history_to_continue(system: &dyn System, console: &dyn Console) -> Histor
         let text = format!("{damage}\n  {kept}\n  If a start was interrupted: drbdadm adjust all");
         console.say(To::Err, &text);
         system.log(&text);
-        History::default()
+        Diary::default()
     })
 }
 
-/// Like [`history`], but returns the error. Some callers must not take an unreadable history for an
+/// Like [`diary`], but returns the error. Some callers must not take an unreadable diary for an
 /// empty one.
-pub fn try_history(system: &dyn System) -> Result<History, String> {
-    let bytes = match system.read(Path::new(HISTORY_FILE)) {
+pub fn try_diary(system: &dyn System) -> Result<Diary, String> {
+    let bytes = match system.read(Path::new(DIARY_FILE)) {
         Ok(bytes) => bytes,
-        Err(why) if why.kind() == ErrorKind::NotFound => return Ok(History::default()),
-        Err(why) => return Err(format!("{HISTORY_FILE}: {why}")),
+        Err(why) if why.kind() == ErrorKind::NotFound => return Ok(Diary::default()),
+        Err(why) => return Err(format!("{DIARY_FILE}: {why}")),
     };
     // `from_str` is used everywhere for JSON: `from_slice` would add a second copy of each parser
     // to the executable.
     serde_json::from_str(&String::from_utf8_lossy(&bytes))
-        .map_err(|why| format!("{HISTORY_FILE} is damaged ({why}); earlier decisions are lost"))
+        .map_err(|why| format!("{DIARY_FILE} is damaged ({why}); earlier decisions are lost"))
 }
 
-pub fn save(system: &dyn System, history: &History) -> Result<(), Message> {
-    let text = serde_json::to_string(history)?;
+pub fn save(system: &dyn System, diary: &Diary) -> Result<(), Message> {
+    let text = serde_json::to_string(diary)?;
     system
-        .replace(Path::new(HISTORY_FILE), text.as_bytes())
-        .map_err(|why| msg!("{}: {}", HISTORY_FILE, why))
+        .replace(Path::new(DIARY_FILE), text.as_bytes())
+        .map_err(|why| msg!("{}: {}", DIARY_FILE, why))
 }

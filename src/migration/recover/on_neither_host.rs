@@ -1,7 +1,7 @@
 //! A migration whose domU has ended: both hosts lost their power, or the guest was shut down.
 
 use crate::core::action::{Action, Step};
-use crate::core::autostart::history::REBOOTS_WITHIN;
+use crate::core::autostart::diary::REBOOTS_WITHIN;
 use crate::core::drbd::Replica;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::migration::Migration;

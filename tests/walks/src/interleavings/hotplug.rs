@@ -5,8 +5,8 @@ use super::drbd::Command;
 use super::program::{Phase, Program, RESOURCE, WEB, Why};
 use super::state::{Domu, Setup, SystemState};
 use super::story::{EventLog, name};
-use xen_drbd::core::autostart::claim::ClaimStep;
-use xen_drbd::core::autostart::hotplug::{Attach, AttachFacts, Occasion, attach};
+use xen_drbd::core::start::claim::ClaimStep;
+use xen_drbd::core::start::hotplug::{Attach, AttachFacts, Occasion, attach};
 
 impl SystemState {
     /// `block-drbd remove` for a guest that reboots.

@@ -33,8 +33,8 @@ use self::state::{
 };
 use stateright::{Checker, Model};
 use std::collections::BTreeMap;
-use xen_drbd::core::autostart::claim::ClaimStep;
 use xen_drbd::core::drbd::{DrbdVersion, Fencing, Options};
+use xen_drbd::core::start::claim::ClaimStep;
 
 /// Each failure can happen together with each other, and again during the consequences.
 const MANY_FAILURES: Limits = Limits {

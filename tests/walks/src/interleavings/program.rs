@@ -1,5 +1,5 @@
 //! `xen-drbd-auto` on one host, step by step. All decisions are made by the code of `core`:
-//! `decide`, `ClaimStep::next`, `fenced`, `holds`, `stands`, `History`, and the calls that change
+//! `decide`, `ClaimStep::next`, `fenced`, `holds`, `stands`, `Diary`, and the calls that change
 //! options.
 //!
 //! Only the actions are written again here: a command and the check of its result are two steps,
@@ -9,15 +9,15 @@ use super::drbd::{Command, Refusal, other};
 use super::state::{Domu, Setup, SystemState};
 use super::story::{EventLog, name};
 use std::sync::LazyLock;
-use xen_drbd::core::autostart::claim::{
-    ClaimStep, Proof, Stands, fenced, has_runtime_options, holds, stands,
-};
-use xen_drbd::core::autostart::history::{History, LookResult};
-use xen_drbd::core::autostart::{Decision, DomuFacts, decide};
+use xen_drbd::core::autostart::diary::{Diary, LookResult};
 use xen_drbd::core::drbd::{Configured, ConfiguredPeer, ConfiguredVolume, Options};
 use xen_drbd::core::message::Message;
 use xen_drbd::core::names::{DomuName, ResourceName};
 use xen_drbd::core::snapshot::{DiskSeen, Promoter};
+use xen_drbd::core::start::claim::{
+    ClaimStep, Proof, Stands, fenced, has_runtime_options, holds, stands,
+};
+use xen_drbd::core::start::{Decision, DomuFacts, decide};
 use xen_drbd::core::status_file::Moment;
 use xen_drbd::core::xen::{BlockDevice, Domain, DomainState};
 use xen_drbd::drbd::argv;
@@ -177,7 +177,7 @@ impl SystemState {
             log.add(|| format!("xen-drbd-auto on {} looks: {decision:?}", name(at)));
             let is_free = matches!(decision, Decision::Claim(_));
             let was_free = std::mem::replace(&mut self.dom0s[at].free, is_free);
-            // As in `History::delay_claim`. A reboot ends within this minute, or DRBD has shown
+            // As in `Diary::delay_claim`. A reboot ends within this minute, or DRBD has shown
             // a Primary since.
             let rebooting = self.dom0s.iter().any(|dom0| dom0.domu == Domu::Reboots);
             let waits = setup.waits_a_minute && setup.rules.file.two_primaries;
@@ -238,7 +238,7 @@ impl SystemState {
             copies: here.iter().collect(),
             row: None,
             replicas: &[self.pair.replica(&RESOURCE, at)],
-            ours: &self.history(at).guarded_for(&WEB),
+            ours: &self.diary(at).guarded_for(&WEB),
             configured: &[self.file(setup, at)],
             trust_quorum: false,
             peers_are_outdated: false,
@@ -274,30 +274,30 @@ impl SystemState {
         }
     }
 
-    /// Adds a look to the history. Returns whether the domU still waits.
+    /// Adds a look to the diary. Returns whether the domU still waits.
     fn note(&self, at: usize, outcome: LookResult, much_later: bool) -> bool {
-        let mut history = self.history(at);
-        history.note(FILE, Some("web"), Moment(0), outcome.clone());
+        let mut diary = self.diary(at);
+        diary.note(FILE, Some("web"), Moment(0), outcome.clone());
         if much_later {
             // The program looks every six minutes at the latest.
             (1..=3).for_each(|look| {
-                history.note(FILE, Some("web"), Moment(360 * look), outcome.clone())
+                diary.note(FILE, Some("web"), Moment(360 * look), outcome.clone())
             });
         }
-        history.waiting().next().is_some()
+        diary.waiting().next().is_some()
     }
 
-    fn history(&self, at: usize) -> History {
-        let mut history = History::default();
+    fn diary(&self, at: usize) -> Diary {
+        let mut diary = Diary::default();
         if self.dom0s[at].guarded {
-            history.guard(&RESOURCE, &WEB);
+            diary.guard(&RESOURCE, &WEB);
         }
-        history
+        diary
     }
 
     /// Ends a round: the daemon waits, or ends if nothing is left to wait for.
     fn end_round(&mut self, at: usize, waits: bool, log: &mut EventLog<'_>) {
-        self.dom0s[at].program = if waits || self.history(at).must_wait() {
+        self.dom0s[at].program = if waits || self.diary(at).must_wait() {
             Program::Idle { waits }
         } else {
             Program::Gone
@@ -354,7 +354,7 @@ impl SystemState {
             });
         }
         match progress.action {
-            ClaimStep::SaveHistory => {
+            ClaimStep::SaveDiary => {
                 log.add(|| format!("{} writes down what it will have to put back", name(at)));
                 self.dom0s[at].guarded = true;
                 progress.success = Some(true);

@@ -7,8 +7,8 @@ use super::story::{EventLog, name};
 use stateright::{Model, Property};
 use std::collections::{HashMap, HashSet};
 use std::sync::Mutex;
-use xen_drbd::core::autostart::claim::ClaimStep;
-use xen_drbd::core::autostart::hotplug::Occasion;
+use xen_drbd::core::start::claim::ClaimStep;
+use xen_drbd::core::start::hotplug::Occasion;
 
 #[derive(Debug, Clone)]
 pub struct Setup {

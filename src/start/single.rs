@@ -1,22 +1,26 @@
 //! `xen-drbd-auto start DOMU`: starts one domU, with the same checks as at boot. If they fail, no
 //! daemon waits for it.
 
-use crate::autostart::claim::Claim;
-use crate::autostart::peers::{Peers, StartCause};
-use crate::autostart::{round, service};
 use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::advice::Advice;
-use crate::core::autostart::Decision;
-use crate::core::autostart::history::{History, LookResult, REBOOTS_WITHIN};
+use crate::core::autostart::diary::{Diary, LookResult, REBOOTS_WITHIN};
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::DomuName;
+use crate::core::snapshot::resources_of;
+use crate::core::start::Decision;
 use crate::core::status_file::Moment;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState};
 use crate::host::store::autostart_files::{self, PlannedStart};
+use crate::host::store::maintenance;
 use crate::msg;
+use crate::start::claim::Claim;
+use crate::start::facts::{decision_with, worker};
+use crate::start::lock::lock_round;
+use crate::start::peers::{Peers, StartCause};
+use crate::system::System;
 use crate::system::{SleepEnd, To};
 use crate::xen::ConfigError;
 use std::time::Duration;
@@ -28,20 +32,20 @@ pub fn start(
     cause: StartCause,
 ) -> CommandResult<i32> {
     let system = context.system;
-    let _lock = service::lock_round(context, "xen-drbd-auto start")?;
+    let _lock = lock_round(context, "xen-drbd-auto start")?;
     let host_state = inspect::host_state(system, context.toolstack)
         .map_err(|why| not_started(domu, Exit::Failed, why.into()))?;
     let planned = &find_config(context, &host_state, domu)?;
 
-    let mut history = autostart_files::history_to_continue(system, context.console);
-    history.version = 1;
-    let result = check_and_start(context, &host_state, planned, &mut history, options, cause)?;
+    let mut diary = autostart_files::diary_to_continue(system, context.console);
+    diary.version = 1;
+    let result = check_and_start(context, &host_state, planned, &mut diary, options, cause)?;
     // The domU may also be waiting for a start by the daemon, which must see that it runs.
     if let (LookResult::Started(_), Some(file)) = (&result, planned.file()) {
         let now = Moment::from(system.now());
-        history.note(file, Some(domu.as_str()), now, result.clone());
+        diary.note(file, Some(domu.as_str()), now, result.clone());
     }
-    autostart_files::save(system, &history).map_err(failed)?;
+    autostart_files::save(system, &diary).map_err(failed)?;
     let host = &host_state.host;
     let text = match result {
         LookResult::Started(_) => msg!("{} is now running on {}.", domu, host),
@@ -100,22 +104,22 @@ fn check_and_start(
     context: Context<'_>,
     host_state: &HostState,
     planned: &PlannedStart,
-    history: &mut History,
+    diary: &mut Diary,
     options: StartOptions,
     cause: StartCause,
 ) -> Result<LookResult, Failure> {
     let system = context.system;
     let file = planned.file().unwrap_or(&planned.path);
     let peers = &mut Peers::new(cause);
-    let claim = match round::check_domu(system, host_state, planned, history, options, peers) {
-        Err(LookResult::Decided(Decision::Wait(why))) if history.rebooting.remove(file) => {
+    let claim = match check_domu(system, host_state, planned, diary, options, peers) {
+        Err(LookResult::Decided(Decision::Wait(why))) if diary.rebooting.remove(file) => {
             let text = msg!("Waiting a minute ({}) ...", why);
             context.console.tell(To::Warning, &text);
             if context.sleep(Duration::from_secs(REBOOTS_WITHIN)) == SleepEnd::Stopped {
                 let why = msg!("cancelled");
                 return Err(not_started(&planned.domu, Exit::Failed, why));
             }
-            Claim::begin(system, host_state, planned, history, options, peers)
+            Claim::begin(system, host_state, planned, diary, options, peers)
         }
         claim => claim,
     };
@@ -124,8 +128,36 @@ fn check_and_start(
         Err(ended) => return Ok(ended),
     };
     let recording = claim.recording(context);
-    let result = claim.finish(history);
+    let result = claim.finish(diary);
     let is_started = matches!(result, LookResult::Started(_));
     recording.end(if is_started { Exit::Done } else { Exit::Failed });
     Ok(result)
+}
+
+/// Decides about one domU, and begins a claim if it may be started.
+pub(crate) fn check_domu<'a>(
+    system: &'a dyn System,
+    host_state: &HostState,
+    planned: &'a PlannedStart,
+    diary: &mut Diary,
+    options: StartOptions,
+    peers: &mut Peers,
+) -> Result<Claim<'a>, LookResult> {
+    let busy = worker(system, &planned.domu);
+    let decided = decision_with(host_state, planned, diary, options, busy);
+    let decided = peers.unless_kept_off(system, host_state, planned, decided);
+    let two_primaries = resources_of(&planned.disks).into_iter().any(|name| {
+        let file = host_state.drbd.file(name);
+        file.is_some_and(|file| file.options.two_primaries)
+    });
+    let now = Moment::from(system.now());
+    let file = planned.file().unwrap_or(&planned.path);
+    let decision = match diary.delay_claim(file, now, decided, two_primaries) {
+        Decision::Claim(_) => match maintenance::closed(system) {
+            Some(why) => Decision::wait(why),
+            None => return Claim::begin(system, host_state, planned, diary, options, peers),
+        },
+        decision => decision,
+    };
+    Err(LookResult::Decided(decision))
 }

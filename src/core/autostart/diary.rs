@@ -1,9 +1,9 @@
-//! The history of decisions, for `status`, `explain` and the next start.
+//! The decisions since boot, for `status`, `explain` and the next start.
 
-use crate::core::autostart::decide::LeftAlone;
-use crate::core::autostart::{Decision, Evidence};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName, join};
+use crate::core::start::decide::LeftAlone;
+use crate::core::start::{Decision, Evidence};
 use crate::core::status_file::Moment;
 use crate::core::table_cell::{Color, TableCell};
 use crate::msg;
@@ -14,15 +14,15 @@ use std::collections::{BTreeMap, BTreeSet};
 /// is enough even for a domU that waits for a year.
 const KEPT: usize = 50;
 
-/// The content of the history file in `/run`. It is lost when the host reboots.
+/// The content of the diary in `/run`. It is lost when the host reboots.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct History {
+pub struct Diary {
     /// The version of the file format; 0 if nothing has run since boot.
     #[serde(default)]
     pub version: u32,
     /// The domUs of the config folder, by file name.
     #[serde(default)]
-    pub domus: BTreeMap<String, DomuHistory>,
+    pub domus: BTreeMap<String, DomuDiary>,
     /// Resources whose options a claim has changed, and which it may have promoted, with their
     /// domU. The claim restores them at its end. After a crash, the next round does it.
     #[serde(default)]
@@ -50,14 +50,14 @@ pub struct History {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DomuHistory {
+pub struct DomuDiary {
     /// The domU's name, if the config is valid.
     pub domu: Option<String>,
     /// Oldest first.
-    pub entries: Vec<HistoryEntry>,
+    pub entries: Vec<DiaryEntry>,
 }
 
-impl DomuHistory {
+impl DomuDiary {
     /// The domU's name, or the file name if the config is invalid.
     pub fn name<'a>(&'a self, file: &'a str) -> &'a str {
         self.domu.as_deref().unwrap_or(file)
@@ -71,7 +71,7 @@ impl DomuHistory {
 
 /// A decision, and how long it has stayed the same.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HistoryEntry {
+pub struct DiaryEntry {
     pub since: Moment,
     /// When the same decision was made last.
     pub until: Moment,
@@ -117,7 +117,7 @@ pub const REBOOTS_WITHIN: u64 = 60;
 pub const SHORTEST_PAUSE: u64 = 240;
 pub const LONGEST_PAUSE: u64 = 360;
 
-impl HistoryEntry {
+impl DiaryEntry {
     /// The value of `stood` if the same decision is made again now.
     fn stood_at(&self, now: Moment) -> u64 {
         self.stood + now.0.saturating_sub(self.until.0).min(LONGEST_PAUSE)
@@ -213,7 +213,7 @@ impl LookResult {
     }
 }
 
-impl History {
+impl Diary {
     /// Adds a result. If it is the same as the last one, only the times of that entry change.
     /// Each start has an entry of its own.
     pub fn note(&mut self, file: &str, domu: Option<&str>, now: Moment, outcome: LookResult) {
@@ -230,7 +230,7 @@ impl History {
                 last.until = now;
                 last.times = last.times.saturating_add(1);
             }
-            None => known.entries.push(HistoryEntry {
+            None => known.entries.push(DiaryEntry {
                 since: now,
                 until: now,
                 times: 1,
@@ -320,7 +320,7 @@ impl History {
             .any(|last| last.outcome.runs_here() || matches!(last.outcome, LookResult::Forced(_)))
     }
 
-    pub fn last(&self, file: &str) -> Option<&HistoryEntry> {
+    pub fn last(&self, file: &str) -> Option<&DiaryEntry> {
         self.domus.get(file)?.entries.last()
     }
 
@@ -353,7 +353,7 @@ impl History {
     }
 
     /// The configs whose domU is still waiting.
-    pub fn waiting(&self) -> impl Iterator<Item = (&String, &DomuHistory)> {
+    pub fn waiting(&self) -> impl Iterator<Item = (&String, &DomuDiary)> {
         self.domus.iter().filter(|(_, domu)| domu.waits())
     }
 }
@@ -361,7 +361,7 @@ impl History {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::autostart::decide::LeftAlone;
+    use crate::core::start::decide::LeftAlone;
 
     fn wait(why: &str) -> LookResult {
         LookResult::Decided(Decision::wait(Message::plain(why)))
@@ -369,16 +369,16 @@ mod tests {
 
     #[test]
     fn a_repeated_decision_adds_no_entry() {
-        let mut history = History::default();
+        let mut diary = Diary::default();
         for now in 0..1000 {
-            history.note(
+            diary.note(
                 "web.cfg",
                 Some("web"),
                 Moment(now),
                 wait("r0 is not connected"),
             );
         }
-        let entries = &history.domus["web.cfg"].entries;
+        let entries = &diary.domus["web.cfg"].entries;
         assert_eq!(entries.len(), 1);
         assert_eq!(
             (entries[0].since, entries[0].until, entries[0].times),
@@ -388,17 +388,17 @@ mod tests {
 
     #[test]
     fn a_claim_waits_a_minute_after_a_primary_elsewhere() {
-        let mut history = History::default();
+        let mut diary = Diary::default();
         let claim = || Decision::Claim(msg!("every peer is Secondary"));
         let mut decided = |now: u64, seen: Decision| {
-            let decision = history.delay_claim("web.cfg", Moment(now), seen, false);
-            history.note(
+            let decision = diary.delay_claim("web.cfg", Moment(now), seen, false);
+            diary.note(
                 "web.cfg",
                 Some("web"),
                 Moment(now),
                 LookResult::Decided(decision.clone()),
             );
-            (decision.word(), history.awaits_a_reboot())
+            (decision.word(), diary.awaits_a_reboot())
         };
         let ignored = || {
             Decision::Ignored(LeftAlone {
@@ -427,11 +427,11 @@ mod tests {
 
     #[test]
     fn the_first_claim_waits_if_two_primaries_are_always_allowed() {
-        let mut history = History::default();
+        let mut diary = Diary::default();
         let mut decided = |now: u64, seen: Decision| {
-            let decision = history.delay_claim("web.cfg", Moment(now), seen, true);
+            let decision = diary.delay_claim("web.cfg", Moment(now), seen, true);
             let outcome = LookResult::Decided(decision.clone());
-            history.note("web.cfg", Some("web"), Moment(now), outcome);
+            diary.note("web.cfg", Some("web"), Moment(now), outcome);
             decision.word()
         };
         let claim = || Decision::Claim(msg!("every peer is Secondary"));
@@ -448,11 +448,11 @@ mod tests {
             well: true,
             stopped: false,
         }));
-        let mut history = History::default();
+        let mut diary = Diary::default();
         for (now, waits) in [(1000, true), (1059, true), (1060, false)] {
-            history.note("web.cfg", Some("web"), Moment(now), ignored.clone());
-            assert_eq!(history.must_wait(), waits, "{now}");
-            assert_eq!(history.awaits_a_peers_start(), waits, "{now}");
+            diary.note("web.cfg", Some("web"), Moment(now), ignored.clone());
+            assert_eq!(diary.must_wait(), waits, "{now}");
+            assert_eq!(diary.awaits_a_peers_start(), waits, "{now}");
         }
     }
 
@@ -465,75 +465,74 @@ mod tests {
                 stopped: false,
             }))
         };
-        let mut history = History::default();
-        let looks = |history: &mut History, times: &[u64]| {
+        let mut diary = Diary::default();
+        let looks = |diary: &mut Diary, times: &[u64]| {
             times
                 .iter()
-                .for_each(|now| history.note("web.cfg", Some("web"), Moment(*now), ignored()));
-            history.last("web.cfg").is_some_and(HistoryEntry::is_final)
+                .for_each(|now| diary.note("web.cfg", Some("web"), Moment(*now), ignored()));
+            diary.last("web.cfg").is_some_and(DiaryEntry::is_final)
         };
         // The clock was set forward by an hour between two checks.
-        assert!(!looks(&mut history, &[1000, 4600, 4601]));
-        assert!(looks(&mut history, &[4601 + 300]));
+        assert!(!looks(&mut diary, &[1000, 4600, 4601]));
+        assert!(looks(&mut diary, &[4601 + 300]));
         // The clock was set back.
-        assert!(!looks(&mut History::default(), &[5000, 1000, 1300]));
+        assert!(!looks(&mut Diary::default(), &[5000, 1000, 1300]));
     }
 
     #[test]
     fn a_missing_file_of_a_waiting_domu_is_reported() {
-        let mut history = History::default();
-        history.note("a", Some("a"), Moment(1), wait("x"));
-        history.note("b", Some("b"), Moment(1), LookResult::Started(msg!("y")));
+        let mut diary = Diary::default();
+        diary.note("a", Some("a"), Moment(1), wait("x"));
+        diary.note("b", Some("b"), Moment(1), LookResult::Started(msg!("y")));
         let file = "a".to_string();
         let there = BTreeSet::from([&file]);
-        assert_eq!(history.clone().keep_only(&there, true), [""; 0]);
-        assert_eq!(history.keep_only(&BTreeSet::new(), true), ["a"]);
-        assert_eq!(history.keep_only(&BTreeSet::new(), false), [""; 0]);
+        assert_eq!(diary.clone().keep_only(&there, true), [""; 0]);
+        assert_eq!(diary.keep_only(&BTreeSet::new(), true), ["a"]);
+        assert_eq!(diary.keep_only(&BTreeSet::new(), false), [""; 0]);
     }
 
     #[test]
     fn only_the_newest_entries_are_kept() {
-        let mut history = History::default();
+        let mut diary = Diary::default();
         for now in 0..200 {
-            history.note(
+            diary.note(
                 "web.cfg",
                 Some("web"),
                 Moment(now),
                 wait(&format!("{}", now % 2)),
             );
         }
-        let entries = &history.domus["web.cfg"].entries;
+        let entries = &diary.domus["web.cfg"].entries;
         assert_eq!((entries.len(), entries[49].since), (KEPT, Moment(199)));
     }
 
     #[test]
     fn waiting_domus_are_saved_and_read_again() {
-        let mut history = History::default();
-        history.note("a", Some("a"), Moment(1), wait("x"));
-        history.note("b", Some("b"), Moment(1), LookResult::Started(msg!("y")));
-        history.note(
+        let mut diary = Diary::default();
+        diary.note("a", Some("a"), Moment(1), wait("x"));
+        diary.note("b", Some("b"), Moment(1), LookResult::Started(msg!("y")));
+        diary.note(
             "c",
             Some("c"),
             Moment(1),
             LookResult::SteppedBack(msg!("z").into()),
         );
-        history.note(
+        diary.note(
             "d",
             None,
             Moment(1),
             LookResult::Decided(Decision::Fault(msg!("f"))),
         );
-        let waiting = |history: &History| {
-            history
+        let waiting = |diary: &Diary| {
+            diary
                 .waiting()
                 .map(|(file, _)| file.clone())
                 .collect::<Vec<_>>()
         };
-        assert_eq!(waiting(&history), ["a", "c"]);
-        let again: History =
-            serde_json::from_str(&serde_json::to_string(&history).unwrap()).unwrap();
-        assert_eq!(again, history);
-        history.keep_only(&BTreeSet::from([&"a".to_string()]), false);
-        assert_eq!(waiting(&history), ["a"]);
+        assert_eq!(waiting(&diary), ["a", "c"]);
+        let again: Diary = serde_json::from_str(&serde_json::to_string(&diary).unwrap()).unwrap();
+        assert_eq!(again, diary);
+        diary.keep_only(&BTreeSet::from([&"a".to_string()]), false);
+        assert_eq!(waiting(&diary), ["a"]);
     }
 }

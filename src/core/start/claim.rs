@@ -84,8 +84,8 @@ pub fn proof(replica: &Replica, file: &Configured) -> Option<Proof> {
 /// One step of a claim. It is done for all resources of the domU before the next step begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ClaimStep {
-    /// Writes the resources to the history file, so that their options are restored after a crash.
-    SaveHistory,
+    /// Writes the resources to the diary, so that their options are restored after a crash.
+    SaveDiary,
     /// Sets the options of [`fenced`] on this host.
     SetFencing,
     Promote,
@@ -97,12 +97,12 @@ pub enum ClaimStep {
     /// Destroys the domU that this claim has created, and no other.
     Destroy,
     Demote,
-    /// Restores the options of drbd.conf and removes the resources from the history file.
+    /// Restores the options of drbd.conf and removes the resources from the diary.
     RestoreOptions,
 }
 
 impl ClaimStep {
-    pub const FIRST: ClaimStep = ClaimStep::SaveHistory;
+    pub const FIRST: ClaimStep = ClaimStep::SaveDiary;
 
     /// The next step; `None` at the end of the claim. A failed step starts the rollback, and the
     /// rollback does all its steps even if some of them fail.
@@ -112,7 +112,7 @@ impl ClaimStep {
             ClaimStep::Demote => Some(ClaimStep::RestoreOptions),
             ClaimStep::RestoreOptions => None,
             _ if !went_well => Some(ClaimStep::Destroy),
-            ClaimStep::SaveHistory => Some(ClaimStep::SetFencing),
+            ClaimStep::SaveDiary => Some(ClaimStep::SetFencing),
             ClaimStep::SetFencing => Some(ClaimStep::Promote),
             ClaimStep::Promote => Some(ClaimStep::CheckDrbd),
             ClaimStep::CheckDrbd => Some(ClaimStep::Create),
@@ -307,7 +307,7 @@ mod tests {
         assert_eq!(
             path(None),
             [
-                SaveHistory,
+                SaveDiary,
                 SetFencing,
                 Promote,
                 CheckDrbd,
@@ -317,7 +317,7 @@ mod tests {
             ]
         );
         for (actions, fails) in [
-            (1, SaveHistory),
+            (1, SaveDiary),
             (2, SetFencing),
             (3, Promote),
             (4, CheckDrbd),

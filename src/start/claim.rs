@@ -1,23 +1,20 @@
 //! Starts domUs on DRBD so that no other host can start them at the same time. The steps of a claim
-//! are in [`crate::core::autostart::claim`]. If one fails, the claim is rolled back.
+//! are in [`crate::core::start::claim`]. If one fails, the claim is rolled back.
 //!
 //! A failover is a claim as well: a person, or the cluster, vouches for the missing peers.
 
-use crate::autostart::create::{self, CreateFailure, Creation};
-use crate::autostart::facts;
-use crate::autostart::peers::Peers;
 use crate::cli::xen_drbd_auto::StartOptions;
-use crate::core::autostart::Decision;
-use crate::core::autostart::claim::{
-    ClaimStep, Proof, fenced, has_runtime_options, holds, lost_no_peer, proof,
-};
-use crate::core::autostart::history::{History, LookResult};
+use crate::core::autostart::diary::{Diary, LookResult};
 use crate::core::drbd::Role;
 use crate::core::history::Operation;
 use crate::core::lifecycle::cold;
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::{ReplicaSeen, resources_of};
+use crate::core::start::Decision;
+use crate::core::start::claim::{
+    ClaimStep, Proof, fenced, has_runtime_options, holds, lost_no_peer, proof,
+};
 use crate::core::xen::Domain;
 use crate::drbd::{self, Why};
 use crate::host::act::actions;
@@ -27,6 +24,9 @@ use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::host::store::history::Recording;
 use crate::host::store::{domu_lock, maintenance};
 use crate::msg;
+use crate::start::create::{self, CreateFailure, Creation};
+use crate::start::facts;
+use crate::start::peers::Peers;
 use crate::system::{Call, LockError, LockGuard, System};
 use crate::xen;
 use std::path::Path;
@@ -35,7 +35,7 @@ use std::path::Path;
 pub fn create<'a>(
     system: &dyn System,
     mut claims: Vec<Claim<'a>>,
-    history: &mut History,
+    diary: &mut Diary,
 ) -> Vec<(&'a PlannedStart, LookResult)> {
     let creations: Vec<Result<Creation<'_>, Message>> =
         claims.iter_mut().map(Claim::prepare).collect();
@@ -55,7 +55,7 @@ pub fn create<'a>(
                 Ok(warning)
             });
             claim.finish_step(ClaimStep::Create, created);
-            claim.run_steps(history);
+            claim.run_steps(diary);
             (claim.planned, claim.result())
         });
     results.collect()
@@ -90,7 +90,7 @@ pub struct Claim<'a> {
     name_taken: bool,
     /// `None` at the end of the claim.
     next: Option<ClaimStep>,
-    /// Resources that could not be demoted. They stay in the history, so that this is tried again.
+    /// Resources that could not be demoted. They stay in the diary, so that this is tried again.
     still_primary: Vec<ResourceName>,
     /// A problem that does not stop the domU.
     warning: Option<Message>,
@@ -110,7 +110,7 @@ impl<'a> Claim<'a> {
         system: &'a dyn System,
         before: &HostState,
         planned: &'a PlannedStart,
-        history: &mut History,
+        diary: &mut Diary,
         options: StartOptions,
         peers: &mut Peers,
     ) -> Result<Claim<'a>, LookResult> {
@@ -127,7 +127,7 @@ impl<'a> Claim<'a> {
         let host_state = before.known().look(system);
         let host_state = host_state.map_err(|error| wait(error.into()))?;
         let receiving = system.lock_holder(&domu_lock::receive_lock_name(domu));
-        let decision = facts::decision_with(&host_state, planned, history, options, receiving);
+        let decision = facts::decision_with(&host_state, planned, diary, options, receiving);
         let evidence = match decision {
             Decision::Claim(evidence) => evidence,
             decision => return Err(LookResult::Decided(decision)),
@@ -144,7 +144,7 @@ impl<'a> Claim<'a> {
         let resources = resources.ok_or_else(|| wait(msg!("DRBD has changed meanwhile")))?;
         let mut claim = Claim::new(system, host_state, planned, resources);
         (claim.evidence, claim.lock) = (evidence, Some(lock));
-        claim.promote(history)
+        claim.promote(diary)
     }
 
     /// A claim for a caller that holds the domU's lock and has the proofs.
@@ -190,8 +190,8 @@ impl<'a> Claim<'a> {
             .target(&self.host_state.host)
     }
 
-    pub fn promote(mut self, history: &mut History) -> Result<Claim<'a>, LookResult> {
-        self.run_steps(history);
+    pub fn promote(mut self, diary: &mut Diary) -> Result<Claim<'a>, LookResult> {
+        self.run_steps(diary);
         match self.next {
             None => Err(self.result()),
             Some(_) => Ok(self),
@@ -199,16 +199,16 @@ impl<'a> Claim<'a> {
     }
 
     /// Does the rest of a single claim.
-    pub fn finish(self, history: &mut History) -> LookResult {
-        create(self.system, vec![self], history).remove(0).1
+    pub fn finish(self, diary: &mut Diary) -> LookResult {
+        create(self.system, vec![self], diary).remove(0).1
     }
 
     /// Does the next steps, up to the creation or to the end of the claim.
-    fn run_steps(&mut self, history: &mut History) {
+    fn run_steps(&mut self, diary: &mut Diary) {
         while let Some(step) = self.next
             && step != ClaimStep::Create
         {
-            let ended = self.run_step(step, history);
+            let ended = self.run_step(step, diary);
             self.finish_step(step, ended);
         }
     }
@@ -241,18 +241,14 @@ impl<'a> Claim<'a> {
     }
 
     /// Returns a warning about a domU that runs.
-    fn run_step(
-        &mut self,
-        step: ClaimStep,
-        history: &mut History,
-    ) -> Result<Option<Message>, Message> {
+    fn run_step(&mut self, step: ClaimStep, diary: &mut Diary) -> Result<Option<Message>, Message> {
         let (system, toolstack) = (self.system, self.host_state.toolstack);
         match step {
-            ClaimStep::SaveHistory => {
+            ClaimStep::SaveDiary => {
                 for (name, _) in &self.resources {
-                    history.guard(name, &self.planned.domu);
+                    diary.guard(name, &self.planned.domu);
                 }
-                autostart_files::save(system, history)?;
+                autostart_files::save(system, diary)?;
             }
             ClaimStep::SetFencing => {
                 for (name, proof) in &self.resources {
@@ -287,7 +283,7 @@ impl<'a> Claim<'a> {
                 self.still_primary = left;
                 ended?;
             }
-            ClaimStep::RestoreOptions => self.restore_options(history)?,
+            ClaimStep::RestoreOptions => self.restore_options(diary)?,
         }
         Ok(None)
     }
@@ -359,14 +355,14 @@ impl<'a> Claim<'a> {
         failure.why
     }
 
-    /// Restores the options of drbd.conf. A resource that fails stays in the history, and every
+    /// Restores the options of drbd.conf. A resource that fails stays in the diary, and every
     /// round tries it again. Until then fencing stays on, which is safe.
-    fn restore_options(&self, history: &mut History) -> Result<(), Message> {
+    fn restore_options(&self, diary: &mut Diary) -> Result<(), Message> {
         let system = self.system;
         let ended = self.for_each_resource(|name| {
             actions::put_options_back(system, name)?;
             if !self.still_primary.contains(name) {
-                history.release(name);
+                diary.release(name);
             }
             Ok(())
         });

@@ -1,8 +1,8 @@
 //! Creates a domU from the config that was checked, and finds out which domain is the new one.
 
-use crate::core::autostart::claim::{Stands, stands};
 use crate::core::message::Message;
 use crate::core::names::DomuName;
+use crate::core::start::claim::{Stands, stands};
 use crate::core::xen::{Domain, Toolstack};
 use crate::host::act::login_scope;
 use crate::host::store::autostart_files::{self, PlannedStart};

@@ -1,13 +1,13 @@
 //! Whether the answers of other hosts forbid a start that DRBD allows.
 
 use crate::core::advice::{self, Advice};
-use crate::core::autostart::decide::LeftAlone;
-use crate::core::autostart::{Decision, Evidence};
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::{DomuSnapshot, resources_of};
+use crate::core::start::decide::LeftAlone;
+use crate::core::start::{Decision, Evidence};
 use crate::core::xen::{Domain, ShutdownReason};
 use crate::msg;
 

@@ -8,13 +8,13 @@
 mod tests;
 
 use crate::core::advice::{self, Advice};
-use crate::core::autostart::claim::{self, Proof};
-use crate::core::autostart::{Decision, DomuFacts, decide};
 use crate::core::drbd::{Configured, Connection, Replica, Role};
 use crate::core::lock_holder::Holder;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::DomuName;
 use crate::core::snapshot::{DiskSeen, Promoter};
+use crate::core::start::claim::{self, Proof};
+use crate::core::start::{Decision, DomuFacts, decide};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::ShutdownReason;
 use crate::msg;

@@ -1,10 +1,10 @@
 //! Collects what this host knows about a domU, and has it decided.
 
 use crate::cli::xen_drbd_auto::StartOptions;
-use crate::core::autostart::history::History;
-use crate::core::autostart::{Decision, DomuFacts, decide};
+use crate::core::autostart::diary::Diary;
 use crate::core::names::DomuName;
 use crate::core::snapshot::copy_name;
+use crate::core::start::{Decision, DomuFacts, decide};
 use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::autostart_files::PlannedStart;
@@ -19,9 +19,9 @@ pub(crate) fn worker(system: &dyn System, domu: &DomuName) -> Option<Holder> {
 }
 
 /// The options of the last `start` for all domUs, as far as decisions depend on them.
-pub(super) fn saved_options(history: &History) -> StartOptions {
+pub(crate) fn saved_options(diary: &Diary) -> StartOptions {
     StartOptions {
-        trust_quorum: history.trust_quorum,
+        trust_quorum: diary.trust_quorum,
         ..StartOptions::default()
     }
 }
@@ -30,17 +30,17 @@ pub(super) fn saved_options(history: &History) -> StartOptions {
 pub fn decision(
     host_state: &HostState,
     planned: &PlannedStart,
-    history: &History,
+    diary: &Diary,
     busy: Option<Holder>,
 ) -> Decision {
-    decision_with(host_state, planned, history, saved_options(history), busy)
+    decision_with(host_state, planned, diary, saved_options(diary), busy)
 }
 
 /// The same with the options of a single start.
-pub(super) fn decision_with(
+pub(crate) fn decision_with(
     host_state: &HostState,
     planned: &PlannedStart,
-    history: &History,
+    diary: &Diary,
     options: StartOptions,
     busy: Option<Holder>,
 ) -> Decision {
@@ -50,7 +50,7 @@ pub(super) fn decision_with(
         copies: copies(host_state, &planned.domu),
         row: host_state.status_file.row(&planned.domu),
         replicas: &host_state.drbd.replicas,
-        ours: &history.guarded_for(&planned.domu),
+        ours: &diary.guarded_for(&planned.domu),
         configured: &host_state.drbd.files.resources,
         trust_quorum: options.trust_quorum,
         peers_are_outdated: options.peers_are_outdated,
@@ -59,7 +59,7 @@ pub(super) fn decision_with(
     })
 }
 
-pub(super) fn copies<'a>(host_state: &'a HostState, domu: &DomuName) -> Vec<&'a Domain> {
+pub(crate) fn copies<'a>(host_state: &'a HostState, domu: &DomuName) -> Vec<&'a Domain> {
     host_state
         .domains
         .iter()

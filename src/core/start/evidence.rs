@@ -19,7 +19,7 @@ impl Evidence {
         }
     }
 
-    /// The history file and `--json` have one text, with each advice on an indented line.
+    /// The diary and `--json` have one text, with each advice on an indented line.
     fn of_stored(text: &str) -> Evidence {
         let mut parts = text.split("\n  ").map(Message::plain);
         Evidence::new(parts.next().unwrap_or_default(), parts.map(Advice::Do))
@@ -38,7 +38,7 @@ impl ToMessage for Evidence {
     }
 }
 
-/// What was read from the history file equals the original.
+/// What was read from the diary equals the original.
 impl PartialEq for Evidence {
     fn eq(&self, other: &Evidence) -> bool {
         self.to_message() == other.to_message()

@@ -1,8 +1,6 @@
 //! Decides about one domU. All its DRBD disks, with all their volumes and peers, must be safe.
 
 use crate::core::advice::Advice;
-use crate::core::autostart::claim::{self, Proof};
-use crate::core::autostart::evidence::Evidence;
 use crate::core::drbd::{
     Configured, Connection, Disk, Peer, PeerVolume, Replica, Replication, Role,
 };
@@ -11,6 +9,8 @@ use crate::core::lock_holder::Holder;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName, join};
 use crate::core::snapshot::{DiskSeen, resources_of};
+use crate::core::start::claim::{self, Proof};
+use crate::core::start::evidence::Evidence;
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::Domain;
 use crate::msg;
@@ -67,7 +67,7 @@ pub struct LeftAlone {
     /// As far as this host knows, the domU runs, and nothing needs to be repaired.
     pub well: bool,
     /// Somebody has stopped it, so it is left alone although it runs nowhere. Older versions read
-    /// the history, too, so this is no decision of its own.
+    /// the diary, too, so this is no decision of its own.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopped: bool,
 }

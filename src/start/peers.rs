@@ -1,11 +1,11 @@
 //! Asks the other hosts before a start whether they have the domU, and whether it is kept off. DRBD
 //! only knows about the disks that the config here names, and that config may be out of date.
 
-use crate::core::autostart::Decision;
-use crate::core::autostart::elsewhere;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen, resources_of};
+use crate::core::start::Decision;
+use crate::core::start::elsewhere;
 use crate::host::observe::inspect::{HostState, Purpose};
 use crate::host::observe::inventory;
 use crate::host::store::autostart_files::PlannedStart;
@@ -188,7 +188,7 @@ impl Peers {
 }
 
 /// The decision about a domU that this host keeps off. Notes that cannot be read may say so, too.
-pub(super) fn kept_off(system: &dyn System, domu: &DomuName) -> Option<Decision> {
+pub(crate) fn kept_off(system: &dyn System, domu: &DomuName) -> Option<Decision> {
     match domu_notes::read(system, domu) {
         Ok(notes) => elsewhere::kept_off(domu, notes.mark.as_ref()),
         Err(why) => Some(elsewhere::may_be_kept_off(domu, why)),
