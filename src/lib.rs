@@ -2,22 +2,25 @@
 //!
 //! How the folders fit together: docs/architecture.md.
 
+// Only what the executable and the test crates use is exported, so that the compiler finds dead code.
+#![warn(unreachable_pub)]
+
 pub mod applets;
 pub mod autostart;
-pub mod batch;
+mod batch;
 pub mod cli;
 pub mod core;
 pub mod drbd;
-pub mod failover;
+mod failover;
 mod fleet;
 pub mod host;
 pub mod hotplug;
-pub mod lifecycle;
+mod lifecycle;
 pub mod messages;
 pub mod migration;
-pub mod pacemaker;
+mod pacemaker;
 pub mod peer;
-pub mod start;
-pub mod status;
+mod start;
+mod status;
 pub mod system;
 pub mod xen;

@@ -13,7 +13,7 @@ use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate};
 use std::path::Path;
 
 /// The shell sets this to its name (docs/man/completion).
-pub const VARIABLE: &str = "XEN_DRBD_COMPLETE";
+pub(crate) const VARIABLE: &str = "XEN_DRBD_COMPLETE";
 
 #[derive(Default)]
 struct Names {
@@ -23,7 +23,7 @@ struct Names {
 
 /// Prints the candidates. Errors are not printed: they would appear in the line that is being
 /// typed.
-pub fn complete(system: &dyn System, applet: &str, argv: &[String]) {
+pub(crate) fn complete(system: &dyn System, applet: &str, argv: &[String]) {
     let (command, names) = match applet {
         "xen-migrate" => (XenMigrateCli::command(), migrated_names(system)),
         "xen-drbd-auto" => (XenDrbdAutoCli::command(), autostart_names(system)),
@@ -37,7 +37,7 @@ pub fn complete(system: &dyn System, applet: &str, argv: &[String]) {
 }
 
 /// The `--root` in a command line that is being typed, which clap cannot parse yet.
-pub fn typed_root(argv: &[String]) -> Option<String> {
+pub(crate) fn typed_root(argv: &[String]) -> Option<String> {
     let mut typed = argv.iter().skip_while(|word| *word != "--");
     while let Some(word) = typed.next() {
         match word.strip_prefix("--root") {

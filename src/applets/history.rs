@@ -21,7 +21,7 @@ struct HistoryJson<'a> {
     entries: &'a [HistoryRecord],
 }
 
-pub fn run(context: Context<'_>, args: &HistoryArgs) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, args: &HistoryArgs) -> CommandResult {
     let us = hostname::host(context.system)?;
     let text = read(context.system).map_err(|why| failed(msg!("{}: {}", PATH, why)))?;
     let (all, damaged) = history::parse(&text);

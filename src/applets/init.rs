@@ -21,7 +21,7 @@ use crate::system::To;
 
 const HEAD: &str = "# <domu>     <host>[,<host>...]  <options of xl migrate or xm migrate>\n";
 
-pub fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let (system, console) = (context.system, context.console);
     let host_state = session::host_state(context)?;
     let mut domus = fleet::known_domus(context, &host_state);

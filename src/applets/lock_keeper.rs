@@ -20,7 +20,12 @@ const NOT_RUN: i32 = 126;
 /// Runs the program, and prints its output when it has ended. If the program wrote to our own
 /// streams, it would be killed by SIGPIPE when the process that reads them is gone. Returns its
 /// exit code, or 128 and its signal.
-pub fn keep(system: &dyn System, console: &dyn Console, limit: u64, words: &[String]) -> i32 {
+pub(crate) fn keep(
+    system: &dyn System,
+    console: &dyn Console,
+    limit: u64,
+    words: &[String],
+) -> i32 {
     let Some((program, args)) = words.split_first() else {
         return NOT_RUN;
     };
@@ -56,7 +61,7 @@ pub fn keep(system: &dyn System, console: &dyn Console, limit: u64, words: &[Str
 
 /// Replaces this process by the program, which the kernel kills when `parent` ends. Returns only if
 /// that fails.
-pub fn bound(console: &dyn Console, parent: u32, words: &[String]) -> i32 {
+pub(crate) fn bound(console: &dyn Console, parent: u32, words: &[String]) -> i32 {
     let Some((program, args)) = words.split_first() else {
         return NOT_RUN;
     };

@@ -9,7 +9,7 @@ use crate::host::store::maintenance;
 use crate::msg;
 use crate::system::To;
 
-pub fn run(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult {
     let system = context.system;
     let us = hostname::host(system)?;
     if let (Some(time), Some(reason)) = (args.time, &args.reason) {

@@ -37,7 +37,7 @@ use crate::system::{Call, Console, To};
 use std::time::Duration;
 
 /// Answers one request. Returns the exit code.
-pub fn serve(context: Context<'_>, args: &Migrate2) -> i32 {
+pub(crate) fn serve(context: Context<'_>, args: &Migrate2) -> i32 {
     let system = context.system;
     let asked = context.environment.ssh_original_command.as_deref();
     let request = match protocol::parse(asked) {

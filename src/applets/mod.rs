@@ -1,19 +1,19 @@
 //! The applets: what the executable does under each of its names.
 
 mod arguments;
-pub mod completion;
-pub mod history;
-pub mod init;
+pub(crate) mod completion;
+pub(crate) mod history;
+pub(crate) mod init;
 mod install;
-pub mod lock_keeper;
+pub(crate) mod lock_keeper;
 pub mod lsb_header;
-pub mod maintenance;
-pub mod migrate2;
-pub mod ping;
+pub(crate) mod maintenance;
+pub(crate) mod migrate2;
+pub(crate) mod ping;
 mod send_stream;
-pub mod setup;
-pub mod xen_drbd_auto;
-pub mod xen_migrate;
+pub(crate) mod setup;
+pub(crate) mod xen_drbd_auto;
+pub(crate) mod xen_migrate;
 
 use crate::applets::arguments::{Applet, HelpOrError, applet_name};
 use crate::core::exit::Failure;

@@ -31,7 +31,7 @@ pub(super) fn with_meant_host(system: &dyn System, host: &HostName, error: PeerE
     }
 }
 
-pub fn run(context: Context<'_>, host: &HostName) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
     let (system, console) = (context.system, context.console);
     let us = this_host(system, host)?;
     let text = msg!("PING from {} ...", hostname::fqdn(system, &us));

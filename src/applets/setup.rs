@@ -55,7 +55,7 @@ const ALREADY_THERE: i32 = 42;
 /// script has printed.
 const OTHER_OPTIONS: i32 = 43;
 
-pub fn run(context: Context<'_>, args: &Setup) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, args: &Setup) -> CommandResult {
     let (system, peer) = (context.system, &args.host);
     let us = ping::this_host(system, peer)?;
     status_file::begin(system).map_err(|why| failed(why.to_string()))?;

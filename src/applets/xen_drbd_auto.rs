@@ -12,7 +12,7 @@ use crate::start::peers::StartCause;
 use crate::start::single;
 use crate::system::To;
 
-pub fn run(context: Context<'_>, verb: &XenDrbdAutoVerb) -> CommandResult<i32> {
+pub(crate) fn run(context: Context<'_>, verb: &XenDrbdAutoVerb) -> CommandResult<i32> {
     match verb {
         XenDrbdAutoVerb::Start {
             domu: Some(domu),

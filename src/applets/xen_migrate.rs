@@ -11,7 +11,7 @@ use crate::migration::recover;
 use crate::status::{check, where_is};
 use crate::{batch, failover, status};
 
-pub fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<i32> {
+pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<i32> {
     verb.makes_sense()?;
     let exit = match verb {
         XenMigrateVerb::Status(args) => status::run(context, args),

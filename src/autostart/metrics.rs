@@ -16,7 +16,7 @@ use crate::host::store::{autostart_files, status_file};
 use crate::system::{Holder, HolderState, To};
 
 /// Prints the metrics. The exit code is always 0, because alerts are the job of Prometheus.
-pub fn print(context: Context<'_>) -> CommandResult<i32> {
+pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
     let system = context.system;
     let input = MetricsInput {
         diary: autostart_files::try_diary(system).ok(),

@@ -9,7 +9,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
-pub struct StartPause {
+pub(crate) struct StartPause {
     length: Duration,
     /// When the last domU was started, by the clock of the system.
     last_start: Option<Duration>,
@@ -17,7 +17,7 @@ pub struct StartPause {
 
 impl StartPause {
     /// An error in the setting is reported, and keeps no domU from starting.
-    pub fn read(context: Context<'_>) -> StartPause {
+    pub(crate) fn read(context: Context<'_>) -> StartPause {
         let length = length(context).unwrap_or_else(|why| {
             context.warn(msg!("Warning: {}", why));
             Duration::ZERO
@@ -28,16 +28,16 @@ impl StartPause {
         }
     }
 
-    pub fn is_set(&self) -> bool {
+    pub(crate) fn is_set(&self) -> bool {
         !self.length.is_zero()
     }
 
-    pub fn note_start(&mut self, context: Context<'_>) {
+    pub(crate) fn note_start(&mut self, context: Context<'_>) {
         self.last_start = Some(context.system.clock());
     }
 
     /// Waits until the next domU may be started.
-    pub fn wait(&mut self, context: Context<'_>) {
+    pub(crate) fn wait(&mut self, context: Context<'_>) {
         let Some(last_start) = self.last_start.take().filter(|_| self.is_set()) else {
             return;
         };

@@ -26,7 +26,7 @@ use std::collections::BTreeSet;
 
 /// Why a round is run.
 #[derive(Debug, Clone, Copy)]
-pub enum Trigger {
+pub(crate) enum Trigger {
     /// `start`, by an admin or at boot.
     Start(StartOptions),
     /// The service manager has restarted the daemon after a crash. Earlier decisions stay valid.
@@ -37,7 +37,7 @@ pub enum Trigger {
 
 /// The result of a round.
 #[derive(Debug)]
-pub struct Round {
+pub(crate) struct Round {
     pub diary: Diary,
     /// The DRBD resources of the waiting domUs. If one changes, the daemon checks again.
     pub watched: Vec<ResourceName>,
@@ -51,7 +51,7 @@ pub struct Round {
 
 /// Runs a round. The caller holds the [`lock`]. `all`: it checks all domUs in the config folder, not
 /// only those without a final result. `known` is from an earlier round.
-pub fn run(
+pub(crate) fn run(
     context: Context<'_>,
     trigger: Trigger,
     all: bool,

@@ -24,7 +24,7 @@ const START_LIMIT: Duration = Duration::from_secs(30);
 
 /// Checks every domU once and starts those that are safe. If some must wait, a daemon goes on
 /// checking them in the background.
-pub fn start(context: Context<'_>, trigger: Trigger) -> CommandResult<i32> {
+pub(crate) fn start(context: Context<'_>, trigger: Trigger) -> CommandResult<i32> {
     let system = context.system;
     // The lock is held until a daemon is running. So a daemon that is about to exit cannot do so
     // unnoticed.
@@ -94,7 +94,7 @@ fn leave_to_daemon(context: Context<'_>, diary: &Diary) -> Result<(), Failure> {
 }
 
 /// Stops the daemon. Running domUs are not affected.
-pub fn stop(context: Context<'_>) -> CommandResult<i32> {
+pub(crate) fn stop(context: Context<'_>) -> CommandResult<i32> {
     let text = match stop_daemon(context)? {
         true => msg!("Stopped. Running domUs are not affected."),
         false => {
@@ -107,7 +107,7 @@ pub fn stop(context: Context<'_>) -> CommandResult<i32> {
 }
 
 /// Stops the daemon and waits until it has exited. False: no daemon was running.
-pub fn stop_daemon(context: Context<'_>) -> Result<bool, Failure> {
+pub(crate) fn stop_daemon(context: Context<'_>) -> Result<bool, Failure> {
     let system = context.system;
     let mut found = signal(system, LockSignal::Stop)?;
     if !found && system.lock_holder(autostart_files::ROUND).is_some() {
@@ -132,7 +132,7 @@ pub fn stop_daemon(context: Context<'_>) -> Result<bool, Failure> {
 
 /// Notes that an admin wants no daemon. After a crash of the daemon, `status` then no longer
 /// reports that it is missing.
-pub fn note_stopped(context: Context<'_>) {
+pub(crate) fn note_stopped(context: Context<'_>) {
     let system = context.system;
     let Ok(_lock) = lock(system, autostart_files::ROUND, "xen-drbd-auto stop") else {
         return;
@@ -151,7 +151,7 @@ pub fn note_stopped(context: Context<'_>) {
 
 /// Makes the daemon check now. If there is none, this is a `start`, because the config folder may
 /// have changed.
-pub fn reload(context: Context<'_>) -> CommandResult<i32> {
+pub(crate) fn reload(context: Context<'_>) -> CommandResult<i32> {
     let system = context.system;
     // A daemon that is about to exit ignores the signal. See `Daemon::end`.
     if !signal(system, LockSignal::Reload)? || system.lock_holder(autostart_files::DAEMON).is_none()
@@ -164,7 +164,7 @@ pub fn reload(context: Context<'_>) -> CommandResult<i32> {
 
 /// Warns of other services that would start the same domUs, and of files in the folder that are not
 /// configs.
-pub fn remark(context: Context<'_>, diary: &Diary) {
+pub(crate) fn remark(context: Context<'_>, diary: &Diary) {
     let system = context.system;
     status::remarks(context, diary, &Foreign::look(system));
     for (file, why) in autostart_files::ignored_files(system) {

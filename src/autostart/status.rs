@@ -29,7 +29,7 @@ use std::collections::BTreeMap;
 const LATE: u64 = 60;
 
 /// Shows one line for each domU, and the daemon. The exit codes are those of the LSB for `status`.
-pub fn status(context: Context<'_>, as_json: bool, colors: bool) -> CommandResult<i32> {
+pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> CommandResult<i32> {
     let (system, console) = (context.system, context.console);
     let mut input = StatusInput::look(system);
     let foreign = Foreign::look(system);
@@ -59,7 +59,7 @@ pub fn status(context: Context<'_>, as_json: bool, colors: bool) -> CommandResul
 }
 
 /// Warns of other services that would start the same domUs.
-pub fn remarks(context: Context<'_>, diary: &Diary, foreign: &Foreign) {
+pub(crate) fn remarks(context: Context<'_>, diary: &Diary, foreign: &Foreign) {
     for (file, diary) in &diary.domus {
         remarks_on(context, file, diary, foreign);
     }
@@ -384,7 +384,7 @@ fn is_late(due: Moment, now: Moment, round: Option<HolderState>) -> bool {
 }
 
 /// Shows every decision about one domU.
-pub fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i32> {
+pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i32> {
     let system = context.system;
     let diary = autostart_files::diary(system, context.console);
     let domus = &diary.domus;

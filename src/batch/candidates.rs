@@ -37,7 +37,7 @@ pub(super) struct Delay {
 
 impl Candidates {
     /// Plans the migrations, without the destinations that were `tried` before.
-    pub fn plan(&self, tried: &BTreeSet<(DomuName, HostName)>) -> Plan {
+    pub(super) fn plan(&self, tried: &BTreeSet<(DomuName, HostName)>) -> Plan {
         let mut requests = self.requests.clone();
         for PlacementRequest { domu, hosts, .. } in &mut requests {
             hosts.retain(|to| !tried.contains(&(domu.clone(), to.host.clone())));

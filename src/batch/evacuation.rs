@@ -54,7 +54,11 @@ impl FailedAttempts {
 
 impl Run<'_> {
     /// Runs the plan, and then further plans for the domUs that are still here or have arrived.
-    pub fn evacuate(&mut self, plan: &Plan, progress: &mut BatchProgress<'_>) -> CommandResult<()> {
+    pub(super) fn evacuate(
+        &mut self,
+        plan: &Plan,
+        progress: &mut BatchProgress<'_>,
+    ) -> CommandResult<()> {
         let context = self.context;
         let console = PrintOnce::new(context.console);
         let quiet = Context {

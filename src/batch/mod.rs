@@ -8,19 +8,19 @@ mod candidates;
 mod cold;
 mod command;
 mod evacuation;
-pub mod json;
+pub(crate) mod json;
 mod lock;
-pub mod outgoing;
+pub(crate) mod outgoing;
 mod peer_snapshots;
 mod progress;
-pub mod rebalance;
-pub mod recover_first;
-pub mod remaining;
-pub mod report;
+pub(crate) mod rebalance;
+pub(crate) mod recover_first;
+pub(crate) mod remaining;
+pub(crate) mod report;
 mod request;
 mod result;
 mod retry;
-pub mod returning;
+pub(crate) mod returning;
 mod run;
 mod selection;
 mod workers;
@@ -40,7 +40,7 @@ use crate::migration::{reverse as reverse_one, verbosity};
 use crate::msg;
 
 /// `xen-migrate migrate`.
-pub fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
+pub(crate) fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
     let args = &with_target(context, args);
     args.which.makes_sense()?;
     let at_shutdown = args.shutdown.then_some("the host shuts down");
@@ -91,7 +91,7 @@ fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
 }
 
 /// `xen-migrate reverse`.
-pub fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
+pub(crate) fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
     if args.evacuated && !args.how.dry_run {
         shutdown_mark::stays_up(context.system, context.console);
     }

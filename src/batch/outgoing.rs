@@ -163,7 +163,7 @@ impl Run<'_> {
     }
 
     /// Looks at these domUs here, and at all hosts that they may migrate to.
-    pub fn look_at_leaving(
+    pub(crate) fn look_at_leaving(
         &self,
         domus: &[DomuName],
         args: &Migrate,

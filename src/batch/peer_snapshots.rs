@@ -27,7 +27,7 @@ struct AskedPeer {
 
 impl PeerSnapshots {
     /// Asks all hosts at the same time, each about the domUs that are `wanted` of it.
-    pub fn look(
+    pub(super) fn look(
         context: Context<'_>,
         us: &HostName,
         wanted: impl IntoIterator<Item = (HostName, Meant)>,
@@ -81,7 +81,11 @@ impl PeerSnapshots {
     }
 
     /// What this host has answered about this domU.
-    pub fn snapshot(&self, host: &HostName, domu: &DomuName) -> Result<DomuSnapshot, Objection> {
+    pub(super) fn snapshot(
+        &self,
+        host: &HostName,
+        domu: &DomuName,
+    ) -> Result<DomuSnapshot, Objection> {
         let snapshots = match self.peer(host).map(|peer| &peer.answer) {
             Some(Ok(snapshots)) => snapshots.as_slice(),
             Some(Err(objection)) => return Err(objection.clone()),
@@ -93,7 +97,7 @@ impl PeerSnapshots {
     }
 
     /// Whether the objections to a migration to this host may all go away by themselves.
-    pub fn is_worth_waiting(&self, source: &DomuSnapshot, choice: &Choice) -> bool {
+    pub(crate) fn is_worth_waiting(&self, source: &DomuSnapshot, choice: &Choice) -> bool {
         match self.snapshot(&choice.host, &source.domu) {
             Ok(target) => choice
                 .objections
@@ -106,7 +110,7 @@ impl PeerSnapshots {
     }
 
     /// The index of this host in [`PeerSnapshots::targets`].
-    pub fn target(&self, host: &HostName) -> usize {
+    pub(super) fn target(&self, host: &HostName) -> usize {
         self.peer(host).map_or(0, |peer| peer.target)
     }
 

@@ -42,7 +42,7 @@ struct Worker {
 }
 
 impl<'a> BatchProgress<'a> {
-    pub fn new(context: Context<'a>, all: usize, not_tried: Vec<Left>) -> BatchProgress<'a> {
+    pub(super) fn new(context: Context<'a>, all: usize, not_tried: Vec<Left>) -> BatchProgress<'a> {
         let bars = MultiProgress::with_draw_target(context.draw_target());
         // The first bar, so that it stays visible on a terminal with few lines.
         let total = bars.add(progress_bar::total());
@@ -60,11 +60,11 @@ impl<'a> BatchProgress<'a> {
         }
     }
 
-    pub fn expect_more(&mut self, count: usize) {
+    pub(crate) fn expect_more(&mut self, count: usize) {
         self.all += count;
     }
 
-    pub fn begin(&mut self, planned: &Move) {
+    pub(super) fn begin(&mut self, planned: &Move) {
         let (domu, memory) = (planned.domu.clone(), planned.memory << 20);
         let bar = progress_bar::bar(domu.as_str(), memory);
         if let Some(events) = self.context.events {
@@ -81,7 +81,7 @@ impl<'a> BatchProgress<'a> {
         self.draw();
     }
 
-    pub fn line(&mut self, planned: &Move, to: To, line: &str) {
+    pub(super) fn line(&mut self, planned: &Move, to: To, line: &str) {
         let event = Event::of_line(line);
         // The run of several domUs has its own plan and end.
         if let Some(
@@ -110,7 +110,7 @@ impl<'a> BatchProgress<'a> {
         self.draw();
     }
 
-    pub fn ended(&mut self, planned: &Move, exit: Exit, was_killed: bool) {
+    pub(super) fn ended(&mut self, planned: &Move, exit: Exit, was_killed: bool) {
         self.ended += 1;
         let domu = &planned.domu;
         if let Some(events) = self.context.events {
@@ -163,7 +163,7 @@ impl<'a> BatchProgress<'a> {
     }
 
     /// Removes the bars until the next migration begins.
-    pub fn clear(&self) {
+    pub(super) fn clear(&self) {
         let _ = self.bars.clear();
     }
 

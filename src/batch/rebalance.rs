@@ -29,7 +29,7 @@ struct Visitor {
     home: HostName,
 }
 
-pub fn run(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
     verbosity::with(context, args.verbosity, &|context| rebalance(context, args))
 }
 

@@ -37,7 +37,7 @@ pub(super) struct Recovery {
 
 impl Run<'_> {
     /// Recovers the interrupted migrations of the selected domUs, as `xen-migrate recover` does.
-    pub fn recover_interrupted(&self, context: Context<'_>) -> Recovery {
+    pub(crate) fn recover_interrupted(&self, context: Context<'_>) -> Recovery {
         let mut recovery = Recovery::default();
         for row in self.interrupted() {
             let domu = &row.domu;

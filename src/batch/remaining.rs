@@ -30,7 +30,7 @@ impl Here {
     }
 
     /// `web`, or `web (paused)`.
-    pub fn in_words(&self) -> String {
+    pub(super) fn in_words(&self) -> String {
         match self.state {
             Some(state) => format!("{} ({state})", self.name),
             None => self.name.clone(),

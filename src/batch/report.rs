@@ -28,7 +28,7 @@ fn domus(count: usize) -> Message {
 
 impl Run<'_> {
     /// Prints the plan in a few lines; each domU only with `--verbose` and `--dry-run`.
-    pub fn tell_plan(&self, candidates: &Candidates, plan: &Plan) {
+    pub(crate) fn tell_plan(&self, candidates: &Candidates, plan: &Plan) {
         let (context, request) = (self.context, self.request);
         let queues = plan.queues(request.selection().jobs);
         let jobs = queues.jobs().min(plan.moves.len().max(1));
@@ -111,7 +111,7 @@ impl Run<'_> {
 
     /// Prints how many domUs have migrated, then what has failed, and last the domUs that are still
     /// here after `migrate ALL`.
-    pub fn summary(&self, progress: &BatchProgress<'_>, still_here: &[Here]) {
+    pub(super) fn summary(&self, progress: &BatchProgress<'_>, still_here: &[Here]) {
         let (context, us, result) = (self.context, &self.here.host, &progress.result);
         if context.events.is_some() {
             return;
@@ -157,7 +157,7 @@ impl Run<'_> {
     }
 
     /// The domUs that were selected and are not in the plan.
-    pub fn not_migrated(&self, not_tried: &[Left]) {
+    pub(crate) fn not_migrated(&self, not_tried: &[Left]) {
         let text = self.objections(not_tried);
         if !text.is_empty() && self.context.events.is_none() {
             self.context.err(msg!("Not migrated:{}", text));
@@ -166,7 +166,7 @@ impl Run<'_> {
 
     /// Why nothing migrates: all objections to each domU that cannot. `recovered`: interrupted
     /// migrations were recovered before.
-    pub fn refusal(&self, plan: &Plan, recovered: bool) -> Failure {
+    pub(super) fn refusal(&self, plan: &Plan, recovered: bool) -> Failure {
         let so_far = match recovered {
             true => msg!("no changes after the recovery above"),
             false => msg!("no changes made"),

@@ -10,25 +10,25 @@ pub(super) enum BatchRequest<'a> {
 }
 
 impl BatchRequest<'_> {
-    pub fn selection(&self) -> &DomuSelection {
+    pub(crate) fn selection(&self) -> &DomuSelection {
         match self {
             BatchRequest::Migrate(args) => &args.which,
             BatchRequest::Reverse(args) => &args.which,
         }
     }
 
-    pub fn flags(&self) -> &MigrateFlags {
+    pub(super) fn flags(&self) -> &MigrateFlags {
         match self {
             BatchRequest::Migrate(args) => &args.how,
             BatchRequest::Reverse(args) => &args.how,
         }
     }
 
-    pub fn is_dry_run(&self) -> bool {
+    pub(crate) fn is_dry_run(&self) -> bool {
         self.flags().dry_run
     }
 
-    pub fn verb(&self) -> &'static str {
+    pub(super) fn verb(&self) -> &'static str {
         match self {
             BatchRequest::Migrate(_) => "migrate",
             BatchRequest::Reverse(_) => "reverse",
@@ -36,23 +36,23 @@ impl BatchRequest<'_> {
     }
 
     /// `migrate --shutdown`: a domU that does not migrate is stopped with this host.
-    pub fn is_shutdown(&self) -> bool {
+    pub(crate) fn is_shutdown(&self) -> bool {
         matches!(self, BatchRequest::Migrate(args) if args.shutdown)
     }
 
     /// `reverse --evacuated`: only what `migrate --shutdown` has migrated.
-    pub fn only_evacuated(&self) -> bool {
+    pub(crate) fn only_evacuated(&self) -> bool {
         matches!(self, BatchRequest::Reverse(args) if args.evacuated)
     }
 
     /// Whether the other domUs migrate if some of them cannot.
-    pub fn allows_partial(&self) -> bool {
+    pub(crate) fn allows_partial(&self) -> bool {
         self.selection().partial || self.is_shutdown() || self.only_evacuated()
     }
 
     /// Whether a domU that is still here makes the exit code [`crate::core::exit::Exit::Partly`].
     /// At a shutdown, one that was not selected does not: `xendomains` stops it.
-    pub fn is_failure(&self, here: &Here) -> bool {
+    pub(crate) fn is_failure(&self, here: &Here) -> bool {
         here.is_selected || !self.is_shutdown()
     }
 }

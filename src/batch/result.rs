@@ -17,7 +17,7 @@ pub(super) struct BatchEnd {
 
 impl BatchEnd {
     /// The end of a command for a single domU.
-    pub fn of_one(exit: Exit) -> BatchEnd {
+    pub(crate) fn of_one(exit: Exit) -> BatchEnd {
         BatchEnd {
             exit,
             may_succeed_later: false,
@@ -42,7 +42,7 @@ pub(super) struct BatchResult {
 
 impl BatchResult {
     /// Before anything migrates, the domUs that cannot migrate have failed already.
-    pub fn new(not_tried: Vec<Left>) -> BatchResult {
+    pub(super) fn new(not_tried: Vec<Left>) -> BatchResult {
         let ends = not_tried.iter();
         let ends = ends.map(|left| (left.domu.clone(), exit_of_refusal(left)));
         BatchResult {
@@ -53,7 +53,7 @@ impl BatchResult {
     }
 
     /// Forgets how a domU has ended, because it is tried again.
-    pub fn forget(&mut self, domu: &DomuName) {
+    pub(super) fn forget(&mut self, domu: &DomuName) {
         self.ends.retain(|(name, _)| name != domu);
         self.not_tried.retain(|left| left.domu != *domu);
         self.not_begun.retain(|name| name != domu);
@@ -61,20 +61,20 @@ impl BatchResult {
     }
 
     /// Forgets that a domU has failed, because it no longer has to migrate.
-    pub fn forget_failure(&mut self, domu: &DomuName) {
+    pub(crate) fn forget_failure(&mut self, domu: &DomuName) {
         self.not_tried.retain(|left| left.domu != *domu);
         self.ends
             .retain(|(name, exit)| name != domu || *exit == Exit::Done);
     }
 
     /// `None`: its migration was not begun.
-    pub fn exit_of(&self, domu: &DomuName) -> Option<Exit> {
+    pub(crate) fn exit_of(&self, domu: &DomuName) -> Option<Exit> {
         let (_, exit) = self.ends.iter().find(|(name, _)| name == domu)?;
         Some(*exit)
     }
 
     /// Notes why these domUs cannot migrate now, unless a failed migration has said it.
-    pub fn update_reasons(&mut self, refused: &[Left]) {
+    pub(crate) fn update_reasons(&mut self, refused: &[Left]) {
         for left in refused {
             if let Some(older) = self.not_tried.iter_mut().find(|it| it.domu == left.domu) {
                 *older = left.clone();
@@ -85,7 +85,7 @@ impl BatchResult {
     }
 
     /// Whether a domU has failed for a reason that can pass without a person.
-    pub fn may_succeed_later(&self, undecided: &[DomuName]) -> bool {
+    pub(crate) fn may_succeed_later(&self, undecided: &[DomuName]) -> bool {
         let can_pass = |(domu, exit): &(DomuName, Exit)| {
             !matches!(exit, Exit::Done | Exit::Undecided) && !undecided.contains(domu)
         };
@@ -93,7 +93,7 @@ impl BatchResult {
     }
 
     /// The exit code of the run.
-    pub fn exit(&self) -> Exit {
+    pub(super) fn exit(&self) -> Exit {
         let mut ends: Vec<Exit> = self.ends.iter().map(|(_, exit)| *exit).collect();
         ends.extend(self.not_begun.iter().map(|_| Exit::Failed));
         match recover::of_several(&ends) {
@@ -106,7 +106,7 @@ impl BatchResult {
     }
 
     /// The last event of `--json`.
-    pub fn event(&self, exit: Exit, still_here: &[Here]) -> Event {
+    pub(super) fn event(&self, exit: Exit, still_here: &[Here]) -> Event {
         let (moved, failed): (Vec<_>, Vec<_>) =
             self.ends.iter().partition(|(_, exit)| *exit == Exit::Done);
         let names =

@@ -21,7 +21,7 @@ pub(super) struct PrintOnce<'a> {
 }
 
 impl<'a> PrintOnce<'a> {
-    pub fn new(console: &'a dyn Console) -> PrintOnce<'a> {
+    pub(super) fn new(console: &'a dyn Console) -> PrintOnce<'a> {
         PrintOnce {
             console,
             printed: RefCell::default(),

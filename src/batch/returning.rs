@@ -40,7 +40,7 @@ impl DomuSearch {
 
 impl Run<'_> {
     /// Finds these domUs, which have migrated from here.
-    pub fn look_at_returning(&self, domus: &[DomuName]) -> Result<Candidates, LookError> {
+    pub(crate) fn look_at_returning(&self, domus: &[DomuName]) -> Result<Candidates, LookError> {
         let (system, here, us) = (self.context.system, &self.here, &self.here.host);
         let free = here.memory_available(system)?;
         let is_limited = !self.request.flags().ignore.contains(&Check::Memory);
@@ -166,7 +166,10 @@ impl Run<'_> {
     /// Adds the domUs of the table that are neither here nor in the state file, and that run on
     /// another host by what DRBD shows, or may run there: a failover or a person has started them
     /// there, or the state file was lost.
-    pub fn add_not_in_state_file(&self, candidates: &mut Candidates) -> Result<(), LookError> {
+    pub(crate) fn add_not_in_state_file(
+        &self,
+        candidates: &mut Candidates,
+    ) -> Result<(), LookError> {
         let (here, us) = (&self.here, &self.here.host);
         let except = &self.request.selection().except;
         let mut elsewhere: Vec<&DomuName> = Vec::new();

@@ -25,7 +25,11 @@ pub(super) struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    pub fn new(context: Context<'a>, request: &'a BatchRequest<'a>, here: HostState) -> Run<'a> {
+    pub(super) fn new(
+        context: Context<'a>,
+        request: &'a BatchRequest<'a>,
+        here: HostState,
+    ) -> Run<'a> {
         Run {
             context,
             request,
@@ -36,13 +40,13 @@ impl<'a> Run<'a> {
         }
     }
 
-    pub fn look_here(&mut self) -> Result<(), Failure> {
+    pub(crate) fn look_here(&mut self) -> Result<(), Failure> {
         self.here = session::host_state(self.context)?.for_many(self.context.system);
         Ok(())
     }
 
     /// Looks at this host after migrations were begun.
-    pub fn look_here_again(&mut self) -> Result<(), Failure> {
+    pub(crate) fn look_here_again(&mut self) -> Result<(), Failure> {
         let (system, toolstack) = (self.context.system, self.context.toolstack);
         let here = inspect::host_state(system, toolstack).map_err(failed_look)?;
         self.here = here.for_many(system);

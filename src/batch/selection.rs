@@ -14,7 +14,7 @@ use crate::msg;
 
 impl Run<'_> {
     /// The selected domUs without those of `--except`.
-    pub fn domus(&self) -> Vec<DomuName> {
+    pub(super) fn domus(&self) -> Vec<DomuName> {
         let mut domus = self.selected();
         domus.retain(|domu| !self.request.selection().except.contains(domu));
         domus
@@ -41,7 +41,7 @@ impl Run<'_> {
 
     /// Refuses names that this host does not know: with a typo in `--except`, the domU that should
     /// stay would migrate. Warns of an `--except` that has no effect.
-    pub fn check_names(&self) -> Result<(), Failure> {
+    pub(crate) fn check_names(&self) -> Result<(), Failure> {
         let (context, which) = (self.context, self.request.selection());
         let named = which.meant([]);
         let mut names = named.iter().chain(&which.except);
@@ -74,7 +74,7 @@ impl Run<'_> {
     }
 
     /// Looks at these domUs, here and on the other hosts.
-    pub fn look(&self, domus: &[DomuName]) -> Result<Candidates, LookError> {
+    pub(super) fn look(&self, domus: &[DomuName]) -> Result<Candidates, LookError> {
         match self.request {
             BatchRequest::Migrate(args) => self.look_at_leaving(domus, args),
             BatchRequest::Reverse(args) => {
@@ -88,7 +88,7 @@ impl Run<'_> {
     }
 
     /// The domUs that are still here although `migrate ALL` should have emptied this host.
-    pub fn remaining(&self) -> Vec<Here> {
+    pub(crate) fn remaining(&self) -> Vec<Here> {
         match self.request {
             BatchRequest::Migrate(args) if args.which.all() => {
                 remaining::all(&self.here, &args.which.except)

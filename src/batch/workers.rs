@@ -19,7 +19,7 @@ impl Run<'_> {
     /// Runs the plan until all of it is done or the time of `--deadline` is over. A migration that
     /// fails does not stop the others, but nothing more migrates to a target that is unreachable,
     /// or on which a domU has crashed.
-    pub fn run_plan(&mut self, plan: &Plan, progress: &mut BatchProgress<'_>) {
+    pub(crate) fn run_plan(&mut self, plan: &Plan, progress: &mut BatchProgress<'_>) {
         let (context, request) = (self.context, self.request);
         for planned in &plan.moves {
             progress.result.forget(&planned.domu);
@@ -90,7 +90,7 @@ impl Run<'_> {
     }
 
     /// Announces and runs a plan for domUs that an earlier one has left here.
-    pub fn run_further_plan(&mut self, plan: &Plan, progress: &mut BatchProgress<'_>) {
+    pub(crate) fn run_further_plan(&mut self, plan: &Plan, progress: &mut BatchProgress<'_>) {
         for m in &plan.moves {
             self.context.warn(msg!("{}: trying {}", m.domu, m.to));
         }

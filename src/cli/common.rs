@@ -30,10 +30,10 @@ pub struct Everywhere {
 const LONGEST_TIME: Duration = Duration::from_secs(10_000 * 365 * 86_400);
 
 /// Of `--reason`, in characters.
-pub const LONGEST_REASON: usize = 1000;
+pub(crate) const LONGEST_REASON: usize = 1000;
 
 /// The text of `--reason`, which is logged, stored and shown on other hosts.
-pub fn reason(text: &str) -> Result<String, String> {
+pub(crate) fn reason(text: &str) -> Result<String, String> {
     let text = text.trim();
     if text.is_empty() {
         return Err("a few words on one line are expected".to_string());
@@ -50,7 +50,7 @@ pub fn reason(text: &str) -> Result<String, String> {
 }
 
 /// For clap.
-pub fn time(word: &str) -> Result<Duration, String> {
+pub(crate) fn time(word: &str) -> Result<Duration, String> {
     humantime::parse_duration(word)
         .map(|time| time.min(LONGEST_TIME))
         .map_err(|_| "a time is expected, for example 90s, 4m or 2h".to_string())
@@ -68,7 +68,7 @@ pub(crate) fn all_or_names(all: bool, words: usize, hint: &str) -> Result<(), Fa
 }
 
 /// For clap.
-pub fn domu(word: &str) -> Result<DomuName, String> {
+pub(crate) fn domu(word: &str) -> Result<DomuName, String> {
     if word == "ALL" {
         return Err("name one domU, not ALL".to_string());
     }
@@ -76,7 +76,7 @@ pub fn domu(word: &str) -> Result<DomuName, String> {
 }
 
 /// For clap.
-pub fn host(word: &str) -> Result<HostName, String> {
+pub(crate) fn host(word: &str) -> Result<HostName, String> {
     word.parse().map_err(|bad: BadName| bad.why.to_string())
 }
 

@@ -6,7 +6,7 @@ use clap::{Parser, ValueEnum};
 /// Answers DRBD (handlers in drbd.conf). The resource and the peer come as DRBD_RESOURCE and the like
 #[derive(Debug, Parser)]
 #[command(name = "xen-drbd")]
-pub struct DrbdHandlerCli {
+pub(crate) struct DrbdHandlerCli {
     #[command(flatten)]
     pub everywhere: Everywhere,
     pub event: DrbdEvent,
@@ -14,7 +14,7 @@ pub struct DrbdHandlerCli {
 
 /// By DRBD's names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum DrbdEvent {
+pub(crate) enum DrbdEvent {
     /// The peer is lost
     FencePeer,
     /// The data here has caught up

@@ -6,7 +6,7 @@ use crate::core::names::{DomuName, HostName};
 use clap::Args;
 use std::time::Duration;
 
-pub const STOP_HELP: &str = "\
+pub(crate) const STOP_HELP: &str = "\
 Works at the domU's home, and where it is running. The domU is never
 destroyed. It stays off through boots, reload and failover ALL on every host
 that was told, until xen-migrate start. Hosts that were not told are named.
@@ -30,7 +30,7 @@ pub struct StopArgs {
     pub verbosity: Verbosity,
 }
 
-pub const START_HELP: &str = "\
+pub(crate) const START_HELP: &str = "\
 Starts it on this host if DRBD confirms that no other host is running it.
 From then on it is started at boot and by failover ALL again.
 
@@ -49,7 +49,7 @@ pub struct StartArgs {
     pub verbosity: Verbosity,
 }
 
-pub const FORGET_HELP: &str = "\
+pub(crate) const FORGET_HELP: &str = "\
 Removes its migration state and the copies of its config, on all hosts.
 Refused while it is running. Its disks, your own files and its history stay;
 the files that still name it are listed.
@@ -73,7 +73,7 @@ pub struct ForgetArgs {
     pub verbosity: Verbosity,
 }
 
-pub const HISTORY_HELP: &str = "\
+pub(crate) const HISTORY_HELP: &str = "\
 Migrations, starts, stops and failovers on this host, oldest first. About 3000
 entries are kept. Each is by a user, a peer, the boot, Pacemaker or the system.
 

@@ -7,7 +7,7 @@ use crate::core::names::{DomuName, HostName};
 use clap::Args;
 use std::time::Duration;
 
-pub const MIGRATE_EXAMPLES: &str = "\
+pub(crate) const MIGRATE_EXAMPLES: &str = "\
 Examples:
   xen-migrate migrate web
   xen-migrate migrate web dom0-gamma
@@ -19,7 +19,7 @@ Examples:
 
 Ctrl-C or kill PID cancels it. A domU that is being copied stays where it is.";
 
-pub const REVERSE_EXAMPLES: &str = "\
+pub(crate) const REVERSE_EXAMPLES: &str = "\
 Examples:
   xen-migrate reverse web
   xen-migrate reverse ALL            everything that was migrated from here
@@ -100,7 +100,7 @@ pub enum DomuWord {
 }
 
 /// For clap.
-pub fn word(text: &str) -> Result<DomuWord, String> {
+pub(crate) fn word(text: &str) -> Result<DomuWord, String> {
     if text == "ALL" {
         Ok(DomuWord::All)
     } else {
@@ -121,7 +121,7 @@ impl DomuSelection {
         }
     }
 
-    pub fn makes_sense(&self) -> Result<(), Failure> {
+    pub(crate) fn makes_sense(&self) -> Result<(), Failure> {
         all_or_names(
             self.all(),
             self.words.len(),

@@ -6,7 +6,7 @@ use clap::Parser;
 /// Runs a domU for Pacemaker (ocf:xen-drbd:domu). Its parameters come as OCF_RESKEY_domu and the like
 #[derive(Debug, Parser)]
 #[command(name = "domu")]
-pub struct ResourceAgentCli {
+pub(crate) struct ResourceAgentCli {
     #[command(flatten)]
     pub everywhere: Everywhere,
     /// start, stop, monitor, migrate_to, migrate_from, validate-all or meta-data

@@ -4,7 +4,7 @@ use crate::cli::common::{domu, host};
 use crate::core::names::{DomuName, HostName};
 use clap::{Args, ColorChoice, ValueEnum};
 
-pub const STATUS_HELP: &str = "\
+pub(crate) const STATUS_HELP: &str = "\
 States:
   running       on HOST
   away          on HOST, by the state file of this host; --fleet looks there
@@ -38,7 +38,7 @@ Examples:
   xen-migrate status -H -o name
   xen-migrate status --notify /usr/local/sbin/mail-root";
 
-pub const WHERE_HELP: &str = "\
+pub(crate) const WHERE_HELP: &str = "\
 Exit codes:
   0 found
   1 stopped
@@ -50,7 +50,7 @@ Examples:
   xen-migrate where web
   xen-migrate where web --json";
 
-pub const CHECK_HELP: &str = "\
+pub(crate) const CHECK_HELP: &str = "\
 An error would stop a migration, a warning would not. Nothing is changed; with
 --sync a peer that has the disks of a domU, but no config, gets a copy. It is
 used as long as there is no file in /etc/xen.

@@ -128,7 +128,7 @@ impl Action {
         })
     }
 
-    pub fn from_word(word: &str) -> Option<Action> {
+    pub(crate) fn from_word(word: &str) -> Option<Action> {
         let id = |text: &str| {
             let id = text.parse::<u32>().ok();
             id.filter(|n| *n > 0 && n.to_string() == text)

@@ -29,13 +29,13 @@ impl Advice {
         OwnCommand::Recover(domu).fix()
     }
 
-    pub fn failover_if_dead(host: impl ToMessage, domu: &DomuName) -> Advice {
+    pub(crate) fn failover_if_dead(host: impl ToMessage, domu: &DomuName) -> Advice {
         OwnCommand::failover(domu).when(msg!("{} is dead", host))
     }
 
     /// For a domU that was migrated to `host`, and runs nowhere. `xen-drbd-auto start` would not
     /// correct the state files.
-    pub fn start_after_stop_on(host: &HostName, domu: &DomuName) -> Advice {
+    pub(crate) fn start_after_stop_on(host: &HostName, domu: &DomuName) -> Advice {
         let command = OwnCommand::Failover {
             domu,
             dead: &[],
@@ -45,12 +45,12 @@ impl Advice {
     }
 
     /// For a domU whose disk is Secondary below it. Promoting the disk does not attach it again.
-    pub fn restart_with_disks(toolstack: Toolstack, domu: &DomuName) -> Advice {
+    pub(crate) fn restart_with_disks(toolstack: Toolstack, domu: &DomuName) -> Advice {
         let command = format!("{toolstack} destroy {domu}; {}", OwnCommand::Start(domu));
         Advice::If(msg!("its memory need not be examined"), command)
     }
 
-    pub fn replace_disk(name: &ResourceName) -> Advice {
+    pub(crate) fn replace_disk(name: &ResourceName) -> Advice {
         let command = format!("drbdadm create-md {name} && drbdadm attach {name}");
         Advice::If(msg!("the disk has been replaced"), command)
     }
@@ -149,7 +149,7 @@ impl Serialize for Note {
 }
 
 /// DRBD stays connected to a dead host until a ping times out.
-pub fn just_died(host: &str) -> Advice {
+pub(crate) fn just_died(host: &str) -> Advice {
     Advice::Do(msg!(
         "If {} has just lost power, DRBD notices in half a minute: try again.",
         host
@@ -157,7 +157,7 @@ pub fn just_died(host: &str) -> Advice {
 }
 
 /// Each on a line of its own below a message.
-pub fn lines(advice: &[Advice]) -> Message {
+pub(crate) fn lines(advice: &[Advice]) -> Message {
     let mut all = Message::default();
     for one in advice {
         all += msg!("\n  {}", one.to_message());

@@ -6,10 +6,10 @@ use crate::core::names::{DomuName, HostName};
 use std::fmt;
 
 /// Printed commands have this as the reason, for the operator to replace.
-pub const REASON_PLACEHOLDER: &str = "...";
+pub(crate) const REASON_PLACEHOLDER: &str = "...";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OwnCommand<'a> {
+pub(crate) enum OwnCommand<'a> {
     Check,
     Where(&'a DomuName),
     Start(&'a DomuName),
@@ -30,7 +30,7 @@ pub enum OwnCommand<'a> {
 }
 
 impl<'a> OwnCommand<'a> {
-    pub fn failover(domu: &'a DomuName) -> OwnCommand<'a> {
+    pub(crate) fn failover(domu: &'a DomuName) -> OwnCommand<'a> {
         OwnCommand::Failover {
             domu,
             dead: &[],
@@ -38,15 +38,15 @@ impl<'a> OwnCommand<'a> {
         }
     }
 
-    pub fn fix(self) -> Advice {
+    pub(crate) fn fix(self) -> Advice {
         Advice::Fix(self.to_string())
     }
 
-    pub fn see(self) -> Advice {
+    pub(crate) fn see(self) -> Advice {
         Advice::See(self.to_string())
     }
 
-    pub fn when(self, condition: Message) -> Advice {
+    pub(crate) fn when(self, condition: Message) -> Advice {
         Advice::If(condition, self.to_string())
     }
 }

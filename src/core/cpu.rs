@@ -29,7 +29,7 @@ pub struct HostCpuid {
 
 /// Why a domU cannot run on a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Mismatch {
+pub(crate) enum Mismatch {
     Vendor {
         domu: String,
         host: String,
@@ -116,7 +116,7 @@ impl Cpuid {
     }
 
     /// Why a domU with this CPUID cannot run on `host`.
-    pub fn mismatch(&self, host: &Cpuid) -> Option<Mismatch> {
+    pub(crate) fn mismatch(&self, host: &Cpuid) -> Option<Mismatch> {
         if self.vendor() != host.vendor() {
             return Some(Mismatch::Vendor {
                 domu: self.vendor(),
@@ -136,7 +136,7 @@ impl Cpuid {
     }
 
     /// The defences that a domU with this CPUID counts on, and that `host` lacks.
-    pub fn missing_mitigations(&self, host: &Cpuid) -> Vec<&'static str> {
+    pub(crate) fn missing_mitigations(&self, host: &Cpuid) -> Vec<&'static str> {
         self.missing(host, MITIGATIONS)
     }
 
@@ -184,7 +184,7 @@ fn is_compared(leaf: &Leaf) -> bool {
 
 impl HostCpuid {
     /// `kind`: `pv`, `pvh` or `hvm`.
-    pub fn for_kind(&self, kind: &str) -> Option<&Cpuid> {
+    pub(crate) fn for_kind(&self, kind: &str) -> Option<&Cpuid> {
         match kind {
             "pv" => self.pv.as_ref(),
             "pvh" | "hvm" => self.hvm.as_ref(),

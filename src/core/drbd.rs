@@ -4,9 +4,9 @@
 //! DRBD can be read. An unknown word never counts as permission.
 
 mod options;
-pub mod verify;
+pub(crate) mod verify;
 
-pub use options::OptionChange;
+pub(crate) use options::OptionChange;
 
 use crate::core::advice::Advice;
 use crate::core::message::Message;
@@ -96,7 +96,7 @@ words!(
 
 impl Replication {
     /// Every write goes to the peer, and no resync is running. An online verify only reads.
-    pub fn is_established(&self) -> bool {
+    pub(crate) fn is_established(&self) -> bool {
         matches!(
             self,
             Replication::Established | Replication::VerifySource | Replication::VerifyTarget
@@ -118,7 +118,7 @@ impl Disk {
     }
 
     /// No domU can start from it, not even with older data.
-    pub fn is_unusable(&self) -> bool {
+    pub(crate) fn is_unusable(&self) -> bool {
         matches!(self, Disk::Diskless | Disk::Failed | Disk::Inconsistent)
     }
 }
@@ -190,7 +190,7 @@ impl PeerVolume {
 }
 
 /// The name of the only peer of DRBD 8, for which the kernel has no name.
-pub const UNNAMED: &str = "peer";
+pub(crate) const UNNAMED: &str = "peer";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
@@ -204,7 +204,7 @@ pub struct Peer {
 
 impl Peer {
     /// The kernel has a name for it (DRBD 9).
-    pub fn is_named(&self) -> bool {
+    pub(crate) fn is_named(&self) -> bool {
         self.name != UNNAMED
     }
 
@@ -215,7 +215,7 @@ impl Peer {
 
     /// The volumes that differ although DRBD shows them as UpToDate, each with the amount in KiB.
     /// An online verify marks such blocks, and DRBD does not copy them by itself.
-    pub fn differing_volumes(&self) -> impl Iterator<Item = (u32, u64)> {
+    pub(crate) fn differing_volumes(&self) -> impl Iterator<Item = (u32, u64)> {
         self.volumes
             .iter()
             .filter(|volume| volume.disk == Disk::UpToDate && volume.replication.is_established())
@@ -262,7 +262,7 @@ impl Replica {
     }
 
     /// The kernel knows the resource.
-    pub fn is_up(&self) -> bool {
+    pub(crate) fn is_up(&self) -> bool {
         !self.volumes.is_empty() || self.role != Role::Unknown
     }
 
@@ -286,7 +286,7 @@ impl Replica {
     }
 
     /// The disks of all peers are UpToDate, and no resync is running. A tiebreaker has no disk.
-    pub fn peers_are_up_to_date(&self) -> bool {
+    pub(crate) fn peers_are_up_to_date(&self) -> bool {
         let is_current = |volume: &PeerVolume| {
             volume.client || volume.disk == Disk::UpToDate && volume.replication.is_established()
         };
@@ -298,7 +298,7 @@ impl Replica {
     }
 
     /// A volume of a connected peer that has not been compared with the one here.
-    pub fn uncompared(&self) -> Option<(&Peer, &PeerVolume)> {
+    pub(crate) fn uncompared(&self) -> Option<(&Peer, &PeerVolume)> {
         let connected = self
             .peers
             .iter()
@@ -334,7 +334,7 @@ impl Replica {
         format!("{name} {role}/{peer_roles} {connections} {disks}/{peer_disks}{copying}")
     }
 
-    pub fn peer_is_primary(&self) -> bool {
+    pub(crate) fn peer_is_primary(&self) -> bool {
         self.peers.iter().any(|p| p.role == Role::Primary)
     }
 }
@@ -364,12 +364,12 @@ impl Configured {
         self.peers.iter().flat_map(|peer| &peer.hosts)
     }
 
-    pub fn has_host(&self, host: &HostName) -> bool {
+    pub(crate) fn has_host(&self, host: &HostName) -> bool {
         self.peer_on(host).is_some()
     }
 
     /// The section of the file that names this host.
-    pub fn peer_on(&self, host: &HostName) -> Option<&ConfiguredPeer> {
+    pub(crate) fn peer_on(&self, host: &HostName) -> Option<&ConfiguredPeer> {
         self.peers.iter().find(|peer| {
             peer.hosts
                 .iter()
@@ -379,7 +379,7 @@ impl Configured {
     }
 
     /// The same, or else the only other host, whatever the file calls it.
-    pub fn peer_towards(&self, host: &HostName) -> Option<&ConfiguredPeer> {
+    pub(crate) fn peer_towards(&self, host: &HostName) -> Option<&ConfiguredPeer> {
         match self.peers.as_slice() {
             [only] => Some(only),
             _ => self.peer_on(host),
@@ -392,7 +392,7 @@ impl Configured {
     }
 
     /// The options of the file for the DRBD 9 connection of this name.
-    pub fn options_of(&self, connection: &str) -> Option<&Options> {
+    pub(crate) fn options_of(&self, connection: &str) -> Option<&Options> {
         let peer = self
             .peers
             .iter()
@@ -402,7 +402,7 @@ impl Configured {
 
     /// The peers of the file that the kernel does not show. One without a name, in the file
     /// (`floating`) or in the kernel (DRBD 8), can only be counted.
-    pub fn unshown_peers(&self, replica: &Replica) -> Vec<&ConfiguredPeer> {
+    pub(crate) fn unshown_peers(&self, replica: &Replica) -> Vec<&ConfiguredPeer> {
         let mut shown: Vec<&Peer> = replica.peers.iter().collect();
         let mut take = |is: &dyn Fn(&Peer) -> bool| {
             shown
@@ -422,7 +422,7 @@ impl Configured {
     }
 
     /// The volumes of the file that the kernel does not show.
-    pub fn unshown_volumes(&self, replica: &Replica) -> Vec<&ConfiguredVolume> {
+    pub(crate) fn unshown_volumes(&self, replica: &Replica) -> Vec<&ConfiguredVolume> {
         self.volumes
             .iter()
             .filter(|c| !replica.volumes.iter().any(|v| v.number == c.number))
@@ -520,7 +520,7 @@ impl ConfiguredPeer {
 }
 
 /// DRBD 9: the lower disk of a volume that has none on purpose.
-pub const NO_DISK: &str = "none";
+pub(crate) const NO_DISK: &str = "none";
 
 /// A volume as drbd.conf defines it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

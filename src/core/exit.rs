@@ -58,7 +58,7 @@ impl Failure {
     }
 
     /// Adds advice on a line of its own.
-    pub fn advise(mut self, advice: Advice) -> Failure {
+    pub(crate) fn advise(mut self, advice: Advice) -> Failure {
         self.text += msg!("\n  {}", advice);
         self
     }

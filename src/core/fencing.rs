@@ -11,7 +11,7 @@ use std::time::Duration;
 /// The exit codes of the handler (`conn_try_outdate_peer` in `drbd_nl.c`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
-pub enum FenceExit {
+pub(crate) enum FenceExit {
     /// A Primary with suspended writes waits until the peer is connected again, and a Secondary is
     /// not promoted.
     Unknown = 1,
@@ -38,7 +38,11 @@ pub enum DataState {
 }
 
 /// `replica` and `file` are those of the host that is asked.
-pub fn data_state(replica: &Replica, file: Option<&Configured>, asker: &HostName) -> DataState {
+pub(crate) fn data_state(
+    replica: &Replica,
+    file: Option<&Configured>,
+    asker: &HostName,
+) -> DataState {
     let disks = || replica.volumes.iter().map(|volume| &volume.disk);
     let is_bad = |disk: &Disk| {
         use Disk::{Attaching, Detaching, Diskless, Failed, Inconsistent, Negotiating};
@@ -68,7 +72,7 @@ pub fn data_state(replica: &Replica, file: Option<&Configured>, asker: &HostName
 
 /// What Pacemaker shows of the peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ClusterView {
+pub(crate) enum ClusterView {
     /// This host is in no cluster.
     NoCluster,
     /// Pacemaker does not answer, or there is no quorum here.
@@ -78,7 +82,7 @@ pub enum ClusterView {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PeerInCluster {
+pub(crate) enum PeerInCluster {
     Online,
     /// It is about to be fenced, or is joining.
     Unclear,
@@ -87,7 +91,7 @@ pub enum PeerInCluster {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub struct LostPeer {
+pub(crate) struct LostPeer {
     /// The role here.
     pub is_primary: bool,
     /// All disks here are UpToDate, not only Consistent.
@@ -106,7 +110,7 @@ pub struct LostPeer {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FenceStep {
+pub(crate) enum FenceStep {
     Answer(FenceExit),
     /// Note in the cluster that the peer's data is outdated.
     Note,
@@ -127,7 +131,7 @@ const SPREAD: Duration = Duration::from_secs(10);
 /// Ends the attempts to write the note.
 const GIVEN_UP: Duration = Duration::from_secs(360);
 
-pub fn next_step(lost: &LostPeer) -> FenceStep {
+pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
     use FenceExit::{OutdatedHere, PeerDown, PeerFenced, PeerInconsistent, PeerOutdated, Unknown};
     use FenceStep::{Answer, Note, Wait};
     let peer_goes_on = matches!(lost.peer, Some(DataState::Primary | DataState::Newer));

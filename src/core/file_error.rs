@@ -36,7 +36,7 @@ impl Fault {
     ///
     /// `text` is the whole file. A long line is shortened around the place. Characters that would
     /// move a terminal's cursor are shown as `?`, because the file may be hostile.
-    pub fn render(&self, path: &str, text: impl AsRef<[u8]>) -> String {
+    pub(crate) fn render(&self, path: &str, text: impl AsRef<[u8]>) -> String {
         let line = (self.line as usize)
             .checked_sub(1)
             .and_then(|n| text.as_ref().split(|b| *b == b'\n').nth(n));
@@ -80,7 +80,7 @@ impl fmt::Display for Fault {
 }
 
 /// [`Fault::render`] for each fault, with one pass over the file.
-pub fn render_all(faults: &[Fault], path: &str, text: &str) -> Vec<String> {
+pub(crate) fn render_all(faults: &[Fault], path: &str, text: &str) -> Vec<String> {
     let lines: Vec<&str> = text.split('\n').collect();
     faults
         .iter()
@@ -93,12 +93,12 @@ pub fn render_all(faults: &[Fault], path: &str, text: &str) -> Vec<String> {
         .collect()
 }
 
-pub fn in_order(faults: &mut [Fault]) {
+pub(crate) fn in_order(faults: &mut [Fault]) {
     faults.sort_by_key(|fault| (fault.line, fault.column));
 }
 
 /// Quotes text from a file for a message: on one line, shortened, and without control characters.
-pub fn quoted(text: impl AsRef<[u8]>) -> String {
+pub(crate) fn quoted(text: impl AsRef<[u8]>) -> String {
     let text = String::from_utf8_lossy(text.as_ref());
     let mut short: String = text.chars().take(60).map(harmless).collect();
     if text.chars().nth(60).is_some() {
@@ -124,7 +124,7 @@ fn harmless(c: char) -> char {
 }
 
 /// The text without characters that control a terminal.
-pub fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     text.chars().map(harmless).collect()
 }
 

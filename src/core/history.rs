@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// The size of the file in bytes, which is about 3,000 entries. The oldest go first.
-pub const LARGEST: usize = 512 * 1024;
+pub(crate) const LARGEST: usize = 512 * 1024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Operation {
+pub(crate) enum Operation {
     Migrate,
     Reverse,
     MigrateCold,
@@ -27,7 +27,7 @@ pub enum Operation {
 }
 
 impl Operation {
-    pub fn word(self) -> &'static str {
+    pub(crate) fn word(self) -> &'static str {
         match self {
             Operation::Migrate => "migrate",
             Operation::Reverse => "reverse",
@@ -46,7 +46,7 @@ impl Operation {
 
 /// The words are strings, so that an entry of a later version is shown, too.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HistoryRecord {
+pub(crate) struct HistoryRecord {
     /// When it began.
     #[serde(with = "rfc3339")]
     pub time: Moment,
@@ -65,7 +65,7 @@ pub struct HistoryRecord {
 }
 
 /// `is_stopping`: the command has received SIGINT or SIGTERM.
-pub fn outcome(exit: Exit, is_stopping: bool) -> &'static str {
+pub(crate) fn outcome(exit: Exit, is_stopping: bool) -> &'static str {
     match exit {
         Exit::Done => "ok",
         Exit::Failed if is_stopping => "cancelled",
@@ -96,7 +96,7 @@ impl fmt::Display for HistoryRecord {
 }
 
 /// The entries of the file, oldest first, and the number of lines that are none.
-pub fn parse(text: &str) -> (Vec<HistoryRecord>, usize) {
+pub(crate) fn parse(text: &str) -> (Vec<HistoryRecord>, usize) {
     let mut records = Vec::new();
     let mut damaged = 0;
     for line in text.lines().filter(|line| !line.trim().is_empty()) {
@@ -109,7 +109,7 @@ pub fn parse(text: &str) -> (Vec<HistoryRecord>, usize) {
 }
 
 /// The file with one more entry, and without the oldest lines beyond [`LARGEST`].
-pub fn appended(text: &str, record: &HistoryRecord) -> String {
+pub(crate) fn appended(text: &str, record: &HistoryRecord) -> String {
     let mut text = text.to_string();
     if !text.is_empty() && !text.ends_with('\n') {
         text.push('\n');
@@ -125,7 +125,7 @@ pub fn appended(text: &str, record: &HistoryRecord) -> String {
 }
 
 /// Who has typed a command, by its environment. A service has no login name.
-pub fn user(variable: impl Fn(&str) -> Option<String>) -> Option<String> {
+pub(crate) fn user(variable: impl Fn(&str) -> Option<String>) -> Option<String> {
     let name = |key: &str| {
         let value = variable(key)?;
         let printable: String = value.chars().filter(|c| !c.is_control()).take(64).collect();
@@ -142,11 +142,16 @@ mod rfc3339 {
     use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serializer};
 
-    pub fn serialize<S: Serializer>(time: &Moment, serializer: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(
+        time: &Moment,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
         serializer.collect_str(time)
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Moment, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Moment, D::Error> {
         let text = String::deserialize(deserializer)?;
         humantime::parse_rfc3339(&text)
             .map(Moment::from)

@@ -216,7 +216,7 @@ impl Inventory {
     }
 
     /// With another answer of the same host, about other domUs.
-    pub fn joined_with(mut self, more: Inventory) -> Inventory {
+    pub(crate) fn joined_with(mut self, more: Inventory) -> Inventory {
         self.rows.extend(more.rows);
         self.configs.extend(more.configs);
         self.listed.extend(more.listed);
@@ -232,7 +232,7 @@ impl Inventory {
 }
 
 /// The domU of which a domain is a copy; `None`: no domU can have this name.
-pub fn domu_of(name: &str) -> Option<DomuName> {
+pub(crate) fn domu_of(name: &str) -> Option<DomuName> {
     let plain = name
         .strip_suffix("--incoming")
         .or_else(|| name.strip_suffix("--migratedaway"))

@@ -28,7 +28,7 @@ pub enum HolderState {
 
 /// The end of the purpose of a process that evacuates this host for its shutdown. Released versions
 /// write it and look for it.
-pub const SHUTDOWN: &str = "for the shutdown of this Dom0";
+pub(crate) const SHUTDOWN: &str = "for the shutdown of this Dom0";
 
 /// The end of the sentence for [`HolderState::Gone`]. Released versions write it.
 const GONE: &str = ", gone); a program it started still runs";
@@ -44,19 +44,19 @@ impl Holder {
     }
 
     /// It evacuates this host because the host shuts down.
-    pub fn shuts_down(&self) -> bool {
+    pub(crate) fn shuts_down(&self) -> bool {
         self.purpose.ends_with(SHUTDOWN)
     }
 
     /// `xen-migrate` was killed, and the `xl migrate` that it started continues.
-    pub fn was_killed_while_migrating(&self) -> bool {
+    pub(crate) fn was_killed_while_migrating(&self) -> bool {
         let verbs = ["xen-migrate migrate ", "xen-migrate reverse "];
         self.state == HolderState::Gone && verbs.iter().any(|verb| self.purpose.starts_with(verb))
     }
 
     /// It holds the domU's lock while it waits for a peer, which in turn asks this host for steps.
     /// Released versions write the same purposes.
-    pub fn waits_for_peer(&self) -> bool {
+    pub(crate) fn waits_for_peer(&self) -> bool {
         ["xen-migrate reverse ", "xen-migrate recover "]
             .iter()
             .any(|verb| self.purpose.starts_with(verb))

@@ -50,7 +50,7 @@ pub mod mark {
     /// Before a command, whose line is never broken.
     pub const COMMAND: char = '\u{e000}';
     /// Instead of a space in a name or in another program's output, which is kept on one line.
-    pub const BLANK: char = '\u{e001}';
+    pub(crate) const BLANK: char = '\u{e001}';
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -121,7 +121,7 @@ impl ToMessage for &Message {
 
 impl Message {
     /// See [`msg!`](crate::msg).
-    pub fn sentence(sentence: &'static str, values: Vec<Message>) -> Message {
+    pub(crate) fn sentence(sentence: &'static str, values: Vec<Message>) -> Message {
         Message(vec![Part::Sentence(sentence, values)])
     }
 

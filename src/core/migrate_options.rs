@@ -31,7 +31,7 @@ pub struct Checked {
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{word:?} cannot be passed to {toolstack} migrate: {why}")]
-pub struct BadOption {
+pub(crate) struct BadOption {
     pub word: String,
     /// Its index.
     pub place: usize,
@@ -100,7 +100,7 @@ const XM: &[KnownOption] = &[
 ];
 
 /// The options where no entry gives any. Without `--live`, `xm` freezes the domU for the whole copy.
-pub fn live(toolstack: Toolstack) -> Vec<String> {
+pub(crate) fn live(toolstack: Toolstack) -> Vec<String> {
     match toolstack {
         Toolstack::Xl => vec![],
         Toolstack::Xm => vec!["--live".to_string()],
@@ -108,12 +108,15 @@ pub fn live(toolstack: Toolstack) -> Vec<String> {
 }
 
 /// Checks the options of a table entry.
-pub fn check(toolstack: Toolstack, words: &[String]) -> Result<Checked, BadOption> {
+pub(crate) fn check(toolstack: Toolstack, words: &[String]) -> Result<Checked, BadOption> {
     read(toolstack, words, false)
 }
 
 /// Checks options that a peer has sent.
-pub fn check_from_peer(toolstack: Toolstack, words: &[String]) -> Result<Checked, BadOption> {
+pub(crate) fn check_from_peer(
+    toolstack: Toolstack,
+    words: &[String],
+) -> Result<Checked, BadOption> {
     read(toolstack, words, true)
 }
 
@@ -191,7 +194,7 @@ fn ignore_option(word: &str) -> Option<Option<&str>> {
 }
 
 /// The word that asks a peer to ignore a check.
-pub fn ignore_word(check: Check) -> String {
+pub(crate) fn ignore_word(check: Check) -> String {
     format!("{IGNORE}={check}")
 }
 

@@ -54,7 +54,7 @@ pub struct Table {
 
 impl Table {
     /// The host of the table that may be meant by a name that it does not have.
-    pub fn meant_host(&self, typed: &HostName) -> Option<Advice> {
+    pub(crate) fn meant_host(&self, typed: &HostName) -> Option<Advice> {
         let hosts: Vec<&HostName> = self.entries.iter().flat_map(|e| &e.hosts).collect();
         let is_listed = hosts.iter().any(|host| host.same_host(typed));
         did_you_mean(typed.as_str(), &hosts).filter(|_| !is_listed)
@@ -65,12 +65,12 @@ impl Table {
     }
 
     /// The domUs whose entry has a fault, if the name itself has none.
-    pub fn faulty_domus(&self) -> impl Iterator<Item = DomuName> {
+    pub(crate) fn faulty_domus(&self) -> impl Iterator<Item = DomuName> {
         self.faulty.iter().filter_map(|(name, _)| name.parse().ok())
     }
 
     /// The number of lines with a fault that are not entries of this domU.
-    pub fn faults_of_others(&self, domu: &DomuName) -> usize {
+    pub(crate) fn faults_of_others(&self, domu: &DomuName) -> usize {
         let own: Vec<u32> = self.faulty_lines(domu).collect();
         let mut lines: Vec<u32> = self
             .faults
@@ -83,13 +83,13 @@ impl Table {
     }
 
     /// The faults in the entries of this domU.
-    pub fn faults_of(&self, domu: &DomuName) -> impl Iterator<Item = &Fault> {
+    pub(crate) fn faults_of(&self, domu: &DomuName) -> impl Iterator<Item = &Fault> {
         let own: Vec<u32> = self.faulty_lines(domu).collect();
         self.faults.iter().filter(move |f| own.contains(&f.line))
     }
 
     /// The line of an entry of this domU that has a fault.
-    pub fn faulty_line(&self, domu: &DomuName) -> Option<u32> {
+    pub(crate) fn faulty_line(&self, domu: &DomuName) -> Option<u32> {
         self.faulty_lines(domu).next()
     }
 
@@ -127,7 +127,7 @@ pub fn parse(text: &str) -> Table {
 }
 
 /// Whether the table, or the state file, has more than [`MOST_ENTRIES`] entries.
-pub fn is_too_long(text: &str) -> bool {
+pub(crate) fn is_too_long(text: &str) -> bool {
     text.lines()
         .map(str::trim_start)
         .filter(|line| !line.is_empty() && !line.starts_with('#'))

@@ -92,7 +92,7 @@ impl DomuName {
 
     /// The name of the suspended copy on the source when the target has received everything (`xl
     /// migrate`).
-    pub fn migrated_away(&self) -> String {
+    pub(crate) fn migrated_away(&self) -> String {
         format!("{self}--migratedaway")
     }
 
@@ -103,7 +103,7 @@ impl DomuName {
 }
 
 impl HostName {
-    pub fn is_address(&self) -> bool {
+    pub(crate) fn is_address(&self) -> bool {
         self.0.parse::<std::net::IpAddr>().is_ok()
     }
 
@@ -126,12 +126,12 @@ impl HostName {
     }
 }
 
-pub fn has_host(hosts: &[HostName], host: &HostName) -> bool {
+pub(crate) fn has_host(hosts: &[HostName], host: &HostName) -> bool {
     hosts.iter().any(|other| other.same_host(host))
 }
 
 /// Appends a host, unless the list has it under this name or another.
-pub fn add_host(hosts: &mut Vec<HostName>, host: &HostName) {
+pub(crate) fn add_host(hosts: &mut Vec<HostName>, host: &HostName) {
     if !has_host(hosts, host) {
         hosts.push(host.clone());
     }

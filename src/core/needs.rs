@@ -92,7 +92,7 @@ impl Inquiry {
     }
 
     /// Adds what the source of a migration has to tell.
-    pub fn add_for_source(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+    pub(crate) fn add_for_source(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         self.root_ssh |= needs_root_ssh(source);
         if source.running().is_some() && may_differ_in_cpu(source, target) {
             self.domus.insert(source.domu.clone());
@@ -100,7 +100,7 @@ impl Inquiry {
     }
 
     /// Adds what the target of a migration has to tell.
-    pub fn add_for_target(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+    pub(crate) fn add_for_target(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         if source.running().is_none() || target.offers.is_none() {
             return;
         }
@@ -114,7 +114,7 @@ impl Inquiry {
 
 impl Details {
     /// Adds the answer to another part of the same inquiry.
-    pub fn merge(&mut self, other: Details) {
+    pub(crate) fn merge(&mut self, other: Details) {
         self.cpuid.pv = self.cpuid.pv.take().or(other.cpuid.pv);
         self.cpuid.hvm = self.cpuid.hvm.take().or(other.cpuid.hvm);
         self.pools = self.pools.take().or(other.pools);
@@ -124,7 +124,7 @@ impl Details {
     }
 
     /// What concerns a migration from `source` to the host of these details.
-    pub fn for_migration_from(&self, source: &DomuSnapshot) -> Details {
+    pub(crate) fn for_migration_from(&self, source: &DomuSnapshot) -> Details {
         let files = source
             .needs
             .all_files()
@@ -146,7 +146,7 @@ fn needs_root_ssh(sender: &DomuSnapshot) -> bool {
 
 /// The two hosts are known to have different CPUs, or different versions of Xen, which decides what
 /// a domU gets of a CPU.
-pub fn may_differ_in_cpu(one: &DomuSnapshot, other: &DomuSnapshot) -> bool {
+pub(crate) fn may_differ_in_cpu(one: &DomuSnapshot, other: &DomuSnapshot) -> bool {
     match (one.cpu_digest(), other.cpu_digest()) {
         (Some(ours), Some(theirs)) => ours != theirs || one.xen != other.xen,
         _ => false,
@@ -164,14 +164,14 @@ impl DomuSnapshot {
     }
 
     /// The memory that the domU needs on another host, in MiB.
-    pub fn memory_needed(&self) -> u64 {
+    pub(crate) fn memory_needed(&self) -> u64 {
         let copy = self.copy(CopyName::Plain);
         let memory = copy.map_or(0, |copy| copy.domain.memory);
         memory.saturating_add(self.needs.overhead.max(LEAST_OVERHEAD))
     }
 
     /// The memory that this host can give a domU, in MiB.
-    pub fn memory_available(&self) -> u64 {
+    pub(crate) fn memory_available(&self) -> u64 {
         let balloon = self.offers.as_ref().map_or(0, |offers| offers.balloon);
         self.free_memory.saturating_add(balloon)
     }

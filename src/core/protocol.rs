@@ -114,13 +114,13 @@ const FRAMES: &str = "stream=frames";
 
 /// The beginning of a refusal on standard error, which `xl migrate` and ssh pass on. Released
 /// versions look for it.
-pub const REFUSAL: &str = "xen-migrate migrate2: refused: ";
+pub(crate) const REFUSAL: &str = "xen-migrate migrate2: refused: ";
 
 /// The reason of a receiver that was told to end, as by a cancelled `reverse`.
-pub const STOPPED: &str = "stopped as asked";
+pub(crate) const STOPPED: &str = "stopped as asked";
 
 /// A message of ssh without the place in its source code, which `LogVerbose` puts in front.
-pub fn without_place(line: &str) -> &str {
+pub(crate) fn without_place(line: &str) -> &str {
     let place = line.strip_prefix("packet.c:");
     place
         .and_then(|rest| rest.split_once("): "))
@@ -130,7 +130,7 @@ pub fn without_place(line: &str) -> &str {
 /// The beginning of the refusal of an unknown request. The peer can then send an older one.
 const NOT_UNDERSTOOD: &str = "not a request that xen-migrate understands";
 
-pub fn is_not_understood(refusal: &str) -> bool {
+pub(crate) fn is_not_understood(refusal: &str) -> bool {
     refusal.starts_with(NOT_UNDERSTOOD)
 }
 
@@ -214,7 +214,7 @@ impl fmt::Display for Request {
 
 /// The beginning of a `receive` request. `xl migrate` appends the host and `xl migrate-receive` to
 /// its transport command (`xl_migrate.c`, `create_migration_child`), which completes it.
-pub fn receive_words_before_the_host(
+pub(crate) fn receive_words_before_the_host(
     from: &HostName,
     domu: &DomuName,
     has_frames: bool,
@@ -240,7 +240,7 @@ fn receive_options(has_frames: bool, checks: &ReceiveChecks) -> String {
 }
 
 /// `web=r0,r1`, or `web` if its resources are not known.
-pub fn scope_word(domu: &DomuName, resources: &[ResourceName]) -> String {
+pub(crate) fn scope_word(domu: &DomuName, resources: &[ResourceName]) -> String {
     match resources {
         [] => domu.to_string(),
         _ => format!("{domu}={}", join(resources, ",")),
@@ -444,7 +444,7 @@ fn inquiry(words: &[&str]) -> Option<Inquiry> {
 }
 
 /// An inquiry in parts, each of which fits into a request.
-pub fn parts_of(whole: &Inquiry) -> Vec<Inquiry> {
+pub(crate) fn parts_of(whole: &Inquiry) -> Vec<Inquiry> {
     // The rest is for the version, the host's name and the verb.
     const ROOM: usize = LONGEST - 512;
     let words = inquiry_words(whole);
@@ -464,7 +464,7 @@ pub fn parts_of(whole: &Inquiry) -> Vec<Inquiry> {
 }
 
 /// A request, or a message that quotes one, without the config in it, which may have passwords.
-pub fn without_config(text: &str) -> String {
+pub(crate) fn without_config(text: &str) -> String {
     let Some((before, rest)) = text.split_once(" keep ") else {
         return text.to_string();
     };
@@ -493,7 +493,7 @@ pub(crate) fn bytes(text: &str) -> Option<Vec<u8>> {
 const LONGEST_WITH_CONFIG: usize = 100_000;
 
 /// The longest request without a config.
-pub const LONGEST: usize = 4096;
+pub(crate) const LONGEST: usize = 4096;
 
 /// `[-t] [-T] [-v…] migrate-receive [-e] [-d] [-p]`, as `xl_migrate.c` composes it, and nothing
 /// else.

@@ -9,7 +9,7 @@ const ENOUGH: f64 = 0.6;
 
 /// `gamma` also means `dom0-gamma`. `None` if several names are as near: `web7` may be `web1` or
 /// `web2`.
-pub fn nearest<'a, T: ToString>(name: &str, known: &'a [T]) -> Option<&'a T> {
+pub(crate) fn nearest<'a, T: ToString>(name: &str, known: &'a [T]) -> Option<&'a T> {
     let name = name.to_lowercase();
     let likeness = |other: &T| {
         let other = other.to_string().to_lowercase();
@@ -32,7 +32,7 @@ pub fn nearest<'a, T: ToString>(name: &str, known: &'a [T]) -> Option<&'a T> {
     }
 }
 
-pub fn did_you_mean<T: ToString>(name: &str, known: &[T]) -> Option<Advice> {
+pub(crate) fn did_you_mean<T: ToString>(name: &str, known: &[T]) -> Option<Advice> {
     let meant = nearest(name, known)?;
     Some(Advice::Do(msg!("Did you mean {}?", meant.to_string())))
 }

@@ -126,7 +126,7 @@ pub enum CopyName {
 }
 
 /// Under which of the domU's names a domain exists; `None`: it is another domU.
-pub fn copy_name(domu: &DomuName, name: &str) -> Option<CopyName> {
+pub(crate) fn copy_name(domu: &DomuName, name: &str) -> Option<CopyName> {
     // Most domains are other domUs. This avoids building the names below for them.
     if !name.contains(domu.as_str()) {
         return None;
@@ -218,14 +218,14 @@ pub struct ConfigSeen {
 
 impl ConfigSeen {
     /// A copy that a peer has sent because this host had no config of its own.
-    pub fn is_copy(&self) -> bool {
+    pub(crate) fn is_copy(&self) -> bool {
         self.path.starts_with(COPIES)
     }
 }
 
 impl DiskSeen {
     /// The guest writes to it, and DRBD does not replicate that.
-    pub fn is_local(&self) -> bool {
+    pub(crate) fn is_local(&self) -> bool {
         self.resource.is_none() && self.writable && !self.cdrom
     }
 }
@@ -237,7 +237,7 @@ pub fn resources_of<'a>(disks: impl IntoIterator<Item = &'a DiskSeen>) -> Vec<&'
 
 /// [`DomuSnapshot::may_be_fetched_by`] as far as the domU's entry in the table and its row in the
 /// state file tell. `None`: there is neither.
-pub fn may_fetch_by_files(
+pub(crate) fn may_fetch_by_files(
     listed: Option<&[HostName]>,
     row: Option<&StatusRow>,
     host: &HostName,
@@ -249,7 +249,7 @@ pub fn may_fetch_by_files(
 
 impl DomuSnapshot {
     /// The host to which the domU went, by the state file.
-    pub fn went_on_to(&self) -> Option<&HostName> {
+    pub(crate) fn went_on_to(&self) -> Option<&HostName> {
         self.row
             .as_ref()
             .filter(|row| matches!(row.state, MigrationState::Passed | MigrationState::Away))
@@ -257,12 +257,12 @@ impl DomuSnapshot {
     }
 
     /// The state file has an unfinished migration of the domU.
-    pub fn in_flight(&self) -> bool {
+    pub(crate) fn in_flight(&self) -> bool {
         self.row.as_ref().is_some_and(|row| row.state.in_flight())
     }
 
     /// By the state file the domU came from another host, where its home is.
-    pub fn is_visited(&self) -> bool {
+    pub(crate) fn is_visited(&self) -> bool {
         let visits = |row: &StatusRow| row.state == MigrationState::Visiting;
         self.row.as_ref().is_some_and(visits)
     }
@@ -273,7 +273,7 @@ impl DomuSnapshot {
 
     /// Both hosts have a domain of this name, and the one on `there` uses the domU's disks. So it
     /// is not just another domU with the same name.
-    pub fn is_twice_with(&self, there: &DomuSnapshot) -> bool {
+    pub(crate) fn is_twice_with(&self, there: &DomuSnapshot) -> bool {
         let both = [self, there]
             .iter()
             .all(|end| end.copy(CopyName::Plain).is_some());
@@ -283,7 +283,7 @@ impl DomuSnapshot {
 
     /// For a name that is none of the hosts that drbd.conf has for the disks: the one that may be
     /// meant.
-    pub fn host_of_disks_meant_by(&self, name: &HostName) -> Option<Advice> {
+    pub(crate) fn host_of_disks_meant_by(&self, name: &HostName) -> Option<Advice> {
         let files = || self.replicas.iter().map(|seen| &seen.configured);
         let hosts: Vec<&String> = files().flat_map(Configured::hosts).collect();
         let is_one = files().any(|file| file.has_host(name));
@@ -309,7 +309,7 @@ impl DomuSnapshot {
     /// The domU came from `host`, or the entry here names `host`. If no file here knows the domU,
     /// it was started here by a failover or at boot: then its home is a host that has all of its
     /// disks.
-    pub fn may_be_fetched_by(&self, host: &HostName) -> bool {
+    pub(crate) fn may_be_fetched_by(&self, host: &HostName) -> bool {
         may_fetch_by_files(self.listed.as_deref(), self.row.as_ref(), host).unwrap_or_else(|| {
             let hosts = self.hosts_with_all_disks();
             !self.copies.is_empty() && hosts.iter().any(|other| other.same_host(host))
@@ -318,7 +318,7 @@ impl DomuSnapshot {
 
     /// `there` has the disks, but no config or an older copy of it. With `xm` no config is copied,
     /// because `xm` runs it as a program.
-    pub fn copies_config_to(&self, there: &DomuSnapshot) -> bool {
+    pub(crate) fn copies_config_to(&self, there: &DomuSnapshot) -> bool {
         let Some(ours) = self.config.as_ref().filter(|c| c.trouble.is_none()) else {
             return false;
         };
@@ -332,7 +332,7 @@ impl DomuSnapshot {
     }
 
     /// The other hosts that have a copy of each of the disks, by drbd.conf.
-    pub fn hosts_with_all_disks(&self) -> Vec<HostName> {
+    pub(crate) fn hosts_with_all_disks(&self) -> Vec<HostName> {
         let of = |seen: &ReplicaSeen| -> Vec<HostName> {
             seen.configured
                 .peers
@@ -351,7 +351,7 @@ impl DomuSnapshot {
     }
 
     /// `web is running (id 3), web--incoming is paused (id 4)`, or `no copy of web`.
-    pub fn copies_in_words(&self) -> Message {
+    pub(crate) fn copies_in_words(&self) -> Message {
         if self.copies.is_empty() {
             return msg!("no copy of {}", self.domu);
         }
@@ -360,7 +360,7 @@ impl DomuSnapshot {
     }
 
     /// How to start a domU that is stopped and whose disks are Primary on no host.
-    pub fn start_advice(&self) -> Advice {
+    pub(crate) fn start_advice(&self) -> Advice {
         match self.config {
             Some(_) if self.is_kept_off() => {
                 let command = format!("xen-migrate start {}", self.domu);
@@ -376,7 +376,7 @@ impl DomuSnapshot {
 
     /// The command that creates the domU. It promotes `phy:` disks first that nothing else
     /// promotes: `xl create` succeeds without that, but the domU has no disk.
-    pub fn create_command(&self) -> String {
+    pub(crate) fn create_command(&self) -> String {
         let by_hand = self.disks.iter().filter(|d| d.promoter == Promoter::Nobody);
         let promote = resources_of(by_hand)
             .into_iter()
@@ -389,12 +389,12 @@ impl DomuSnapshot {
 
 impl ReplicaSeen {
     /// Every host that drbd.conf names is connected and Secondary, this one included.
-    pub fn is_secondary_everywhere(&self) -> bool {
+    pub(crate) fn is_secondary_everywhere(&self) -> bool {
         self.replica.role == Role::Secondary && self.is_secondary_elsewhere()
     }
 
     /// Every other host that drbd.conf names is connected and Secondary.
-    pub fn is_secondary_elsewhere(&self) -> bool {
+    pub(crate) fn is_secondary_elsewhere(&self) -> bool {
         let r = &self.replica;
         r.is_connected()
             && r.peers.iter().all(|p| p.role == Role::Secondary)

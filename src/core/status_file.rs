@@ -18,7 +18,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 pub const PATH: &str = "/etc/xen/migrate-status.txt";
 
 /// The second copy. It survives if `/etc/xen` is emptied or overwritten with that of another host.
-pub const COPY: &str = "/var/lib/xen-migrate/migrate-status.txt";
+pub(crate) const COPY: &str = "/var/lib/xen-migrate/migrate-status.txt";
 
 /// The format that this program writes. It reads older ones and refuses newer ones.
 pub const VERSION: u32 = 1;
@@ -54,7 +54,7 @@ impl MigrationState {
     ];
 
     /// A migration was begun, and its end was not recorded.
-    pub fn in_flight(self) -> bool {
+    pub(crate) fn in_flight(self) -> bool {
         matches!(
             self,
             MigrationState::Leaving | MigrationState::Returning | MigrationState::Arriving
@@ -122,7 +122,7 @@ pub struct StatusRow {
 
 impl StatusRow {
     /// Something of a migration is left for `recover`: its end, or DRBD's options.
-    pub fn is_unfinished(&self) -> bool {
+    pub(crate) fn is_unfinished(&self) -> bool {
         self.state.in_flight() || !self.open.is_empty()
     }
 
@@ -146,7 +146,7 @@ impl StatusRow {
     }
 
     /// The domU's home. `us`: the host that has this entry.
-    pub fn home_seen_from<'a>(&'a self, us: &'a HostName) -> &'a HostName {
+    pub(crate) fn home_seen_from<'a>(&'a self, us: &'a HostName) -> &'a HostName {
         match (&self.home, self.state) {
             (Some(home), _) => home,
             (
@@ -158,7 +158,7 @@ impl StatusRow {
     }
 
     /// The entry of a domU that was forwarded from here and is back: it is visiting again.
-    pub fn here_again(&self) -> StatusRow {
+    pub(crate) fn here_again(&self) -> StatusRow {
         let home = self.home.as_ref().unwrap_or(&self.host);
         StatusRow {
             state: MigrationState::Visiting,
@@ -168,7 +168,7 @@ impl StatusRow {
     }
 
     /// It is visiting, and came from `host` or has its home there.
-    pub fn visits_from(&self, host: &HostName) -> bool {
+    pub(crate) fn visits_from(&self, host: &HostName) -> bool {
         self.state == MigrationState::Visiting
             && (self.host.same_host(host)
                 || self.home.as_ref().is_some_and(|home| home.same_host(host)))
@@ -198,7 +198,7 @@ pub struct StatusFile {
 
 impl StatusFile {
     /// Another host has written this file.
-    pub fn stranger(&self, us: &HostName) -> Option<&HostName> {
+    pub(crate) fn stranger(&self, us: &HostName) -> Option<&HostName> {
         self.of.as_ref().filter(|of| !of.same_host(us))
     }
 
@@ -218,7 +218,7 @@ impl StatusFile {
         self.rows.retain(|r| &r.domu != domu);
     }
 
-    pub fn to_text(&self) -> String {
+    pub(crate) fn to_text(&self) -> String {
         let mut text = format!(
             "# The migrated domUs of this host. Written by xen-migrate; look with `xen-migrate status`.\n\
              # <domu>  <state>  <host>  <since>  <details>\n\

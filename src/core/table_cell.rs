@@ -24,7 +24,7 @@ impl TableCell {
         Color::Plain.cell(text)
     }
 
-    pub fn or_dash(text: Option<impl ToMessage>) -> TableCell {
+    pub(crate) fn or_dash(text: Option<impl ToMessage>) -> TableCell {
         text.map_or_else(|| TableCell::plain("-"), TableCell::plain)
     }
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// Where libxl puts a network card without `bridge=`.
-pub const DEFAULT_BRIDGE: &str = "xenbr0";
+pub(crate) const DEFAULT_BRIDGE: &str = "xenbr0";
 
 /// The program that manages domains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,7 +93,7 @@ impl DomainState {
         }
     }
 
-    pub fn to_message(&self) -> Message {
+    pub(crate) fn to_message(&self) -> Message {
         Message::sentence(self.in_words(), vec![])
     }
 }
@@ -135,7 +135,7 @@ pub struct BlockDevice {
 impl BlockDevice {
     /// XenbusStateClosing or XenbusStateClosed: the backend could not open the device, or the guest
     /// has released it.
-    pub fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         matches!(self.state, 5 | 6)
     }
 

@@ -30,7 +30,7 @@ pub fn dump_xml() -> Call {
 }
 
 /// The options in force for every resource that is up (8.4 and 9; drbdsetup(8), `show`).
-pub fn show_all() -> Call {
+pub(crate) fn show_all() -> Call {
     Call::new("drbdsetup", ["show"]).within(QUERY)
 }
 

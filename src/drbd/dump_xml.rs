@@ -56,7 +56,7 @@ pub struct Configuration {
 /// Reads a dump; `host` is this host's `uname -n`. `Err` says why it is not a dump.
 ///
 /// `Configured::auto_promote` only has a meaning on DRBD 9.
-pub fn configuration(text: &str, host: &str) -> Result<Configuration, String> {
+pub(crate) fn configuration(text: &str, host: &str) -> Result<Configuration, String> {
     // drbdadm 9 opens `<template file="…">` and never closes it (`adm_dump_xml`), which is no XML. The
     // resource has the template's options already.
     let is_template = |line: &&str| {

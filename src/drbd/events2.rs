@@ -29,7 +29,7 @@ type Objects = BTreeMap<(Option<String>, Option<u32>), BTreeMap<String, String>>
 /// All resources that are up on this host, by the lines read so far. Those whose name
 /// [`ResourceName`] does not allow are left out: no command can name them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Events2State {
+pub(crate) struct Events2State {
     resources: BTreeMap<ResourceName, Objects>,
     end_seen: bool,
     not_understood: Option<String>,
@@ -37,7 +37,7 @@ pub struct Events2State {
 
 impl Events2State {
     /// Reads the output of `--now`.
-    pub fn of(text: &str) -> Events2State {
+    pub(crate) fn of(text: &str) -> Events2State {
         let mut state = Events2State::default();
         text.lines().for_each(|line| state.apply(line));
         state
@@ -45,7 +45,7 @@ impl Events2State {
 
     /// Reads one line, with or without a timestamp. It must be complete: a part of a word could be
     /// another word.
-    pub fn apply(&mut self, line: &str) {
+    pub(crate) fn apply(&mut self, line: &str) {
         let mut words = line.split_whitespace().peekable();
         // `2026-01-31T12:00:00.123456+01:00`, as `--timestamps` puts it in front.
         let is_digit = |c: char| c.is_ascii_digit();
@@ -78,17 +78,17 @@ impl Events2State {
     }
 
     /// Whether the end of the present state was read, and every line was understood.
-    pub fn complete(&self) -> bool {
+    pub(crate) fn complete(&self) -> bool {
         self.end_seen && self.not_understood.is_none()
     }
 
     /// The first line about a known object that was not understood.
-    pub fn not_understood(&self) -> Option<&str> {
+    pub(crate) fn not_understood(&self) -> Option<&str> {
         self.not_understood.as_deref()
     }
 
     /// The resources by name.
-    pub fn replicas(&self) -> Vec<Replica> {
+    pub(crate) fn replicas(&self) -> Vec<Replica> {
         let resources = self.resources.iter();
         resources.map(|(name, of)| replica(name, of)).collect()
     }

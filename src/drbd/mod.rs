@@ -9,21 +9,22 @@
 //! output: a resource that was not seen is never taken for one that is not up.
 
 pub mod argv;
-pub mod command_error;
-pub mod dump_xml;
-pub mod events2;
+pub(crate) mod command_error;
+pub(crate) mod dump_xml;
+pub(crate) mod events2;
 #[cfg(test)]
-pub mod fuzz;
-pub mod proc_drbd;
-pub mod show;
+pub(crate) mod fuzz;
+pub(crate) mod proc_drbd;
+pub(crate) mod show;
 #[cfg(test)]
-pub mod testing;
+pub(crate) mod testing;
 #[cfg(test)]
-pub mod tests;
+pub(crate) mod tests;
 
-pub use crate::drbd::command_error::{DrbdCommandError, Why};
-pub use crate::drbd::dump_xml::Configuration;
-pub use crate::drbd::events2::Events2State;
+pub(crate) use crate::drbd::command_error::DrbdCommandError;
+pub use crate::drbd::command_error::Why;
+pub(crate) use crate::drbd::dump_xml::Configuration;
+pub(crate) use crate::drbd::events2::Events2State;
 pub use crate::drbd::show::Shown;
 
 use crate::core::drbd::{Configured, DrbdVersion, OptionChange, Options, Replica};
@@ -69,7 +70,7 @@ pub fn generation(system: &dyn System) -> Result<Option<DrbdVersion>, DrbdError>
 }
 
 /// The progress of a resync in percent, of the volume that is least complete.
-pub fn resync_done(system: &dyn System, resource: &ResourceName) -> Option<u8> {
+pub(crate) fn resync_done(system: &dyn System, resource: &ResourceName) -> Option<u8> {
     // Since 8.4.6.
     let status = query(&["status", resource.as_str()]);
     let output = system.run(&status).ok()?;
@@ -129,13 +130,13 @@ pub fn configuration(
 }
 
 /// The full version of the module, as `/proc/drbd` has it.
-pub fn module_version(system: &dyn System) -> Option<String> {
+pub(crate) fn module_version(system: &dyn System) -> Option<String> {
     proc_drbd::full_version(&proc_drbd(system).ok()??)
 }
 
 /// DRBD 9: the minors of the resources in 8.4 compatibility mode. Whatever drbd.conf says, the
 /// kernel has no auto-promote for them (`drbd_nl.c`, `drbd_adm_new_resource`).
-pub fn minors_in_84_mode(system: &dyn System) -> Vec<u32> {
+pub(crate) fn minors_in_84_mode(system: &dyn System) -> Vec<u32> {
     let text = proc_drbd(system).ok().flatten().unwrap_or_default();
     let minors = proc_drbd::minors(&text).unwrap_or_default();
     minors.into_iter().map(|minor| minor.minor).collect()
@@ -161,7 +162,7 @@ pub struct RunningOptions {
 
 /// `None`: the resource is not up, or the answer was not understood. `shown`: the options of all
 /// resources, where they were read.
-pub fn running_options(
+pub(crate) fn running_options(
     system: &dyn System,
     generation: DrbdVersion,
     configured: &Configured,
@@ -206,7 +207,7 @@ pub fn promote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdC
 
 /// Makes this host Primary although fencing, or the state of its disk, forbids it: only when a
 /// person demands it.
-pub fn promote_by_force(
+pub(crate) fn promote_by_force(
     system: &dyn System,
     generation: DrbdVersion,
     resource: &ResourceName,
@@ -248,7 +249,7 @@ fn set_options(
 }
 
 /// Makes these changes in turn, up to the first that fails.
-pub fn change_options(
+pub(crate) fn change_options(
     system: &dyn System,
     generation: DrbdVersion,
     resource: &ResourceName,

@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 ///
 /// The number decides, as it does for the tools: `(compat 8.4)` after it only tells how the module
 /// was built.
-pub fn generation(text: &str) -> Option<DrbdVersion> {
+pub(crate) fn generation(text: &str) -> Option<DrbdVersion> {
     let version = version_line(text)?.split_whitespace().next()?;
     let mut numbers = version.split('.').map(|n| n.parse::<u32>().ok());
     Some(of_version(numbers.next()??, numbers.next()??))
@@ -34,7 +34,7 @@ pub fn generation(text: &str) -> Option<DrbdVersion> {
 
 /// The version in full. The DRBD 9 that is proposed for Linux itself is called 8.4.11 there, with
 /// its own release after `core:`.
-pub fn full_version(text: &str) -> Option<String> {
+pub(crate) fn full_version(text: &str) -> Option<String> {
     let line = version_line(text)?;
     let version = line.split_whitespace().next()?;
     Some(match line.split_once("core: ") {
@@ -49,7 +49,7 @@ fn version_line(text: &str) -> Option<&str> {
 }
 
 /// Reads `drbdadm --version`: `DRBD_KERNEL_VERSION_CODE=0x08040b`, zero when there is no module.
-pub fn generation_of_tool(text: &str) -> Option<DrbdVersion> {
+pub(crate) fn generation_of_tool(text: &str) -> Option<DrbdVersion> {
     let code = text
         .lines()
         .find_map(|line| line.trim().strip_prefix("DRBD_KERNEL_VERSION_CODE=0x"))?;
@@ -69,7 +69,7 @@ fn of_version(major: u32, minor: u32) -> DrbdVersion {
 
 /// One minor as 8.x shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Minor {
+pub(crate) struct Minor {
     pub minor: u32,
     pub connection: Connection,
     pub replication: Replication,
@@ -96,7 +96,7 @@ impl Minor {
 }
 
 /// `Err` has a line that begins like a minor and was not understood.
-pub fn minors(text: &str) -> Result<Vec<Minor>, String> {
+pub(crate) fn minors(text: &str) -> Result<Vec<Minor>, String> {
     // The numbers of a minor are in the line below it.
     let lines = text.lines().zip(text.lines().skip(1).chain([""]));
     lines
@@ -114,7 +114,7 @@ pub fn minors(text: &str) -> Result<Vec<Minor>, String> {
 /// makes the resource Primary, here as on the peer, because a Primary must not be overlooked; else
 /// a role that is not `Secondary` counts. The connection is the first that is not `Connected`. If a
 /// volume is missing while others of its resource are up, its disk is `Diskless`.
-pub fn replicas(minors: &[Minor], configured: &[Configured]) -> Vec<Replica> {
+pub(crate) fn replicas(minors: &[Minor], configured: &[Configured]) -> Vec<Replica> {
     configured
         .iter()
         .filter_map(|configured| replica(minors, configured))

@@ -81,7 +81,7 @@ fn named_options(connection: &Section) -> Option<(String, Options)> {
 
 /// The options of a resource from the output of `drbdsetup MINOR show` (8.3) for each of its
 /// minors. `None`: it is not up. `by_file`: see [`Shown::resource`].
-pub fn of_minors(texts: &[String], by_file: bool) -> Option<Options> {
+pub(crate) fn of_minors(texts: &[String], by_file: bool) -> Option<Options> {
     let minor = |text: &String| {
         let sections = sections(text)?;
         let minor = Section {

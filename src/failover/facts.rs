@@ -24,7 +24,7 @@ pub(super) struct LocalLook {
 }
 
 impl LocalLook {
-    pub fn new(
+    pub(super) fn new(
         context: Context<'_>,
         host_state: HostState,
         planned: &PlannedStart,

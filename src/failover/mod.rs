@@ -23,7 +23,7 @@ use crate::host::observe::{cluster_status, conflicts};
 use crate::migration::verbosity::{self, Chosen};
 use crate::msg;
 
-pub fn run(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
     verbosity::with(context, args.verbosity, &|context| dispatch(context, args))
 }
 

@@ -22,7 +22,7 @@ use crate::system::System;
 const MOST_FOLLOWED: usize = 100;
 
 /// What is asked of each host.
-pub struct FleetRequest {
+pub(crate) struct FleetRequest {
     /// One request each. Their answers are joined.
     pub scopes: Vec<Scope>,
     pub without_key: WithoutKey,
@@ -30,7 +30,7 @@ pub struct FleetRequest {
 
 /// What happens if this host has no migration key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum WithoutKey {
+pub(crate) enum WithoutKey {
     AskNobody,
     /// A host that is up refuses the login, and a dead one does not respond.
     CallAnyway,
@@ -38,7 +38,11 @@ pub enum WithoutKey {
 
 impl FleetRequest {
     /// About these domUs, or about all if there are none.
-    pub fn about(here: &Inventory, domus: &[DomuName], without_key: WithoutKey) -> FleetRequest {
+    pub(crate) fn about(
+        here: &Inventory,
+        domus: &[DomuName],
+        without_key: WithoutKey,
+    ) -> FleetRequest {
         // A peer that has no config of a domU does not know its resources.
         let domus = domus.iter().map(|domu| {
             let resources = here.config(domu).map(|config| config.resources.clone());
@@ -56,7 +60,7 @@ impl FleetRequest {
 }
 
 /// What all hosts show of these domUs, or of all domUs if there are no names.
-pub fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet, LookError> {
+pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet, LookError> {
     let scope = Scope {
         domus: domus.iter().map(|domu| (domu.clone(), vec![])).collect(),
         health: false,
@@ -74,7 +78,7 @@ pub fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet, LookEr
 }
 
 /// Asks the hosts that this one knows, those in `also`, and the peers of all that answer.
-pub fn ask(
+pub(crate) fn ask(
     system: &dyn System,
     here: Inventory,
     request: &FleetRequest,
@@ -101,7 +105,7 @@ pub fn ask(
 }
 
 /// Asks `hosts`, and then those that `next` finds in each answer, until no new one is left.
-pub fn follow(
+pub(crate) fn follow(
     system: &dyn System,
     here: &Inventory,
     mut hosts: Vec<HostName>,
@@ -163,7 +167,7 @@ fn ask_round(
 }
 
 /// Asks each host that has answered whether it can reach the `silent` ones.
-pub fn ask_witnesses(system: &dyn System, fleet: &mut Fleet, silent: &[HostName]) {
+pub(crate) fn ask_witnesses(system: &dyn System, fleet: &mut Fleet, silent: &[HostName]) {
     if silent.is_empty() {
         return;
     }

@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 /// This host as a fleet whose other hosts were not asked.
-pub struct LocalStatus {
+pub(crate) struct LocalStatus {
     pub host_state: HostState,
     pub fleet: Fleet,
     /// The domUs that were looked at.
@@ -30,14 +30,14 @@ pub struct LocalStatus {
 
 impl LocalStatus {
     /// Looks at these domUs, or at all that `status` lists if there are no names.
-    pub fn look(context: Context<'_>, named: &[DomuName]) -> Result<LocalStatus, LookError> {
+    pub(crate) fn look(context: Context<'_>, named: &[DomuName]) -> Result<LocalStatus, LookError> {
         at_rest(context, |host_state| {
             LocalStatus::of(context, host_state, named)
         })
     }
 
     /// The same, without waiting for a migration that is about to begin or to end.
-    pub fn of(
+    pub(crate) fn of(
         context: Context<'_>,
         host_state: HostState,
         named: &[DomuName],
@@ -77,12 +77,12 @@ impl LocalStatus {
         })
     }
 
-    pub fn domus(&self) -> Vec<Domu<'_>> {
+    pub(crate) fn domus(&self) -> Vec<Domu<'_>> {
         self.fleet.named(&self.names)
     }
 
     /// The name is more than one that the user has made up.
-    pub fn knows(&self, domu: &Domu<'_>) -> bool {
+    pub(crate) fn knows(&self, domu: &Domu<'_>) -> bool {
         let here = domu.here();
         here.has_any_part()
             || here.listed.is_some()
@@ -92,7 +92,7 @@ impl LocalStatus {
     /// Problems with the resources of domUs that `status` does not list: a replica that is
     /// StandAlone, of a domU that migrates between other hosts, and one that is still Primary
     /// although its domU has gone.
-    pub fn stray_replicas(&self, system: &dyn System) -> Vec<Split> {
+    pub(crate) fn stray_replicas(&self, system: &dyn System) -> Vec<Split> {
         let HostState { host, drbd, .. } = &self.host_state;
         let unlisted = self.unlisted_replicas();
         let mut found: Vec<Split> = unlisted
@@ -113,7 +113,7 @@ impl LocalStatus {
 
     /// The hosts that DRBD is not connected to, with the resources of domUs that `status` does not
     /// list. Most of these domUs run there.
-    pub fn unconnected_hosts(&self) -> BTreeMap<String, Vec<&ResourceName>> {
+    pub(crate) fn unconnected_hosts(&self) -> BTreeMap<String, Vec<&ResourceName>> {
         let mut hosts: BTreeMap<String, Vec<&ResourceName>> = BTreeMap::new();
         for replica in self.unlisted_replicas() {
             for link in links(replica, self.host_state.drbd.file(&replica.resource)) {
@@ -183,7 +183,7 @@ impl LocalStatus {
 
 /// The answer of this host to `status --fleet`, `where`, `failover` and `check`. `asker`: the peer
 /// that has sent the request, or `None` on the host where the command runs.
-pub fn survey(
+pub(crate) fn survey(
     context: Context<'_>,
     scope: &Scope,
     asker: Option<&HostName>,
@@ -236,7 +236,7 @@ fn at_rest(
 
 /// The domUs that `status` lists: those of the table and of the state file, every stale copy, and
 /// every domU on DRBD that runs here.
-pub fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
+pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
     let HostState {
         table, status_file, ..
     } = host_state;

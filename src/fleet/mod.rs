@@ -5,7 +5,10 @@ mod local;
 mod table_faults;
 mod unknown_names;
 
-pub use ask::{FleetRequest, WithoutKey, ask, ask_all, ask_witnesses, follow};
-pub use local::{LocalStatus, known_domus, survey};
-pub use table_faults::table_faults;
-pub use unknown_names::{elsewhere, not_found};
+pub(crate) use ask::{FleetRequest, WithoutKey, ask_all, ask_witnesses};
+pub(crate) use ask::{ask, follow};
+pub(crate) use local::survey;
+pub(crate) use local::{LocalStatus, known_domus};
+pub(crate) use table_faults::table_faults;
+pub(crate) use unknown_names::elsewhere;
+pub(crate) use unknown_names::not_found;

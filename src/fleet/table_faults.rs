@@ -9,7 +9,7 @@ use crate::system::System;
 use std::path::Path;
 
 /// In the order of its lines. `of`: only those in the entries of these domUs.
-pub fn table_faults(
+pub(crate) fn table_faults(
     system: &dyn System,
     host_state: &HostState,
     of: Option<&[DomuName]>,

@@ -11,7 +11,7 @@ use crate::msg;
 use crate::system::System;
 
 /// The failure of a command for a domU that this host does not know, or that is not here.
-pub fn not_found(context: Context<'_>, host_state: &HostState, domu: &DomuName) -> Failure {
+pub(crate) fn not_found(context: Context<'_>, host_state: &HostState, domu: &DomuName) -> Failure {
     if let Some(host) = elsewhere(context.system, host_state, domu) {
         let text = msg!("{} is running on {}, not here.", domu, host);
         return Failure::new(Exit::Usage, text);
@@ -38,7 +38,11 @@ pub fn not_found(context: Context<'_>, host_state: &HostState, domu: &DomuName) 
 
 /// The other host that has the domU, as far as this one can tell. Without a config here, its
 /// resource is taken to have its name.
-pub fn elsewhere(system: &dyn System, host_state: &HostState, domu: &DomuName) -> Option<HostName> {
+pub(crate) fn elsewhere(
+    system: &dyn System,
+    host_state: &HostState,
+    domu: &DomuName,
+) -> Option<HostName> {
     let resource = domu.as_str().parse().ok();
     let snapshot = host_state
         .snapshot(system, domu, resource.as_slice(), Purpose::General)

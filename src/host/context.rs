@@ -32,7 +32,7 @@ pub struct Environment {
 }
 
 impl Environment {
-    pub fn of_this_process() -> Environment {
+    pub(crate) fn of_this_process() -> Environment {
         let var = |name: &str| std::env::var_os(name).map(|v| v.to_string_lossy().into_owned());
         let text = |word: std::ffi::OsString| word.to_string_lossy().into_owned();
         let begins = |prefix: &str| {
@@ -131,7 +131,7 @@ impl<'a> Context<'a> {
     }
 
     /// Where progress bars are drawn; with `--json` there are none.
-    pub fn draw_target(&self) -> ProgressDrawTarget {
+    pub(crate) fn draw_target(&self) -> ProgressDrawTarget {
         match self.events {
             Some(_) => ProgressDrawTarget::hidden(),
             None => self.console.draw_target(),
@@ -139,7 +139,7 @@ impl<'a> Context<'a> {
     }
 
     /// The options that a process of this program must be started with as well.
-    pub fn common_options(&self) -> Vec<String> {
+    pub(crate) fn common_options(&self) -> Vec<String> {
         let toolstack = self.toolstack.map(|toolstack| toolstack.to_string());
         [
             ("--root", self.root),

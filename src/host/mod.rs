@@ -1,6 +1,6 @@
 //! This Dom0: what it shows, what is done to it, and the files that it keeps.
 
-pub mod act;
+pub(crate) mod act;
 pub mod context;
-pub mod observe;
-pub mod store;
+pub(crate) mod observe;
+pub(crate) mod store;

@@ -15,7 +15,7 @@ pub(super) struct XlProcess {
 
 impl XlProcess {
     /// `None` under xend, where udev runs the scripts, and under libvirt.
-    pub fn parent(system: &dyn System) -> Option<XlProcess> {
+    pub(super) fn parent(system: &dyn System) -> Option<XlProcess> {
         let this = Process::parse(&text(system, "/proc/self/stat"))?;
         XlProcess::with_pid(system, this.parent)
     }
@@ -26,13 +26,13 @@ impl XlProcess {
         (process.name == "xl" && process.state != 'Z').then_some(XlProcess { pid, started })
     }
 
-    pub fn is_running(self, system: &dyn System) -> bool {
+    pub(super) fn is_running(self, system: &dyn System) -> bool {
         XlProcess::with_pid(system, self.pid) == Some(self)
     }
 
     /// Whether its log says that it restarts this domain. Nothing else tells of
     /// `on_poweroff="restart"`, or of a reboot without a `remove`. The log may have been rotated.
-    pub fn has_logged_restart(self, system: &dyn System, name: &str) -> bool {
+    pub(crate) fn has_logged_restart(self, system: &dyn System, name: &str) -> bool {
         ["", "--incoming"].iter().any(|suffix| {
             let log = text(system, &format!("/var/log/xen/xl-{name}{suffix}.log"));
             logs_restart(&log, self.pid)

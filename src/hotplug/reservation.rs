@@ -41,7 +41,12 @@ pub(super) struct Reservation {
 
 impl Reservation {
     /// For the toolstack that has called this process.
-    pub fn new(system: &dyn System, purpose: ReservedFor, minor: u32, mode: Mode) -> Reservation {
+    pub(super) fn new(
+        system: &dyn System,
+        purpose: ReservedFor,
+        minor: u32,
+        mode: Mode,
+    ) -> Reservation {
         Reservation {
             purpose,
             minor,
@@ -51,7 +56,7 @@ impl Reservation {
         }
     }
 
-    pub fn is_valid(&self, system: &dyn System) -> bool {
+    pub(crate) fn is_valid(&self, system: &dyn System) -> bool {
         match self.xl {
             Some(xl) => xl.is_running(system),
             None => Moment::from(system.now()).0.abs_diff(self.since.0) < WITHOUT_XL,

@@ -29,7 +29,7 @@ pub(super) struct LockedResource<'a> {
 }
 
 impl<'a> LockedResource<'a> {
-    pub fn lock(system: &'a dyn System, name: &ResourceName) -> Result<Self, Message> {
+    pub(super) fn lock(system: &'a dyn System, name: &ResourceName) -> Result<Self, Message> {
         let lock = brief_lock(system, &format!("disk-{name}"), "block-drbd", LOCK_LIMIT)
             .map_err(|why| msg!("the lock of {}: {}", name, why))?;
         let drbd = inspect::drbd_state(system, &hostname::host(system)?);
@@ -53,7 +53,7 @@ impl<'a> LockedResource<'a> {
     }
 
     /// The resource and the minor for `RES` or `RES/VOLUME`.
-    pub fn of_disk(system: &'a dyn System, target: &str) -> Result<(Self, u32), Message> {
+    pub(crate) fn of_disk(system: &'a dyn System, target: &str) -> Result<(Self, u32), Message> {
         let (name, volume) = domu_config::disks::script_target(target).map_err(Message::plain)?;
         let resource = LockedResource::lock(system, &name)?;
         let volumes = resource.file.volumes.iter();
@@ -64,21 +64,21 @@ impl<'a> LockedResource<'a> {
         }
     }
 
-    pub fn name(&self) -> &ResourceName {
+    pub(super) fn name(&self) -> &ResourceName {
         &self.file.resource
     }
 
-    pub fn is_primary(&self) -> bool {
+    pub(super) fn is_primary(&self) -> bool {
         self.replica.role == Role::Primary
     }
 
-    pub fn is_used_by(&self, listed: &ListedBackend) -> bool {
+    pub(crate) fn is_used_by(&self, listed: &ListedBackend) -> bool {
         let mut volumes = self.file.volumes.iter();
         listed.is_online && volumes.any(|volume| Some(volume.minor) == listed.minor)
     }
 
     /// The domU that `xen-drbd-auto` or `failover` is starting on this resource.
-    pub fn claimed_for(&self) -> Option<DomuName> {
+    pub(crate) fn claimed_for(&self) -> Option<DomuName> {
         let mut diary = autostart_files::try_diary(self.system).ok()?;
         let domu = diary.guarded.remove(self.name())?;
         self.system.lock_holder(&domu_lock::lock_name(&domu))?;
@@ -86,19 +86,19 @@ impl<'a> LockedResource<'a> {
     }
 
     /// Promotes the resource and looks at it again.
-    pub fn promote(&mut self, retry_for: Duration) -> Result<(), Message> {
+    pub(super) fn promote(&mut self, retry_for: Duration) -> Result<(), Message> {
         self.retry(drbd::promote, retry_for)?;
         self.look_again()
     }
 
-    pub fn look_again(&mut self) -> Result<(), Message> {
+    pub(super) fn look_again(&mut self) -> Result<(), Message> {
         let mut replicas = self.drbd.replicas_now(self.system)?.into_iter();
         let replica = replicas.find(|replica| replica.resource == *self.name());
         self.replica = replica.ok_or_else(|| msg!("{} is gone", self.name()))?;
         Ok(())
     }
 
-    pub fn demote(&self) -> Result<(), Message> {
+    pub(super) fn demote(&self) -> Result<(), Message> {
         self.retry(drbd::demote, CLOSING_TIME)
     }
 

@@ -26,7 +26,7 @@ use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
 use std::time::Duration;
 
-pub struct ColdOptions<'a> {
+pub(crate) struct ColdOptions<'a> {
     pub ignore: &'a [Check],
     /// For the guest to shut down.
     pub timeout: Duration,
@@ -34,7 +34,7 @@ pub struct ColdOptions<'a> {
 }
 
 /// Moves the domU from here to `to`, or to the first of its hosts that can take it.
-pub fn migrate(
+pub(crate) fn migrate(
     context: Context<'_>,
     domu: &DomuName,
     to: Option<&HostName>,
@@ -80,7 +80,11 @@ pub fn migrate(
 }
 
 /// Moves the domU here from the host that has it.
-pub fn reverse(context: Context<'_>, domu: &DomuName, options: &ColdOptions<'_>) -> CommandResult {
+pub(crate) fn reverse(
+    context: Context<'_>,
+    domu: &DomuName,
+    options: &ColdOptions<'_>,
+) -> CommandResult {
     let locked = LockedDomu::take_settled(context, domu, "reverse --cold")?;
     let here = &locked.here;
     if let Some(exit) = reverse::at_home(context, here)? {

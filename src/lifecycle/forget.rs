@@ -20,7 +20,7 @@ use crate::peer::RemoteHost;
 use crate::system::System;
 use crate::{fleet, msg};
 
-pub fn run(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     let context = Context {
         reason: args.reason.as_deref(),
         ..context

@@ -1,15 +1,15 @@
 //! Everyday changes of a domU other than a live migration: `stop`, `start`, `forget`, a cold move,
 //! and a new config. [`crate::core::lifecycle`] decides.
 
-pub mod cold;
+pub(crate) mod cold;
 mod cold_steps;
-pub mod forget;
+pub(crate) mod forget;
 mod other_hosts;
-pub mod replace_config;
-pub mod serve;
+pub(crate) mod replace_config;
+pub(crate) mod serve;
 mod shutdown;
-pub mod start;
-pub mod stop;
+pub(crate) mod start;
+pub(crate) mod stop;
 
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::lifecycle::notes::{self, StopMark};

@@ -32,7 +32,11 @@ pub(super) fn hosts_of(here: &DomuSnapshot) -> Vec<HostName> {
 }
 
 impl OtherHosts {
-    pub fn look(context: Context<'_>, here: &DomuSnapshot, named: Vec<HostName>) -> OtherHosts {
+    pub(super) fn look(
+        context: Context<'_>,
+        here: &DomuSnapshot,
+        named: Vec<HostName>,
+    ) -> OtherHosts {
         let (system, us) = (context.system, &here.host);
         let mut hosts: Vec<HostName> = Vec::new();
         for host in named {
@@ -72,17 +76,17 @@ impl OtherHosts {
         others
     }
 
-    pub fn snapshots(&self) -> impl Iterator<Item = &DomuSnapshot> {
+    pub(crate) fn snapshots(&self) -> impl Iterator<Item = &DomuSnapshot> {
         self.seen.iter().map(|(_, there)| there)
     }
 
     /// The host that has a domain of the domU, in any state.
-    pub fn with_domain(&self) -> Option<&(HostName, DomuSnapshot)> {
+    pub(crate) fn with_domain(&self) -> Option<&(HostName, DomuSnapshot)> {
         self.seen.iter().find(|(_, there)| !there.copies.is_empty())
     }
 
     /// Sends the mark to every host that does not have it. Returns those that were not told.
-    pub fn tell(
+    pub(super) fn tell(
         &self,
         context: Context<'_>,
         here: &DomuSnapshot,
@@ -126,7 +130,7 @@ pub(super) enum UntoldHost {
 }
 
 impl UntoldHost {
-    pub fn report(&self, context: Context<'_>, domu: &DomuName, mark: &StopMark) {
+    pub(super) fn report(&self, context: Context<'_>, domu: &DomuName, mark: &StopMark) {
         let (what, advice) = match self {
             UntoldHost::Missed(host, why) | UntoldHost::Refused(host, why) => {
                 let what = if mark.off {

@@ -18,7 +18,7 @@ use std::path::Path;
 /// Not beside the config: `xendomains` starts every file of its directory.
 const BACKUPS: &str = "/var/lib/xen-migrate/replaced";
 
-pub fn run(context: Context<'_>, names: &[String]) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, names: &[String]) -> CommandResult {
     let domus: Result<Vec<DomuName>, _> = names.iter().map(|name| name.parse()).collect();
     let domus = domus.map_err(|_| {
         Failure::new(

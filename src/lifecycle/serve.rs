@@ -16,7 +16,7 @@ use crate::lifecycle::{LockedDomu, cold_steps, forget, look};
 use crate::peer::Answer;
 
 /// An error is a refusal: nothing was changed.
-pub fn answer(
+pub(crate) fn answer(
     context: Context<'_>,
     peer: &HostName,
     domu: &DomuName,

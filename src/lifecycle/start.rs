@@ -17,7 +17,7 @@ use crate::peer::RemoteHost;
 use crate::start::peers::StartCause;
 use crate::start::single;
 
-pub fn run(context: Context<'_>, args: &StartArgs) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, args: &StartArgs) -> CommandResult {
     let context = Context {
         reason: args.reason.as_deref(),
         ..context

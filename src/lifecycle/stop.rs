@@ -24,7 +24,7 @@ use crate::msg;
 use crate::peer::RemoteHost;
 use std::time::Duration;
 
-pub fn run(context: Context<'_>, args: &StopArgs) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, args: &StopArgs) -> CommandResult {
     let context = Context {
         reason: args.reason.as_deref(),
         ..context

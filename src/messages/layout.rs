@@ -12,7 +12,7 @@ const WIDTH: usize = 80;
 const ADVICE: [&str; 4] = ["Fix: ", "Fix (", "See: ", "Then: "];
 
 /// `hang`: how far wrapped lines are indented more than the first.
-pub fn fit(text: &str, hang: usize) -> String {
+pub(crate) fn fit(text: &str, hang: usize) -> String {
     let lines = text.split('\n').map(|line| {
         let plain = line.replace(mark::COMMAND, "").replace(mark::BLANK, " ");
         if columns(&plain) <= WIDTH || line.contains(mark::COMMAND) || is_advice(&plain) {
@@ -32,7 +32,7 @@ pub fn fit(text: &str, hang: usize) -> String {
 }
 
 /// Wraps the last cell of a row, which begins in this column.
-pub fn fit_cell(text: &str, begin: usize) -> String {
+pub(crate) fn fit_cell(text: &str, begin: usize) -> String {
     let lines = wrap(&format!("{:begin$}{text}", ""), begin);
     lines.get(begin..).unwrap_or_default().to_string()
 }

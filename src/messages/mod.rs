@@ -4,9 +4,9 @@
 //! English.
 
 pub mod help;
-pub mod layout;
-pub mod locale;
-pub mod po;
+pub(crate) mod layout;
+pub(crate) mod locale;
+pub(crate) mod po;
 
 use crate::core::message::Message;
 use std::borrow::Cow;
@@ -37,7 +37,7 @@ impl Language {
         }
     }
 
-    pub fn is_english(&self) -> bool {
+    pub(crate) fn is_english(&self) -> bool {
         !self.french
     }
 

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PoEntry {
+pub(crate) struct PoEntry {
     /// The English text.
     pub id: String,
     /// The translation.
@@ -13,7 +13,7 @@ pub struct PoEntry {
 }
 
 /// Leaves out entries without a translation. An error begins with the number of its line.
-pub fn parse(text: &str) -> Result<Vec<PoEntry>, String> {
+pub(crate) fn parse(text: &str) -> Result<Vec<PoEntry>, String> {
     let mut entries: Vec<PoEntry> = Vec::new();
     let mut is_complete = true;
     for (number, line) in (1..).zip(text.lines().map(str::trim)) {
@@ -56,7 +56,7 @@ pub fn parse(text: &str) -> Result<Vec<PoEntry>, String> {
 }
 
 /// Puts no-break spaces before the punctuation that French separates by a blank.
-pub fn typeset(text: &str) -> String {
+pub(crate) fn typeset(text: &str) -> String {
     [":", ";", "?", "!", "»"]
         .iter()
         .fold(text.replace("« ", "«\u{a0}"), |text, sign| {

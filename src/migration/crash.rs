@@ -14,11 +14,11 @@ use std::time::Duration;
 const WATCHING_TIME: Duration = Duration::from_secs(3);
 
 /// With `on_crash="restart"` there is no domain for a moment.
-pub const RESTART_TIME: Duration = Duration::from_secs(5);
+pub(crate) const RESTART_TIME: Duration = Duration::from_secs(5);
 
 /// Whether the domU has crashed on the target. `source` and `before` are the two hosts before the
 /// migration, `after` is the target after it, and `look` looks at the target again.
-pub fn watch(
+pub(super) fn watch(
     context: Context<'_>,
     source: &DomuSnapshot,
     before: &DomuSnapshot,
@@ -36,7 +36,7 @@ pub fn watch(
 }
 
 /// Tells a `migrate ALL` at once, so that it sends no more domUs there.
-pub fn announce(context: Context<'_>, target: &DomuSnapshot) {
+pub(crate) fn announce(context: Context<'_>, target: &DomuSnapshot) {
     if let Some(events) = context.events {
         events(&Event::Crashed {
             domu: target.domu.clone(),
@@ -46,7 +46,7 @@ pub fn announce(context: Context<'_>, target: &DomuSnapshot) {
 }
 
 /// Tells the person, on `us`.
-pub fn report(context: Context<'_>, target: &DomuSnapshot, us: &DomuSnapshot) {
+pub(super) fn report(context: Context<'_>, target: &DomuSnapshot, us: &DomuSnapshot) {
     let (domu, to) = (&target.domu, &target.host);
     let see = Advice::See(format!("{} dmesg", target.toolstack)).on(to);
     context.err(msg!(

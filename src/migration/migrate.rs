@@ -18,7 +18,7 @@ use crate::migration::{self, session};
 use crate::msg;
 use crate::system::{System, To};
 
-pub fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> CommandResult {
     let system = context.system;
     let table = crate::host::store::migrate_tab::read(system)?;
     tell_faults(context, &table, domu);
@@ -57,7 +57,7 @@ pub fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> Command
 }
 
 /// Prints the errors in the domU's own entry, and the number of other entries with errors.
-pub fn tell_faults(context: Context<'_>, table: &Table, domu: &DomuName) {
+pub(crate) fn tell_faults(context: Context<'_>, table: &Table, domu: &DomuName) {
     for fault in table.faults_of(domu) {
         let text = fault.render(migrate_tab::PATH, &table.text);
         context.console.say(To::Err, &text);
@@ -66,7 +66,7 @@ pub fn tell_faults(context: Context<'_>, table: &Table, domu: &DomuName) {
 }
 
 /// Prints the number of other entries with errors.
-pub fn tell_others(context: Context<'_>, count: usize) {
+pub(crate) fn tell_others(context: Context<'_>, count: usize) {
     if count > 0 {
         let text = msg!(
             "Warning: {} has errors in other entries ({}); see xen-migrate check",
@@ -112,7 +112,11 @@ fn not_in_table(context: Context<'_>, host_state: &inspect::HostState, domu: &Do
 }
 
 /// The failure of a command for a domU without an entry in the table.
-pub fn no_entry(system: &dyn System, host_state: &inspect::HostState, domu: &DomuName) -> Failure {
+pub(crate) fn no_entry(
+    system: &dyn System,
+    host_state: &inspect::HostState,
+    domu: &DomuName,
+) -> Failure {
     let what = match host_state.table.missing {
         true => msg!("There is no {}.", migrate_tab::PATH),
         false => msg!("{} has no entry in {}.", domu, migrate_tab::PATH),
@@ -126,7 +130,11 @@ pub fn no_entry(system: &dyn System, host_state: &inspect::HostState, domu: &Dom
 }
 
 /// How to get an entry for the domU. `init` writes one only for a domU that runs here.
-pub fn add_entry(system: &dyn System, host_state: &inspect::HostState, domu: &DomuName) -> Advice {
+pub(crate) fn add_entry(
+    system: &dyn System,
+    host_state: &inspect::HostState,
+    domu: &DomuName,
+) -> Advice {
     if host_state.has_domain(domu) {
         let init = "xen-migrate init --write".to_string();
         return Advice::If(msg!("its home is here"), init);

@@ -1,15 +1,15 @@
 //! Migrates one domU to another host and back, and recovers interrupted migrations.
 
 mod crash;
-pub mod events;
-pub mod migrate;
-pub mod progress;
+pub(crate) mod events;
+pub(crate) mod migrate;
+pub(crate) mod progress;
 pub mod receive;
-pub mod recover;
-pub mod reverse;
+pub(crate) mod recover;
+pub(crate) mod reverse;
 mod search;
-pub mod session;
-pub mod transfer;
+pub(crate) mod session;
+pub(crate) mod transfer;
 pub(crate) mod verbosity;
 pub mod wire;
 
@@ -57,7 +57,7 @@ pub fn send(
 
 /// Migrates the domU to the peer that has asked for it with these options. Fails if a peer may not
 /// give them.
-pub fn send_on_request(
+pub(crate) fn send_on_request(
     context: Context<'_>,
     us: &HostName,
     domu: &DomuName,

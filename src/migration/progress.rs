@@ -10,7 +10,7 @@ use crate::system::progress_bar;
 use indicatif::{MultiProgress, ProgressBar};
 use std::time::Duration;
 
-pub struct Progress<'a> {
+pub(crate) struct Progress<'a> {
     context: Context<'a>,
     domu: DomuName,
     began: Duration,
@@ -24,7 +24,7 @@ pub struct Progress<'a> {
 }
 
 impl<'a> Progress<'a> {
-    pub fn new(context: Context<'a>, domu: &DomuName) -> Progress<'a> {
+    pub(crate) fn new(context: Context<'a>, domu: &DomuName) -> Progress<'a> {
         let began = context.system.clock();
         last_migration::note_percent(context.system, domu, 0);
         let bars = MultiProgress::with_draw_target(context.draw_target());
@@ -42,7 +42,7 @@ impl<'a> Progress<'a> {
 
     /// Draws the bar, or reports an event to `--json`. A peer that reports only each tenth may
     /// report less than was known before: the bar never runs backwards.
-    pub fn sent(&mut self, bytes: u64, memory: u64) {
+    pub(crate) fn sent(&mut self, bytes: u64, memory: u64) {
         let now = self.context.system.clock();
         let before = self.sent.unwrap_or(0);
         let bytes = bytes.max(before);
@@ -69,17 +69,17 @@ impl<'a> Progress<'a> {
     }
 
     /// Whether there is neither a terminal with a bar nor `--json`, so that lines are printed.
-    pub fn needs_lines(&self) -> bool {
+    pub(crate) fn needs_lines(&self) -> bool {
         self.bars.is_hidden() && self.context.events.is_none()
     }
 
     /// Removes the bar from the terminal.
-    pub fn end(&self) {
+    pub(crate) fn end(&self) {
         self.bar.finish_and_clear();
     }
 
     /// `14 s, 61 MiB/s`.
-    pub fn took(&self) -> Message {
+    pub(crate) fn took(&self) -> Message {
         let time = time(self.context.system.clock().saturating_sub(self.began));
         match self.meter.rate() {
             Some(rate) => msg!("{}, {} MiB/s", time, rate),
@@ -122,14 +122,14 @@ impl RateMeter {
 }
 
 /// In MiB/s.
-pub fn rate(bytes: u64, seconds: f64) -> String {
+pub(crate) fn rate(bytes: u64, seconds: f64) -> String {
     let rate = bytes as f64 / seconds.max(0.001) / 1_048_576.0;
     let digits = usize::from(rate < 9.95);
     format!("{rate:.digits$}")
 }
 
 /// `14 s` or `2 min 5 s`.
-pub fn time(time: Duration) -> Message {
+pub(crate) fn time(time: Duration) -> Message {
     match (time.as_secs_f64().round() as u64).max(1) {
         seconds @ ..60 => msg!("{} s", seconds),
         seconds => msg!("{} min {} s", seconds / 60, seconds % 60),

@@ -31,7 +31,7 @@ use crate::system::console::Redirected;
 use crate::system::{LockSignal, To};
 use std::cell::RefCell;
 
-pub fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> CommandResult {
     conflicts::refuse_where_clustered(context.system, domu)?;
     let us = &hostname::host(context.system)?;
     let mut session = Session::start(context, us, domu, &format!("xen-migrate reverse {domu}"))?;

@@ -23,7 +23,7 @@ pub(crate) enum Depth {
 }
 
 impl<'a> PeerLook<'a> {
-    pub fn at(
+    pub(super) fn at(
         context: Context<'a>,
         us: &HostName,
         host: &HostName,

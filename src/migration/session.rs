@@ -49,13 +49,13 @@ const NAMELESS_LIMIT: Duration = Duration::from_secs(10);
 const MAX_ROUNDS: u32 = 20;
 
 /// The outcome, and the error of a step that failed.
-pub type Settled = (Settlement, Option<Message>);
+pub(crate) type Settled = (Settlement, Option<Message>);
 
 /// What this host shows of the domU, and the peer: `None` without a migration key.
-pub type SeenHosts = (DomuSnapshot, Option<Result<DomuSnapshot, PeerError>>);
+pub(crate) type SeenHosts = (DomuSnapshot, Option<Result<DomuSnapshot, PeerError>>);
 
 /// Access to one domU on this host and on its peer. Holds the domU's lock.
-pub struct Session<'a> {
+pub(crate) struct Session<'a> {
     pub context: Context<'a>,
     pub domu: DomuName,
     /// This Dom0.
@@ -83,7 +83,7 @@ pub struct Session<'a> {
 
 impl<'a> Session<'a> {
     /// Takes the domU's lock. Other commands that want it print `purpose`.
-    pub fn start(
+    pub(crate) fn start(
         context: Context<'a>,
         us: &HostName,
         domu: &DomuName,
@@ -112,7 +112,7 @@ impl<'a> Session<'a> {
     }
 
     /// Sets the peer. Without a migration key there is none, and only this host can be looked at.
-    pub fn connect_peer(&mut self, host: &HostName) {
+    pub(crate) fn connect_peer(&mut self, host: &HostName) {
         if self.peer.as_ref().is_some_and(|peer| peer.host == *host) {
             return;
         }
@@ -121,19 +121,19 @@ impl<'a> Session<'a> {
     }
 
     /// Looks at the domU on this host.
-    pub fn look_here(&mut self) -> Result<DomuSnapshot, Failure> {
+    pub(crate) fn look_here(&mut self) -> Result<DomuSnapshot, Failure> {
         let host_state = self.look_at_host(KnownHost::look)?;
         self.look_in(&host_state)
     }
 
     /// The same without disks, DRBD options and config, which is quicker.
-    pub fn look_at_domains(&mut self) -> Result<DomuSnapshot, Failure> {
+    pub(crate) fn look_at_domains(&mut self) -> Result<DomuSnapshot, Failure> {
         let host_state = self.look_at_host(KnownHost::look_at_domains)?;
         Ok(self.domains_in(&host_state))
     }
 
     /// The same, if this host has just been looked at.
-    pub fn domains_in(&mut self, host_state: &HostState) -> DomuSnapshot {
+    pub(crate) fn domains_in(&mut self, host_state: &HostState) -> DomuSnapshot {
         self.known = Some(host_state.known_with_drbd());
         host_state.snapshot_of_domains(self.context.system, &self.domu)
     }
@@ -151,7 +151,7 @@ impl<'a> Session<'a> {
     }
 
     /// [`Session::look_here`], if this host has just been looked at.
-    pub fn look_in(&mut self, host_state: &HostState) -> Result<DomuSnapshot, Failure> {
+    pub(crate) fn look_in(&mut self, host_state: &HostState) -> Result<DomuSnapshot, Failure> {
         let system = self.context.system;
         let here = host_state.snapshot(system, &self.domu, &self.resources, Purpose::Sending);
         self.known = Some(host_state.known_with_drbd());
@@ -176,7 +176,7 @@ impl<'a> Session<'a> {
     }
 
     /// Looks at the domU on the peer. `None` without a migration key.
-    pub fn look_there(&self) -> Option<Result<DomuSnapshot, PeerError>> {
+    pub(crate) fn look_there(&self) -> Option<Result<DomuSnapshot, PeerError>> {
         let peer = self.peer.as_ref()?;
         self.announce(&peer.host);
         let there = peer.look(&self.domu, &self.resources);
@@ -185,7 +185,7 @@ impl<'a> Session<'a> {
     }
 
     /// Looks at the domU on both hosts at the same time.
-    pub fn look_at_both(&mut self) -> Result<SeenHosts, Failure> {
+    pub(crate) fn look_at_both(&mut self) -> Result<SeenHosts, Failure> {
         let (here, there) = self.look_here_while(RemoteHost::look_beside)?;
         // The peer knows only the resources of its own config of the domU.
         let lacks_one = |there: &DomuSnapshot| {
@@ -265,13 +265,13 @@ impl<'a> Session<'a> {
     }
 
     /// The peer could not be reached, and nothing was changed.
-    pub fn is_unreachable_and_unchanged(&self) -> bool {
+    pub(crate) fn is_unreachable_and_unchanged(&self) -> bool {
         self.peer_unreachable.get() && !self.changed.get()
     }
 
     /// Does the steps in order and stops at the first that fails. Consecutive steps on the peer go
     /// into one request. Prints each step before it is done.
-    pub fn execute(&self, peer: &HostName, steps: &[Step]) -> Result<(), Message> {
+    pub(crate) fn execute(&self, peer: &HostName, steps: &[Step]) -> Result<(), Message> {
         self.changed.set(true);
         for steps in steps.chunk_by(|a, b| a.place == Side::There && b.place == Side::There) {
             for step in steps {
@@ -331,7 +331,11 @@ impl<'a> Session<'a> {
 
     /// Looks at both hosts, decides, does the steps, and starts again, until nothing is left to do
     /// or to wait for. `reported`: `xl` has said that the target reported success.
-    pub fn settle(&mut self, migration: &Migration, reported: bool) -> Result<Settled, Failure> {
+    pub(crate) fn settle(
+        &mut self,
+        migration: &Migration,
+        reported: bool,
+    ) -> Result<Settled, Failure> {
         let system = self.context.system;
         let start = system.clock();
         // After SIGINT or SIGTERM the outcome is still needed, and a domU that is on the target
@@ -446,7 +450,7 @@ impl<'a> Session<'a> {
 
     /// Whether all resources of the domU are connected, as seen on this host. DRBD notices a cut
     /// link only after some seconds.
-    pub fn is_replicating(&self) -> bool {
+    pub(crate) fn is_replicating(&self) -> bool {
         let drbd = self.drbd.as_ref();
         let seen = drbd.and_then(|drbd| drbd.replicas_now(self.context.system).ok());
         let seen = seen.unwrap_or_default();
@@ -456,7 +460,12 @@ impl<'a> Session<'a> {
 
     /// Prints the outcome and what a person has to do, and returns the exit code. `place` replaces
     /// the usual sentence about where the domU runs.
-    pub fn report(&self, migration: &Migration, outcome: &Settled, place: Option<Message>) -> Exit {
+    pub(crate) fn report(
+        &self,
+        migration: &Migration,
+        outcome: &Settled,
+        place: Option<Message>,
+    ) -> Exit {
         let (verdict, failed) = outcome;
         let (context, domu, us, to) = (self.context, &self.domu, &self.us, &migration.to);
         let advise = |advice: &Advice| context.err(msg!("  {}", context.advice(advice, us)));
@@ -573,19 +582,19 @@ fn no_progress(peer: &HostName) -> Message {
 }
 
 /// Prints a problem in the form that `status` uses.
-pub fn tell_note(context: Context<'_>, domu: &DomuName, note: &Note) {
+pub(crate) fn tell_note(context: Context<'_>, domu: &DomuName, note: &Note) {
     let what = msg!("{}: {}", domu, note.what);
     context.console.advise(To::Err, &what, &note.advice, 2);
 }
 
 /// The same note as the end of a command.
-pub fn note_as_failure(exit: Exit, domu: &DomuName, note: Note) -> Failure {
+pub(crate) fn note_as_failure(exit: Exit, domu: &DomuName, note: Note) -> Failure {
     let failure = Failure::new(exit, msg!("{}: {}", domu, note.what));
     note.advice.into_iter().fold(failure, Failure::advise)
 }
 
 /// Warns if no `xl` restarts the domU when the guest reboots.
-pub fn tell_unwatched(context: Context<'_>, here: &DomuSnapshot) {
+pub(crate) fn tell_unwatched(context: Context<'_>, here: &DomuSnapshot) {
     if here.is_unwatched() {
         let domu = Domu::of(here);
         let found = domu.seen_on(domu.here(), Problem::Unwatched);
@@ -593,12 +602,12 @@ pub fn tell_unwatched(context: Context<'_>, here: &DomuSnapshot) {
     }
 }
 
-pub fn host_state(context: Context<'_>) -> Result<HostState, Failure> {
+pub(crate) fn host_state(context: Context<'_>) -> Result<HostState, Failure> {
     Ok(inspect::host_state(context.system, context.toolstack)?)
 }
 
 /// Another command holds the domU's lock.
-pub fn locked(domu: &DomuName, holder: &Holder) -> Failure {
+pub(crate) fn locked(domu: &DomuName, holder: &Holder) -> Failure {
     let text = match holder.was_killed_while_migrating() {
         true => msg!("{} is still migrating, its xen-migrate was killed.", domu),
         false => msg!("{} is locked by {}.\nNo changes made.", domu, holder),
@@ -615,13 +624,13 @@ pub fn locked(domu: &DomuName, holder: &Holder) -> Failure {
     failure.advise(Advice::If(msg!("it hangs"), fuser))
 }
 
-pub fn interrupted(row: &StatusRow) -> Failure {
+pub(crate) fn interrupted(row: &StatusRow) -> Failure {
     let text = msg!("{}: {}.", row.domu, unfinished(row));
     Failure::new(Exit::Refused, text).advise(Advice::recover(&row.domu))
 }
 
 /// A step as it is printed: `  dom0-beta: promoting r0`.
-pub fn line(step: &Step, us: &HostName, peer: &HostName) -> Message {
+pub(crate) fn line(step: &Step, us: &HostName, peer: &HostName) -> Message {
     let place = match step.place {
         Side::Here => us,
         Side::There => peer,
@@ -630,7 +639,7 @@ pub fn line(step: &Step, us: &HostName, peer: &HostName) -> Message {
 }
 
 /// The failure of a command while this host receives the domU.
-pub fn being_received(here: &DomuSnapshot) -> Option<Failure> {
+pub(crate) fn being_received(here: &DomuSnapshot) -> Option<Failure> {
     here.receiving.as_ref()?;
     let (domu, us) = (&here.domu, &here.host);
     let text = msg!("{} is being migrated to {}.\nNo changes made.", domu, us);

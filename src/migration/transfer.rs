@@ -36,7 +36,7 @@ const QUEUED: Duration = Duration::from_secs(4 * 3600);
 
 /// Does the steps of the plan, the last of which is `xl migrate` or `xm migrate`. `Ok(true)`: it
 /// says that it succeeded. Where the domU is after a failure, only a look at both hosts can tell.
-pub fn run<'a>(
+pub(crate) fn run<'a>(
     session: &Session<'a>,
     here: &DomuSnapshot,
     abilities: Option<WireAbilities>,
@@ -137,7 +137,7 @@ fn watch(
 }
 
 /// A migration that failed, as far as the source can tell.
-pub struct TransferFailure {
+pub(crate) struct TransferFailure {
     pub why: Message,
     /// xen-migrate itself ended it.
     pub cancelled: bool,

@@ -16,7 +16,7 @@ use crate::system::{SleepEnd, To};
 use std::time::Duration;
 
 /// Returns the exit code, by which DRBD decides which host's data is used.
-pub fn run(context: Context<'_>, event: DrbdEvent) -> i32 {
+pub(crate) fn run(context: Context<'_>, event: DrbdEvent) -> i32 {
     let name = context.environment.drbd.get("DRBD_RESOURCE");
     let Some(resource) = name.and_then(|name| name.parse().ok()) else {
         let why = msg!("DRBD_RESOURCE is missing: only DRBD calls this, see drbd.conf(5)");

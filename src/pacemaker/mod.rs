@@ -5,7 +5,7 @@
 //! was fenced.
 
 mod cluster;
-pub mod handler;
+pub(crate) mod handler;
 mod migrate;
 mod monitor;
 mod old_data;
@@ -30,7 +30,7 @@ const META_DATA: &str = include_str!("meta-data.xml");
 /// The exit codes of a resource agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
-pub enum OcfExit {
+pub(crate) enum OcfExit {
     Success = 0,
     Failed = 1,
     /// This host cannot run it.
@@ -84,7 +84,7 @@ impl Resource {
 }
 
 /// Returns the exit code.
-pub fn run(context: Context<'_>, action: &str) -> i32 {
+pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
     if action == "meta-data" {
         context.console.say(To::Machine, META_DATA.trim_end());
         return OcfExit::Success as i32;

@@ -6,8 +6,8 @@
 
 mod older_lines;
 mod release;
-pub mod retry;
-pub mod ssh;
+pub(crate) mod retry;
+pub(crate) mod ssh;
 
 use crate::core::action::Action;
 use crate::core::advice::Advice;
@@ -145,17 +145,12 @@ impl PeerError {
 
     /// The peer did not react at all, so it may be dead. Any other error comes from a host that is
     /// up, or from this one.
-    pub fn is_silence(&self) -> bool {
+    pub(crate) fn is_silence(&self) -> bool {
         matches!(self.fault, PeerFault::Unreachable(trouble) if trouble.is_silence())
     }
 
-    /// The peer did not react although this host has its address and a network.
-    pub fn was_called(&self) -> bool {
-        self.fault == PeerFault::Unreachable(Trouble::Unreachable)
-    }
-
     /// The same request may succeed a moment later.
-    pub fn may_pass(&self) -> bool {
+    pub(crate) fn may_pass(&self) -> bool {
         match self.fault {
             PeerFault::Lost => true,
             PeerFault::Unreachable(trouble) => matches!(
@@ -170,12 +165,12 @@ impl PeerError {
     }
 
     /// The request has certainly changed nothing on the peer.
-    pub fn untouched(&self) -> bool {
+    pub(crate) fn untouched(&self) -> bool {
         matches!(self.fault, PeerFault::Unreachable(_) | PeerFault::Refused)
     }
 
     /// The peer has an older version, which does not know the request.
-    pub fn is_unknown_request(&self) -> bool {
+    pub(crate) fn is_unknown_request(&self) -> bool {
         self.fault == PeerFault::Refused && protocol::is_not_understood(&self.said)
     }
 }
@@ -240,11 +235,11 @@ impl<'a> RemoteHost<'a> {
         self.pinged(retry::run(self.system, &self.ping_call()))
     }
 
-    pub fn ping_call(&self) -> Call {
+    pub(crate) fn ping_call(&self) -> Call {
         self.call(RequestKind::Ping, 30)
     }
 
-    pub fn pinged(&self, output: Result<Output, CallError>) -> Result<Pong, PeerError> {
+    pub(crate) fn pinged(&self, output: Result<Output, CallError>) -> Result<Pong, PeerError> {
         match self.read(output)? {
             Answer::Pong(pong) => Ok(pong),
             other => Err(self.unexpected(&other)),
@@ -252,7 +247,7 @@ impl<'a> RemoteHost<'a> {
     }
 
     /// Asks which of these hosts the peer can reach.
-    pub fn hear_call(&self, hosts: &[HostName]) -> Call {
+    pub(crate) fn hear_call(&self, hosts: &[HostName]) -> Call {
         let hosts = hosts.to_vec();
         self.call(RequestKind::Hear { hosts }, 60)
     }
@@ -276,7 +271,7 @@ impl<'a> RemoteHost<'a> {
     }
 
     /// The same, while `work` goes on here.
-    pub fn look_beside(
+    pub(crate) fn look_beside(
         &self,
         domu: &DomuName,
         resources: &[ResourceName],
@@ -290,7 +285,7 @@ impl<'a> RemoteHost<'a> {
     }
 
     /// Looks only as far as it takes to ask for the domU, while `work` goes on here.
-    pub fn glance(
+    pub(crate) fn glance(
         &self,
         domu: &DomuName,
         work: &mut dyn FnMut(),
@@ -334,7 +329,7 @@ impl<'a> RemoteHost<'a> {
 
     /// Asks for several domUs at once. There are several calls, each with its domUs, only if the
     /// names are too long for one request.
-    pub fn looks_calls<'d>(&self, domus: &'d [Meant]) -> Vec<(Call, &'d [Meant])> {
+    pub(crate) fn looks_calls<'d>(&self, domus: &'d [Meant]) -> Vec<(Call, &'d [Meant])> {
         let mut calls = Vec::new();
         let mut rest = domus;
         while !rest.is_empty() {
@@ -376,14 +371,17 @@ impl<'a> RemoteHost<'a> {
     }
 
     /// Asks for an [`Inventory`].
-    pub fn survey_call(&self, scope: &Scope) -> Call {
+    pub(crate) fn survey_call(&self, scope: &Scope) -> Call {
         // A Dom0 with a thousand domUs answers within half a minute. With the health of the domUs
         // it runs programs for each of them.
         let seconds = if scope.health { 120 } else { 30 };
         self.call(RequestKind::Survey(scope.clone()), seconds)
     }
 
-    pub fn surveyed(&self, output: Result<Output, CallError>) -> Result<Inventory, PeerError> {
+    pub(crate) fn surveyed(
+        &self,
+        output: Result<Output, CallError>,
+    ) -> Result<Inventory, PeerError> {
         match self.read(output)? {
             Answer::Survey(inventory) => Ok(*inventory),
             other => Err(self.unexpected(&other)),
@@ -404,7 +402,7 @@ impl<'a> RemoteHost<'a> {
         }
     }
 
-    pub fn data_state(&self, resource: &ResourceName) -> Result<DataState, PeerError> {
+    pub(crate) fn data_state(&self, resource: &ResourceName) -> Result<DataState, PeerError> {
         // The request needs the name of a domU, but any will do: only the resource matters.
         let Ok(domu) = resource.as_str().parse() else {
             return Err(self.invalid(resource.as_str()));
@@ -477,7 +475,7 @@ impl<'a> RemoteHost<'a> {
     }
 
     /// Stores a copy of a domU's config on the peer.
-    pub fn keep_config(&self, domu: &DomuName, text: Vec<u8>) -> Result<(), PeerError> {
+    pub(crate) fn keep_config(&self, domu: &DomuName, text: Vec<u8>) -> Result<(), PeerError> {
         let domu = domu.clone();
         match self.ask(RequestKind::Keep { domu, text }, 30)? {
             Answer::Ended(0) => Ok(()),
@@ -677,7 +675,7 @@ fn protocol_of(line: &str) -> Option<&str> {
 }
 
 /// Text of a peer for a terminal, without control characters.
-pub fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     text.replace(|c: char| c.is_control() && c != '\n', "?")
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// The seconds before each new attempt, after sshd has closed the connection at once or was too
 /// slow. Together they are longer than the shortest penalty of sshd (15 s, sshd_config(5)).
-pub const PAUSES: [u64; 4] = [1, 2, 4, 9];
+pub(crate) const PAUSES: [u64; 4] = [1, 2, 4, 9];
 
 pub(super) fn is_turned_away(answer: &Result<Output, CallError>) -> bool {
     let turned_away = |output: &Output| {
@@ -35,7 +35,11 @@ pub(super) fn run(system: &dyn System, call: &Call) -> Result<Output, CallError>
 }
 
 /// Asks several peers at once. A request that is repeated has never reached the peer's program.
-pub fn run_all(system: &dyn System, calls: &[Call], most: usize) -> Vec<Result<Output, CallError>> {
+pub(crate) fn run_all(
+    system: &dyn System,
+    calls: &[Call],
+    most: usize,
+) -> Vec<Result<Output, CallError>> {
     let answers = match calls {
         [call] => vec![system.run(call)],
         _ => system.run_all(calls, most),

@@ -12,7 +12,7 @@ use std::path::Path;
 
 /// ssh's config file (`ssh -F`). The operator may create it, for another port or the addresses of a
 /// migration network. Without it ssh reads none.
-pub const CONFIG: &str = "/root/.ssh/xen-migrate.config";
+pub(crate) const CONFIG: &str = "/root/.ssh/xen-migrate.config";
 
 const KNOWN_HOSTS: &str = "/root/.ssh/known_hosts";
 
@@ -21,17 +21,17 @@ fn has_config(system: &dyn System) -> bool {
 }
 
 /// The dedicated key that a Dom0 logs in with.
-pub fn key(host: &HostName) -> String {
+pub(crate) fn key(host: &HostName) -> String {
     format!("/root/.ssh/xen-migrate-{host}")
 }
 
-pub fn has_key(system: &dyn System, host: &HostName) -> bool {
+pub(crate) fn has_key(system: &dyn System, host: &HostName) -> bool {
     system.read(Path::new(&key(host))).is_ok()
 }
 
 /// Whether the dedicated key has a passphrase. Nobody could type it, and ssh would only say
 /// "Permission denied".
-pub fn has_passphrase(system: &dyn System, host: &HostName) -> bool {
+pub(crate) fn has_passphrase(system: &dyn System, host: &HostName) -> bool {
     system
         .read(Path::new(&key(host)))
         .is_ok_and(|bytes| is_encrypted(&String::from_utf8_lossy(&bytes)))
@@ -52,7 +52,7 @@ fn is_encrypted(key: &str) -> bool {
 /// never uses a connection to another host, or one that is dead.
 ///
 /// `None`: the path is too long for a unix socket. ssh first appends 17 bytes to it.
-pub fn new_socket(system: &dyn System) -> Option<String> {
+pub(crate) fn new_socket(system: &dyn System) -> Option<String> {
     let path = format!(
         "/run/xen-migrate/ssh-{:016x}",
         system.random_below(u64::MAX)
@@ -61,7 +61,7 @@ pub fn new_socket(system: &dyn System) -> Option<String> {
 }
 
 /// Closes the connection of a control socket.
-pub fn close(system: &dyn System, socket: &str, peer: &HostName) {
+pub(crate) fn close(system: &dyn System, socket: &str, peer: &HostName) {
     let path = format!("ControlPath={}", quoted(system.real_path(socket)));
     let words = ["-F", "none", "-O", "exit", "-o", &path, "--", peer.as_str()];
     drop(system.run(&Call::new("ssh", words)));
@@ -69,7 +69,7 @@ pub fn close(system: &dyn System, socket: &str, peer: &HostName) {
 
 /// The arguments of ssh up to the peer's name; the request follows. `us` is this Dom0. With a
 /// control socket, the first call logs in, and later ones use its connection.
-pub fn words(
+pub(crate) fn words(
     system: &dyn System,
     us: &HostName,
     peer: &HostName,
@@ -111,7 +111,7 @@ const AES_FIRST: &str = "Ciphers=aes128-gcm@openssh.com,aes256-gcm@openssh.com,a
     aes192-ctr,aes256-ctr,chacha20-poly1305@openssh.com";
 
 /// The options that make ssh prefer AES. None if [`CONFIG`] chooses the ciphers for this peer.
-pub fn prefer_aes(system: &dyn System, peer: &HostName) -> Vec<String> {
+pub(crate) fn prefer_aes(system: &dyn System, peer: &HostName) -> Vec<String> {
     if chooses_ciphers(system, peer) {
         return vec![];
     }
@@ -149,7 +149,7 @@ fn quoted(path: String) -> String {
 
 /// How ssh reaches a peer according to [`CONFIG`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Route {
+pub(crate) struct Route {
     /// `HostName`: the name or address that ssh connects to.
     pub host: Option<String>,
     /// `BindAddress`: the address that ssh connects from.
@@ -159,7 +159,7 @@ pub struct Route {
 }
 
 /// `None`: there is no [`CONFIG`], or ssh has no option `-G` (OpenSSH before 6.8).
-pub fn route(system: &dyn System, peer: &HostName) -> Option<Route> {
+pub(crate) fn route(system: &dyn System, peer: &HostName) -> Option<Route> {
     if !has_config(system) {
         return None;
     }
@@ -223,7 +223,7 @@ pub enum Trouble {
 
 impl Trouble {
     /// The peer did not react, so it may be dead.
-    pub fn is_silence(self) -> bool {
+    pub(crate) fn is_silence(self) -> bool {
         matches!(
             self,
             Trouble::Unreachable | Trouble::NoNetwork | Trouble::NoSuchHost
@@ -346,7 +346,7 @@ impl Trouble {
 }
 
 /// An error message of ssh without the host and port, which are shown anyway.
-pub fn why(said: &str) -> &str {
+pub(crate) fn why(said: &str) -> &str {
     ["ssh: connect to host ", "ssh: Could not resolve hostname "]
         .iter()
         .find_map(|start| said.strip_prefix(start))
@@ -370,7 +370,7 @@ fn algorithm_option(stderr: &str) -> &'static str {
     }
 }
 
-pub fn no_such_host(peer: &HostName) -> Advice {
+pub(crate) fn no_such_host(peer: &HostName) -> Advice {
     Advice::Do(msg!("Add {} to DNS or /etc/hosts, or to {}.", peer, CONFIG))
 }
 

@@ -32,7 +32,7 @@ use crate::xen;
 use std::path::Path;
 
 /// Creates the domUs of all claims in parallel, and finishes the claims.
-pub fn create<'a>(
+pub(crate) fn create<'a>(
     system: &dyn System,
     mut claims: Vec<Claim<'a>>,
     diary: &mut Diary,
@@ -77,7 +77,7 @@ fn accepted_proof(
 }
 
 /// A start that has begun. Until [`create`] does the rest, the disks are Primary on this host only.
-pub struct Claim<'a> {
+pub(crate) struct Claim<'a> {
     system: &'a dyn System,
     host_state: HostState,
     planned: &'a PlannedStart,
@@ -106,7 +106,7 @@ pub struct Claim<'a> {
 impl<'a> Claim<'a> {
     /// Does the steps before the creation. The state in `before` is older than the domU's lock, so
     /// the decision is made again with a new one. An error is the result if the claim has ended.
-    pub fn begin(
+    pub(crate) fn begin(
         system: &'a dyn System,
         before: &HostState,
         planned: &'a PlannedStart,
@@ -148,7 +148,7 @@ impl<'a> Claim<'a> {
     }
 
     /// A claim for a caller that holds the domU's lock and has the proofs.
-    pub fn new(
+    pub(crate) fn new(
         system: &'a dyn System,
         host_state: HostState,
         planned: &'a PlannedStart,
@@ -173,24 +173,24 @@ impl<'a> Claim<'a> {
     }
 
     /// For a domU that this command has shut down: SIGINT and SIGTERM do not keep it off.
-    pub fn even_if_cancelled(mut self) -> Self {
+    pub(crate) fn even_if_cancelled(mut self) -> Self {
         self.can_be_cancelled = false;
         self
     }
 
     /// For a domU that has just run here although a disk had failed, on the disk of a peer.
-    pub fn even_if_diskless(mut self) -> Self {
+    pub(crate) fn even_if_diskless(mut self) -> Self {
         self.needs_own_disks = false;
         self
     }
 
     /// Begins the entry of this start in `xen-migrate history`.
-    pub fn recording<'c>(&self, context: Context<'c>) -> Recording<'c> {
+    pub(crate) fn recording<'c>(&self, context: Context<'c>) -> Recording<'c> {
         Recording::begin(context, Operation::Start, &self.planned.domu)
             .target(&self.host_state.host)
     }
 
-    pub fn promote(mut self, diary: &mut Diary) -> Result<Claim<'a>, LookResult> {
+    pub(crate) fn promote(mut self, diary: &mut Diary) -> Result<Claim<'a>, LookResult> {
         self.run_steps(diary);
         match self.next {
             None => Err(self.result()),
@@ -199,7 +199,7 @@ impl<'a> Claim<'a> {
     }
 
     /// Does the rest of a single claim.
-    pub fn finish(self, diary: &mut Diary) -> LookResult {
+    pub(crate) fn finish(self, diary: &mut Diary) -> LookResult {
         create(self.system, vec![self], diary).remove(0).1
     }
 

@@ -21,7 +21,7 @@ const OPENING_TIME: Duration = Duration::from_secs(3);
 const CLOSED_TIME: Duration = Duration::from_secs(30);
 
 /// A domU that is ready to be created.
-pub struct Creation<'a> {
+pub(crate) struct Creation<'a> {
     pub call: Call,
     toolstack: Toolstack,
     planned: &'a PlannedStart,
@@ -29,7 +29,7 @@ pub struct Creation<'a> {
     before: Vec<Domain>,
 }
 
-pub struct CreateFailure {
+pub(crate) struct CreateFailure {
     pub why: Message,
     /// Another process has created a domU with this name, which now uses the disks.
     pub name_taken: bool,
@@ -56,7 +56,7 @@ fn taken(why: Message) -> CreateFailure {
 
 /// Checks that no domain has the domU's name, and writes the config to create it from. The caller
 /// holds the domU's lock.
-pub fn prepare<'a>(
+pub(crate) fn prepare<'a>(
     system: &dyn System,
     toolstack: Toolstack,
     planned: &'a PlannedStart,
@@ -82,7 +82,7 @@ pub fn prepare<'a>(
 impl Creation<'_> {
     /// Finds out what running [`Creation::call`] has done: the new domain, if it can be listed, and
     /// a warning about it. After an error this start has left no domain but the unfinished one.
-    pub fn result(
+    pub(crate) fn result(
         &self,
         system: &dyn System,
         answer: Result<Output, CallError>,
@@ -129,7 +129,7 @@ impl Creation<'_> {
 /// Checks a new domU until its disks are connected. An error means that the domU is certainly dead.
 /// If the domU cannot be checked, that is only a warning, because a running domU must not be
 /// destroyed.
-pub fn check(
+pub(crate) fn check(
     system: &dyn System,
     toolstack: Toolstack,
     domu: &DomuName,
@@ -181,7 +181,7 @@ pub fn check(
 
 /// Lists the domains on this host. It tries five times, because without the list a new domU cannot
 /// be recognised.
-pub fn domains(system: &dyn System, toolstack: Toolstack) -> Result<Vec<Domain>, XenError> {
+pub(crate) fn domains(system: &dyn System, toolstack: Toolstack) -> Result<Vec<Domain>, XenError> {
     for _ in 1..5 {
         if let Ok(domains) = xen::domains(system, toolstack) {
             return Ok(domains);

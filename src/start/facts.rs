@@ -27,7 +27,7 @@ pub(crate) fn saved_options(diary: &Diary) -> StartOptions {
 }
 
 /// Decides about one domU. `busy` is another process that works on it.
-pub fn decision(
+pub(crate) fn decision(
     host_state: &HostState,
     planned: &PlannedStart,
     diary: &Diary,

@@ -11,7 +11,10 @@ use std::time::Duration;
 const ROUND_LIMIT: Duration = Duration::from_secs(300);
 
 /// Takes the lock for a round. If the daemon holds it, this waits until its round is over.
-pub fn lock_round(context: Context<'_>, purpose: &str) -> Result<Box<dyn LockGuard>, Failure> {
+pub(crate) fn lock_round(
+    context: Context<'_>,
+    purpose: &str,
+) -> Result<Box<dyn LockGuard>, Failure> {
     let system = context.system;
     let start = system.clock();
     loop {
@@ -29,7 +32,11 @@ pub fn lock_round(context: Context<'_>, purpose: &str) -> Result<Box<dyn LockGua
 }
 
 /// Takes the lock for a round, or that of the daemon.
-pub fn lock(system: &dyn System, name: &str, purpose: &str) -> Result<Box<dyn LockGuard>, Failure> {
+pub(crate) fn lock(
+    system: &dyn System,
+    name: &str,
+    purpose: &str,
+) -> Result<Box<dyn LockGuard>, Failure> {
     system.lock(name, purpose).map_err(|error| match error {
         LockError::Held(who) if name == autostart_files::DAEMON => {
             let text = msg!("another daemon is already running: {}", who);

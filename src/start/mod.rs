@@ -1,8 +1,8 @@
 //! Starts a domU, whoever asks for it. [`crate::core::start`] decides.
 
-pub mod claim;
-pub mod create;
+pub(crate) mod claim;
+pub(crate) mod create;
 pub(crate) mod facts;
-pub mod lock;
-pub mod peers;
-pub mod single;
+pub(crate) mod lock;
+pub(crate) mod peers;
+pub(crate) mod single;

@@ -16,7 +16,7 @@ use crate::system::System;
 
 /// Why a domU is to be started.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum StartCause {
+pub(crate) enum StartCause {
     /// The boot, or `xen-drbd-auto start` or `reload`.
     #[default]
     Asked,
@@ -28,14 +28,14 @@ pub enum StartCause {
 
 /// The other hosts, during one command or one round of the daemon.
 #[derive(Debug, Default)]
-pub struct Peers {
+pub(crate) struct Peers {
     cause: StartCause,
     /// These are not asked again, so that only the first domU waits for a dead host.
     unreachable: Vec<HostName>,
 }
 
 impl Peers {
-    pub fn new(cause: StartCause) -> Peers {
+    pub(crate) fn new(cause: StartCause) -> Peers {
         Peers {
             cause,
             unreachable: Vec::new(),
@@ -44,7 +44,7 @@ impl Peers {
 
     /// Why the domU must not be started here. A host that cannot be asked does not prevent a start:
     /// DRBD alone decides then.
-    pub fn objection(
+    pub(crate) fn objection(
         &mut self,
         system: &dyn System,
         host_state: &HostState,
@@ -63,7 +63,7 @@ impl Peers {
 
     /// Replaces the decision about a domU that is kept off. This host may have been down at the
     /// `stop` or at a later `start`, so the others are asked.
-    pub fn unless_kept_off(
+    pub(crate) fn unless_kept_off(
         &mut self,
         system: &dyn System,
         host_state: &HostState,
@@ -88,7 +88,7 @@ impl Peers {
     }
 
     /// Learns what became of the domUs that are not started at boot, but by a failover.
-    pub fn catch_up(
+    pub(crate) fn catch_up(
         &mut self,
         system: &dyn System,
         host_state: &HostState,

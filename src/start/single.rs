@@ -25,7 +25,7 @@ use crate::system::{SleepEnd, To};
 use crate::xen::ConfigError;
 use std::time::Duration;
 
-pub fn start(
+pub(crate) fn start(
     context: Context<'_>,
     domu: &DomuName,
     options: StartOptions,

@@ -41,7 +41,7 @@ struct CheckJson<'a> {
     findings: &'a [Finding],
 }
 
-pub fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
     let host_state = session::host_state(context)?.for_many(context.system);
     let named = names(context, &host_state, &args.domus)?;
     let domus = named.into_iter().map(|domu| wanted(&host_state, domu));

@@ -16,7 +16,11 @@ pub(super) struct MissingHosts<'a> {
 }
 
 impl<'a> MissingHosts<'a> {
-    pub fn new(system: &dyn System, fleet: &'a Fleet, domus: &'a [Domu<'a>]) -> MissingHosts<'a> {
+    pub(super) fn new(
+        system: &dyn System,
+        fleet: &'a Fleet,
+        domus: &'a [Domu<'a>],
+    ) -> MissingHosts<'a> {
         let cluster = if fleet.is_complete() {
             ClusterDomus::default()
         } else {
@@ -29,7 +33,7 @@ impl<'a> MissingHosts<'a> {
         }
     }
 
-    pub fn note(&self, host: &HostName, no_answer: &NoAnswer) -> Note {
+    pub(super) fn note(&self, host: &HostName, no_answer: &NoAnswer) -> Note {
         if !no_answer.is_silence() {
             return Note::new(no_answer.in_words(), no_answer.fix());
         }
@@ -51,7 +55,7 @@ impl<'a> MissingHosts<'a> {
     }
 
     /// What `failover ALL` would start. Nothing, if the host shows any sign of life.
-    pub fn orphans(&self, host: &HostName) -> Vec<Orphan> {
+    pub(super) fn orphans(&self, host: &HostName) -> Vec<Orphan> {
         if !self.fleet.may_be_dead(host) {
             return Vec::new();
         }

@@ -1,6 +1,6 @@
 //! `xen-migrate status`, `where` and `check`. They print what [`crate::core::fleet`] finds.
 
-pub mod check;
+pub(crate) mod check;
 mod fleet;
 mod json;
 mod local;
@@ -8,7 +8,7 @@ mod missing_hosts;
 mod notify;
 mod report;
 mod table;
-pub mod where_is;
+pub(crate) mod where_is;
 
 use crate::cli::status::StatusArgs;
 use crate::core::advice::Note;
@@ -19,7 +19,7 @@ use crate::system::SleepEnd;
 use report::ProblemReport;
 use std::time::Duration;
 
-pub fn run(context: Context<'_>, args: &StatusArgs) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, args: &StatusArgs) -> CommandResult {
     loop {
         let mut report = ProblemReport::default();
         let result = if args.fleet {

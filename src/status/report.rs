@@ -25,7 +25,7 @@ pub(super) struct ReportEntry {
 }
 
 impl ProblemReport {
-    pub fn add(&mut self, about: impl ToString, note: Note) {
+    pub(super) fn add(&mut self, about: impl ToString, note: Note) {
         self.entries.push(ReportEntry {
             about: about.to_string(),
             note,
@@ -33,14 +33,14 @@ impl ProblemReport {
         });
     }
 
-    pub fn add_unseen(&mut self, host: &HostName, unseen: &[String]) {
+    pub(crate) fn add_unseen(&mut self, host: &HostName, unseen: &[String]) {
         for what in unseen {
             self.add(host, Note::new(Message::plain(what), None));
         }
     }
 
     /// `reader`: the host on which they are printed.
-    pub fn add_problems(&mut self, problems: &[DomuProblem], reader: &HostName) {
+    pub(crate) fn add_problems(&mut self, problems: &[DomuProblem], reader: &HostName) {
         for found in problems {
             self.entries.push(ReportEntry {
                 about: found.domu.to_string(),
@@ -50,7 +50,7 @@ impl ProblemReport {
         }
     }
 
-    pub fn print(&self, context: Context<'_>) {
+    pub(super) fn print(&self, context: Context<'_>) {
         let console = context.console;
         if self.entries.is_empty() {
             return;
@@ -81,7 +81,7 @@ impl ProblemReport {
         console.tell(To::Err, &count);
     }
 
-    pub fn exit(&self, args: &StatusArgs) -> Exit {
+    pub(super) fn exit(&self, args: &StatusArgs) -> Exit {
         if args.exit_code && !self.entries.is_empty() {
             Exit::Failed
         } else {

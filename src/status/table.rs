@@ -17,7 +17,7 @@ pub(super) struct StatusLine<'a> {
 }
 
 impl<'a> StatusLine<'a> {
-    pub fn of(domu: &'a Domu<'a>) -> StatusLine<'a> {
+    pub(super) fn of(domu: &'a Domu<'a>) -> StatusLine<'a> {
         StatusLine {
             domu,
             state: domu.state().cell(),

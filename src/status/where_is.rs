@@ -12,7 +12,7 @@ use crate::host::observe::inspect;
 use crate::msg;
 use crate::system::To;
 
-pub fn run(context: Context<'_>, args: &WhereArgs) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, args: &WhereArgs) -> CommandResult {
     let named = std::slice::from_ref(&args.domu);
     let fleet = ask_all(context, named)?;
     let domus = fleet.domus_with(named);

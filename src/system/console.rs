@@ -145,14 +145,14 @@ pub enum To {
 }
 
 /// A console whose lines go to a function.
-pub struct Redirected<'a> {
+pub(crate) struct Redirected<'a> {
     pub console: &'a dyn Console,
     pub say: &'a dyn Fn(To, &str),
     pub language: &'a Language,
 }
 
 impl<'a> Redirected<'a> {
-    pub fn new(console: &'a dyn Console, say: &'a dyn Fn(To, &str)) -> Redirected<'a> {
+    pub(crate) fn new(console: &'a dyn Console, say: &'a dyn Fn(To, &str)) -> Redirected<'a> {
         let language = console.language();
         Redirected {
             console,

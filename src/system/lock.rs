@@ -60,7 +60,7 @@ impl Locks {
 impl LockGuard for Arc<File> {}
 
 /// Held by the daemon of `xen-drbd-auto` as long as it runs.
-pub const DAEMON_LOCK: &str = "xen-drbd-auto-daemon";
+pub(crate) const DAEMON_LOCK: &str = "xen-drbd-auto-daemon";
 
 /// The time between two attempts to take a lock.
 const RETRY: Duration = Duration::from_millis(20);

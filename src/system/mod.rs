@@ -4,25 +4,25 @@
 //! All of it goes through the trait [`System`]. [`real`] is the machine itself; tests use a
 //! simulated one. Imports only `messages` and `core`.
 
-pub mod console;
+pub(crate) mod console;
 #[cfg(test)]
-pub mod fake;
-pub mod files;
-pub mod lock;
-pub mod process;
-pub mod progress_bar;
+pub(crate) mod fake;
+pub(crate) mod files;
+pub(crate) mod lock;
+pub(crate) mod process;
+pub(crate) mod progress_bar;
 pub mod real;
-pub mod relay;
-pub mod running;
-pub mod service;
-pub mod signals;
+pub(crate) mod relay;
+pub(crate) mod running;
+pub(crate) mod service;
+pub(crate) mod signals;
 #[cfg(test)]
-pub mod tests;
-pub mod transport;
-pub mod wait;
-pub mod watch;
+pub(crate) mod tests;
+pub(crate) mod transport;
+pub(crate) mod wait;
+pub(crate) mod watch;
 mod wire;
-pub mod workers;
+pub(crate) mod workers;
 
 pub use crate::core::lock_holder::{Holder, HolderState};
 use crate::core::wire::options::WireOptions;
@@ -339,7 +339,7 @@ impl Call {
     }
 
     /// See [`Call::is_change`].
-    pub fn as_change(mut self) -> Call {
+    pub(crate) fn as_change(mut self) -> Call {
         self.is_change = true;
         self
     }
@@ -355,7 +355,7 @@ pub fn quoted(word: &str) -> String {
 }
 
 /// A text of a program, cut to a length that fits a message.
-pub fn shortened(text: &str, length: usize) -> String {
+pub(crate) fn shortened(text: &str, length: usize) -> String {
     match text.char_indices().nth(length) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_string(),

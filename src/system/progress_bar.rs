@@ -15,13 +15,13 @@ const MAX_WIDTH: u16 = 79;
 const FRAMES_PER_SECOND: u8 = 10;
 
 /// The environment has `NO_COLOR`, or a terminal that shows only text (`TERM=dumb`).
-pub fn wants_plain_text() -> bool {
+pub(crate) fn wants_plain_text() -> bool {
     let set = |name| env::var_os(name).is_some_and(|value| !value.is_empty());
     set("NO_COLOR") || !set("TERM") || env::var_os("TERM").is_some_and(|it| it == "dumb")
 }
 
 /// Standard error, if it is a terminal on which lines can be redrawn.
-pub fn draw_target() -> ProgressDrawTarget {
+pub(crate) fn draw_target() -> ProgressDrawTarget {
     match io::stderr().is_terminal() && !wants_plain_text() {
         true => {
             ProgressDrawTarget::term_like_with_hz(Box::new(Terminal::default()), FRAMES_PER_SECOND)
@@ -31,7 +31,7 @@ pub fn draw_target() -> ProgressDrawTarget {
 }
 
 /// The bar of one migration, in bytes. It is drawn once it belongs to a `MultiProgress`.
-pub fn bar(name: &str, bytes: u64) -> ProgressBar {
+pub(crate) fn bar(name: &str, bytes: u64) -> ProgressBar {
     hidden(
         bytes,
         "{prefix:12!} [{bar:16}] {percent:>3}%  {mib}  {binary_bytes_per_sec}{rest}",
@@ -40,7 +40,7 @@ pub fn bar(name: &str, bytes: u64) -> ProgressBar {
 }
 
 /// The bar of several migrations together, in thousandths.
-pub fn total() -> ProgressBar {
+pub(crate) fn total() -> ProgressBar {
     hidden(1000, "{prefix:12!} [{bar:16}] {percent:>3}%  ETA {eta}")
 }
 

@@ -1,6 +1,8 @@
 //! [`RealSystem`]: the machine itself. The work is done by the other files of this folder.
 
-pub use crate::system::service::{BROKE_ITS_LIMIT, become_bound, close_inherited_fds_on_exec};
+pub(crate) use crate::system::service::{
+    BROKE_ITS_LIMIT, become_bound, close_inherited_fds_on_exec,
+};
 
 use crate::core::message::Message;
 use crate::core::status_file::Moment;
@@ -66,7 +68,7 @@ impl RealSystem {
     }
 
     /// Why standard output is not complete. It is no error if its reader has ended (`| head`).
-    pub fn output_error(&self) -> Option<&str> {
+    pub(crate) fn output_error(&self) -> Option<&str> {
         self.output_error.get().map(String::as_str)
     }
 

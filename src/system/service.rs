@@ -19,7 +19,7 @@ use std::time::Duration;
 /// are; but the daemon runs for days, and xl's monitor as long as its domU. Descriptors that this
 /// program opens itself have CLOEXEC anyway. Must be called before another thread or program is
 /// started.
-pub fn close_inherited_fds_on_exec() {
+pub(crate) fn close_inherited_fds_on_exec() {
     close_fds::set_fds_cloexec(3, &[]);
 }
 
@@ -94,7 +94,7 @@ pub(crate) fn helper_command(real: &RealSystem, helper: &Call) -> Result<Command
     clippy::disallowed_methods,
     reason = "it starts no process: this one, which System::run has started, becomes the program"
 )]
-pub fn become_bound(parent: u32, program: &str, args: &[String]) -> io::Error {
+pub(crate) fn become_bound(parent: u32, program: &str, args: &[String]) -> io::Error {
     if let Err(why) = rustix::process::set_parent_process_death_signal(Some(Signal::KILL)) {
         return why.into();
     }
@@ -110,7 +110,7 @@ const KEEPER_EXTRA: Duration = Duration::from_secs(20);
 
 /// The exit code of `keep` when the program broke its limit. `xl` itself exits with at most 30
 /// (`libxl_types.idl`, `error`).
-pub const BROKE_ITS_LIMIT: i32 = 124;
+pub(crate) const BROKE_ITS_LIMIT: i32 = 124;
 
 /// What `keep` has reported about the program of this call.
 pub(crate) fn keeper_result(call: &Call, output: Output) -> Result<Output, CallError> {

@@ -5,17 +5,17 @@ use crate::core::xen::Toolstack;
 use crate::system::{Call, quoted};
 
 /// The hypervisor's version and the host's memory.
-pub fn info(ts: Toolstack) -> Call {
+pub(crate) fn info(ts: Toolstack) -> Call {
     Call::new(ts.program(), ["info"])
 }
 
 /// A line for each domain.
-pub fn list(ts: Toolstack) -> Call {
+pub(crate) fn list(ts: Toolstack) -> Call {
     Call::new(ts.program(), ["list"])
 }
 
 /// The stored configuration of one domain, or of all of them.
-pub fn list_long(ts: Toolstack, domain: Option<&str>) -> Call {
+pub(crate) fn list_long(ts: Toolstack, domain: Option<&str>) -> Call {
     let long = match ts {
         Toolstack::Xl => "-l",
         // `-l` had another meaning before 3.0.
@@ -25,7 +25,7 @@ pub fn list_long(ts: Toolstack, domain: Option<&str>) -> Call {
 }
 
 /// Reads a config file and starts nothing. `xm` runs the file as a program for that.
-pub fn create_dry_run(ts: Toolstack, config: &str) -> Call {
+pub(crate) fn create_dry_run(ts: Toolstack, config: &str) -> Call {
     Call::new(ts.program(), ["create", "-n", "-q", config])
 }
 
@@ -34,7 +34,7 @@ pub fn create_dry_run(ts: Toolstack, config: &str) -> Call {
 /// The options are those in migrate-tab.txt, checked by [`crate::core::migrate_options::check`]. The
 /// transport replaces `ssh`; `xm` has no such option. There is no time limit, because only the caller
 /// knows how long the memory may take.
-pub fn migrate(
+pub(crate) fn migrate(
     ts: Toolstack,
     options: &[String],
     transport: Option<&str>,
@@ -56,7 +56,7 @@ pub fn migrate(
 ///
 /// `xl` passes it to a shell: `sh -c "exec TRANSPORT HOST xl … migrate-receive …"` (`xl_migrate.c`,
 /// `create_migration_child`). So every word with other than plain characters is quoted.
-pub fn transport<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
+pub(crate) fn transport<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
     words.into_iter().map(quoted).collect::<Vec<_>>().join(" ")
 }
 

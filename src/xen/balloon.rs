@@ -16,7 +16,12 @@ const RESERVE: u64 = 128;
 const FLOOR: u64 = 256;
 
 /// In MiB. `dom0`: the memory that Domain-0 has now.
-pub fn spare_memory(system: &dyn System, toolstack: Toolstack, info: &Info, dom0: u64) -> u64 {
+pub(crate) fn spare_memory(
+    system: &dyn System,
+    toolstack: Toolstack,
+    info: &Info,
+    dom0: u64,
+) -> u64 {
     let text = |path: &str| {
         let bytes = system.read(Path::new(path)).ok()?;
         Some(String::from_utf8_lossy(&bytes).into_owned())

@@ -6,7 +6,7 @@ use crate::xen::{XenError, block_devices, long};
 
 /// The block devices of a domain, without closed ones that are not DRBD disks. The state is that of
 /// the guest's side, and a healthy guest may leave a CD drive closed.
-pub fn vital_block_devices(
+pub(crate) fn vital_block_devices(
     system: &dyn System,
     toolstack: Toolstack,
     id: u32,

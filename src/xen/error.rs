@@ -113,7 +113,7 @@ impl From<CallError> for XenError {
 /// up to 4.6, 1 since 4.7, 3 with `xm` since 3.4, 1 before that, 255 with xend's XenAPI server, and
 /// `xl block-list` exits 0. Exit codes from 126 come from `keep` or a shell: 128 and a signal, or a
 /// program that could not be started.
-pub fn judge(ts: Toolstack, call: &Call, output: &Output) -> XenError {
+pub(crate) fn judge(ts: Toolstack, call: &Call, output: &Output) -> XenError {
     let stderr = &output.stderr;
     let why = migrate_log::why(stderr).unwrap_or_else(|| tail(stderr));
     let text = format!("{call}: {}: {why}", output.ended);
@@ -132,7 +132,7 @@ pub fn judge(ts: Toolstack, call: &Call, output: &Output) -> XenError {
 }
 
 /// Whether a message of any version says that the domain does not exist.
-pub fn names_no_domain(stderr: &str) -> bool {
+pub(crate) fn names_no_domain(stderr: &str) -> bool {
     stderr.lines().any(|line| {
         line.contains(" is an invalid domain identifier")
             || line.contains("maybe this domain does not exist")
@@ -164,7 +164,7 @@ fn cannot_look(stderr: &str) -> bool {
 }
 
 /// The last four lines, joined and shortened.
-pub fn tail(text: &str) -> String {
+pub(crate) fn tail(text: &str) -> String {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     let lines: Vec<String> = lines.map(|line| shortened(line, 300)).collect();
     match lines.is_empty() {

@@ -9,26 +9,26 @@
 //! its messages in several parts.
 
 #[cfg(test)]
-pub mod tests;
+pub(crate) mod tests;
 
 use crate::core::protocol::{REFUSAL, without_place};
 use crate::system::shortened;
 
 /// Whether xl reports a success.
-pub fn is_success(stderr: &str) -> bool {
+pub(crate) fn is_success(stderr: &str) -> bool {
     stderr.contains("Migration successful.")
 }
 
 /// From this line on the target may start its copy of the domU: it has all of the memory, and the
 /// source knows it.
-pub fn hands_over(line: &str) -> bool {
+pub(crate) fn hands_over(line: &str) -> bool {
     line.contains("migration sender: Target has acknowledged transfer.")
         || line.contains("migration sender: Giving target permission to start.")
 }
 
 /// Whether the target's sshd closed the connection before the login, so that no xl was started
 /// there.
-pub fn was_turned_away(stderr: &str) -> bool {
+pub(crate) fn was_turned_away(stderr: &str) -> bool {
     let hung_up = ["Connection closed by", "Connection reset by"];
     stderr.contains("banner") && hung_up.iter().any(|text| stderr.contains(text))
 }

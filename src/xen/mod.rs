@@ -3,26 +3,29 @@
 //! Two rules hold for all functions: a command never reaches another domain than the one that was
 //! meant, and output that was not understood never means that a domain does not exist.
 
-pub mod argv;
+pub(crate) mod argv;
 mod balloon;
 mod disks;
-pub mod error;
-pub mod migrate_log;
+pub(crate) mod error;
+pub(crate) mod migrate_log;
 mod monitor;
 pub mod parse;
-pub mod store;
+pub(crate) mod store;
 #[cfg(test)]
-pub mod testing;
+pub(crate) mod testing;
 #[cfg(test)]
-pub mod tests;
+pub(crate) mod tests;
 
-pub use crate::xen::balloon::spare_memory;
-pub use crate::xen::disks::vital_block_devices;
-pub use crate::xen::error::{ConfigError, XenError};
-pub use crate::xen::migrate_log::{hands_over, is_success, was_turned_away, why};
-pub use crate::xen::monitor::{crash_after_arrival, is_restarting, is_unwatched, monitor_pids};
+pub(crate) use crate::xen::balloon::spare_memory;
+pub(crate) use crate::xen::disks::vital_block_devices;
+pub(crate) use crate::xen::error::{ConfigError, XenError};
+pub use crate::xen::migrate_log::why;
+pub(crate) use crate::xen::migrate_log::{hands_over, is_success, was_turned_away};
+pub(crate) use crate::xen::monitor::{
+    crash_after_arrival, is_restarting, is_unwatched, monitor_pids,
+};
 pub use crate::xen::parse::Long;
-pub use crate::xen::parse::info::Info;
+pub(crate) use crate::xen::parse::info::Info;
 
 use crate::core::domu_config::DomuConfig;
 use crate::core::names::DomuName;
@@ -48,7 +51,7 @@ pub fn find(system: &dyn System, wanted: Option<Toolstack>) -> Result<Toolstack,
 /// `xl list` works up to 4.4, but 4.2 to 4.4 refuse every other command (`xl.c`, `main`), and 4.1
 /// does not even check. An xend that runs and does not answer in time is an error: it may have
 /// domains, so `xl` must not be used.
-pub fn first_answer<T>(
+pub(crate) fn first_answer<T>(
     wanted: Option<Toolstack>,
     query: impl Fn(Toolstack) -> Result<T, XenError>,
 ) -> Result<(Toolstack, T), XenError> {
@@ -74,7 +77,7 @@ pub fn info(system: &dyn System, ts: Toolstack) -> Result<Info, XenError> {
 }
 
 /// [`info`], from the output of [`argv::info`].
-pub fn info_told(ts: Toolstack, answer: ToolAnswer) -> Result<Info, XenError> {
+pub(crate) fn info_told(ts: Toolstack, answer: ToolAnswer) -> Result<Info, XenError> {
     let call = argv::info(ts);
     let output = answered(ts, &call, answer)?;
     parse::info::info(&output.stdout).map_err(|misread| {
@@ -103,7 +106,7 @@ pub fn domains(system: &dyn System, ts: Toolstack) -> Result<Vec<Domain>, XenErr
 }
 
 /// [`domains`], from the output of [`argv::list`].
-pub fn domains_told(ts: Toolstack, answer: ToolAnswer) -> Result<Vec<Domain>, XenError> {
+pub(crate) fn domains_told(ts: Toolstack, answer: ToolAnswer) -> Result<Vec<Domain>, XenError> {
     Ok(listing(ts, answer)?.domains)
 }
 
@@ -134,7 +137,7 @@ pub fn long(system: &dyn System, ts: Toolstack, id: u32) -> Result<Long, XenErro
 ///
 /// `xl` leaves out a domain whose configuration it cannot read, and up to 4.4 Domain-0, so compare
 /// the ids with [`domains`]. `xm` also prints managed domains that are halted, without an id.
-pub fn long_all(ts: Toolstack, answer: ToolAnswer) -> Result<Vec<Long>, XenError> {
+pub(crate) fn long_all(ts: Toolstack, answer: ToolAnswer) -> Result<Vec<Long>, XenError> {
     let call = argv::list_long(ts, None);
     let found = longs(ts, &call, answer)?;
     match ts == Toolstack::Xl || found.iter().any(|long| long.id == Some(0)) {
@@ -158,7 +161,7 @@ fn longs(ts: Toolstack, call: &Call, answer: ToolAnswer) -> Result<Vec<Long>, Xe
 /// `xl block-list` always exits 0: for an unknown id it prints only its header, and it leaves out a
 /// disk whose state it cannot read (`xl_block.c`, `main_blocklist`). So an empty list proves
 /// nothing; compare it with the disks of [`long`].
-pub fn block_devices(
+pub(crate) fn block_devices(
     system: &dyn System,
     ts: Toolstack,
     id: u32,
@@ -172,7 +175,7 @@ pub fn block_devices(
 }
 
 /// The qemu of a domain, if it has one in Dom0.
-pub fn qemu_pid(system: &dyn System, id: u32) -> Option<u32> {
+pub(crate) fn qemu_pid(system: &dyn System, id: u32) -> Option<u32> {
     let key = format!("/local/domain/{id}/image/device-model-pid");
     let output = system.run(&Call::new("xenstore-read", [key])).ok()?;
     output.stdout.trim().parse().ok()
@@ -186,7 +189,7 @@ pub fn config(system: &dyn System, ts: Toolstack, path: &str) -> Result<DomuConf
 }
 
 /// [`config`], from the output of [`argv::create_dry_run`].
-pub fn config_told(
+pub(crate) fn config_told(
     ts: Toolstack,
     path: &str,
     answer: ToolAnswer,
@@ -270,7 +273,12 @@ pub fn destroy(
 
 /// Asks a guest to shut down, if the domain still has this name. With `-F`, `xl` presses the ACPI
 /// power button of a guest without PV drivers.
-pub fn shut_down(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Result<(), XenError> {
+pub(crate) fn shut_down(
+    system: &dyn System,
+    ts: Toolstack,
+    id: u32,
+    name: &str,
+) -> Result<(), XenError> {
     let call = match ts {
         Toolstack::Xl => Call::new("xl", ["shutdown", "-F", &id.to_string()]),
         Toolstack::Xm => on_domain(ts, "shutdown", id),
@@ -290,7 +298,7 @@ pub fn unpause(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Resul
 /// for a guest to suspend that is suspended already.
 ///
 /// Afterwards the domain may have no monitor (see [`is_unwatched`]), which the caller should report.
-pub fn wake(system: &dyn System, id: u32, name: &str) -> Result<(), XenError> {
+pub(crate) fn wake(system: &dyn System, id: u32, name: &str) -> Result<(), XenError> {
     let ts = Toolstack::Xl;
     check_name(system, ts, id, name)?;
     system.run(&on_domain(ts, "resume", id).as_change())?;

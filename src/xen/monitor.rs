@@ -9,13 +9,13 @@ use crate::system::System;
 use std::path::Path;
 
 /// Whether the monitor of a domU has ended. False if there is no log, and so no pid.
-pub fn is_unwatched(system: &dyn System, domain: &Domain) -> bool {
+pub(crate) fn is_unwatched(system: &dyn System, domain: &Domain) -> bool {
     let pids = logged_pids(system, domain);
     !pids.is_empty() && !pids.into_iter().any(|pid| is_xl(system, pid))
 }
 
 /// The monitor of a domain, if it has one.
-pub fn monitor_pids(system: &dyn System, domain: &Domain) -> Vec<u32> {
+pub(crate) fn monitor_pids(system: &dyn System, domain: &Domain) -> Vec<u32> {
     let mut pids = logged_pids(system, domain);
     pids.retain(|pid| is_xl(system, *pid));
     pids
@@ -33,7 +33,7 @@ fn logged_pids(system: &dyn System, domain: &Domain) -> Vec<u32> {
 
 /// Whether the domain that last arrived under this name has ended with a crash, or by its
 /// watchdog. Each arrival begins a new log.
-pub fn crash_after_arrival(system: &dyn System, name: &str) -> Option<Crash> {
+pub(crate) fn crash_after_arrival(system: &dyn System, name: &str) -> Option<Crash> {
     let log = text(system, &format!("/var/log/xen/xl-{name}--incoming.log"));
     let (_, rest) = log.split_once("(domid ")?;
     let (domid, rest) = rest.split_once(") to die [pid ")?;
@@ -50,7 +50,7 @@ pub fn crash_after_arrival(system: &dyn System, name: &str) -> Option<Crash> {
 
 /// Whether the monitor of a domU is about to create its next domain. For at least two seconds of a
 /// reboot there is none, and for longer while another `xl create` has xl's lock.
-pub fn is_restarting(system: &dyn System, name: &str) -> bool {
+pub(crate) fn is_restarting(system: &dyn System, name: &str) -> bool {
     logs(system, name)
         .iter()
         .filter_map(|log| restarting_pid(log))

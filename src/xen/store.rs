@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 /// Dom0's side of one disk of a domain.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Backend {
+pub(crate) struct Backend {
     /// `backend/vbd/DOMID/DEVID`.
     pub path: String,
     pub domid: u32,
@@ -20,7 +20,7 @@ pub struct Backend {
 
 /// A backend with its state.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ListedBackend {
+pub(crate) struct ListedBackend {
     pub backend: Backend,
     /// The DRBD device that is attached to it.
     pub minor: Option<u32>,
@@ -30,7 +30,7 @@ pub struct ListedBackend {
 }
 
 /// The domain of a backend; `None` if this is not the path of one.
-pub fn domid(path: &str) -> Option<u32> {
+pub(crate) fn domid(path: &str) -> Option<u32> {
     let (domid, device) = path.strip_prefix("backend/vbd/")?.split_once('/')?;
     device.parse::<u32>().ok()?;
     domid.parse().ok()
@@ -52,7 +52,7 @@ fn backend(path: &str, target: &str, mode: &str, kind: &str) -> Option<Backend> 
 }
 
 /// One backend and the name of its domain, with one program.
-pub fn read(system: &dyn System, path: &str) -> Result<(Backend, String), Message> {
+pub(crate) fn read(system: &dyn System, path: &str) -> Result<(Backend, String), Message> {
     let keys = [
         format!("{path}/params"),
         format!("{path}/mode"),
@@ -75,7 +75,7 @@ fn name_key(domid: u32) -> String {
 }
 
 /// `None` if the domain is gone.
-pub fn domain_name(system: &dyn System, domid: u32) -> Result<Option<String>, Message> {
+pub(crate) fn domain_name(system: &dyn System, domid: u32) -> Result<Option<String>, Message> {
     let call = Call::new("xenstore-read", [name_key(domid)]);
     let output = system.run(&call)?;
     if output.stderr.contains("couldn't read path") {
@@ -85,7 +85,7 @@ pub fn domain_name(system: &dyn System, domid: u32) -> Result<Option<String>, Me
 }
 
 /// The backends of all domains.
-pub fn list(system: &dyn System) -> Result<Vec<ListedBackend>, Message> {
+pub(crate) fn list(system: &dyn System) -> Result<Vec<ListedBackend>, Message> {
     let call = Call::new("xenstore-ls", ["-f", "backend/vbd"]);
     let output = system.run(&call)?;
     // The directory goes with the last backend.
@@ -133,7 +133,7 @@ fn listed(path: &str, keys: &BTreeMap<&str, &str>) -> Option<ListedBackend> {
 }
 
 /// Hands a DRBD device to the kernel, which opens it at once, and to qemu.
-pub fn connect(system: &dyn System, path: &str, minor: u32) -> Result<(), Message> {
+pub(crate) fn connect(system: &dyn System, path: &str, minor: u32) -> Result<(), Message> {
     let words = [
         format!("{path}/physical-device"),
         format!("{DRBD_MAJOR:x}:{minor:x}"),
@@ -146,7 +146,7 @@ pub fn connect(system: &dyn System, path: &str, minor: u32) -> Result<(), Messag
 }
 
 /// Gives the toolstack the line to print. xend learns of a failure only by this.
-pub fn report_error(system: &dyn System, path: &str, line: &str) -> Result<(), Message> {
+pub(crate) fn report_error(system: &dyn System, path: &str, line: &str) -> Result<(), Message> {
     let words = [
         format!("{path}/hotplug-error"),
         line.to_string(),

@@ -101,7 +101,7 @@ pub enum LookResult {
 /// How many seconds a peer must have been Primary before this host assumes that it runs the domU.
 /// Until then it may be in the middle of a claim that is rolled back. Afterwards, free disks mean
 /// that somebody has shut the domU down, and it is not started here.
-pub const PRIMARY_FOR_GOOD: u64 = 60;
+pub(crate) const PRIMARY_FOR_GOOD: u64 = 60;
 
 /// How many seconds a domU is watched that is in an odd state on another host.
 const ODD_FOR_GOOD: u64 = 600;
@@ -110,12 +110,12 @@ const ODD_FOR_GOOD: u64 = 600;
 /// Primary. A domU that reboots there does not exist for a moment: its toolstack destroys it, waits
 /// two seconds and creates it again (`xl_vmcontrol.c`, `DOMAIN_RESTART_NORMAL`). Creating a large
 /// domU takes longer than that.
-pub const REBOOTS_WITHIN: u64 = 60;
+pub(crate) const REBOOTS_WITHIN: u64 = 60;
 
 /// The shortest and the longest pause between two checks of the daemon, in seconds. Two hosts that
 /// boot together would otherwise always check at the same time.
-pub const SHORTEST_PAUSE: u64 = 240;
-pub const LONGEST_PAUSE: u64 = 360;
+pub(crate) const SHORTEST_PAUSE: u64 = 240;
+pub(crate) const LONGEST_PAUSE: u64 = 360;
 
 impl DiaryEntry {
     /// The value of `stood` if the same decision is made again now.
@@ -125,7 +125,7 @@ impl DiaryEntry {
 
     /// Whether the daemon can stop checking this domU. Only an admin or the next boot changes such
     /// a result.
-    pub fn is_final(&self) -> bool {
+    pub(crate) fn is_final(&self) -> bool {
         match &self.outcome {
             LookResult::Decided(Decision::Wait(_) | Decision::Claim(_))
             | LookResult::SteppedBack(_) => false,
@@ -172,7 +172,7 @@ impl LookResult {
     }
 
     /// Whether the domU runs on this host, so that `status` needs to show no reason.
-    pub fn runs_here(&self) -> bool {
+    pub(crate) fn runs_here(&self) -> bool {
         let exists = matches!(self, LookResult::Decided(Decision::Exists(seen)) if seen.well);
         exists || matches!(self, LookResult::Started(_))
     }
@@ -294,7 +294,7 @@ impl Diary {
     }
 
     /// Whether a domU waits for the end of [`REBOOTS_WITHIN`]. DRBD sends no event for that.
-    pub fn awaits_a_reboot(&self) -> bool {
+    pub(crate) fn awaits_a_reboot(&self) -> bool {
         let waits = |file: &String| {
             self.last(file)
                 .is_some_and(|last| matches!(last.outcome, LookResult::Decided(Decision::Wait(_))))
@@ -304,7 +304,7 @@ impl Diary {
 
     /// Whether a peer has not been Primary for [`PRIMARY_FOR_GOOD`] yet. DRBD sends no event when it
     /// has.
-    pub fn awaits_a_peers_start(&self) -> bool {
+    pub(crate) fn awaits_a_peers_start(&self) -> bool {
         let mut waiting = self.waiting().filter_map(|(_, domu)| domu.entries.last());
         waiting.any(|last| {
             matches!(&last.outcome, LookResult::Decided(Decision::Ignored(seen)) if seen.well)
@@ -312,7 +312,7 @@ impl Diary {
     }
 
     /// Whether the last decision found the domU running on this host, or started it.
-    pub fn has_run_here(&self, domu: &DomuName) -> bool {
+    pub(crate) fn has_run_here(&self, domu: &DomuName) -> bool {
         self.domus
             .values()
             .filter(|known| known.domu.as_deref() == Some(domu.as_str()))
@@ -326,7 +326,7 @@ impl Diary {
 
     /// Removes the domUs of all other files, but with `or_waiting` not those that still wait.
     /// Returns the files of these.
-    pub fn keep_only(&mut self, files: &BTreeSet<&String>, or_waiting: bool) -> Vec<String> {
+    pub(crate) fn keep_only(&mut self, files: &BTreeSet<&String>, or_waiting: bool) -> Vec<String> {
         self.domus
             .retain(|file, domu| files.contains(file) || or_waiting && domu.waits());
         let files = self.domus.keys().filter(|file| !files.contains(file));
@@ -339,12 +339,12 @@ impl Diary {
     }
 
     /// Whether a daemon should be running: there is work for it, and no admin has stopped it.
-    pub fn wants_a_daemon(&self) -> bool {
+    pub(crate) fn wants_a_daemon(&self) -> bool {
         self.must_wait() && self.stopped.is_none()
     }
 
     /// What the daemon waits for.
-    pub fn waits_for(&self) -> Message {
+    pub(crate) fn waits_for(&self) -> Message {
         let domus = join(self.waiting().map(|(file, domu)| domu.name(file)), ", ");
         match domus.is_empty() {
             true => msg!("the DRBD options"),

@@ -4,4 +4,4 @@
 //! * [`pause`]: the time between two starts.
 
 pub mod diary;
-pub mod pause;
+pub(crate) mod pause;

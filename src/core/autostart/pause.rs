@@ -4,13 +4,13 @@ use crate::core::message::Message;
 use crate::msg;
 use std::time::Duration;
 
-pub const PATH: &str = "/etc/default/xen-drbd-auto";
+pub(crate) const PATH: &str = "/etc/default/xen-drbd-auto";
 
 /// Other commands wait for the starts at boot, and not for ever.
 const LONGEST: Duration = Duration::from_secs(300);
 
 /// The last assignment counts, as in a shell. A number without a unit is seconds.
-pub fn parse(text: &str) -> Result<Duration, Message> {
+pub(crate) fn parse(text: &str) -> Result<Duration, Message> {
     let mut pause = Ok(Duration::ZERO);
     for (index, line) in text.lines().enumerate() {
         let line = line.split('#').next().unwrap_or_default().trim();

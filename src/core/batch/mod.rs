@@ -5,8 +5,8 @@
 //! * [`obstacle`]: which objections a shutdown waits out.
 //! * this file: the plan, with every objection to each domU that cannot migrate.
 
-pub mod obstacle;
-pub mod placement;
+pub(crate) mod obstacle;
+pub(crate) mod placement;
 pub mod queue;
 
 use crate::core::action::Step;
@@ -136,7 +136,7 @@ impl Plan {
     }
 
     /// Each target that is used, how many domUs migrate there, and the memory that they need.
-    pub fn loads(&self) -> Vec<(&Target, usize, u64)> {
+    pub(crate) fn loads(&self) -> Vec<(&Target, usize, u64)> {
         let targets = self.targets.iter().enumerate();
         let loads = targets.map(|(index, target)| {
             let moves = self.moves.iter().filter(|m| m.target == index);

@@ -7,7 +7,11 @@ use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::core::xen::ShutdownReason;
 
 /// Whether this objection to a migration from `source` to `target` may go away by itself.
-pub fn is_temporary(objection: &Objection, source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
+pub(crate) fn is_temporary(
+    objection: &Objection,
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+) -> bool {
     // A lock or an interrupted migration hides the other objections.
     if target.shutting_down || target.maintenance.is_some() {
         return false;

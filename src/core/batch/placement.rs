@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 
 /// A domU that is to be assigned.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Need {
+pub(crate) struct Need {
     /// The memory that it needs.
     pub size: u64,
     /// The hosts of its list, the preferred one first: indices in `free`. `None`: it may not migrate
@@ -15,7 +15,7 @@ pub struct Need {
 
 /// Returns for each domU an index in its own list of hosts, or `None` if no host has enough memory.
 /// `free`: the free memory of each host.
-pub fn assign(needs: &[Need], free: &[u64]) -> Vec<Option<usize>> {
+pub(crate) fn assign(needs: &[Need], free: &[u64]) -> Vec<Option<usize>> {
     // A domU with few hosts to choose from comes first, of several the largest.
     let mut order: Vec<usize> = (0..needs.len()).collect();
     let choices = |n: &usize| needs[*n].hosts.iter().flatten().count();

@@ -84,7 +84,7 @@ impl Queues {
     }
 
     /// Begins no more migrations.
-    pub fn give_up_all(&mut self) {
+    pub(crate) fn give_up_all(&mut self) {
         self.waiting.iter_mut().for_each(Vec::clear);
     }
 
@@ -93,7 +93,7 @@ impl Queues {
     }
 
     /// The order of the migrations with `--jobs 1`, in which a plan is printed.
-    pub fn one_after_the_other(mut self) -> Vec<usize> {
+    pub(crate) fn one_after_the_other(mut self) -> Vec<usize> {
         let mut order = Vec::new();
         while let Some(next) = self.begin() {
             order.push(next);

@@ -42,7 +42,7 @@ pub enum DrbdUse {
 }
 
 impl DrbdUse {
-    pub fn is_drbd(&self) -> bool {
+    pub(crate) fn is_drbd(&self) -> bool {
         !matches!(self, DrbdUse::Plain(_) | DrbdUse::None)
     }
 
@@ -50,7 +50,7 @@ impl DrbdUse {
     ///
     /// It passes the name to `drbdadm role|primary`: 8.3 has no volumes, and 9 refuses
     /// them there.
-    pub fn objection(&self, generation: DrbdVersion) -> Option<&'static str> {
+    pub(crate) fn objection(&self, generation: DrbdVersion) -> Option<&'static str> {
         match (self, generation) {
             (DrbdUse::ResourceVolume(..), DrbdVersion::V83) => Some("DRBD 8.3 knows no volumes"),
             (DrbdUse::ResourceVolume(..), DrbdVersion::V9) => Some(
@@ -127,7 +127,7 @@ fn classify(target: &str, script: Option<&str>, cdrom: bool) -> Result<DrbdUse, 
 
 /// The resource and the volume in a target of `block-drbd`: `RES` or `RES/VOL`, with or without
 /// `drbd:`.
-pub fn script_target(target: &str) -> Result<(ResourceName, Option<u32>), String> {
+pub(crate) fn script_target(target: &str) -> Result<(ResourceName, Option<u32>), String> {
     let words = target.strip_prefix("drbd:").unwrap_or(target);
     match words.split_once('/') {
         Some((name, volume)) => {
@@ -193,7 +193,7 @@ fn is_numbered(name: &str) -> bool {
 }
 
 /// The path is a DRBD device, or may be one.
-pub fn is_drbd_device(path: &str) -> bool {
+pub(crate) fn is_drbd_device(path: &str) -> bool {
     of_path(path).map_or(true, |used| used.is_drbd())
 }
 
@@ -217,7 +217,7 @@ fn number(text: &str) -> Option<u32> {
 }
 
 /// The resource of a disk, if it is one that cannot be used.
-pub fn left_out<'a>(used: &DrbdUse, all: &'a [LeftOut]) -> Option<&'a LeftOut> {
+pub(crate) fn left_out<'a>(used: &DrbdUse, all: &'a [LeftOut]) -> Option<&'a LeftOut> {
     let named = |name: &ResourceName| all.iter().find(|one| one.resource == name.as_str());
     let device = |path: &str| all.iter().find(|one| one.devices.iter().any(|d| d == path));
     match used {
@@ -295,7 +295,7 @@ pub fn resolve(used: &DrbdUse, configured: &[Configured]) -> Result<Option<Resou
 }
 
 /// `by-res/RES` is a directory if the volumes are explicit, and always since drbd-utils 9.28.
-pub fn is_directory(name: &ResourceName) -> String {
+pub(crate) fn is_directory(name: &ResourceName) -> String {
     format!("/dev/drbd/by-res/{name} is a directory; the disk in it is /dev/drbd/by-res/{name}/0")
 }
 

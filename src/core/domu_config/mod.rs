@@ -2,18 +2,17 @@
 //!
 //! [`disks`] tells which DRBD resources its disks use, and why they could not be started.
 
-pub mod disks;
-pub mod settings;
+pub(crate) mod disks;
+pub(crate) mod settings;
 
-pub use crate::core::domu_config::disks::{
-    DrbdUse, is_directory, is_drbd_device, left_out, resolve, resources,
-};
+pub use crate::core::domu_config::disks::{DrbdUse, resolve, resources};
+pub(crate) use crate::core::domu_config::disks::{is_directory, is_drbd_device, left_out};
 
 use crate::core::domu_config::settings::Settings;
 use crate::core::xen::DomainDisk;
 
 /// The configs that peers have sent.
-pub const COPIES: &str = "/var/lib/xen-migrate/configs";
+pub(crate) const COPIES: &str = "/var/lib/xen-migrate/configs";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DomuConfig {
@@ -34,7 +33,7 @@ pub struct DomuConfig {
 ///
 /// xendomains takes every file of its directory, so a domU is disabled there by moving its file
 /// away. Here renaming it is enough.
-pub fn is_config_file_name(name: &str) -> bool {
+pub(crate) fn is_config_file_name(name: &str) -> bool {
     const ENDS: &str = "~ # .bak .backup .bck .bkp .orig .old .prev .copy .new .rej .save .sav \
         .swp .swo .swn .swx .tmp .temp .part .disabled .disable .hidden .off .sxp .xml .lock .pid \
         .gz .bz2 .xz .zst .zip .tar";

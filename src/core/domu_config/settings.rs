@@ -58,7 +58,7 @@ impl Settings {
     }
 
     /// Whether a network card is on this bridge, or may be because it names none.
-    pub fn may_use_bridge(&self, bridge: &str) -> bool {
+    pub(crate) fn may_use_bridge(&self, bridge: &str) -> bool {
         let cards: BTreeSet<&str> = self
             .0
             .keys()
@@ -72,7 +72,7 @@ impl Settings {
     }
 
     /// The keys with another value in `other`, or with none. A device that only one has is one key.
-    pub fn differing_keys<'a>(&'a self, other: &'a Settings) -> Vec<&'a str> {
+    pub(crate) fn differing_keys<'a>(&'a self, other: &'a Settings) -> Vec<&'a str> {
         let keys: BTreeSet<&String> = self.0.keys().chain(other.0.keys()).collect();
         let mut differing: Vec<&str> = Vec::new();
         for key in keys {
@@ -97,7 +97,10 @@ impl Settings {
 }
 
 /// `memory: 1024 on dom0-alpha, 512 on dom0-beta; vncpasswd differs`.
-pub fn differences_in_words(one: (&HostName, &Settings), other: (&HostName, &Settings)) -> Message {
+pub(crate) fn differences_in_words(
+    one: (&HostName, &Settings),
+    other: (&HostName, &Settings),
+) -> Message {
     let keys = one.1.differing_keys(other.1);
     let mut listed = Vec::new();
     for key in keys.iter().take(MOST_LISTED) {

@@ -17,7 +17,7 @@ pub struct OptionChange {
 
 impl ReplicaSeen {
     /// The options in force differ from drbd.conf, or could not be read.
-    pub fn is_changed(&self) -> bool {
+    pub(crate) fn is_changed(&self) -> bool {
         self.changes_to_restore()
             .is_none_or(|changes| !changes.is_empty())
     }
@@ -31,7 +31,7 @@ impl ReplicaSeen {
     }
 
     /// The options of drbd.conf. A connection that it does not have is left alone.
-    pub fn changes_to_restore(&self) -> Option<Vec<OptionChange>> {
+    pub(crate) fn changes_to_restore(&self) -> Option<Vec<OptionChange>> {
         self.changes(|connection, now| match connection {
             None => self.configured.options.clone(),
             Some(name) => self.configured.options_of(name).unwrap_or(now).clone(),
@@ -44,7 +44,7 @@ impl ReplicaSeen {
     /// DRBD needs the permission only between the two Primaries (`drbd_state.c`,
     /// `check_primaries_distances`). A third host may not be able to give it (protocol A), and would
     /// not connect again if it kept it after a crash.
-    pub fn changes_to_migrate(&self, partner: &HostName) -> Option<Vec<OptionChange>> {
+    pub(crate) fn changes_to_migrate(&self, partner: &HostName) -> Option<Vec<OptionChange>> {
         let partner = self.configured.peer_on(partner);
         self.changes(|connection, now| {
             let is_third = connection.is_some()

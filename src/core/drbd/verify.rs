@@ -10,7 +10,11 @@ use crate::msg;
 
 /// The blocks that differ between the disk of `host`, which shows `seen`, and that of `peer`.
 /// Which of the two disks is right, only a person can tell.
-pub fn differences(host: &HostName, seen: &ReplicaSeen, peer: &Peer) -> Option<(Message, Advice)> {
+pub(crate) fn differences(
+    host: &HostName,
+    seen: &ReplicaSeen,
+    peer: &Peer,
+) -> Option<(Message, Advice)> {
     let name = &seen.replica.resource;
     let kib: u64 = peer.differing_volumes().map(|(_, kib)| kib).sum();
     if kib == 0 || !seen.replica.is_up_to_date() {

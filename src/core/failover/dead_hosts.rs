@@ -21,7 +21,7 @@ impl<'a> DeadHosts<'a> {
     /// Beside those of `--dead`, the operator means the host that ran the domU, or else the only
     /// silent one. A host without an address or a network here was not really asked, so `--dead`
     /// must name it.
-    pub fn new(facts: &'a FailoverFacts<'a>, by_force: &[ResourceName]) -> DeadHosts<'a> {
+    pub(super) fn new(facts: &'a FailoverFacts<'a>, by_force: &[ResourceName]) -> DeadHosts<'a> {
         let (fleet, here) = (facts.fleet, facts.domu.here());
         let forced: Vec<_> = by_force.iter().filter_map(|name| here.disk(name)).collect();
         let mut silent = Vec::new();
@@ -51,7 +51,7 @@ impl<'a> DeadHosts<'a> {
     }
 
     /// Refuses if a host that must be dead may be up, by what this host sees.
-    pub fn check(&self) -> Result<(), FailoverRefusal> {
+    pub(super) fn check(&self) -> Result<(), FailoverRefusal> {
         let fleet = self.facts.fleet;
         for host in self.facts.named_dead {
             check_silent(fleet, host)?;
@@ -126,7 +126,7 @@ impl<'a> DeadHosts<'a> {
         Ok(())
     }
 
-    pub fn lacks_testimony(&self) -> bool {
+    pub(crate) fn lacks_testimony(&self) -> bool {
         let fleet = self.facts.fleet;
         !self.forced.is_empty()
             && !fleet.witnesses().is_empty()
@@ -138,7 +138,7 @@ impl<'a> DeadHosts<'a> {
 
     /// Refuses if another host can reach a dead one. If another host is up but cannot tell, the
     /// failover continues, with the warnings that are returned, only if `--dead` has named them all.
-    pub fn hear_witnesses(&self) -> Result<Vec<Message>, FailoverRefusal> {
+    pub(crate) fn hear_witnesses(&self) -> Result<Vec<Message>, FailoverRefusal> {
         if self.forced.is_empty() {
             return Ok(Vec::new());
         }
@@ -186,7 +186,7 @@ impl<'a> DeadHosts<'a> {
 }
 
 /// For `failover ALL`. Hosts that cannot tell are left to the failover of each domU.
-pub fn check_whole_host(fleet: &Fleet, dead: &HostName) -> Result<(), FailoverRefusal> {
+pub(crate) fn check_whole_host(fleet: &Fleet, dead: &HostName) -> Result<(), FailoverRefusal> {
     check_silent(fleet, dead)?;
     check_unreached(fleet, dead)
 }

@@ -11,9 +11,9 @@ mod refusal;
 #[cfg(test)]
 mod tests;
 
-pub use dead_hosts::check_whole_host;
+pub(crate) use dead_hosts::check_whole_host;
 pub use disks::{LocalFacts, OldData};
-pub use refusal::FailoverRefusal;
+pub(crate) use refusal::FailoverRefusal;
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -63,7 +63,7 @@ pub enum LocalCopies {
     AlreadyRunning,
 }
 
-pub fn local_copies(here: &DomuSnapshot) -> Result<LocalCopies, FailoverRefusal> {
+pub(crate) fn local_copies(here: &DomuSnapshot) -> Result<LocalCopies, FailoverRefusal> {
     match (&here.copies[..], &here.row) {
         ([], _) => Ok(LocalCopies::NoneThatCounts),
         ([_], _) if here.running().is_some() => Ok(LocalCopies::AlreadyRunning),
@@ -145,7 +145,7 @@ fn connections<'a>(on: &DomuOnHost<'a>) -> Vec<(&'a ResourceName, String)> {
 
 impl FailoverPlan {
     /// What shows for each of these disks that no other host uses it.
-    pub fn proofs(&self, disks: &[ResourceName]) -> Vec<(ResourceName, Proof)> {
+    pub(crate) fn proofs(&self, disks: &[ResourceName]) -> Vec<(ResourceName, Proof)> {
         let proof = |name: &ResourceName| {
             if self.by_force.contains(name) {
                 Proof::DeadPeers
@@ -191,7 +191,7 @@ fn named_hosts<'a>(on: &DomuOnHost<'a>) -> impl Iterator<Item = &'a HostName> {
 
 /// The advice that starts the domU here if `host` is dead. Copies that `failover` does not remove
 /// are destroyed first.
-pub fn advice_if_dead(here: &DomuSnapshot, host: &HostName) -> Advice {
+pub(crate) fn advice_if_dead(here: &DomuSnapshot, host: &HostName) -> Advice {
     let mut commands = Vec::new();
     if local_copies(here) != Ok(LocalCopies::NoneThatCounts) {
         for copy in &here.copies {

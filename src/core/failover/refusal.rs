@@ -94,7 +94,7 @@ impl FailoverRefusal {
     }
 
     /// For `failover ALL`, which [`super::check_whole_host`] has refused.
-    pub fn failure_of_all(&self, dead: &HostName) -> Failure {
+    pub(crate) fn failure_of_all(&self, dead: &HostName) -> Failure {
         let (text, advice) = match self {
             FailoverRefusal::StillConnected(host, name) => (
                 msg!(

@@ -66,7 +66,7 @@ impl<'a> Domu<'a> {
         found
     }
 
-    pub fn seen_on(&self, on: &DomuOnHost<'_>, problem: Problem) -> DomuProblem {
+    pub(crate) fn seen_on(&self, on: &DomuOnHost<'_>, problem: Problem) -> DomuProblem {
         DomuProblem {
             domu: self.name.clone(),
             host: on.host.clone(),
@@ -428,7 +428,7 @@ impl<'a> Domu<'a> {
 }
 
 /// The warning for a domU that runs here, if it may be running on another host as well.
-pub fn twice_warning(snapshot: &DomuSnapshot) -> Option<Note> {
+pub(crate) fn twice_warning(snapshot: &DomuSnapshot) -> Option<Note> {
     let domu = Domu::of(snapshot);
     let here = domu.here();
     let problem = here
@@ -549,7 +549,7 @@ fn peer_name(link: &DrbdLink<'_>) -> PeerName {
 
 impl DomuSnapshot {
     /// It runs, and no `xl` process would restart it when it reboots.
-    pub fn is_unwatched(&self) -> bool {
+    pub(crate) fn is_unwatched(&self) -> bool {
         self.running().is_some_and(|copy| copy.unwatched)
     }
 }

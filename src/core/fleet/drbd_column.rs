@@ -8,7 +8,7 @@ use crate::msg;
 
 /// The best first: a domU is as healthy as its worst disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum DrbdHealth {
+pub(crate) enum DrbdHealth {
     /// No disk is on DRBD.
     NoDisks,
     Ok,
@@ -28,7 +28,7 @@ pub enum DrbdHealth {
 
 impl<'a> Domu<'a> {
     /// Each disk once: as the host sees it that has the domU, else as the first that has it up.
-    pub fn shown_disks(&self) -> Vec<(&DomuOnHost<'a>, &DiskOnHost<'a>)> {
+    pub(crate) fn shown_disks(&self) -> Vec<(&DomuOnHost<'a>, &DiskOnHost<'a>)> {
         let its_host = match &self.location {
             Location::LeftOver(host) => self.on(host),
             location => location.host().and_then(|host| self.on(host)),
@@ -48,7 +48,7 @@ impl<'a> Domu<'a> {
         shown
     }
 
-    pub fn drbd_health(&self) -> DrbdHealth {
+    pub(crate) fn drbd_health(&self) -> DrbdHealth {
         let shown = self.shown_disks();
         if shown.is_empty() && self.here().is_partly_unseen() {
             return DrbdHealth::Unknown;
@@ -127,7 +127,7 @@ fn of_replica(replica: &Replica) -> DrbdHealth {
     }
 }
 
-pub fn is_resyncing(replica: &Replica) -> bool {
+pub(crate) fn is_resyncing(replica: &Replica) -> bool {
     replica
         .peers
         .iter()
@@ -146,7 +146,7 @@ pub fn is_resyncing(replica: &Replica) -> bool {
 }
 
 impl DrbdHealth {
-    pub fn cell(self) -> TableCell {
+    pub(crate) fn cell(self) -> TableCell {
         match self {
             DrbdHealth::NoDisks => TableCell::plain("-"),
             DrbdHealth::Ok => Color::Green.cell(msg!("ok")),
@@ -164,7 +164,7 @@ impl DrbdHealth {
     }
 
     /// The label in the metrics. It stays the same if the table is worded differently one day.
-    pub fn label(self) -> &'static str {
+    pub(crate) fn label(self) -> &'static str {
         match self {
             DrbdHealth::NoDisks => "-",
             DrbdHealth::Ok => "ok",

@@ -129,11 +129,11 @@ impl Fleet {
             .filter(|(host, _)| !self.has_answered(host))
     }
 
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.missing().next().is_none()
     }
 
-    pub fn has_answered(&self, host: &HostName) -> bool {
+    pub(crate) fn has_answered(&self, host: &HostName) -> bool {
         self.here.host.same_host(host)
             || self.others.iter().any(|other| match &other.answer {
                 Ok(inventory) => inventory.host.same_host(host) || other.host.same_host(host),
@@ -141,7 +141,7 @@ impl Fleet {
             })
     }
 
-    pub fn no_answer(&self, host: &HostName) -> Option<&NoAnswer> {
+    pub(crate) fn no_answer(&self, host: &HostName) -> Option<&NoAnswer> {
         self.missing()
             .find(|(missing, _)| missing.same_host(host))
             .map(|(_, no_answer)| no_answer)
@@ -160,7 +160,7 @@ impl Fleet {
     }
 
     /// It is silent, and neither DRBD nor another host shows that it is up.
-    pub fn may_be_dead(&self, host: &HostName) -> bool {
+    pub(crate) fn may_be_dead(&self, host: &HostName) -> bool {
         self.no_answer(host)
             .is_some_and(|it| !it.may_have_responded())
             && self.here.connected_to(host).is_none()
@@ -180,7 +180,10 @@ impl Fleet {
         witnesses.into_iter().map(|(asked, _)| asked).collect()
     }
 
-    pub fn testimony_about(&self, host: &HostName) -> impl Iterator<Item = &Testimony> + use<'_> {
+    pub(crate) fn testimony_about(
+        &self,
+        host: &HostName,
+    ) -> impl Iterator<Item = &Testimony> + use<'_> {
         let host = host.clone();
         self.testimony
             .iter()
@@ -188,7 +191,7 @@ impl Fleet {
     }
 
     /// Another host that reaches this one, and how it knows.
-    pub fn reached_by(&self, host: &HostName) -> Option<(&HostName, &str)> {
+    pub(crate) fn reached_by(&self, host: &HostName) -> Option<(&HostName, &str)> {
         self.testimony_about(host)
             .find_map(|testimony| match &testimony.reachability {
                 Reachability::Alive(how) => Some((&testimony.witness, how.as_str())),
@@ -212,7 +215,7 @@ fn with_down_replicas(mut inventory: Inventory) -> Inventory {
 
 /// The hosts without which it cannot be told where the domUs of this inventory are: those of its
 /// state file, and those that may use one of its disks.
-pub fn hosts_to_follow(inventory: &Inventory) -> Vec<HostName> {
+pub(crate) fn hosts_to_follow(inventory: &Inventory) -> Vec<HostName> {
     let mut hosts = Vec::new();
     for row in &inventory.rows {
         add_host(&mut hosts, &row.host);
@@ -245,7 +248,7 @@ fn wrong_host(host: HostName, said: String) -> HostAnswer {
 
 impl NoAnswer {
     /// Nothing came back, so the host may be down.
-    pub fn is_silence(&self) -> bool {
+    pub(crate) fn is_silence(&self) -> bool {
         matches!(
             self.kind,
             NoAnswerKind::NoReaction | NoAnswerKind::NoNetwork | NoAnswerKind::NoAddress
@@ -253,11 +256,11 @@ impl NoAnswer {
     }
 
     /// Nothing shows that the host is silent.
-    pub fn may_have_responded(&self) -> bool {
+    pub(crate) fn may_have_responded(&self) -> bool {
         matches!(self.kind, NoAnswerKind::Responded | NoAnswerKind::NoKey)
     }
 
-    pub fn in_one_line(&self) -> String {
+    pub(crate) fn in_one_line(&self) -> String {
         join(self.said.lines().map(str::trim), "; ")
     }
 
@@ -291,7 +294,7 @@ impl fmt::Display for NoAnswer {
 
 /// A name without an address that only the table has may be mistyped. Then nothing is known about a
 /// host, and there is no advice for a dead one.
-pub fn find_mistyped(here: &Inventory, answers: &mut [HostAnswer]) {
+pub(crate) fn find_mistyped(here: &Inventory, answers: &mut [HostAnswer]) {
     let mut known = here.hosts_of_disks();
     known.extend(here.rows.iter().map(|row| row.host.clone()));
     for HostAnswer { host, answer } in answers.iter() {

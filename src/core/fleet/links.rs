@@ -41,7 +41,7 @@ pub fn links<'a>(replica: &'a Replica, file: Option<&Configured>) -> Vec<DrbdLin
 }
 
 /// A resource that is connected to this host, which proves that the host is up.
-pub fn connected_to<'a>(
+pub(crate) fn connected_to<'a>(
     replicas: &'a [Replica],
     files: &[Configured],
     host: &HostName,
@@ -53,7 +53,11 @@ pub fn connected_to<'a>(
 }
 
 /// Whether the replica is connected to the host of a request or a migration.
-pub fn is_connected_to_partner(replica: &Replica, file: &Configured, partner: &HostName) -> bool {
+pub(crate) fn is_connected_to_partner(
+    replica: &Replica,
+    file: &Configured,
+    partner: &HostName,
+) -> bool {
     links(replica, Some(file))
         .iter()
         .any(|link| link.is_to_partner(partner) && link.is_connected())
@@ -81,12 +85,12 @@ impl Inventory {
         all.into_iter().map(|(_, link)| link)
     }
 
-    pub fn connected_to(&self, host: &HostName) -> Option<&ResourceName> {
+    pub(crate) fn connected_to(&self, host: &HostName) -> Option<&ResourceName> {
         connected_to(&self.replicas, &self.configured, host)
     }
 
     /// The other hosts of its resources.
-    pub fn hosts_of_disks(&self) -> Vec<HostName> {
+    pub(crate) fn hosts_of_disks(&self) -> Vec<HostName> {
         let sections = self.configured.iter().flat_map(|file| &file.peers);
         let mut hosts = Vec::new();
         for host in sections.flat_map(hosts_of_section) {
@@ -136,22 +140,22 @@ impl<'a> DrbdLink<'a> {
         }
     }
 
-    pub fn leads_to(&self, host: &HostName) -> bool {
+    pub(crate) fn leads_to(&self, host: &HostName) -> bool {
         self.hosts.iter().any(|own| own.same_host(host))
     }
 
     /// The same, or nothing says to which host it leads.
-    pub fn may_lead_to(&self, host: &HostName) -> bool {
+    pub(crate) fn may_lead_to(&self, host: &HostName) -> bool {
         self.hosts.is_empty() || self.leads_to(host)
     }
 
     /// The kernel has a name for the connection (DRBD 9).
-    pub fn is_named(&self) -> bool {
+    pub(crate) fn is_named(&self) -> bool {
         self.peer.is_some_and(Peer::is_named)
     }
 
     /// DRBD 8 has only one peer, so that is the host of any request or migration.
-    pub fn is_to_partner(&self, partner: &HostName) -> bool {
+    pub(crate) fn is_to_partner(&self, partner: &HostName) -> bool {
         self.peer.is_some() && (!self.is_named() || self.leads_to(partner))
     }
 
@@ -186,7 +190,7 @@ impl<'a> DrbdLink<'a> {
     }
 
     /// That host is known not to use the disk.
-    pub fn is_secondary(&self) -> bool {
+    pub(crate) fn is_secondary(&self) -> bool {
         self.is_connected() && self.peer.is_some_and(|peer| peer.role == Role::Secondary)
     }
 }

@@ -18,7 +18,7 @@ impl Fleet {
     }
 
     /// The same, and those of `named` that only a config file knows.
-    pub fn domus_with(&self, named: &[DomuName]) -> Vec<Domu<'_>> {
+    pub(crate) fn domus_with(&self, named: &[DomuName]) -> Vec<Domu<'_>> {
         let indexes = self.indexes();
         let mut others = BTreeSet::new();
         for index in &indexes {

@@ -54,7 +54,7 @@ impl Location<'_> {
     }
 
     /// The same, or the only host on which it can be.
-    pub fn likely_host(&self) -> Option<&HostName> {
+    pub(crate) fn likely_host(&self) -> Option<&HostName> {
         match self {
             Location::Unknown(hosts) if hosts.len() == 1 => hosts.first(),
             location => location.host(),
@@ -84,7 +84,7 @@ impl<'a> Domu<'a> {
     }
 
     /// The same with the snapshots of other hosts.
-    pub fn of_several(
+    pub(crate) fn of_several(
         here: &'a DomuSnapshot,
         others: impl IntoIterator<Item = &'a DomuSnapshot>,
     ) -> Domu<'a> {
@@ -109,7 +109,7 @@ impl<'a> Domu<'a> {
     }
 
     /// `xen-migrate stop` has stopped it, and no `start` has followed.
-    pub fn is_kept_off(&self) -> bool {
+    pub(crate) fn is_kept_off(&self) -> bool {
         self.mark().is_some_and(|mark| mark.off)
     }
 
@@ -171,7 +171,7 @@ impl<'a> Domu<'a> {
     }
 
     /// A migration has not ended, or has left a copy.
-    pub fn is_in_migration(&self) -> bool {
+    pub(crate) fn is_in_migration(&self) -> bool {
         self.hosts.iter().any(DomuOnHost::is_in_migration)
     }
 
@@ -195,7 +195,7 @@ impl<'a> Domu<'a> {
     }
 
     /// The link leads to a host that has not answered, or was not asked.
-    pub fn is_hidden(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {
+    pub(crate) fn is_hidden(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {
         if link.hosts.is_empty() {
             // Hosts without names can only be counted.
             let answered = self.hosts.iter().filter_map(|on| on.disk(disk.name()));
@@ -232,7 +232,7 @@ impl<'a> Domu<'a> {
     }
 
     /// The hosts that may run the domU without being seen.
-    pub fn suspects(&self) -> Vec<HostName> {
+    pub(crate) fn suspects(&self) -> Vec<HostName> {
         let mut suspects: Vec<HostName> = Vec::new();
         for host in self.suspect_links().iter().flat_map(|link| &link.hosts) {
             if !suspects.iter().any(|known| known.same_host(host)) {
@@ -336,7 +336,7 @@ impl<'a> Domu<'a> {
     }
 
     /// Its host has not answered, but DRBD is connected to it and shows it Primary.
-    pub fn is_shown_by_drbd(&self) -> bool {
+    pub(crate) fn is_shown_by_drbd(&self) -> bool {
         matches!(self.location, Location::Primary(_))
             && self
                 .suspect_links()
@@ -346,7 +346,7 @@ impl<'a> Domu<'a> {
 
     /// This host only has its disks: it runs on the one that is returned, and has its home
     /// elsewhere.
-    pub fn standby_for(&self) -> Option<String> {
+    pub(crate) fn standby_for(&self) -> Option<String> {
         let here = self.here();
         if !here.copies.is_empty() || here.home().is_some() {
             return None;

@@ -38,16 +38,19 @@ pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use diagnosis::twice_warning;
-pub use drbd_column::{DrbdHealth, is_resyncing};
-pub use hosts::{
-    Fleet, HostAnswer, NoAnswer, NoAnswerKind, Reach, Testimony, find_mistyped, hosts_to_follow,
-};
-pub use links::{DrbdLink, connected_to, is_connected_to_partner, links};
-pub use location::{Domu, Location};
-pub use on_host::{Activity, DiskOnHost, DomuCopy, DomuOnHost, is_left_over};
-pub use orphans::{Orphan, Orphans};
-pub use problem::{DomuProblem, Problem};
-pub use recovery::EntryCorrection;
-pub use state_column::DomuState;
-pub use trail::{Leads, Trail, third_primary};
+pub(crate) use diagnosis::twice_warning;
+pub(crate) use drbd_column::{DrbdHealth, is_resyncing};
+pub use hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, Testimony};
+pub(crate) use hosts::{Reach, find_mistyped, hosts_to_follow};
+pub use links::links;
+pub(crate) use links::{DrbdLink, connected_to, is_connected_to_partner};
+pub use location::Domu;
+pub(crate) use location::Location;
+pub(crate) use on_host::{Activity, DiskOnHost, DomuOnHost, is_left_over};
+pub use orphans::Orphan;
+pub(crate) use orphans::Orphans;
+pub(crate) use problem::DomuProblem;
+pub use problem::Problem;
+pub(crate) use recovery::EntryCorrection;
+pub(crate) use state_column::DomuState;
+pub(crate) use trail::{Leads, Trail, third_primary};

@@ -98,28 +98,28 @@ impl<'a> DomuOnHost<'a> {
         self.domain().filter(|domain| domain.state.executes())
     }
 
-    pub fn row_is(&self, state: MigrationState) -> bool {
+    pub(crate) fn row_is(&self, state: MigrationState) -> bool {
         self.row.is_some_and(|row| row.state == state)
     }
 
     /// The host to which the domU went from here, by the state file.
-    pub fn sent_to(&self) -> Option<&'a HostName> {
+    pub(crate) fn sent_to(&self) -> Option<&'a HostName> {
         let row = self.row?;
         matches!(row.state, MigrationState::Away | MigrationState::Passed).then_some(&row.host)
     }
 
-    pub fn in_flight(&self) -> bool {
+    pub(crate) fn in_flight(&self) -> bool {
         self.row.is_some_and(|row| row.state.in_flight())
     }
 
     /// A migration has not ended, or has left a copy.
-    pub fn is_in_migration(&self) -> bool {
+    pub(crate) fn is_in_migration(&self) -> bool {
         self.in_flight() || self.copies.iter().any(|it| it.called != CopyName::Plain)
     }
 
     /// The table here sends the domU to other hosts. An entry that names this host was copied from
     /// the table of its home.
-    pub fn lists_as_own(&self) -> bool {
+    pub(crate) fn lists_as_own(&self) -> bool {
         self.listed
             .is_some_and(|hosts| !hosts.iter().any(|host| host.same_host(self.host)))
     }
@@ -132,7 +132,7 @@ impl<'a> DomuOnHost<'a> {
         }
     }
 
-    pub fn is_home(&self) -> bool {
+    pub(crate) fn is_home(&self) -> bool {
         self.home().is_some_and(|home| home.same_host(self.host))
     }
 
@@ -146,19 +146,19 @@ impl<'a> DomuOnHost<'a> {
     }
 
     /// No domain is here, and DRBD shows that no host is Primary.
-    pub fn is_stopped_everywhere(&self) -> bool {
+    pub(crate) fn is_stopped_everywhere(&self) -> bool {
         self.copies.is_empty()
             && !self.disks.is_empty()
             && self.disks.iter().all(DiskOnHost::is_secondary_everywhere)
     }
 
     /// Something could not be found out, so there may be more of the domU than is shown.
-    pub fn is_partly_unseen(&self) -> bool {
+    pub(crate) fn is_partly_unseen(&self) -> bool {
         !self.unseen.is_empty() || self.snapshot.is_some_and(|it| !it.unseen.is_empty())
     }
 
     /// The host has more of the domU than an entry in its table.
-    pub fn has_any_part(&self) -> bool {
+    pub(crate) fn has_any_part(&self) -> bool {
         !self.copies.is_empty() || self.row.is_some() || self.has_config || !self.disks.is_empty()
     }
 }
@@ -181,37 +181,37 @@ impl<'a> DiskOnHost<'a> {
         self.replica.role == Role::Primary
     }
 
-    pub fn link_to(&self, host: &HostName) -> Option<&DrbdLink<'a>> {
+    pub(crate) fn link_to(&self, host: &HostName) -> Option<&DrbdLink<'a>> {
         self.links.iter().find(|link| link.leads_to(host))
     }
 
     /// A resource of the same name can be another one: two pairs of hosts may each have an `r0`.
-    pub fn may_be_on(&self, host: &HostName) -> bool {
+    pub(crate) fn may_be_on(&self, host: &HostName) -> bool {
         self.links.is_empty() || self.links.iter().any(|link| link.may_lead_to(host))
     }
 
     /// DRBD's output was understood, and has every volume of drbd.conf.
-    pub fn is_fully_shown(&self) -> bool {
+    pub(crate) fn is_fully_shown(&self) -> bool {
         self.replica.strange.is_none()
             && self
                 .file
                 .is_none_or(|file| file.unshown_volumes(self.replica).is_empty())
     }
 
-    pub fn is_secondary_elsewhere(&self) -> bool {
+    pub(crate) fn is_secondary_elsewhere(&self) -> bool {
         self.is_fully_shown()
             && !self.links.is_empty()
             && self.links.iter().all(DrbdLink::is_secondary)
     }
 
-    pub fn is_secondary_everywhere(&self) -> bool {
+    pub(crate) fn is_secondary_everywhere(&self) -> bool {
         self.replica.role == Role::Secondary && self.is_secondary_elsewhere()
     }
 }
 
 /// The copy is useless once the other host of that migration is dead, and `failover` removes it.
 /// The caller must hold the domU's lock, so that no `xl migrate` continues with it.
-pub fn is_left_over(copy: &Domain, row: &StatusRow) -> bool {
+pub(crate) fn is_left_over(copy: &Domain, row: &StatusRow) -> bool {
     row.state.comes() && has_never_run(&row.domu, copy) || has_left(copy, row)
 }
 
@@ -251,19 +251,19 @@ impl DomuSnapshot {
     }
 
     /// Dual-primary mode is enabled for a migration, not by drbd.conf.
-    pub fn is_dual_primary_enabled(&self) -> bool {
+    pub(crate) fn is_dual_primary_enabled(&self) -> bool {
         self.replicas.iter().any(ReplicaSeen::is_open)
     }
 
-    pub fn is_in_migration(&self) -> bool {
+    pub(crate) fn is_in_migration(&self) -> bool {
         DomuOnHost::of(self).is_in_migration()
     }
 
-    pub fn is_at_home(&self) -> bool {
+    pub(crate) fn is_at_home(&self) -> bool {
         DomuOnHost::of(self).is_home()
     }
 
-    pub fn is_stopped_everywhere(&self) -> bool {
+    pub(crate) fn is_stopped_everywhere(&self) -> bool {
         DomuOnHost::of(self).is_stopped_everywhere()
     }
 }
@@ -275,7 +275,7 @@ impl ReplicaSeen {
 
     /// The connections to that host. If none is known to lead there, any of them may: the table
     /// can have the host under another name than drbd.conf.
-    pub fn links_towards(&self, host: &HostName) -> Vec<DrbdLink<'_>> {
+    pub(crate) fn links_towards(&self, host: &HostName) -> Vec<DrbdLink<'_>> {
         let mut links = self.links();
         links.retain(|link| link.peer.is_some());
         if links.iter().any(|link| link.leads_to(host)) {

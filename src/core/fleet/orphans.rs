@@ -8,7 +8,7 @@ use serde::Serialize;
 
 /// The domUs that share a disk or a migration with a dead host, and run on no host that answers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Orphans {
+pub(crate) struct Orphans {
     /// Those that may have run there, and then those that their home waits to start.
     pub to_start: Vec<Orphan>,
     /// Their home answers and does not wait to start them. They may have been stopped on purpose.
@@ -33,7 +33,7 @@ pub struct Orphan {
 
 impl Orphans {
     /// `also_dead`: other hosts that the operator calls dead.
-    pub fn of<'a: 'd, 'd>(
+    pub(crate) fn of<'a: 'd, 'd>(
         domus: impl IntoIterator<Item = &'d Domu<'a>>,
         dead: &HostName,
         also_dead: &[HostName],
@@ -73,26 +73,26 @@ impl Orphans {
         orphans
     }
 
-    pub fn names(&self) -> impl Iterator<Item = &DomuName> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = &DomuName> {
         let startable = self.to_start.iter().chain(&self.stopped_at_home);
         startable
             .map(|orphan| &orphan.domu)
             .chain(self.elsewhere.iter().map(|(domu, _)| domu))
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.names().next().is_none()
     }
 }
 
 impl Orphan {
     /// `failover ALL` starts it on this host.
-    pub fn is_ready_on(&self, host: &HostName) -> bool {
+    pub(crate) fn is_ready_on(&self, host: &HostName) -> bool {
         self.start_on.as_ref() == Some(host) && self.disk.is_none()
     }
 
     /// It can start on this host, but its data there may be old.
-    pub fn may_be_old_on(&self, host: &HostName) -> bool {
+    pub(crate) fn may_be_old_on(&self, host: &HostName) -> bool {
         self.start_on.as_ref() == Some(host) && self.disk.is_some()
     }
 }

@@ -179,7 +179,7 @@ impl Problem {
     }
 
     /// `recover` solves it, or says how; a migration would be refused before that.
-    pub fn is_for_recover(&self) -> bool {
+    pub(crate) fn is_for_recover(&self) -> bool {
         match self {
             Problem::CleanupPending { .. } | Problem::PeerNotTold(_) => true,
             Problem::ProbablyRunningTwice(_) | Problem::MayRunTwice(_) => true,
@@ -205,7 +205,7 @@ impl Problem {
         )
     }
 
-    pub fn is_running_twice(&self) -> bool {
+    pub(crate) fn is_running_twice(&self) -> bool {
         matches!(
             self,
             Problem::RunningTwice(_) | Problem::SeenTwiceWhileMigrating(_)

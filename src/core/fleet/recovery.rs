@@ -6,7 +6,7 @@ use crate::core::status_file::{MigrationState, StatusRow};
 
 /// The domU was started on another host than the one to which it was migrated.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EntryCorrection {
+pub(crate) struct EntryCorrection {
     /// The entry of this host, as it should be.
     pub row: StatusRow,
     /// The hosts whose state files still have it as their visitor.
@@ -16,7 +16,7 @@ pub struct EntryCorrection {
 impl Domu<'_> {
     /// The other host of an unfinished migration, else the one whose copy matters, else the one
     /// that the domU went to or would go to.
-    pub fn recovery_peer(&self) -> Option<HostName> {
+    pub(crate) fn recovery_peer(&self) -> Option<HostName> {
         let (here, others) = (self.here(), &self.hosts[1..]);
         let recorded = here.row.map(|row| &row.host);
         if here.row.is_some_and(StatusRow::is_unfinished) {
@@ -45,7 +45,7 @@ impl Domu<'_> {
     }
 
     /// `None`: the entry of this host is right, or more is wrong than the host that it names.
-    pub fn correction(&self) -> Option<EntryCorrection> {
+    pub(crate) fn correction(&self) -> Option<EntryCorrection> {
         let here = self.here();
         let row = here.row.filter(|row| !row.is_unfinished())?;
         let host = self.location.host()?;

@@ -95,7 +95,7 @@ impl Domu<'_> {
     }
 
     /// The column HOST.
-    pub fn shown_hosts(&self) -> Vec<&HostName> {
+    pub(crate) fn shown_hosts(&self) -> Vec<&HostName> {
         match &self.location {
             Location::Twice(hosts) => hosts.clone(),
             // A host that was not asked is no more than a guess.

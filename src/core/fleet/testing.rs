@@ -11,19 +11,19 @@ use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use serde_json::{Value, json};
 
 #[derive(Debug, Clone)]
-pub struct TestHosts(pub Vec<Inventory>);
+pub(crate) struct TestHosts(pub Vec<Inventory>);
 
-pub fn host(name: &str) -> HostName {
+pub(crate) fn host(name: &str) -> HostName {
     name.parse().unwrap()
 }
 
-pub fn web() -> DomuName {
+pub(crate) fn web() -> DomuName {
     "web".parse().unwrap()
 }
 
 impl TestHosts {
     /// DRBD 8, which does not name its peer.
-    pub fn pair() -> TestHosts {
+    pub(crate) fn pair() -> TestHosts {
         let mut hosts = TestHosts::new(&["alpha", "beta"]);
         for inventory in &mut hosts.0 {
             inventory.replicas[0].peers[0].name = UNNAMED.to_string();
@@ -32,7 +32,7 @@ impl TestHosts {
     }
 
     /// DRBD 9.
-    pub fn trio() -> TestHosts {
+    pub(crate) fn trio() -> TestHosts {
         TestHosts::new(&["alpha", "beta", "gamma"])
     }
 
@@ -45,16 +45,16 @@ impl TestHosts {
         TestHosts(hosts)
     }
 
-    pub fn on(&mut self, name: &str) -> &mut Inventory {
+    pub(crate) fn on(&mut self, name: &str) -> &mut Inventory {
         self.0.iter_mut().find(|it| it.host == *name).unwrap()
     }
 
-    pub fn replica(&mut self, name: &str) -> &mut Replica {
+    pub(crate) fn replica(&mut self, name: &str) -> &mut Replica {
         &mut self.on(name).replicas[0]
     }
 
     /// How `name` sees `other`.
-    pub fn peer(&mut self, name: &str, other: &str) -> &mut Peer {
+    pub(crate) fn peer(&mut self, name: &str, other: &str) -> &mut Peer {
         let mut peers = self.replica(name).peers.iter_mut();
         peers.find(|it| it.name == other || !it.is_named()).unwrap()
     }
@@ -64,7 +64,7 @@ impl TestHosts {
         names.filter(|other| other != name).collect()
     }
 
-    pub fn primary(mut self, name: &str) -> TestHosts {
+    pub(crate) fn primary(mut self, name: &str) -> TestHosts {
         self.replica(name).role = Role::Primary;
         for other in self.others(name) {
             let peer = self.peer(&other, name);
@@ -76,16 +76,16 @@ impl TestHosts {
     }
 
     /// `letters`: its state in `xl list`.
-    pub fn domain(mut self, name: &str, called: CopyName, letters: &str) -> TestHosts {
+    pub(crate) fn domain(mut self, name: &str, called: CopyName, letters: &str) -> TestHosts {
         self.on(name).domains.push(copy(called, letters).domain);
         self
     }
 
-    pub fn runs(self, name: &str) -> TestHosts {
+    pub(crate) fn runs(self, name: &str) -> TestHosts {
         self.primary(name).domain(name, CopyName::Plain, "-b----")
     }
 
-    pub fn row(mut self, name: &str, state: MigrationState, other: &str) -> TestHosts {
+    pub(crate) fn row(mut self, name: &str, state: MigrationState, other: &str) -> TestHosts {
         let mut row = StatusRow::new(&web(), state, &host(other), Moment(0));
         if matches!(state, MigrationState::Visiting | MigrationState::Passed) {
             row.home = Some(self.0[0].host.clone());
@@ -95,13 +95,13 @@ impl TestHosts {
     }
 
     /// It was migrated from alpha, and runs there.
-    pub fn away_on(self, name: &str) -> TestHosts {
+    pub(crate) fn away_on(self, name: &str) -> TestHosts {
         self.runs(name)
             .row("alpha", MigrationState::Away, name)
             .row(name, MigrationState::Visiting, "alpha")
     }
 
-    pub fn cut(mut self, one: &str, other: &str) -> TestHosts {
+    pub(crate) fn cut(mut self, one: &str, other: &str) -> TestHosts {
         for (name, other) in [(one, other), (other, one)] {
             let peer = self.peer(name, other);
             peer.connection = Connection::Connecting;
@@ -112,7 +112,7 @@ impl TestHosts {
     }
 
     /// From all other hosts.
-    pub fn isolate(mut self, name: &str) -> TestHosts {
+    pub(crate) fn isolate(mut self, name: &str) -> TestHosts {
         for other in self.others(name) {
             self = self.cut(name, &other);
         }
@@ -120,12 +120,12 @@ impl TestHosts {
     }
 
     /// As `status` without `--fleet` sees them.
-    pub fn local(&self, here: &str) -> Fleet {
+    pub(crate) fn local(&self, here: &str) -> Fleet {
         Fleet::local(self.clone().on(here).clone())
     }
 
     /// All were asked, and the `silent` ones did not react.
-    pub fn asked(&self, here: &str, silent: &[&str]) -> Fleet {
+    pub(crate) fn asked(&self, here: &str, silent: &[&str]) -> Fleet {
         let mut answers = Vec::new();
         for inventory in self.0.iter().filter(|it| it.host != *here) {
             let answer = if silent.contains(&inventory.host.as_str()) {
@@ -140,7 +140,7 @@ impl TestHosts {
     }
 }
 
-pub fn no_answer(kind: NoAnswerKind) -> NoAnswer {
+pub(crate) fn no_answer(kind: NoAnswerKind) -> NoAnswer {
     NoAnswer {
         kind,
         said: "No route to host".to_string(),

@@ -12,7 +12,7 @@ const MOST_FOLLOWED: usize = 16;
 
 /// What leads from one host to the next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Leads {
+pub(crate) enum Leads {
     /// Only this program's own migrations are followed.
     StateFiles,
     /// Also a domU that was moved by hand, or started on a third host.
@@ -20,7 +20,7 @@ pub enum Leads {
 }
 
 #[derive(Debug, Clone)]
-pub struct Trail {
+pub(crate) struct Trail {
     leads: Leads,
     us: HostName,
     /// Those that were asked come first.
@@ -31,7 +31,7 @@ pub struct Trail {
 
 impl Trail {
     /// Begins with `first`.
-    pub fn new(here: &DomuSnapshot, first: &[HostName], leads: Leads) -> Trail {
+    pub(crate) fn new(here: &DomuSnapshot, first: &[HostName], leads: Leads) -> Trail {
         let mut hosts = Vec::new();
         for host in first.iter().chain(&primary_hosts(here, leads)) {
             if !host.same_host(&here.host) {
@@ -48,7 +48,7 @@ impl Trail {
     }
 
     /// No host is returned twice.
-    pub fn next_host(&mut self) -> Option<HostName> {
+    pub(crate) fn next_host(&mut self) -> Option<HostName> {
         let host = self.hosts.get(self.asked)?.clone();
         self.asked += 1;
         Some(host)
@@ -56,7 +56,7 @@ impl Trail {
 
     /// Takes the answer of a host that does not have the domU. Returns the new hosts to which it
     /// leads. They are asked next.
-    pub fn follow(&mut self, there: &DomuSnapshot) -> Vec<HostName> {
+    pub(crate) fn follow(&mut self, there: &DomuSnapshot) -> Vec<HostName> {
         let mut new = Vec::new();
         for host in there
             .went_on_to()
@@ -90,7 +90,10 @@ fn primary_hosts(snapshot: &DomuSnapshot, leads: Leads) -> Vec<HostName> {
 
 /// The link to a Primary that is neither of these two hosts. Only DRBD 9 has more than two replicas,
 /// and it names its connections.
-pub fn third_primary<'a>(here: &'a DomuSnapshot, there: &'a DomuSnapshot) -> Option<DrbdLink<'a>> {
+pub(crate) fn third_primary<'a>(
+    here: &'a DomuSnapshot,
+    there: &'a DomuSnapshot,
+) -> Option<DrbdLink<'a>> {
     here.replicas
         .iter()
         .chain(&there.replicas)

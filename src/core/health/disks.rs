@@ -9,7 +9,7 @@ use crate::core::names::join;
 use crate::core::snapshot::ReplicaSeen;
 use crate::msg;
 
-pub fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
+pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     for (inventory, health) in facts.seen() {
         let before = found.len();
         in_force(facts, inventory, health, found);

@@ -17,7 +17,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
 use crate::msg;
 
-pub fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
+pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     for wanted in &facts.domus {
         if let Some(here) = facts.snapshot_here(wanted) {
             one(facts, wanted, here, found);

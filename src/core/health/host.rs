@@ -14,7 +14,7 @@ use crate::msg;
 /// In seconds. With a larger difference the logs of two hosts are hard to compare.
 const CLOCKS_APART: u64 = 5;
 
-pub fn key(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
+pub(crate) fn key(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     let path = &facts.key.path;
     let (what, command) = match facts.key.state {
         KeyState::Missing => {
@@ -45,7 +45,7 @@ pub fn key(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     found.push(Finding::fault("key", "key", what, Advice::Fix(command)));
 }
 
-pub fn table(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
+pub(crate) fn table(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     for fault in &facts.table {
         let what = msg!("{}:{}; entry ignored", migrate_tab::PATH, fault);
         found.push(Finding::fault("table", "table", what, None));
@@ -59,7 +59,7 @@ pub fn table(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     }
 }
 
-pub fn status_file(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
+pub(crate) fn status_file(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     if !facts.is_copied {
         let what = msg!(
             "{} is outdated, a copy of {}",
@@ -73,7 +73,7 @@ pub fn status_file(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     }
 }
 
-pub fn this_host(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
+pub(crate) fn this_host(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     let before = found.len();
     if let Some(health) = facts.here.health.as_deref() {
         one_host(facts, facts.here, health, found);
@@ -83,7 +83,7 @@ pub fn this_host(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     }
 }
 
-pub fn peer(facts: &HostFacts<'_>, one: &HostAnswer, found: &mut Vec<Finding>) {
+pub(crate) fn peer(facts: &HostFacts<'_>, one: &HostAnswer, found: &mut Vec<Finding>) {
     let host = &one.host;
     let inventory = match &one.answer {
         Ok(inventory) => inventory,

@@ -9,7 +9,7 @@ use crate::msg;
 
 const REPLACE: &str = "xen-drbd replace-block-drbd";
 
-pub fn script(
+pub(super) fn script(
     facts: &HostFacts<'_>,
     inventory: &Inventory,
     health: &Health,
@@ -73,7 +73,7 @@ fn risks_of_another_script(users: &[&DomuSnapshot]) -> Vec<Message> {
     risks
 }
 
-pub fn xendomains(
+pub(super) fn xendomains(
     facts: &HostFacts<'_>,
     inventory: &Inventory,
     health: &Health,

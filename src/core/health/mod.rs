@@ -5,9 +5,9 @@
 //! * `disks`: DRBD's options, in drbd.conf and in force.
 //! * `domus`: each domU as if it were to migrate now ([`crate::core::migration::precheck`]).
 
-pub mod disks;
-pub mod domus;
-pub mod host;
+pub(crate) mod disks;
+pub(crate) mod domus;
+pub(crate) mod host;
 mod hotplug;
 
 use crate::core::advice::Advice;
@@ -22,7 +22,7 @@ use std::fmt;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Level {
+pub(crate) enum Level {
     /// As it should be.
     Ok,
     /// Nothing is refused because of it.
@@ -32,7 +32,7 @@ pub enum Level {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Finding {
+pub(crate) struct Finding {
     pub level: Level,
     /// `key`, `table`, a host or a domU.
     pub about: String,
@@ -48,7 +48,7 @@ pub struct Finding {
 }
 
 #[derive(Debug, Clone)]
-pub struct HostFacts<'a> {
+pub(crate) struct HostFacts<'a> {
     pub here: &'a Inventory,
     pub key: Key,
     /// The faults in the table entries of the domUs in question.
@@ -68,7 +68,7 @@ pub struct HostFacts<'a> {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wanted {
+pub(crate) struct Wanted {
     pub domu: DomuName,
     /// The hosts of its entry. A migration goes to the first.
     pub partners: Vec<HostName>,
@@ -80,13 +80,13 @@ pub struct Wanted {
 
 /// The migration key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Key {
+pub(crate) struct Key {
     pub path: String,
     pub state: KeyState,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum KeyState {
+pub(crate) enum KeyState {
     Missing,
     /// It exists, but its permissions could not be read.
     Unseen,
@@ -100,7 +100,7 @@ pub enum KeyState {
 
 /// In the order in which the problems should be solved: the connections to the peers, DRBD, then
 /// each domU.
-pub fn findings(facts: &HostFacts<'_>) -> Vec<Finding> {
+pub(crate) fn findings(facts: &HostFacts<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     host::key(facts, &mut found);
     host::table(facts, &mut found);
@@ -115,13 +115,13 @@ pub fn findings(facts: &HostFacts<'_>) -> Vec<Finding> {
 }
 
 /// A migration would be refused or fail.
-pub fn is_stopped(found: &[Finding]) -> bool {
+pub(crate) fn is_stopped(found: &[Finding]) -> bool {
     found
         .iter()
         .any(|f| f.level == Level::Fault && !f.unreachable)
 }
 
-pub fn is_blind(found: &[Finding]) -> bool {
+pub(crate) fn is_blind(found: &[Finding]) -> bool {
     found.iter().any(|f| f.unreachable)
 }
 

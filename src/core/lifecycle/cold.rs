@@ -20,7 +20,7 @@ const ONLY_LIVE: [Check; 4] = [
 ];
 
 /// The checks that fail for a cold move.
-pub fn objections(
+pub(crate) fn objections(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
     migration: &Migration,
@@ -71,7 +71,7 @@ pub fn objections(
 }
 
 /// Notes in the failed checks of a live migration whether a cold move would work.
-pub fn note_if_possible(
+pub(crate) fn note_if_possible(
     live: &mut [Objection],
     source: &DomuSnapshot,
     target: &DomuSnapshot,
@@ -114,7 +114,7 @@ fn without_failed_source_disks(
 }
 
 /// The replica as a domU on it sees it: if its disk has failed, DRBD uses that of a peer.
-pub fn with_data_of_peers(replica: &Replica) -> Replica {
+pub(crate) fn with_data_of_peers(replica: &Replica) -> Replica {
     let mut replica = replica.clone();
     for volume in replica.volumes.iter_mut().filter(|v| v.disk.is_lost()) {
         let mut others = replica.peers.iter().flat_map(|peer| &peer.volumes);
@@ -127,7 +127,7 @@ pub fn with_data_of_peers(replica: &Replica) -> Replica {
 
 /// Where a domU may move from here: a visitor to its home or to where it came from, any other to
 /// the hosts of its entry.
-pub fn targets(here: &DomuSnapshot) -> Vec<HostName> {
+pub(crate) fn targets(here: &DomuSnapshot) -> Vec<HostName> {
     let row = here.row.as_ref();
     let mut hosts = Vec::new();
     if let Some(row) = row.filter(|row| row.state == MigrationState::Visiting) {

@@ -13,7 +13,7 @@ const MEMORY_TOLERANCE: u64 = 32;
 
 /// How the configs on two hosts differ in meaning. `None`: they do not, or one host has none that
 /// can be read. An older version tells only whether the bytes are the same.
-pub fn difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Option<Message> {
+pub(crate) fn difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Option<Message> {
     let (first, second) = (readable(one)?, readable(other)?);
     if first.digest == second.digest {
         return None;
@@ -39,7 +39,10 @@ fn readable(host: &DomuSnapshot) -> Option<&ConfigSeen> {
 
 /// The DRBD disks of the domU on `source` that the config on `target` does not have. Started from
 /// that config it would run without them, or on their predecessors.
-pub fn missing_disks<'a>(source: &'a DomuSnapshot, target: &DomuSnapshot) -> Vec<&'a ResourceName> {
+pub(crate) fn missing_disks<'a>(
+    source: &'a DomuSnapshot,
+    target: &DomuSnapshot,
+) -> Vec<&'a ResourceName> {
     let has = |name: &ResourceName| {
         let mut disks = target.disks.iter();
         disks.any(|disk| disk.resource.as_ref() == Some(name))
@@ -50,7 +53,7 @@ pub fn missing_disks<'a>(source: &'a DomuSnapshot, target: &DomuSnapshot) -> Vec
 
 /// What the running domU has and its config has not, so that it is lost at the next start.
 /// `resources`: those of that config.
-pub fn lost_at_start(
+pub(crate) fn lost_at_start(
     running: &DomuSnapshot,
     config: &ConfigSeen,
     resources: &[ResourceName],
@@ -76,7 +79,7 @@ pub fn lost_at_start(
 
 /// What `check --sync` does about the config on a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ConfigUpdate {
+pub(crate) enum ConfigUpdate {
     /// The peer has no config, or a copy that is not the file here.
     Copy,
     /// The peer has a file of the operator that differs. The config is sent, and waits there for
@@ -86,7 +89,7 @@ pub enum ConfigUpdate {
     Hide,
 }
 
-pub fn update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<ConfigUpdate> {
+pub(crate) fn update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<ConfigUpdate> {
     if here.copies_config_to(there) {
         return Some(ConfigUpdate::Copy);
     }
@@ -111,7 +114,7 @@ fn has_received(there: &DomuSnapshot, ours: &ConfigSeen) -> bool {
 }
 
 /// The next step to make two files of the operator the same.
-pub fn advice_for_difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Advice {
+pub(crate) fn advice_for_difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Advice {
     let (home, peer) = if one.is_at_home() {
         (one, other)
     } else {
@@ -130,7 +133,7 @@ pub fn advice_for_difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Advice
 }
 
 /// What `there` has missed of the changes here, all of which `check --sync` makes up for.
-pub fn missed_changes(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Message> {
+pub(crate) fn missed_changes(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Message> {
     let host = &there.host;
     let mut missed = Vec::new();
     match update(here, there) {

@@ -6,8 +6,8 @@
 //! * [`configs`]: what keeps a domU's config the same on its hosts.
 //! * [`cold`]: the checks before a cold move.
 
-pub mod cold;
-pub mod configs;
-pub mod notes;
-pub mod permission;
-pub mod request;
+pub(crate) mod cold;
+pub(crate) mod configs;
+pub(crate) mod notes;
+pub(crate) mod permission;
+pub(crate) mod request;

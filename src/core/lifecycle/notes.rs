@@ -72,7 +72,7 @@ impl StopMark {
     }
 
     /// Its texts can be printed. They come from a peer.
-    pub fn is_well_formed(&self) -> bool {
+    pub(crate) fn is_well_formed(&self) -> bool {
         [&self.by]
             .into_iter()
             .chain(&self.reason)
@@ -88,7 +88,7 @@ impl StopMark {
     }
 }
 
-pub fn newest<'a>(marks: impl IntoIterator<Item = &'a StopMark>) -> Option<&'a StopMark> {
+pub(crate) fn newest<'a>(marks: impl IntoIterator<Item = &'a StopMark>) -> Option<&'a StopMark> {
     marks.into_iter().max_by_key(|mark| mark.rank())
 }
 
@@ -98,18 +98,18 @@ impl DomuSnapshot {
     }
 
     /// This host was told to keep the domU off.
-    pub fn is_kept_off(&self) -> bool {
+    pub(crate) fn is_kept_off(&self) -> bool {
         self.mark().is_some_and(|mark| mark.off)
     }
 
     /// The host has a version without `stop`, `forget` and `--cold`.
-    pub fn is_older_version(&self) -> bool {
+    pub(crate) fn is_older_version(&self) -> bool {
         self.notes.is_none()
     }
 
     /// The state file has the domU as away or visiting, but it was stopped and runs nowhere. Without
     /// that entry it is at home, and is started there next.
-    pub fn has_entry_of_stopped_domu(&self) -> bool {
+    pub(crate) fn has_entry_of_stopped_domu(&self) -> bool {
         self.is_kept_off()
             && self.is_stopped_everywhere()
             && self.row.as_ref().is_some_and(|row| !row.is_unfinished())

@@ -9,7 +9,7 @@ use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::MigrationState;
 use crate::msg;
 
-pub fn permit(
+pub(crate) fn permit(
     request: &LifecycleRequest,
     here: &DomuSnapshot,
     peer: &HostName,
@@ -46,7 +46,7 @@ pub fn permit(
 
 /// A copy of a config may come from any host with the domU's disks. Before the first one arrives,
 /// this host does not know which disks those are.
-pub fn permit_config(here: &DomuSnapshot, peer: &HostName) -> Result<(), Message> {
+pub(crate) fn permit_config(here: &DomuSnapshot, peer: &HostName) -> Result<(), Message> {
     let mut links = here.replicas.iter().flat_map(ReplicaSeen::links);
     if here.replicas.is_empty() || links.any(|link| link.may_lead_to(peer)) {
         Ok(())

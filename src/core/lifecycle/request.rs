@@ -6,7 +6,7 @@ use crate::core::protocol::{bytes, hex};
 use std::time::Duration;
 
 /// How long a guest gets to shut down.
-pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(300);
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A longer time means this.
 const LONGEST_TIMEOUT: u64 = 86_400;
@@ -48,7 +48,7 @@ impl LifecycleRequest {
         }
     }
 
-    pub fn from_words(words: &[&str]) -> Option<LifecycleRequest> {
+    pub(crate) fn from_words(words: &[&str]) -> Option<LifecycleRequest> {
         let time = |word: &str| {
             let seconds = word.parse().ok().filter(|n| *n <= LONGEST_TIMEOUT)?;
             Some(Duration::from_secs(seconds))

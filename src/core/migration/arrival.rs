@@ -13,7 +13,7 @@ use crate::core::xen::{BlockDevice, ShutdownReason};
 use crate::msg;
 
 /// The steps on this host after the domU has come from `peer`. Empty: the source decides.
-pub fn steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
+pub(crate) fn steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
     let row = here.row.as_ref();
     let expected = row.filter(|row| row.state.comes() && row.host.same_host(peer));
     let is_here_alone = here.running().is_some() && here.copies.len() == 1;
@@ -45,7 +45,7 @@ pub fn steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
 
 /// Whether the domU has crashed on the target between these two looks at it. By `on_crash` it may
 /// be gone or started again, and then only the log tells.
-pub fn has_crashed(before: &DomuSnapshot, after: &DomuSnapshot) -> bool {
+pub(crate) fn has_crashed(before: &DomuSnapshot, after: &DomuSnapshot) -> bool {
     let reason = after
         .copy(CopyName::Plain)
         .and_then(|copy| copy.domain.state.shutdown);
@@ -56,7 +56,7 @@ pub fn has_crashed(before: &DomuSnapshot, after: &DomuSnapshot) -> bool {
 }
 
 /// What is wrong with a domU that has arrived on `there`.
-pub fn doubts(there: &DomuSnapshot) -> Vec<Message> {
+pub(crate) fn doubts(there: &DomuSnapshot) -> Vec<Message> {
     let (host, mut doubts) = (&there.host, Vec::new());
     // An HVM guest without PV drivers never connects these devices.
     let copy = there.copy(CopyName::Plain);

@@ -12,7 +12,7 @@ use crate::core::status_file::{MigrationState, StatusRow};
 use crate::msg;
 
 /// The error says what is here instead.
-pub fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> Result<(), Message> {
+pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> Result<(), Message> {
     if !matches!(action, Action::ExpectIncoming { .. }) {
         nobody_else_is_at_work(here)?;
     }
@@ -154,7 +154,7 @@ fn is_elsewhere(here: &DomuSnapshot, peer: &HostName) -> bool {
 /// Fails if another command holds the domU's lock here. A `failover` or a start may have promoted
 /// disks that a peer must not demote. `reverse` and `recover` hold the lock while they wait for
 /// steps that they have asked a peer to do, so they do not count.
-pub fn nobody_else_is_at_work(here: &DomuSnapshot) -> Result<(), Message> {
+pub(crate) fn nobody_else_is_at_work(here: &DomuSnapshot) -> Result<(), Message> {
     match here.busy.as_ref().filter(|holder| !holder.waits_for_peer()) {
         Some(holder) => Err(msg!("{} is locked here by {}", here.domu, holder)),
         None => Ok(()),

@@ -15,7 +15,7 @@ pub(crate) fn recover(domu: &DomuName) -> Advice {
 
 /// The domU executes on each of these hosts. Both copies are paused first, so that nothing more is
 /// written. `recover` then says how to keep one of them.
-pub fn pause_all<'a>(
+pub(crate) fn pause_all<'a>(
     domu: &DomuName,
     ends: impl Iterator<Item = (&'a HostName, Toolstack)>,
 ) -> Vec<Advice> {
@@ -83,7 +83,7 @@ pub(super) fn choose_disk(
 }
 
 /// How a copy goes on that does not execute. It may have been paused on purpose.
-pub fn go_on(end: &DomuSnapshot, copy: &CopySeen) -> Advice {
+pub(crate) fn go_on(end: &DomuSnapshot, copy: &CopySeen) -> Advice {
     let (tool, state) = (end.toolstack, &copy.domain.state);
     let (condition, command) = match state.shutdown {
         Some(_) => (

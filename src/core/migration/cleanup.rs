@@ -371,14 +371,14 @@ fn primaries(end: &DomuSnapshot) -> impl Iterator<Item = &ResourceName> {
     primary.map(|replica| &replica.resource)
 }
 
-pub fn demote(place: Side, end: &DomuSnapshot) -> impl Iterator<Item = Step> {
+pub(crate) fn demote(place: Side, end: &DomuSnapshot) -> impl Iterator<Item = Step> {
     primaries(end).map(move |name| Step {
         place,
         action: Action::Demote(name.clone()),
     })
 }
 
-pub fn restore(place: Side, name: &ResourceName) -> Step {
+pub(crate) fn restore(place: Side, name: &ResourceName) -> Step {
     Step {
         place,
         action: Action::RestoreOptions(name.clone()),

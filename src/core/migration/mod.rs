@@ -11,18 +11,18 @@
 //! * [`authorize`]: which steps a peer may request here.
 //! * [`stream`]: finds the end of the memory stream.
 
-pub mod arrival;
-pub mod authorize;
-pub mod by_hand;
-pub mod cleanup;
-pub mod outcome;
-pub mod plan;
-pub mod precheck;
-pub mod receive_checks;
-pub mod split_brain;
+pub(crate) mod arrival;
+pub(crate) mod authorize;
+pub(crate) mod by_hand;
+pub(crate) mod cleanup;
+pub(crate) mod outcome;
+pub(crate) mod plan;
+pub(crate) mod precheck;
+pub(crate) mod receive_checks;
+pub(crate) mod split_brain;
 pub mod stream;
 #[cfg(test)]
-pub mod testing;
+pub(crate) mod testing;
 
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
@@ -81,7 +81,7 @@ impl Migration {
 
     /// The migration of a row in the state file. It is unfinished, or its options are not restored
     /// yet.
-    pub fn of_row(row: &StatusRow, now: Moment) -> Migration {
+    pub(crate) fn of_row(row: &StatusRow, now: Moment) -> Migration {
         let home = || row.home.clone().or_else(|| Some(row.host.clone()));
         let (home, from) = match row.state {
             // If the domU runs on the target after all, it is a visitor there.
@@ -107,12 +107,12 @@ impl Migration {
     }
 
     /// The row on the source before a cold move, which changes no options.
-    pub fn row_when_leaving(&self, domu: &DomuName) -> StatusRow {
+    pub(crate) fn row_when_leaving(&self, domu: &DomuName) -> StatusRow {
         self.row(domu, MigrationState::Leaving, &self.to)
     }
 
     /// The row on the source when the domU is on the target. `None`: the target is its home.
-    pub fn row_when_arrived(&self, domu: &DomuName) -> Option<StatusRow> {
+    pub(crate) fn row_when_arrived(&self, domu: &DomuName) -> Option<StatusRow> {
         match &self.home {
             None => Some(self.row(domu, MigrationState::Away, &self.to)),
             Some(home) if home.same_host(&self.to) => None,
@@ -121,7 +121,7 @@ impl Migration {
     }
 
     /// The row on the source when `xl` reports success: the options are not restored yet.
-    pub fn row_when_reported(&self, domu: &DomuName) -> Option<StatusRow> {
+    pub(crate) fn row_when_reported(&self, domu: &DomuName) -> Option<StatusRow> {
         let open = self.opened.clone();
         let here = || {
             let is_open = !open.is_empty();
@@ -132,7 +132,7 @@ impl Migration {
     }
 
     /// The row on the source if the domU stays there. `None`: the source is its home.
-    pub fn row_when_stayed(&self, domu: &DomuName) -> Option<StatusRow> {
+    pub(crate) fn row_when_stayed(&self, domu: &DomuName) -> Option<StatusRow> {
         self.from
             .as_ref()
             .map(|from| self.row(domu, MigrationState::Visiting, from))
@@ -148,7 +148,7 @@ impl DomuSnapshot {
 }
 
 /// Why a migration that the state file has is to be recovered.
-pub fn unfinished(row: &StatusRow) -> Message {
+pub(crate) fn unfinished(row: &StatusRow) -> Message {
     match row.state.in_flight() {
         true => msg!("interrupted migration ({})", row.in_words()),
         false => msg!("cleanup pending after its migration ({})", row.host),
@@ -171,7 +171,7 @@ fn promoted_early(here: &DomuSnapshot, there: &DomuSnapshot, resource: &Resource
 }
 
 /// Whether version `a` is older than `b`, by the first two numbers.
-pub fn is_older_xen(a: &str, b: &str) -> bool {
+pub(crate) fn is_older_xen(a: &str, b: &str) -> bool {
     let numbers = |v: &str| {
         v.split(['.', '-', '+'])
             .map_while(|n| n.parse::<u32>().ok())

@@ -34,7 +34,7 @@ use crate::msg;
 
 /// Where the domU is.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
+pub(crate) enum Outcome {
     /// On the target. The text replaces the usual sentence, if the domU does not simply run there.
     Arrived(Option<Message>),
     /// On the target, but something is wrong there. It may only need more time.
@@ -52,7 +52,7 @@ pub enum Outcome {
 
 /// The decision of one round.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Settlement {
+pub(crate) struct Settlement {
     pub ending: Outcome,
     /// What to do now, in this order, before both hosts are looked at again.
     pub steps: Vec<Step>,
@@ -66,13 +66,13 @@ pub struct Settlement {
 
 impl Settlement {
     /// It is known where the domU is, and nothing is pending.
-    pub fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         matches!(self.ending, Outcome::Arrived(_) | Outcome::Stayed(_)) && self.pending.is_empty()
     }
 
     /// The domU has arrived, and nothing is left to do after these steps. They only restore options
     /// and write state files, so both hosts need not be looked at again.
-    pub fn is_last(&self) -> bool {
+    pub(crate) fn is_last(&self) -> bool {
         let is_light = |step: &Step| {
             matches!(
                 step.action,
@@ -100,7 +100,7 @@ impl Settlement {
 
 /// What is known of the peer.
 #[derive(Debug, Clone, Copy)]
-pub enum PeerView<'a> {
+pub(crate) enum PeerView<'a> {
     Seen(&'a DomuSnapshot),
     /// It could not be looked at just now: why.
     Hidden(&'a Message),
@@ -110,7 +110,7 @@ pub enum PeerView<'a> {
 
 /// `reported`: `xl` has said that the target reported success. That counts only if the target
 /// cannot be looked at.
-pub fn settle(
+pub(crate) fn settle(
     here: &DomuSnapshot,
     there: PeerView<'_>,
     migration: &Migration,

@@ -17,7 +17,11 @@ use crate::core::xen::Toolstack;
 ///
 /// migrate2 promotes `phy:` disks on the target as late as possible ([`ReceiveChecks`]). A
 /// migration that does not use migrate2 promotes them now.
-pub fn plan(here: &DomuSnapshot, there: Option<&DomuSnapshot>, migration: &Migration) -> Vec<Step> {
+pub(crate) fn plan(
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+    migration: &Migration,
+) -> Vec<Step> {
     let open = opening(here);
     let leaving = StatusRow {
         open: open.clone(),
@@ -66,7 +70,7 @@ fn resources_with(here: &DomuSnapshot, has: impl Fn(&DiskSeen) -> bool) -> Vec<R
 }
 
 /// The resources whose options the plan changes on this host.
-pub fn opening(here: &DomuSnapshot) -> Vec<ResourceName> {
+pub(crate) fn opening(here: &DomuSnapshot) -> Vec<ResourceName> {
     here.resources_where(|r| needs_opening(r, here.generation))
 }
 

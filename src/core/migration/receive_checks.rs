@@ -8,7 +8,10 @@ use crate::msg;
 
 /// Whether the resource may be promoted here. It must be connected to a Primary, and fencing must
 /// be set: if the link is cut at this moment, DRBD then refuses.
-pub fn may_promote(seen: &ReplicaSeen, generation: Option<DrbdVersion>) -> Result<(), Message> {
+pub(crate) fn may_promote(
+    seen: &ReplicaSeen,
+    generation: Option<DrbdVersion>,
+) -> Result<(), Message> {
     let name = &seen.replica.resource;
     let guarded = seen.options.as_ref().is_some_and(|o| o.fencing.guards())
         || generation == Some(DrbdVersion::V83);
@@ -31,7 +34,7 @@ pub fn may_promote(seen: &ReplicaSeen, generation: Option<DrbdVersion>) -> Resul
 /// Whether the source may hear that the target is ready. Until then it can resume the domU. The
 /// resource is still Primary on the source, so if it is Primary, UpToDate and connected here, it
 /// has every write of the domU.
-pub fn may_say_ready(r: &Replica) -> Result<(), Message> {
+pub(crate) fn may_say_ready(r: &Replica) -> Result<(), Message> {
     let is_source = |p: &Peer| p.connection == Connection::Connected && p.role == Role::Primary;
     let is_ready = r.role == Role::Primary && r.is_up_to_date() && r.peers.iter().any(is_source);
     match is_ready {

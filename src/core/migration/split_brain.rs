@@ -17,7 +17,7 @@ use crate::msg;
 
 /// One such resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Split {
+pub(crate) struct Split {
     pub resource: ResourceName,
     pub what: Message,
     pub commands: Vec<Advice>,
@@ -84,7 +84,7 @@ pub(crate) fn third_apart(
 
 /// The domU's resources that are StandAlone without an unfinished migration. They were disconnected
 /// by hand, or an earlier migration has left a split brain. Only connecting them tells which.
-pub fn apart(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Split> {
+pub(crate) fn apart(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Split> {
     let (mut found, mut destroyed) = (Vec::new(), Vec::new());
     for seen in &here.replicas {
         let name = &seen.replica.resource;
@@ -106,7 +106,7 @@ pub fn apart(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Split> {
 
 /// A replica with several peers that is StandAlone, as seen from its own host. It may still have
 /// the options of a migration between other hosts.
-pub fn stray(seen: &ReplicaSeen, host: &HostName) -> Option<Split> {
+pub(crate) fn stray(seen: &ReplicaSeen, host: &HostName) -> Option<Split> {
     let peers = &seen.replica.peers;
     let lone = peers
         .iter()
@@ -146,7 +146,11 @@ fn apart_from<'a>(
 
 /// A resource that is Primary here although its domU is not here. No other host can start the domU
 /// until it is demoted.
-pub fn left_primary(name: &ResourceName, domu: &DomuName, file: Option<&Configured>) -> Split {
+pub(crate) fn left_primary(
+    name: &ResourceName,
+    domu: &DomuName,
+    file: Option<&Configured>,
+) -> Split {
     let devices = file.map(Configured::devices).unwrap_or_default();
     Split {
         resource: name.clone(),

@@ -9,14 +9,14 @@ use crate::core::snapshot::*;
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::core::xen::*;
 
-pub fn migration() -> Migration {
+pub(crate) fn migration() -> Migration {
     Migration {
         opened: vec!["r0".parse().unwrap()],
         ..Migration::to(&"dom0-b".parse().unwrap(), Moment(0))
     }
 }
 
-pub fn state(letters: &str) -> DomainState {
+pub(crate) fn state(letters: &str) -> DomainState {
     let has = |at: usize, letter: char| letters.chars().nth(at) == Some(letter);
     let shutdown = has(3, 's').then(|| match letters.chars().nth(4) {
         Some('s') => ShutdownReason::Suspend,
@@ -32,7 +32,7 @@ pub fn state(letters: &str) -> DomainState {
     }
 }
 
-pub fn copy(called: CopyName, letters: &str) -> CopySeen {
+pub(crate) fn copy(called: CopyName, letters: &str) -> CopySeen {
     let domain = Domain {
         name: called.of(&"web".parse().unwrap()),
         id: 7,
@@ -53,7 +53,7 @@ pub fn copy(called: CopyName, letters: &str) -> CopySeen {
     }
 }
 
-pub fn disk(resource: Option<&str>) -> DiskSeen {
+pub(crate) fn disk(resource: Option<&str>) -> DiskSeen {
     DiskSeen {
         vdev: "xvda".into(),
         target: resource.unwrap_or("/dev/vg0/x").into(),
@@ -66,13 +66,13 @@ pub fn disk(resource: Option<&str>) -> DiskSeen {
 
 /// A row that names the other host: for `returning` and `arriving` it is from dom0-b's state file,
 /// else from dom0-a's.
-pub fn row(state: MigrationState) -> StatusRow {
+pub(crate) fn row(state: MigrationState) -> StatusRow {
     let host = if state.comes() { "dom0-a" } else { "dom0-b" };
     let (domu, host) = ("web".parse().unwrap(), host.parse().unwrap());
     StatusRow::new(&domu, state, &host, Moment(0))
 }
 
-pub fn replica(role: Role, peer_role: Role) -> ReplicaSeen {
+pub(crate) fn replica(role: Role, peer_role: Role) -> ReplicaSeen {
     let volumes = vec![Volume {
         number: 0,
         minor: Some(0),
@@ -114,7 +114,7 @@ pub fn replica(role: Role, peer_role: Role) -> ReplicaSeen {
 }
 
 /// The same with DRBD 9 and a third replica on dom0-c.
-pub fn three_replicas() -> (DomuSnapshot, DomuSnapshot) {
+pub(crate) fn three_replicas() -> (DomuSnapshot, DomuSnapshot) {
     let (mut here, mut there) = pair();
     for (end, other) in [(&mut here, "dom0-b"), (&mut there, "dom0-a")] {
         let replica = &mut end.replicas[0].replica;
@@ -129,7 +129,7 @@ pub fn three_replicas() -> (DomuSnapshot, DomuSnapshot) {
     (here, there)
 }
 
-pub fn volume(number: u32) -> ConfiguredVolume {
+pub(crate) fn volume(number: u32) -> ConfiguredVolume {
     let device = format!("/dev/drbd{number}");
     ConfiguredVolume {
         number,
@@ -140,7 +140,7 @@ pub fn volume(number: u32) -> ConfiguredVolume {
     }
 }
 
-pub fn end(host: &str) -> DomuSnapshot {
+pub(crate) fn end(host: &str) -> DomuSnapshot {
     DomuSnapshot {
         protocol: PROTOCOL,
         version: "0".into(),
@@ -184,7 +184,7 @@ pub fn end(host: &str) -> DomuSnapshot {
     }
 }
 
-pub fn pair() -> (DomuSnapshot, DomuSnapshot) {
+pub(crate) fn pair() -> (DomuSnapshot, DomuSnapshot) {
     let (mut here, mut there) = (end("dom0-a"), end("dom0-b"));
     here.copies.push(copy(CopyName::Plain, "-b----"));
     here.disks.push(disk(Some("r0")));
@@ -195,7 +195,7 @@ pub fn pair() -> (DomuSnapshot, DomuSnapshot) {
 }
 
 /// The steps in the words of the protocol and of the state file: `There: close=r0`.
-pub fn words(steps: &[Step]) -> Vec<String> {
+pub(crate) fn words(steps: &[Step]) -> Vec<String> {
     let word = |action: &Action| match action {
         Action::WriteStatus(row) => {
             let open = match join(&row.open, ",") {

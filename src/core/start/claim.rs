@@ -45,7 +45,7 @@ pub enum Proof {
 /// What DRBD proves about a resource; `None` if another host may use it. `file` is needed because
 /// DRBD reports `quorum:yes` if no quorum is configured, and because the kernel may not know every
 /// peer of drbd.conf.
-pub fn proof(replica: &Replica, file: &Configured) -> Option<Proof> {
+pub(crate) fn proof(replica: &Replica, file: &Configured) -> Option<Proof> {
     // The kernel shows every volume and peer of drbd.conf, and nothing that this program does not
     // understand. A quorum does not count a host that the kernel does not know.
     let is_whole = replica.strange.is_none()

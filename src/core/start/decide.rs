@@ -79,7 +79,7 @@ impl Decision {
     }
 
     /// Nothing shows that the domU runs on any host.
-    pub fn finds_no_domu(&self) -> bool {
+    pub(crate) fn finds_no_domu(&self) -> bool {
         match self {
             Decision::Claim(_) | Decision::Wait(_) => true,
             Decision::Migrated(seen) => !seen.well,

@@ -12,7 +12,7 @@ use crate::core::xen::{Domain, ShutdownReason};
 use crate::msg;
 
 /// `ours`: the resources in the domU's config on this host.
-pub fn objection(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option<Decision> {
+pub(crate) fn objection(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option<Decision> {
     for there in others {
         let Some(copy) = there.copies.iter().find(|copy| may_run(&copy.domain)) else {
             continue;
@@ -41,7 +41,7 @@ pub fn objection(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option<Deci
 }
 
 /// The decision about a domU that `xen-migrate stop` has stopped.
-pub fn kept_off(domu: &DomuName, mark: Option<&StopMark>) -> Option<Decision> {
+pub(crate) fn kept_off(domu: &DomuName, mark: Option<&StopMark>) -> Option<Decision> {
     let mark = mark.filter(|mark| mark.off)?;
     Some(Decision::Ignored(LeftAlone {
         evidence: with_start_advice(mark.in_words(), domu),
@@ -51,12 +51,12 @@ pub fn kept_off(domu: &DomuName, mark: Option<&StopMark>) -> Option<Decision> {
 }
 
 /// `why` it is not known whether the domU was stopped.
-pub fn may_be_kept_off(domu: &DomuName, why: Message) -> Decision {
+pub(crate) fn may_be_kept_off(domu: &DomuName, why: Message) -> Decision {
     Decision::Wait(with_start_advice(why, domu))
 }
 
 /// A domU that somebody has shut down at its home is not for a daemon to start elsewhere.
-pub fn shut_down_at_home(others: &[DomuSnapshot]) -> Option<Decision> {
+pub(crate) fn shut_down_at_home(others: &[DomuSnapshot]) -> Option<Decision> {
     let home = others.iter().find(|there| there.was_shut_down)?;
     Some(Decision::Ignored(LeftAlone {
         evidence: with_start_advice(msg!("shut down on {}", home.host), &home.domu),

@@ -155,17 +155,17 @@ fn refusal(facts: &AttachFacts<'_>, decision: &Decision) -> Message {
 }
 
 /// Whether a connected peer is Primary. All that it has written is then readable here.
-pub fn has_primary_peer(replica: &Replica) -> bool {
+pub(crate) fn has_primary_peer(replica: &Replica) -> bool {
     let mut peers = replica.peers.iter();
     peers.any(|peer| peer.connection == Connection::Connected && peer.role == Role::Primary)
 }
 
 /// Whether DRBD is trying to reach a peer.
-pub fn is_connecting(replica: &Replica) -> bool {
+pub(crate) fn is_connecting(replica: &Replica) -> bool {
     !replica.peers.is_empty() && !replica.is_connected() && !replica.is_standalone()
 }
 
-pub fn no_primary_peer(replica: &Replica) -> Message {
+pub(crate) fn no_primary_peer(replica: &Replica) -> Message {
     msg!(
         "{} is not connected to a Primary: {}",
         replica.resource,
@@ -174,7 +174,7 @@ pub fn no_primary_peer(replica: &Replica) -> Message {
 }
 
 /// Whether xl may create a domain again that has ended for this reason.
-pub fn may_restart(reason: Option<ShutdownReason>) -> bool {
+pub(crate) fn may_restart(reason: Option<ShutdownReason>) -> bool {
     !matches!(
         reason,
         None | Some(ShutdownReason::Poweroff | ShutdownReason::Suspend)
@@ -193,14 +193,14 @@ pub enum Mode {
 
 impl Mode {
     /// Whether a disk may be attached in this mode while it is in use in the other one.
-    pub fn goes_with(self, other: Mode) -> bool {
+    pub(crate) fn goes_with(self, other: Mode) -> bool {
         self == Mode::SharedWrite || (self == Mode::Read && other == Mode::Read)
     }
 }
 
 /// Whether a new domain belongs to the guest that uses a disk: as its stub domain, or in a migration
 /// within one host. A new `web` beside `web--incoming` or `migrating-web` would be a second copy.
-pub fn is_same_guest(user: &str, new: &str) -> bool {
+pub(crate) fn is_same_guest(user: &str, new: &str) -> bool {
     let [user, new] = [user, new].map(|name| name.strip_suffix("-dm").unwrap_or(name));
     user == new || new.strip_suffix("--incoming") == Some(user)
 }
@@ -223,4 +223,4 @@ pub fn mounted(mountinfo: &str, minor: u32) -> Option<Mode> {
     found
 }
 
-pub const DRBD_MAJOR: u32 = 147;
+pub(crate) const DRBD_MAJOR: u32 = 147;

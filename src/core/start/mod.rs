@@ -6,9 +6,9 @@
 
 pub mod claim;
 pub mod decide;
-pub mod elsewhere;
-pub mod evidence;
+pub(crate) mod elsewhere;
+pub(crate) mod evidence;
 pub mod hotplug;
 
 pub use crate::core::start::decide::{Decision, DomuFacts, decide};
-pub use crate::core::start::evidence::Evidence;
+pub(crate) use crate::core::start::evidence::Evidence;

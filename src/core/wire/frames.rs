@@ -98,7 +98,7 @@ impl FrameEncoder {
 
     /// The next frame, of the first 1 to [`LARGEST`] bytes of the room. They stay as they are if
     /// compressing does not make them shorter.
-    pub fn encode_in_place(&mut self, length: usize, compress: bool) -> &[u8] {
+    pub(crate) fn encode_in_place(&mut self, length: usize, compress: bool) -> &[u8] {
         let content = &self.plain[HEADER..HEADER + length];
         self.checksum.update(content);
         let mut payload = length;
@@ -142,7 +142,7 @@ impl<R: Read> FrameDecoder<R> {
 
     /// The checked content of the next frame, or `None` at the end of the stream. It never waits
     /// for a byte beyond that frame.
-    pub fn decode(&mut self) -> Result<Option<&[u8]>, BadFrame> {
+    pub(crate) fn decode(&mut self) -> Result<Option<&[u8]>, BadFrame> {
         let cut = |_: io::Error| BadFrame::Cut;
         let mut header = [0; HEADER];
         let (first, rest) = header.split_at_mut(1);

@@ -6,9 +6,9 @@
 
 pub mod frames;
 pub mod options;
-pub mod pace;
-pub mod receipts;
-pub mod settings;
+pub(crate) mod pace;
+pub(crate) mod receipts;
+pub(crate) mod settings;
 
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -105,7 +105,7 @@ impl Rate {
     const LOWEST: Rate = Rate(100);
 
     /// An equal share for each of so many.
-    pub fn shared_by(self, count: usize) -> Rate {
+    pub(crate) fn shared_by(self, count: usize) -> Rate {
         if self == Rate::UNLIMITED {
             return self;
         }
@@ -113,7 +113,7 @@ impl Rate {
         Rate(Rate::LOWEST.0.max(share as u32))
     }
 
-    pub fn time_for(self, bytes: usize) -> Duration {
+    pub(crate) fn time_for(self, bytes: usize) -> Duration {
         let seconds = bytes as f64 / 1024.0 / f64::from(self.0);
         Duration::try_from_secs_f64(seconds).unwrap_or_default()
     }

@@ -9,7 +9,7 @@ const MIB: u64 = 1024 * 1024;
 /// The source waits while so many bytes of the stream have no receipt. With the pipe to the
 /// target's `xl` that is less than [`limit_of_silence`](crate::system::limit_of_silence) takes for
 /// the size of all buffers.
-pub const MOST_IN_FLIGHT: u64 = 6 * MIB;
+pub(crate) const MOST_IN_FLIGHT: u64 = 6 * MIB;
 
 /// The same during the first copy of the memory. A run of empty pages takes no time on the link,
 /// which would be idle if the source had to wait before it reaches the pages behind them.
@@ -17,7 +17,7 @@ const MOST_IN_FIRST_ROUND: u64 = 24 * MIB;
 
 /// How many bytes of the stream may be without a receipt. What is on its way when the domU is
 /// suspended adds to its pause, so the later rounds have less.
-pub fn window(round: CopyRound, confirmed: u64) -> u64 {
+pub(crate) fn window(round: CopyRound, confirmed: u64) -> u64 {
     let is_target_reading = confirmed >= MOST_IN_FLIGHT;
     match round {
         CopyRound::Pages { number: 1, .. } if is_target_reading => MOST_IN_FIRST_ROUND,
@@ -35,20 +35,20 @@ const MOST_SKIPPED: u32 = 16;
 
 /// Spares the processor the attempts to compress memory that is encrypted or compressed already.
 #[derive(Debug, Default)]
-pub struct Backoff {
+pub(crate) struct Backoff {
     failures: u32,
     to_skip: u32,
 }
 
 impl Backoff {
-    pub fn should_try(&mut self, piece: &[u8]) -> bool {
+    pub(crate) fn should_try(&mut self, piece: &[u8]) -> bool {
         let is_due = self.to_skip == 0;
         self.to_skip = self.to_skip.saturating_sub(1);
         is_due || is_mostly_empty(piece)
     }
 
     /// Takes the lengths of a piece before and after an attempt.
-    pub fn note(&mut self, before: usize, after: usize) {
+    pub(crate) fn note(&mut self, before: usize, after: usize) {
         self.failures = if after < before {
             0
         } else {
@@ -60,7 +60,7 @@ impl Backoff {
 
 /// How far the source is ahead of the link.
 #[derive(Debug, Clone, Copy)]
-pub struct Backlog {
+pub(crate) struct Backlog {
     /// Bytes of the stream without a receipt.
     pub in_flight: u64,
     /// The last piece had to wait for the bandwidth limit.
@@ -69,7 +69,7 @@ pub struct Backlog {
 
 /// Compresses in time that would otherwise be spent waiting for the link. So a slow link gets
 /// everything compressed, a fast one little, and one in between as much as the processor manages.
-pub fn should_compress(mode: Compression, backlog: Backlog, piece: &[u8]) -> bool {
+pub(crate) fn should_compress(mode: Compression, backlog: Backlog, piece: &[u8]) -> bool {
     match mode {
         Compression::Always => true,
         Compression::Never => false,
@@ -93,7 +93,7 @@ fn is_mostly_empty(piece: &[u8]) -> bool {
 /// and copies the rest (`xg_sr_save.c`). The stream does not say which round is the last, and the
 /// slower one round is, the more is left for the next. So the limit holds for the two rounds that
 /// have the bulk, and the others run at full speed to keep the pause short.
-pub fn is_limited(round: CopyRound) -> bool {
+pub(crate) fn is_limited(round: CopyRound) -> bool {
     match round {
         CopyRound::Pages { number: ..=1, .. } => true,
         // For an idle domU this one is small, and can be the last.
@@ -110,7 +110,7 @@ const LONGEST_BOOKING: Duration = Duration::from_secs(100);
 
 /// Books the link for so many bytes. `booked` is the time until which all migrations of this host
 /// have booked it; returns the new one, until which the caller waits.
-pub fn book(booked: Duration, now: Duration, bytes: usize, rate: Rate) -> Duration {
+pub(crate) fn book(booked: Duration, now: Duration, bytes: usize, rate: Rate) -> Duration {
     let begin = if booked > now + LONGEST_BOOKING {
         now
     } else {

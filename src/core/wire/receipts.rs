@@ -7,14 +7,14 @@
 //! that it is ready.
 
 /// One receipt. The answer that follows the banner never begins with it.
-pub const RECEIPT: u8 = 0x06;
+pub(crate) const RECEIPT: u8 = 0x06;
 
 /// How many bytes of the stream a receipt stands for.
-pub const PER_RECEIPT: u64 = 256 * 1024;
+pub(crate) const PER_RECEIPT: u64 = 256 * 1024;
 
 /// Takes the receipts out of what the target answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ReceiptFilter {
+pub(crate) enum ReceiptFilter {
     Banner,
     Receipts,
     /// No receipt comes any more.
@@ -23,7 +23,7 @@ pub enum ReceiptFilter {
 
 impl ReceiptFilter {
     /// Returns what is for `xl`, and how many bytes of the stream are confirmed.
-    pub fn split(&mut self, bytes: &[u8]) -> (Vec<u8>, u64) {
+    pub(crate) fn split(&mut self, bytes: &[u8]) -> (Vec<u8>, u64) {
         let (mut answers, mut confirmed) = (Vec::new(), 0);
         for &byte in bytes {
             match (*self, byte) {

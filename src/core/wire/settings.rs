@@ -9,10 +9,10 @@
 use crate::core::file_error::{Fault, quoted};
 use crate::core::wire::options::WireOptions;
 
-pub const PATH: &str = "/etc/default/xen-migrate";
+pub(crate) const PATH: &str = "/etc/default/xen-migrate";
 
 /// Lines with an error are left out. Of two lines with the same name, the later one counts.
-pub fn parse(text: &str) -> (WireOptions, Vec<Fault>) {
+pub(crate) fn parse(text: &str) -> (WireOptions, Vec<Fault>) {
     let is_separator = |c: char| c.is_whitespace() || c == '=' || c == ':';
     let mut options = WireOptions::default();
     let mut faults = Vec::new();

@@ -29,7 +29,7 @@ fn refusal(error: DrbdCommandError) -> Refusal {
 
 /// The migration that an action belongs to, and what is known from before.
 #[derive(Debug, Clone)]
-pub struct Cause {
+pub(crate) struct Cause {
     pub domu: DomuName,
     pub peer: HostName,
     /// The value of `--toolstack`.
@@ -42,7 +42,7 @@ pub struct Cause {
 }
 
 /// Does an action, but not `Send`: which `migration/transfer.rs` does.
-pub fn act(system: &dyn System, cause: &Cause, action: &Action) -> Result<(), Message> {
+pub(crate) fn act(system: &dyn System, cause: &Cause, action: &Action) -> Result<(), Message> {
     let domu = &cause.domu;
     match action {
         Action::WriteStatus(row) => status_file::update(system, |rows| note(rows, row))?,
@@ -103,7 +103,7 @@ fn failed(why: impl Into<String>) -> Result<(), Message> {
     Err(Message::plain(why))
 }
 
-pub fn destroy(
+pub(crate) fn destroy(
     system: &dyn System,
     toolstack: Toolstack,
     id: u32,
@@ -258,7 +258,10 @@ fn cancel_incoming(system: &dyn System, domu: &DomuName) -> Result<(), LookError
 }
 
 /// Restores the options of drbd.conf.
-pub fn put_options_back(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
+pub(crate) fn put_options_back(
+    system: &dyn System,
+    resource: &ResourceName,
+) -> Result<(), Message> {
     change_options(system, None, resource, WantedOptions::DrbdConf)
 }
 
@@ -326,7 +329,7 @@ fn connect(system: &dyn System, resource: &ResourceName) -> Result<(), Message> 
     }
 }
 
-pub fn end_receiving(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
+pub(crate) fn end_receiving(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
     let lock = receive_lock_name(domu);
     patiently(system, Duration::from_secs(20), || {
         let Some(holder) = system.lock_holder(&lock) else {
@@ -341,7 +344,7 @@ pub fn end_receiving(system: &dyn System, domu: &DomuName) -> Result<(), Message
 
 /// Promotes a resource. DRBD passes the permission for two Primaries on asynchronously, so it can
 /// refuse at first.
-pub fn promote(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
+pub(crate) fn promote(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
     patiently(system, Duration::from_secs(10), || {
         drbd::promote(system, resource).map_err(refusal)
     })
@@ -349,7 +352,7 @@ pub fn promote(system: &dyn System, resource: &ResourceName) -> Result<(), Messa
 
 /// Demotes a resource. The block backend, udev or multipath can hold the device a moment longer, so
 /// it is tried for 30 seconds. The first look only waits: `block-drbd` may be demoting it already.
-pub fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
+pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
     let mut asked = false;
     let mut held_open = None;
     let ended = patiently(system, Duration::from_secs(30), || {

@@ -5,7 +5,12 @@ use std::io;
 use std::path::Path;
 
 /// Appends the lines that the file does not have yet. `head`: the beginning of a new file.
-pub fn add_lines(system: &dyn System, path: &str, head: &str, lines: &[String]) -> io::Result<()> {
+pub(crate) fn add_lines(
+    system: &dyn System,
+    path: &str,
+    head: &str,
+    lines: &[String],
+) -> io::Result<()> {
     let path = Path::new(path);
     let mut text = match system.read(path) {
         Err(why) if why.kind() == io::ErrorKind::NotFound => head.as_bytes().to_vec(),

@@ -24,14 +24,14 @@ const STOPPED_FIRST: [&str; 4] = [
 const MOVING_TIME: Duration = Duration::from_secs(5);
 
 /// Moves this process out of a login session, before it starts an `xl` that creates a domain.
-pub fn leave(system: &dyn System) {
+pub(crate) fn leave(system: &dyn System) {
     if is_in_login(system, "self") {
         move_to_new_scope(system, &[std::process::id()], "domUs started by xen-drbd");
     }
 }
 
 /// Moves the processes of a domU that has arrived without `migrate2`.
-pub fn take_out(system: &dyn System, domu: &DomuName, domain: &Domain) {
+pub(crate) fn take_out(system: &dyn System, domu: &DomuName, domain: &Domain) {
     let mut pids = xen::monitor_pids(system, domain);
     pids.retain(|pid| is_in_login(system, &pid.to_string()));
     if !pids.is_empty() {

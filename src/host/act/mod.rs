@@ -1,6 +1,6 @@
 //! Single changes to this host, each of which checks that it has worked.
 
-pub mod actions;
-pub mod add_lines;
-pub mod login_scope;
-pub mod outdate;
+pub(crate) mod actions;
+pub(crate) mod add_lines;
+pub(crate) mod login_scope;
+pub(crate) mod outdate;

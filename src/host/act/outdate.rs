@@ -15,7 +15,7 @@ use std::time::Duration;
 const PATIENCE: Duration = Duration::from_secs(15);
 
 /// Returns what the data is now.
-pub fn outdate(
+pub(crate) fn outdate(
     system: &dyn System,
     resource: &ResourceName,
     asker: &HostName,

@@ -3,11 +3,11 @@
 use crate::system::{Call, CallError, Output, System};
 use std::time::Duration;
 
-pub fn is_running(system: &dyn System) -> bool {
+pub(crate) fn is_running(system: &dyn System) -> bool {
     crm_mon(system).is_ok_and(|output| output.ok())
 }
 
 /// Fails if Pacemaker is not running.
-pub fn crm_mon(system: &dyn System) -> Result<Output, CallError> {
+pub(crate) fn crm_mon(system: &dyn System) -> Result<Output, CallError> {
     system.run(&Call::new("crm_mon", ["--output-as=xml"]).within(Duration::from_secs(20)))
 }

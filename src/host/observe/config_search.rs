@@ -159,7 +159,7 @@ impl HostState {
     }
 
     /// The files of the operator that define the domU, or should and cannot be read.
-    pub fn config_files(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
+    pub(crate) fn config_files(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
         let mut paths = config_paths(system, &[domu]);
         paths.retain(|path| {
             let defines = match self.config_in(system, path, domu) {
@@ -172,7 +172,7 @@ impl HostState {
     }
 
     /// Each DRBD resource that a config uses, with its domU.
-    pub fn owners(&self, system: &dyn System) -> Vec<(ResourceName, DomuName)> {
+    pub(crate) fn owners(&self, system: &dyn System) -> Vec<(ResourceName, DomuName)> {
         let owned = |config: &Config| {
             let names = config.resources.clone().into_iter();
             let domu = config.domu.clone();

@@ -26,7 +26,7 @@ const LIBVIRT_RUNNING: &str = "/run/libvirt/libxl";
 
 /// What these services do on this host.
 #[derive(Debug, Default)]
-pub struct Foreign {
+pub(crate) struct Foreign {
     /// The configs that xendomains starts: path, name and bytes.
     auto: Vec<(String, String, Vec<u8>)>,
     /// The memory images from which xendomains restores domUs: path and name.
@@ -38,7 +38,7 @@ pub struct Foreign {
 }
 
 impl Foreign {
-    pub fn look(system: &dyn System) -> Foreign {
+    pub(crate) fn look(system: &dyn System) -> Foreign {
         let mut foreign = Foreign::default();
         let settings: String = XENDOMAINS
             .iter()
@@ -86,7 +86,7 @@ impl Foreign {
     }
 
     /// The notes for one domU. `file`: the name of its config.
-    pub fn of(&self, system: &dyn System, file: &str, domu: Option<&str>) -> Vec<Note> {
+    pub(crate) fn of(&self, system: &dyn System, file: &str, domu: Option<&str>) -> Vec<Note> {
         let path = format!("{}/{file}", autostart_files::FOLDER);
         let bytes = system.read(Path::new(&path)).ok();
         let is = |word: &str| {
@@ -124,7 +124,7 @@ impl Foreign {
     }
 
     /// The notes that concern all domUs.
-    pub fn of_all(&self) -> &[Note] {
+    pub(crate) fn of_all(&self) -> &[Note] {
         &self.all
     }
 }
@@ -132,7 +132,7 @@ impl Foreign {
 /// The domUs that Pacemaker runs with the agent `ocf:xen-drbd:domu`, or libvirt. Only their manager
 /// may start and move them.
 #[derive(Default)]
-pub struct ClusterDomus {
+pub(crate) struct ClusterDomus {
     resources: Vec<PacemakerResource>,
     /// Why the CIB cannot be read. Then any domU may be Pacemaker's.
     cib_error: Option<Message>,
@@ -141,7 +141,7 @@ pub struct ClusterDomus {
 }
 
 impl ClusterDomus {
-    pub fn read(system: &dyn System) -> ClusterDomus {
+    pub(crate) fn read(system: &dyn System) -> ClusterDomus {
         let libvirt_files = system.list(Path::new(LIBVIRT_RUNNING)).unwrap_or_default();
         ClusterDomus {
             libvirt_files,
@@ -163,7 +163,7 @@ impl ClusterDomus {
 
     /// Those that Pacemaker starts when their host was fenced. While it is down, there are none: then
     /// only the operator can start them.
-    pub fn started_after_fencing(system: &dyn System) -> ClusterDomus {
+    pub(crate) fn started_after_fencing(system: &dyn System) -> ClusterDomus {
         let domus = ClusterDomus::of_pacemaker(system);
         let may_have_some = !domus.resources.is_empty() || domus.cib_error.is_some();
         if may_have_some && cluster_status::is_running(system) {
@@ -173,7 +173,7 @@ impl ClusterDomus {
         }
     }
 
-    pub fn has(&self, domu: &DomuName) -> bool {
+    pub(crate) fn has(&self, domu: &DomuName) -> bool {
         self.refusal(domu).is_some()
     }
 
@@ -186,7 +186,7 @@ impl ClusterDomus {
     }
 
     /// Why a domU is not migrated, and how a person moves it.
-    pub fn refusal(&self, domu: &DomuName) -> Option<(Message, Advice)> {
+    pub(crate) fn refusal(&self, domu: &DomuName) -> Option<(Message, Advice)> {
         if let Some(id) = self.resource(domu) {
             let command = format!("crm_resource --resource {id} --move --node HOST");
             let advice = Advice::Do(msg!("To move it: {}", command));
@@ -203,7 +203,7 @@ impl ClusterDomus {
     }
 
     /// [`ClusterDomus::refusal`], for a line that begins with the name of the domU.
-    pub fn objection(&self, domu: &DomuName) -> Option<(Message, Advice)> {
+    pub(crate) fn objection(&self, domu: &DomuName) -> Option<(Message, Advice)> {
         let (why, advice) = self.refusal(domu)?;
         if self.resource(domu).is_some() {
             return Some((msg!("Pacemaker runs it"), advice));
@@ -221,13 +221,13 @@ fn unreadable_cib(path: &str, why: String) -> Message {
 }
 
 /// The name of the resource with which Pacemaker runs a domU. For several domUs: [`ClusterDomus`].
-pub fn cluster_resource(system: &dyn System, domu: &DomuName) -> Option<String> {
+pub(crate) fn cluster_resource(system: &dyn System, domu: &DomuName) -> Option<String> {
     let domus = ClusterDomus::of_pacemaker(system);
     domus.resource(domu).map(String::from)
 }
 
 /// Refuses to start or move a domU that Pacemaker or libvirt runs.
-pub fn refuse_where_clustered(system: &dyn System, domu: &DomuName) -> Result<(), Failure> {
+pub(crate) fn refuse_where_clustered(system: &dyn System, domu: &DomuName) -> Result<(), Failure> {
     let cluster = ClusterDomus::read(system);
     let Some((why, to_move)) = cluster.refusal(domu) else {
         return Ok(());
@@ -242,7 +242,7 @@ pub fn refuse_where_clustered(system: &dyn System, domu: &DomuName) -> Result<()
 
 /// Whether systemd starts a service at boot whose name begins with one of these. `None` without
 /// systemd.
-pub fn starts_at_boot(system: &dyn System, services: &[&str]) -> Option<bool> {
+pub(crate) fn starts_at_boot(system: &dyn System, services: &[&str]) -> Option<bool> {
     let enabled = system.list(Path::new(ENABLED)).ok()?;
     let is = |name: &String| services.iter().any(|service| name.starts_with(service));
     Some(enabled.iter().any(is))
@@ -266,7 +266,7 @@ fn fix(what: Message, command: &str) -> Note {
 }
 
 /// The services that bring up DRBD resources at boot, by the beginning of their names.
-pub const BRINGS_UP_DRBD: [&str; 3] = ["drbd", "pacemaker", "linstor"];
+pub(crate) const BRINGS_UP_DRBD: [&str; 3] = ["drbd", "pacemaker", "linstor"];
 
 fn text(system: &dyn System, path: &str) -> Option<String> {
     let bytes = system.read(Path::new(path)).ok()?;

@@ -75,7 +75,7 @@ fn exists(system: &dyn System, path: &str) -> Option<bool> {
 }
 
 /// InquiryAnswers an inquiry of `asker` about this host.
-pub fn answer(system: &dyn System, inquiry: &Inquiry, asker: &HostName) -> Details {
+pub(crate) fn answer(system: &dyn System, inquiry: &Inquiry, asker: &HostName) -> Details {
     let mut details = Details::default();
     for path in &inquiry.files {
         if let Some(exists) = exists(system, path) {
@@ -161,14 +161,14 @@ fn output(system: &dyn System, call: &Call) -> Option<String> {
 
 /// The inquiries for some migrations, so that each host is asked once.
 #[derive(Default)]
-pub struct Inquiries(BTreeMap<HostName, (HostName, Inquiry)>);
+pub(crate) struct Inquiries(BTreeMap<HostName, (HostName, Inquiry)>);
 
 /// The answers of each host, by the name that it has for itself.
-pub struct InquiryAnswers(BTreeMap<HostName, Details>);
+pub(crate) struct InquiryAnswers(BTreeMap<HostName, Details>);
 
 impl Inquiries {
     /// Adds a migration between this host and `peer`, in either direction.
-    pub fn add(&mut self, source: &DomuSnapshot, target: &DomuSnapshot, peer: &HostName) {
+    pub(crate) fn add(&mut self, source: &DomuSnapshot, target: &DomuSnapshot, peer: &HostName) {
         self.of(source, peer).add_for_source(source, target);
         self.of(target, peer).add_for_target(source, target);
     }
@@ -181,7 +181,7 @@ impl Inquiries {
     }
 
     /// `connected`: a peer to which there is a connection already.
-    pub fn ask(
+    pub(crate) fn ask(
         self,
         system: &dyn System,
         us: &HostName,
@@ -206,7 +206,7 @@ impl Inquiries {
 
 impl InquiryAnswers {
     /// Adds them to the two snapshots of a migration.
-    pub fn fill(&self, source: &mut DomuSnapshot, target: &mut DomuSnapshot) {
+    pub(crate) fn fill(&self, source: &mut DomuSnapshot, target: &mut DomuSnapshot) {
         if let Some(details) = self.0.get(&source.host) {
             source.needs.cpuid = details.domus.get(&source.domu).cloned();
             if let Some(offers) = &mut source.offers {
@@ -220,7 +220,7 @@ impl InquiryAnswers {
 }
 
 /// Completes the snapshots of one migration between this host and `peer`.
-pub fn complete(
+pub(crate) fn complete(
     system: &dyn System,
     us: &HostName,
     peer: &RemoteHost<'_>,

@@ -14,7 +14,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 /// The directories with config files. If two files define a domU, the first one counts.
-pub const FOLDERS: [&str; 4] = ["/etc/xen/drbd-auto", "/etc/xen/auto", "/etc/xen", COPIES];
+pub(crate) const FOLDERS: [&str; 4] = ["/etc/xen/drbd-auto", "/etc/xen/auto", "/etc/xen", COPIES];
 
 /// How many processes of the toolstack run at the same time.
 const AT_ONCE: usize = 8;
@@ -43,7 +43,7 @@ impl ConfigText {
     }
 
     /// SHA-256 in hex.
-    pub fn digest(&self) -> String {
+    pub(crate) fn digest(&self) -> String {
         hex(&Sha256::digest(&self.bytes))
     }
 }

@@ -49,7 +49,11 @@ impl HostState {
     }
 
     /// A disk of a domU that is to be started. The error says why it would not start.
-    pub fn planned_disk(&self, system: &dyn System, disk: &DomainDisk) -> Result<DiskSeen, String> {
+    pub(crate) fn planned_disk(
+        &self,
+        system: &dyn System,
+        disk: &DomainDisk,
+    ) -> Result<DiskSeen, String> {
         let used = disk.drbd_use()?;
         let resource = self.resource(&used)?;
         // `/dev/drbd/by-res/RESOURCE` is a directory of volumes; since drbd-utils 9.28 also for a

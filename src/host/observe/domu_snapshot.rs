@@ -95,7 +95,7 @@ impl HostState {
     }
 
     /// Only the domains of the domU, its row, and whether it has crashed. No program is run for it.
-    pub fn snapshot_of_domains(&self, system: &dyn System, domu: &DomuName) -> DomuSnapshot {
+    pub(crate) fn snapshot_of_domains(&self, system: &dyn System, domu: &DomuName) -> DomuSnapshot {
         DomuSnapshot {
             crash: self.last_crash(system, domu),
             ..self.snapshot_to_permit(system, domu, &[])
@@ -157,7 +157,7 @@ impl HostState {
 
     /// What [`crate::core::migration::authorize`] needs to judge the request of a peer: without
     /// disks, options and config. No program is run for it.
-    pub fn snapshot_to_permit(
+    pub(crate) fn snapshot_to_permit(
         &self,
         system: &dyn System,
         domu: &DomuName,

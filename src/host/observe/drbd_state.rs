@@ -20,12 +20,12 @@ pub struct DrbdState {
 }
 
 /// Reads drbd.conf and asks the kernel.
-pub fn drbd_state(system: &dyn System, host: &HostName) -> DrbdState {
+pub(crate) fn drbd_state(system: &dyn System, host: &HostName) -> DrbdState {
     drbd_files(system, host).with_replicas(system)
 }
 
 /// Reads drbd.conf alone; [`DrbdState::replicas_now`] asks the kernel.
-pub fn drbd_files(system: &dyn System, host: &HostName) -> DrbdState {
+pub(crate) fn drbd_files(system: &dyn System, host: &HostName) -> DrbdState {
     drbd_files_told(system, host, system.run(&drbd::argv::dump_xml()))
 }
 
@@ -80,7 +80,7 @@ impl DrbdState {
     }
 
     /// Asks the kernel again. drbd.conf is not read again.
-    pub fn replicas_now(&self, system: &dyn System) -> Result<Vec<Replica>, DrbdError> {
+    pub(crate) fn replicas_now(&self, system: &dyn System) -> Result<Vec<Replica>, DrbdError> {
         match self.generation {
             Some(generation) => drbd::replicas(system, generation, &self.files.resources),
             None => Ok(vec![]),
@@ -115,7 +115,7 @@ impl DrbdState {
     }
 
     /// A resource as it was seen, without the options in force: that takes no program.
-    pub fn replica_without_options(&self, name: &ResourceName) -> Option<ReplicaSeen> {
+    pub(crate) fn replica_without_options(&self, name: &ResourceName) -> Option<ReplicaSeen> {
         let shown = self.shown(name).cloned();
         Some(ReplicaSeen {
             configured: self.file(name)?.clone(),
@@ -127,13 +127,13 @@ impl DrbdState {
 
     /// Why drbd.conf could not be read, if that may be so. Then the resource behind a disk is
     /// unknown.
-    pub fn files_unseen(&self) -> Option<String> {
+    pub(crate) fn files_unseen(&self) -> Option<String> {
         let is_unseen = self.files.resources.is_empty() && !self.unseen.is_empty();
         is_unseen.then(|| self.unseen.join("; "))
     }
 
     /// The names of the other hosts that have disks in drbd.conf. A tiebreaker need not be a Dom0.
-    pub fn peer_names(&self) -> impl Iterator<Item = &String> {
+    pub(crate) fn peer_names(&self) -> impl Iterator<Item = &String> {
         self.files
             .resources
             .iter()

@@ -6,7 +6,7 @@ use crate::system::{Call, System};
 use std::path::Path;
 
 /// `uname -n`: the name by which DRBD finds the `on` section of this host in drbd.conf.
-pub fn host(system: &dyn System) -> Result<HostName, LookError> {
+pub(crate) fn host(system: &dyn System) -> Result<HostName, LookError> {
     let name = match system.read(Path::new("/proc/sys/kernel/hostname")) {
         Ok(name) => String::from_utf8_lossy(&name).into_owned(),
         // With `--root` there may be no `/proc`.
@@ -22,7 +22,7 @@ pub fn host(system: &dyn System) -> Result<HostName, LookError> {
 }
 
 /// `hostname -f`, or the short name if the resolver knows no longer one.
-pub fn fqdn(system: &dyn System, host: &HostName) -> String {
+pub(crate) fn fqdn(system: &dyn System, host: &HostName) -> String {
     let answer = || system.run(&Call::new("hostname", ["-f"])).ok();
     let found = in_hosts(system, host).or_else(|| Some(answer()?.stdout.trim().to_string()));
     let found = found.filter(|name| name.parse::<HostName>().is_ok());

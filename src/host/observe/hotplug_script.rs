@@ -11,13 +11,16 @@ use std::path::Path;
 const MARK: &[u8] = b"# block-drbd of xen-drbd.";
 
 /// Whether it runs xen-drbd's `block-drbd`. `None` if there is no such file.
-pub fn is_ours(system: &dyn System) -> Option<bool> {
+pub(crate) fn is_ours(system: &dyn System) -> Option<bool> {
     let script = system.read(Path::new(BLOCK_DRBD)).ok()?;
     Some(script.windows(MARK.len()).any(|part| part == MARK))
 }
 
 /// Starts a task of `block-drbd` in a process of its own.
-pub fn spawn_task(context: Context<'_>, task: impl IntoIterator<Item = String>) -> io::Result<()> {
+pub(crate) fn spawn_task(
+    context: Context<'_>,
+    task: impl IntoIterator<Item = String>,
+) -> io::Result<()> {
     let mut argv = vec!["block-drbd".to_string()];
     argv.extend(context.common_options());
     argv.extend(task);
@@ -26,7 +29,7 @@ pub fn spawn_task(context: Context<'_>, task: impl IntoIterator<Item = String>) 
 
 /// Before `xl migrate`, which goes on if this process is killed. No script would demote the domU's
 /// `phy:` disks here after that. If the task cannot be started, the migration is no worse for it.
-pub fn watch_migration(context: Context<'_>, here: &DomuSnapshot) {
+pub(crate) fn watch_migration(context: Context<'_>, here: &DomuSnapshot) {
     let phy = here.disks.iter().filter(|d| d.promoter != Promoter::Script);
     let resources = resources_of(phy);
     if resources.is_empty() {

@@ -29,8 +29,9 @@ use std::path::Path;
 use std::rc::Rc;
 use thiserror::Error;
 
-pub use crate::host::observe::domu_snapshot::Purpose;
-pub use crate::host::observe::drbd_state::{DrbdState, drbd_files, drbd_state};
+pub(crate) use crate::host::observe::domu_snapshot::Purpose;
+pub(crate) use crate::host::observe::drbd_state::drbd_state;
+pub(crate) use crate::host::observe::drbd_state::{DrbdState, drbd_files};
 
 /// Why this host could not be looked at, or its state file not be changed.
 #[derive(Debug, Error)]
@@ -57,7 +58,7 @@ impl LookError {
     }
 
     /// The text without "No changes made".
-    pub fn after_a_change(&self) -> String {
+    pub(crate) fn after_a_change(&self) -> String {
         match self {
             LookError::Faulty { why, advice } => format!("{why}\n  {advice}"),
             error => error.to_string(),
@@ -121,7 +122,10 @@ pub struct KnownHost {
 }
 
 /// Looks at this host. `wanted`: the toolstack of `--toolstack`.
-pub fn host_state(system: &dyn System, wanted: Option<Toolstack>) -> Result<HostState, LookError> {
+pub(crate) fn host_state(
+    system: &dyn System,
+    wanted: Option<Toolstack>,
+) -> Result<HostState, LookError> {
     let host = hostname::host(system)?;
     let known = |toolstack| KnownHost::new(&host, toolstack);
     let look = |toolstack| known(toolstack).domains_and_drbd(system);
@@ -130,7 +134,7 @@ pub fn host_state(system: &dyn System, wanted: Option<Toolstack>) -> Result<Host
 }
 
 /// The same without DRBD, for a question that is only about domains and the state file.
-pub fn host_state_without_drbd(
+pub(crate) fn host_state_without_drbd(
     system: &dyn System,
     wanted: Option<Toolstack>,
 ) -> Result<HostState, LookError> {
@@ -170,7 +174,7 @@ impl KnownHost {
     }
 
     /// The same for a caller that needs no options of DRBD. They are read if it asks for them.
-    pub fn look_at_domains(self, system: &dyn System) -> Result<HostState, LookError> {
+    pub(crate) fn look_at_domains(self, system: &dyn System) -> Result<HostState, LookError> {
         let Some(drbd) = self.drbd.clone() else {
             return self.look(system);
         };
@@ -232,7 +236,7 @@ impl HostState {
     }
 
     /// The same with drbd.conf, unless it could not be read: for a command that has just begun.
-    pub fn known_with_drbd(&self) -> KnownHost {
+    pub(crate) fn known_with_drbd(&self) -> KnownHost {
         KnownHost {
             drbd: Some(self.drbd.clone()).filter(|drbd| drbd.unseen.is_empty()),
             ..self.known()
@@ -249,7 +253,7 @@ impl HostState {
     }
 
     /// The memory that this host can give domUs, in MiB.
-    pub fn memory_available(&self, system: &dyn System) -> Result<u64, LookError> {
+    pub(crate) fn memory_available(&self, system: &dyn System) -> Result<u64, LookError> {
         let info = self.info(system)?;
         Ok(info.free_memory_mib.unwrap_or(0) + self.balloon(system, info))
     }
@@ -263,7 +267,7 @@ impl HostState {
 
     /// Reads the state file again, after an action that has changed only that or DRBD's options. An
     /// action that changes a domain or a role needs a new [`host_state`].
-    pub fn after_light_action(&self, system: &dyn System) -> Result<HostState, LookError> {
+    pub(crate) fn after_light_action(&self, system: &dyn System) -> Result<HostState, LookError> {
         Ok(HostState {
             status_file: status_file::read(system, &self.host)?,
             options: OnceCell::new(),
@@ -274,7 +278,7 @@ impl HostState {
     /// Prepares for looking at many domUs: their configs and DRBD options are read together.
     /// [`HostState::snapshot`] then leaves out the block devices, which only a migration that has just
     /// ended needs.
-    pub fn for_many(self, system: &dyn System) -> HostState {
+    pub(crate) fn for_many(self, system: &dyn System) -> HostState {
         self.all_configs(system);
         self.options.get_or_init(|| match self.drbd.generation {
             Some(DrbdVersion::V84 | DrbdVersion::V9) => {
@@ -289,7 +293,7 @@ impl HostState {
     }
 
     /// Whether a domain has exactly this name. It need not run: it can be paused or crashed.
-    pub fn has_domain(&self, domu: &DomuName) -> bool {
+    pub(crate) fn has_domain(&self, domu: &DomuName) -> bool {
         self.domains.iter().any(|d| d.name == domu.as_str())
     }
 

@@ -23,7 +23,7 @@ pub(crate) const AT_ONCE: usize = 64;
 pub(crate) const BLOCK_DRBD: &str = "/etc/xen/scripts/block-drbd";
 
 /// Looks at this host. `asker`: the peer that has asked for this.
-pub fn survey(
+pub(crate) fn survey(
     context: Context<'_>,
     scope: &Scope,
     asker: Option<&HostName>,
@@ -33,7 +33,7 @@ pub fn survey(
 }
 
 /// The same, from a [`HostState`] that was read before.
-pub fn survey_of(
+pub(crate) fn survey_of(
     context: Context<'_>,
     host_state: HostState,
     scope: &Scope,
@@ -194,7 +194,7 @@ fn unshown(configured: &[Configured], replicas: &[Replica]) -> Vec<(ResourceName
 }
 
 /// Looks at domUs on several hosts, on all of them at the same time.
-pub fn looks(
+pub(crate) fn looks(
     system: &dyn System,
     us: &HostName,
     wanted: &[(&HostName, &[Meant])],

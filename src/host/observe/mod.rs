@@ -1,17 +1,17 @@
 //! What this host shows: domains, DRBD, configs and other services. Nothing here changes it.
 
 mod cib;
-pub mod cluster_status;
+pub(crate) mod cluster_status;
 mod config_search;
-pub mod conflicts;
-pub mod details;
-pub mod domu_configs;
+pub(crate) mod conflicts;
+pub(crate) mod details;
+pub(crate) mod domu_configs;
 mod domu_disks;
 mod domu_snapshot;
 mod drbd_state;
 mod health;
-pub mod hostname;
+pub(crate) mod hostname;
 pub(crate) mod hotplug_script;
-pub mod inspect;
-pub mod inventory;
-pub mod reachability;
+pub(crate) mod inspect;
+pub(crate) mod inventory;
+pub(crate) mod reachability;

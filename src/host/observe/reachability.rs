@@ -11,7 +11,7 @@ use crate::peer::{PeerError, PeerFault, Pong, RemoteHost};
 use crate::system::System;
 
 /// Whether this host can reach each of these hosts, by its DRBD connections and by ssh.
-pub fn heard(
+pub(crate) fn heard(
     system: &dyn System,
     us: &HostName,
     hosts: &[HostName],

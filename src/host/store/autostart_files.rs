@@ -18,19 +18,19 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 /// The configs of the domUs that are started at boot.
-pub const FOLDER: &str = "/etc/xen/drbd-auto";
+pub(crate) const FOLDER: &str = "/etc/xen/drbd-auto";
 
 /// The decisions since boot.
-pub const DIARY_FILE: &str = "/run/xen-drbd-auto/diary.json";
+pub(crate) const DIARY_FILE: &str = "/run/xen-drbd-auto/diary.json";
 
 /// The lock for a round, in which domUs are checked and started.
-pub const ROUND: &str = "xen-drbd-auto";
+pub(crate) const ROUND: &str = "xen-drbd-auto";
 
-pub use crate::system::lock::DAEMON_LOCK as DAEMON;
+pub(crate) use crate::system::lock::DAEMON_LOCK as DAEMON;
 
 /// A config from which a domU can be started.
 #[derive(Debug, Clone)]
-pub struct PlannedStart {
+pub(crate) struct PlannedStart {
     pub path: String,
     pub domu: DomuName,
     pub disks: Vec<DiskSeen>,
@@ -42,7 +42,7 @@ pub struct PlannedStart {
 
 impl PlannedStart {
     /// Its name in the diary; `None` if it is not in [`FOLDER`].
-    pub fn file(&self) -> Option<&str> {
+    pub(crate) fn file(&self) -> Option<&str> {
         self.path.strip_prefix(FOLDER)?.strip_prefix('/')
     }
 }
@@ -56,7 +56,7 @@ const COPIES: &str = "/run/xen-drbd-auto";
 ///
 /// The toolstack must read the same name and disks in the copy. The original may have changed while
 /// it was read, and `xm` configs are Python programs of which only the plain assignments were read.
-pub fn copy_config(
+pub(crate) fn copy_config(
     system: &dyn System,
     toolstack: Toolstack,
     planned: &PlannedStart,
@@ -78,11 +78,14 @@ pub fn copy_config(
 }
 
 /// The name of a config in [`FOLDER`], and what is planned or why nothing is.
-pub type NamedConfig = (String, Result<PlannedStart, ConfigError>);
+pub(crate) type NamedConfig = (String, Result<PlannedStart, ConfigError>);
 
 /// Reads all configs in the folder, in the order of their names. Backup files of editors and
 /// packages are left out. A missing folder counts as empty.
-pub fn configs(system: &dyn System, host_state: &HostState) -> Result<Vec<NamedConfig>, Message> {
+pub(crate) fn configs(
+    system: &dyn System,
+    host_state: &HostState,
+) -> Result<Vec<NamedConfig>, Message> {
     let files = names(system)?;
     let paths = files.iter().map(|file| format!("{FOLDER}/{file}"));
     let mut found = all_planned(system, host_state, paths.collect());
@@ -101,7 +104,7 @@ pub fn configs(system: &dyn System, host_state: &HostState) -> Result<Vec<NamedC
 }
 
 /// The names of the config files in the folder.
-pub fn names(system: &dyn System) -> Result<Vec<String>, Message> {
+pub(crate) fn names(system: &dyn System) -> Result<Vec<String>, Message> {
     Ok(all_names(system)?
         .into_iter()
         .filter(|name| why_ignored(system, name).is_none())
@@ -110,7 +113,7 @@ pub fn names(system: &dyn System) -> Result<Vec<String>, Message> {
 
 /// The other files in the folder, and why they are not configs. The list is empty if the folder
 /// cannot be read, because [`names`] has reported that error already.
-pub fn ignored_files(system: &dyn System) -> Vec<(String, &'static str)> {
+pub(crate) fn ignored_files(system: &dyn System) -> Vec<(String, &'static str)> {
     let names = all_names(system).unwrap_or_default();
     names
         .into_iter()
@@ -137,7 +140,7 @@ fn why_ignored(system: &dyn System, name: &str) -> Option<&'static str> {
 }
 
 /// Reads one config and checks everything that a start needs.
-pub fn planned(
+pub(crate) fn planned(
     system: &dyn System,
     host_state: &HostState,
     path: &str,
@@ -218,7 +221,7 @@ fn plan(
 
 /// Reads the diary. If the file is damaged, this reports it and returns an empty diary, because
 /// new checks give the same decisions again.
-pub fn diary(system: &dyn System, console: &dyn Console) -> Diary {
+pub(crate) fn diary(system: &dyn System, console: &dyn Console) -> Diary {
     try_diary(system).unwrap_or_else(|damage| {
         console.say(To::Err, &damage);
         Diary::default()
@@ -227,7 +230,7 @@ pub fn diary(system: &dyn System, console: &dyn Console) -> Diary {
 
 /// Like [`diary`], for callers that write the file again. A damaged file is copied first, because
 /// it may show which DRBD options must be restored.
-pub fn diary_to_continue(system: &dyn System, console: &dyn Console) -> Diary {
+pub(crate) fn diary_to_continue(system: &dyn System, console: &dyn Console) -> Diary {
     try_diary(system).unwrap_or_else(|damage| {
         let aside = format!("{DIARY_FILE}.damaged");
         let kept = system
@@ -246,7 +249,7 @@ pub fn diary_to_continue(system: &dyn System, console: &dyn Console) -> Diary {
 
 /// Like [`diary`], but returns the error. Some callers must not take an unreadable diary for an
 /// empty one.
-pub fn try_diary(system: &dyn System) -> Result<Diary, String> {
+pub(crate) fn try_diary(system: &dyn System) -> Result<Diary, String> {
     let bytes = match system.read(Path::new(DIARY_FILE)) {
         Ok(bytes) => bytes,
         Err(why) if why.kind() == ErrorKind::NotFound => return Ok(Diary::default()),
@@ -258,7 +261,7 @@ pub fn try_diary(system: &dyn System) -> Result<Diary, String> {
         .map_err(|why| format!("{DIARY_FILE} is damaged ({why}); earlier decisions are lost"))
 }
 
-pub fn save(system: &dyn System, diary: &Diary) -> Result<(), Message> {
+pub(crate) fn save(system: &dyn System, diary: &Diary) -> Result<(), Message> {
     let text = serde_json::to_string(diary)?;
     system
         .replace(Path::new(DIARY_FILE), text.as_bytes())

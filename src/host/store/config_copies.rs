@@ -36,7 +36,7 @@ fn hidden_path(domu: &DomuName) -> String {
 }
 
 /// Writes the config that a peer has sent.
-pub fn keep(
+pub(crate) fn keep(
     context: Context<'_>,
     peer: &HostName,
     domu: &DomuName,
@@ -66,7 +66,7 @@ pub fn keep(
 }
 
 /// Renames the copy. It is not removed: the home may have lost its config by accident.
-pub fn hide(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
+pub(crate) fn hide(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
     let path = copy_path(domu);
     match system.read(Path::new(&path)) {
         Ok(text) => system.replace(Path::new(&hidden_path(domu)), &text)?,
@@ -79,12 +79,12 @@ pub fn hide(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
 
 /// The file with the last config that a peer has sent. It is a copy if the operator's file came
 /// later.
-pub fn received_path(system: &dyn System, domu: &DomuName) -> Option<String> {
+pub(crate) fn received_path(system: &dyn System, domu: &DomuName) -> Option<String> {
     let mut paths = [offer_path(domu), copy_path(domu)].into_iter();
     paths.find(|path| system.access(Path::new(path)).is_ok())
 }
 
-pub fn remove_all(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
+pub(crate) fn remove_all(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
     for path in [copy_path(domu), offer_path(domu), hidden_path(domu)] {
         let removed = system.remove(Path::new(&path));
         removed.map_err(|why| msg!("{}: {}", path, why))?;
@@ -93,7 +93,7 @@ pub fn remove_all(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
 }
 
 /// What to say when a domU is started from the file at `path`, if that is a copy.
-pub fn origin(context: Context<'_>, domu: &DomuName, path: &str) -> Option<Message> {
+pub(crate) fn origin(context: Context<'_>, domu: &DomuName, path: &str) -> Option<Message> {
     if !path.starts_with(COPIES) {
         return None;
     }
@@ -113,7 +113,7 @@ pub fn origin(context: Context<'_>, domu: &DomuName, path: &str) -> Option<Messa
 }
 
 /// Sends the config to a peer, if it needs a copy.
-pub fn send(
+pub(crate) fn send(
     system: &dyn System,
     here: &DomuSnapshot,
     there: &mut DomuSnapshot,
@@ -123,7 +123,7 @@ pub fn send(
 }
 
 /// The same for a peer that is reached by the name `host`.
-pub fn send_to(
+pub(crate) fn send_to(
     system: &dyn System,
     here: &DomuSnapshot,
     there: &mut DomuSnapshot,
@@ -158,7 +158,7 @@ fn transmit<'a>(
 
 /// `check --sync` for one domU and one peer: its config, and whether it is kept off. Both snapshots
 /// follow the changes.
-pub fn sync(
+pub(crate) fn sync(
     system: &dyn System,
     here: &mut DomuSnapshot,
     there: &mut DomuSnapshot,

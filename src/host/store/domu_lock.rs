@@ -3,11 +3,11 @@
 use crate::core::names::DomuName;
 
 /// Held by the process that migrates, recovers or starts a domU.
-pub fn lock_name(domu: &DomuName) -> String {
+pub(crate) fn lock_name(domu: &DomuName) -> String {
     format!("domu-{domu}")
 }
 
 /// Held by the process that receives a domU.
-pub fn receive_lock_name(domu: &DomuName) -> String {
+pub(crate) fn receive_lock_name(domu: &DomuName) -> String {
     format!("receive-{domu}")
 }

@@ -19,7 +19,7 @@ fn path(domu: &DomuName) -> PathBuf {
     PathBuf::from(format!("{FOLDER}/{domu}.json"))
 }
 
-pub fn read(system: &dyn System, domu: &DomuName) -> Result<DomuNotes, Message> {
+pub(crate) fn read(system: &dyn System, domu: &DomuName) -> Result<DomuNotes, Message> {
     let path = path(domu);
     let unreadable = |why: Message| msg!("{}: {}", path.display(), why);
     match system.read(&path) {
@@ -31,7 +31,7 @@ pub fn read(system: &dyn System, domu: &DomuName) -> Result<DomuNotes, Message> 
 }
 
 /// The marks of all domUs, as far as they can be read.
-pub fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
+pub(crate) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
     let mut marks = BTreeMap::new();
     for name in system.list(Path::new(FOLDER)).unwrap_or_default() {
         if let Some(Ok(domu)) = name.strip_suffix(".json").map(str::parse)
@@ -44,7 +44,7 @@ pub fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
 }
 
 /// Changes the notes under a lock. A file that cannot be read is replaced.
-pub fn update(
+pub(crate) fn update(
     system: &dyn System,
     domu: &DomuName,
     change: impl FnOnce(&mut DomuNotes),
@@ -66,7 +66,11 @@ pub fn update(
 }
 
 /// Saves a mark, unless a later one is known.
-pub fn save_mark(system: &dyn System, domu: &DomuName, mark: &StopMark) -> Result<(), Message> {
+pub(crate) fn save_mark(
+    system: &dyn System,
+    domu: &DomuName,
+    mark: &StopMark,
+) -> Result<(), Message> {
     update(system, domu, |notes| {
         if mark.replaces(notes.mark.as_ref()) {
             notes.mark = Some(mark.clone());
@@ -75,7 +79,7 @@ pub fn save_mark(system: &dyn System, domu: &DomuName, mark: &StopMark) -> Resul
 }
 
 /// Takes a domU that is kept off and runs nowhere out of the state file: it is at home then.
-pub fn end_visit(system: &dyn System, here: &DomuSnapshot) -> Result<(), Message> {
+pub(crate) fn end_visit(system: &dyn System, here: &DomuSnapshot) -> Result<(), Message> {
     if here.has_entry_of_stopped_domu() {
         status_file::update(system, |file| {
             // A migration may have begun since the snapshot.

@@ -12,18 +12,22 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-pub const PATH: &str = "/var/lib/xen-migrate/history.jsonl";
+pub(crate) const PATH: &str = "/var/lib/xen-migrate/history.jsonl";
 
 /// An operation that has begun.
 #[must_use]
-pub struct Recording<'a> {
+pub(crate) struct Recording<'a> {
     system: &'a dyn System,
     record: HistoryRecord,
     began: Duration,
 }
 
 impl<'a> Recording<'a> {
-    pub fn begin(context: Context<'a>, operation: Operation, domu: &DomuName) -> Recording<'a> {
+    pub(crate) fn begin(
+        context: Context<'a>,
+        operation: Operation,
+        domu: &DomuName,
+    ) -> Recording<'a> {
         let record = HistoryRecord {
             time: Moment::from(context.system.now()),
             domu: domu.clone(),
@@ -44,31 +48,31 @@ impl<'a> Recording<'a> {
     }
 
     /// The host on which the domU ran before.
-    pub fn source(mut self, host: &HostName) -> Self {
+    pub(crate) fn source(mut self, host: &HostName) -> Self {
         self.record.from = Some(host.clone());
         self
     }
 
     /// The host on which it is to run.
-    pub fn target(mut self, host: &HostName) -> Self {
+    pub(crate) fn target(mut self, host: &HostName) -> Self {
         self.record.to = Some(host.clone());
         self
     }
 
     /// For an operation that another process has begun.
-    pub fn since(mut self, time: Moment) -> Self {
+    pub(crate) fn since(mut self, time: Moment) -> Self {
         self.record.seconds = self.record.time.0.saturating_sub(time.0);
         self.record.time = self.record.time.min(time);
         self
     }
 
     /// For a start by the service `xen-drbd-auto`.
-    pub fn at_boot(mut self, context: Context<'_>) -> Self {
+    pub(crate) fn at_boot(mut self, context: Context<'_>) -> Self {
         self.record.who = who(context).unwrap_or_else(|| "boot".to_string());
         self
     }
 
-    pub fn end(mut self, exit: Exit) {
+    pub(crate) fn end(mut self, exit: Exit) {
         let system = self.system;
         self.record.seconds += system.clock().saturating_sub(self.began).as_secs();
         self.record.outcome = history::outcome(exit, system.stopping()).to_string();
@@ -80,7 +84,7 @@ impl<'a> Recording<'a> {
     }
 
     /// Ends it with the result of a command, and returns that.
-    pub fn end_with(self, result: CommandResult) -> CommandResult {
+    pub(crate) fn end_with(self, result: CommandResult) -> CommandResult {
         self.end(match &result {
             Ok(exit) => *exit,
             Err(failure) => failure.exit,
@@ -90,7 +94,7 @@ impl<'a> Recording<'a> {
 }
 
 /// The peer, the cluster or the user that has asked for the command.
-pub fn who(context: Context<'_>) -> Option<String> {
+pub(crate) fn who(context: Context<'_>) -> Option<String> {
     if let Some(peer) = context.asked_by {
         Some(peer.to_string())
     } else if !context.environment.ocf.is_empty() {
@@ -100,7 +104,7 @@ pub fn who(context: Context<'_>) -> Option<String> {
     }
 }
 
-pub fn read(system: &dyn System) -> io::Result<String> {
+pub(crate) fn read(system: &dyn System) -> io::Result<String> {
     match system.read(Path::new(PATH)) {
         Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
         Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(String::new()),

@@ -12,7 +12,7 @@ const PATH: &str = "/run/xen-migrate/last-migration.json";
 
 /// A successful migration from this host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Took {
+pub(crate) struct Took {
     pub domu: DomuName,
     /// The target.
     pub host: HostName,
@@ -23,7 +23,7 @@ pub struct Took {
 }
 
 /// Writes the duration. An error is only logged, the migration has succeeded all the same.
-pub fn note(system: &dyn System, domu: &DomuName, host: &HostName, began: Duration) {
+pub(crate) fn note(system: &dyn System, domu: &DomuName, host: &HostName, began: Duration) {
     let seconds = system.clock().saturating_sub(began).as_secs();
     let took = Took {
         domu: domu.clone(),
@@ -38,11 +38,11 @@ pub fn note(system: &dyn System, domu: &DomuName, host: &HostName, began: Durati
 }
 
 /// How much of a domU's memory has been copied, for `status` in another terminal.
-pub fn note_percent(system: &dyn System, domu: &DomuName, percent: u64) {
+pub(crate) fn note_percent(system: &dyn System, domu: &DomuName, percent: u64) {
     let _ = system.replace(&percent_path(domu), format!("{percent}\n").as_bytes());
 }
 
-pub fn percent(system: &dyn System, domu: &DomuName) -> Option<u64> {
+pub(crate) fn percent(system: &dyn System, domu: &DomuName) -> Option<u64> {
     let text = String::from_utf8(system.read(&percent_path(domu)).ok()?).ok()?;
     text.trim().parse().ok()
 }
@@ -52,7 +52,7 @@ fn percent_path(domu: &DomuName) -> PathBuf {
 }
 
 /// The last migration since the boot.
-pub fn last(system: &dyn System) -> Option<Took> {
+pub(crate) fn last(system: &dyn System) -> Option<Took> {
     serde_json::from_str(&String::from_utf8_lossy(
         &system.read(Path::new(PATH)).ok()?,
     ))

@@ -17,7 +17,7 @@ const PATH: &str = "/var/lib/xen-migrate/maintenance";
 
 /// `in maintenance until 2026-12-21T18:00:00Z (new fan)`. If the file cannot be read, the host
 /// counts as in maintenance.
-pub fn mark(system: &dyn System) -> Option<String> {
+pub(crate) fn mark(system: &dyn System) -> Option<String> {
     let text = match system.read(Path::new(PATH)) {
         Err(why) if why.kind() == io::ErrorKind::NotFound => return None,
         Err(why) => return Some(format!("in maintenance ({PATH}: {why})")),
@@ -31,7 +31,7 @@ pub fn mark(system: &dyn System) -> Option<String> {
 }
 
 /// Whether the maintenance lasts longer than this time from now.
-pub fn outlasts(system: &dyn System, time: Duration) -> bool {
+pub(crate) fn outlasts(system: &dyn System, time: Duration) -> bool {
     let text = system.read(Path::new(PATH)).unwrap_or_default();
     end_in(&String::from_utf8_lossy(&text)).is_some_and(|until| until > system.now() + time)
 }
@@ -41,16 +41,16 @@ fn end_in(text: &str) -> Option<SystemTime> {
     humantime::parse_rfc3339(text.split_whitespace().next()?).ok()
 }
 
-pub fn begin(system: &dyn System, until: Moment, reason: &str) -> io::Result<()> {
+pub(crate) fn begin(system: &dyn System, until: Moment, reason: &str) -> io::Result<()> {
     system.replace(Path::new(PATH), format!("{until} {reason}\n").as_bytes())
 }
 
-pub fn end(system: &dyn System) -> io::Result<()> {
+pub(crate) fn end(system: &dyn System) -> io::Result<()> {
     system.replace(Path::new(PATH), b"")
 }
 
 /// Why no domU may migrate here now, and `xen-drbd-auto` starts none.
-pub fn closed(system: &dyn System) -> Option<Message> {
+pub(crate) fn closed(system: &dyn System) -> Option<Message> {
     let down = shutdown_mark::goes_down(system).map(|who| shutdown_mark::refusal(&who));
     down.or_else(|| mark(system).map(|mark| msg!("the host is {}", mark)))
 }

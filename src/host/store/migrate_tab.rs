@@ -10,12 +10,12 @@ use std::io;
 use std::path::Path;
 
 /// Suggests a host of the table for a name that is not in it.
-pub fn meant_host(system: &dyn System, typed: &HostName) -> Option<Advice> {
+pub(crate) fn meant_host(system: &dyn System, typed: &HostName) -> Option<Advice> {
     read(system).ok()?.meant_host(typed)
 }
 
 /// A missing table is empty. Entries with errors are left out, and listed in `faults`.
-pub fn read(system: &dyn System) -> Result<Table, LookError> {
+pub(crate) fn read(system: &dyn System) -> Result<Table, LookError> {
     match system.read(Path::new(migrate_tab::PATH)) {
         Ok(bytes) => {
             let text = plain_text::read(&bytes);

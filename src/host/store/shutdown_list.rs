@@ -199,7 +199,7 @@ pub(crate) fn keep(system: &dyn System, stays: impl Fn(&DomuName) -> bool) -> Re
 }
 
 /// Removes a domU from the list before it migrates, unless this host shuts down.
-pub fn went_for_another_reason(context: Context<'_>, domu: &DomuName) {
+pub(crate) fn went_for_another_reason(context: Context<'_>, domu: &DomuName) {
     let system = context.system;
     if goes_down(system).is_none()
         && let Err(stop) = keep(system, |other| other != domu)

@@ -32,7 +32,7 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 const CONFIRMATION: Duration = Duration::from_secs(45);
 
 /// Why this host counts as shutting down. It also does if the mark cannot be read.
-pub fn goes_down(system: &dyn System) -> Option<String> {
+pub(crate) fn goes_down(system: &dyn System) -> Option<String> {
     if let Some(who) = system.lock_holder(BATCH_LOCK).filter(Holder::shuts_down) {
         return Some(who.to_string());
     }
@@ -48,7 +48,7 @@ pub fn goes_down(system: &dyn System) -> Option<String> {
     }
 }
 
-pub fn refusal(who: &str) -> Message {
+pub(crate) fn refusal(who: &str) -> Message {
     msg!("the host is shutting down ({})", who)
 }
 

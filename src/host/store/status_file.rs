@@ -18,7 +18,7 @@ use std::time::Duration;
 const IN_MEMORY: &str = "/run/xen-migrate/migrate-status.txt";
 
 /// Whether the last change could not be written to `/etc/xen`.
-pub fn is_only_in_memory(system: &dyn System) -> bool {
+pub(crate) fn is_only_in_memory(system: &dyn System) -> bool {
     system
         .read(Path::new(IN_MEMORY))
         .is_ok_and(|text| !text.is_empty())
@@ -26,7 +26,7 @@ pub fn is_only_in_memory(system: &dyn System) -> bool {
 
 /// Reads the state file. If the file in `/etc/xen` is missing, or was copied from another host, its
 /// copy in `/var` counts. If both are missing, the state file is empty.
-pub fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, LookError> {
+pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, LookError> {
     let mut strange = None;
     let newest = if is_only_in_memory(system) {
         IN_MEMORY
@@ -69,7 +69,7 @@ pub fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, LookError>
 
 /// Whether the copy in `/var` is the same. It differs if it could not be written, or if a person
 /// has edited one of the files.
-pub fn is_copied(system: &dyn System) -> bool {
+pub(crate) fn is_copied(system: &dyn System) -> bool {
     let rows = |path| {
         let file = read_file(system, path).ok();
         file.map(|file| file.map(|file| file.rows))
@@ -99,7 +99,10 @@ fn read_file(system: &dyn System, path: &str) -> Result<Option<StatusFile>, Look
 }
 
 /// Reads the state file again under its lock, changes it and replaces it.
-pub fn update(system: &dyn System, change: impl FnOnce(&mut StatusFile)) -> Result<(), LookError> {
+pub(crate) fn update(
+    system: &dyn System,
+    change: impl FnOnce(&mut StatusFile),
+) -> Result<(), LookError> {
     locked(system, |us| {
         let before = read(system, us)?;
         let mut now = before.clone();
@@ -110,7 +113,7 @@ pub fn update(system: &dyn System, change: impl FnOnce(&mut StatusFile)) -> Resu
 
 /// Writes the copy in `/var` if there is none. It names this host, so that a state file which is
 /// copied to `/etc/xen` from another host is recognised.
-pub fn begin(system: &dyn System) -> Result<(), LookError> {
+pub(crate) fn begin(system: &dyn System) -> Result<(), LookError> {
     locked(system, |us| match read_file(system, COPY)? {
         Some(_) => Ok(None),
         None => read(system, us).map(Some),

@@ -4,7 +4,7 @@
 //! cannot be decided differently on both hosts at once.
 
 mod hosts;
-pub mod on_neither_host;
+pub(crate) mod on_neither_host;
 mod third_replicas;
 
 use crate::cli::common::Verbosity;
@@ -38,7 +38,11 @@ use std::time::Duration;
 const LONGEST_WAIT: Duration = Duration::from_secs(600);
 
 /// Recovers one domU, or every domU for which `status` recommends it.
-pub fn run(context: Context<'_>, domu: Option<&DomuName>, verbosity: Verbosity) -> CommandResult {
+pub(crate) fn run(
+    context: Context<'_>,
+    domu: Option<&DomuName>,
+    verbosity: Verbosity,
+) -> CommandResult {
     verbosity::with(context, verbosity, &|context| {
         let host_state = session::host_state(context)?;
         match domu {
@@ -131,7 +135,7 @@ pub(crate) fn of_several(exits: &[Exit]) -> Exit {
     }
 }
 
-pub fn one(context: Context<'_>, domu: &DomuName) -> CommandResult {
+pub(crate) fn one(context: Context<'_>, domu: &DomuName) -> CommandResult {
     let us = hostname::host(context.system)?;
     let mut session = Session::start(context, &us, domu, &format!("xen-migrate recover {domu}"))?;
     let here = session.look_here()?;

@@ -1,13 +1,13 @@
 //! Tests with real processes, files and signals. They check that something ends, not how long it
 //! takes.
 
-pub mod files;
-pub mod lock;
-pub mod process;
-pub mod relay;
-pub mod watch;
-pub mod wire;
-pub mod workers;
+pub(crate) mod files;
+pub(crate) mod lock;
+pub(crate) mod process;
+pub(crate) mod relay;
+pub(crate) mod watch;
+pub(crate) mod wire;
+pub(crate) mod workers;
 
 use crate::system::real::{RealSystem, Timeouts};
 use crate::system::{Call, Flow, ProgramEvent, SleepEnd, To};

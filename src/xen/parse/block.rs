@@ -7,7 +7,7 @@ use crate::xen::parse::{Misread, misread};
 /// (`xl_block.c`, `main_blocklist`), `xm` in two spacings (`main.py`, `xm_block_list`, up to 3.2
 /// and from 3.3). `xl` always prints the header, `xm` only if there is a device. `xm` prints -1 for
 /// a state that it cannot read. This becomes 0, which is unknown in xenbus.
-pub fn block_list(ts: Toolstack, text: &str) -> Result<Vec<BlockDevice>, Misread> {
+pub(crate) fn block_list(ts: Toolstack, text: &str) -> Result<Vec<BlockDevice>, Misread> {
     let mut lines = text.lines().filter(|line| !line.trim().is_empty());
     match lines.next() {
         Some(header) if header.starts_with("Vdev ") && header.contains(" state ") => {}

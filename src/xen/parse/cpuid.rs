@@ -11,7 +11,7 @@ use crate::core::cpu::{Cpuid, Leaf};
 const NO_SUBLEAF: u32 = u32::MAX;
 
 /// The policy of this name: `HVM Max`, `Domain 7`.
-pub fn policy(text: &str, name: &str) -> Option<Cpuid> {
+pub(crate) fn policy(text: &str, name: &str) -> Option<Cpuid> {
     let heading = format!("{name} policy:");
     let leaves = text
         .lines()

@@ -20,7 +20,7 @@ pub struct Info {
 ///
 /// `xl info` exits 0 even if it cannot reach the hypervisor. Then `xen_major` is missing, which is
 /// an error here.
-pub fn info(text: &str) -> Result<Info, Misread> {
+pub(crate) fn info(text: &str) -> Result<Info, Misread> {
     let value = |key: &str| {
         text.lines().find_map(|line| {
             let (name, value) = line.split_once(':')?;

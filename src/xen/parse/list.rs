@@ -5,7 +5,7 @@ use crate::xen::parse::{Misread, misread};
 
 /// The domains in a list.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Listing {
+pub(crate) struct Listing {
     pub domains: Vec<Domain>,
     /// The names of managed `xm` domains that are halted: they have neither an id nor a state.
     pub halted: Vec<String>,
@@ -15,7 +15,7 @@ pub struct Listing {
 ///
 /// Both programs always print a header, Domain-0 and a final newline, so a list without one of them
 /// is incomplete, which is an error.
-pub fn list(ts: Toolstack, text: &str) -> Result<Listing, Misread> {
+pub(crate) fn list(ts: Toolstack, text: &str) -> Result<Listing, Misread> {
     let mut lines = text.lines();
     let header = lines.next().unwrap_or_default().trim_end();
     if !(header.starts_with("Name ") && header.contains(" ID ") && header.ends_with("Time(s)")) {
@@ -38,7 +38,7 @@ pub fn list(ts: Toolstack, text: &str) -> Result<Listing, Misread> {
 }
 
 /// The uuid of a domain in `xl vm-list`: `UUID  ID  name` (`xl_info.c`, `list_vm`).
-pub fn uuid(vm_list: &str, id: u32) -> Option<String> {
+pub(crate) fn uuid(vm_list: &str, id: u32) -> Option<String> {
     vm_list.lines().find_map(|line| {
         let mut words = line.split_whitespace();
         let uuid = words.next().filter(|uuid| uuid.len() == 36)?;

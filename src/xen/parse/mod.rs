@@ -3,16 +3,16 @@
 //! A line that is not understood is always an error. If it were skipped, its domU would seem to be
 //! stopped and could be started a second time.
 
-pub mod block;
-pub mod cpuid;
-pub mod info;
+pub(crate) mod block;
+pub(crate) mod cpuid;
+pub(crate) mod info;
 pub mod json;
-pub mod list;
+pub(crate) mod list;
 mod needs;
 mod settings;
 pub mod sxp;
 #[cfg(test)]
-pub mod tests;
+pub(crate) mod tests;
 pub mod xm_config;
 
 use crate::core::needs::Needs;

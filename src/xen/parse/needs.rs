@@ -17,7 +17,7 @@ const USUAL_SCRIPTS: [&str; 6] = [
 ];
 
 /// `config` is that of one domain, whose `kind` and `disks` were read already.
-pub fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) -> Needs {
+pub(super) fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) -> Needs {
     let build = &config["b_info"];
     let has_stub_domain = is_true(&build["device_model_stubdomain"]);
     let own_qemu = path(&build["device_model"]);
@@ -40,7 +40,7 @@ pub fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) -> Needs 
 }
 
 /// The devices and images that Dom0 opens itself. DRBD's devices have checks of their own.
-pub fn disk_files(disks: &[DomainDisk]) -> Vec<String> {
+pub(crate) fn disk_files(disks: &[DomainDisk]) -> Vec<String> {
     disks
         .iter()
         .filter(|disk| disk.script.is_none() && disk.backend_domain.is_none())

@@ -36,7 +36,7 @@ const RENAMED: [(&str, &str); 8] = [
     ("spice passwd", "spicepasswd"),
 ];
 
-pub fn of_xl(config: &Value, disks: &[DomainDisk]) -> Settings {
+pub(crate) fn of_xl(config: &Value, disks: &[DomainDisk]) -> Settings {
     let mut settings = Settings::default();
     add_all(&mut settings, "", config);
     add_disks(&mut settings, disks, &config["disks"]);
@@ -114,7 +114,7 @@ fn add_disks(settings: &mut Settings, disks: &[DomainDisk], printed: &Value) {
 
 /// The file is a program and is not run, so this compares its assignments as they are written,
 /// without comments, spaces and quotes. Any other line counts for the assignment before it.
-pub fn of_xm(text: &str) -> Settings {
+pub(crate) fn of_xm(text: &str) -> Settings {
     let mut values: BTreeMap<&str, String> = BTreeMap::new();
     let mut key = "code";
     for line in text.lines() {

@@ -116,7 +116,12 @@ fn disk(device: &Value) -> Option<Option<DomainDisk>> {
 ///
 /// `phy:drbd5` means `/dev/drbd5`, a file name follows `tap:aio:` and `tap2:tapdisk:aio:`
 /// (`blkif.py`, `parse_uname`), and with any other `WORD:` the script `block-WORD` gets the rest.
-pub fn disk_of(uname: &str, dev: &str, mode: &str, backend: Option<&str>) -> Option<DomainDisk> {
+pub(crate) fn disk_of(
+    uname: &str,
+    dev: &str,
+    mode: &str,
+    backend: Option<&str>,
+) -> Option<DomainDisk> {
     let dev = dev.strip_prefix("ioemu:").unwrap_or(dev);
     let (vdev, what) = dev.split_once(':').unwrap_or((dev, "disk"));
     let (target, script) = match uname.split_once(':') {

@@ -161,7 +161,7 @@ impl Checks<'_> {
 }
 
 /// What is unwise about a migration, but will not make it fail.
-pub fn cautions(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Message> {
+pub(crate) fn cautions(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Message> {
     let (domu, to) = (&here.domu, &there.host);
     let mut found = Vec::new();
     if let Some((ours, its)) = cpuids(here, there)

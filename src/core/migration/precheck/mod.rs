@@ -6,7 +6,7 @@ mod replicas;
 mod source;
 mod target;
 
-pub use guest::cautions;
+pub(crate) use guest::cautions;
 
 use crate::core::advice::Advice;
 use crate::core::message::{Message, ToMessage};
@@ -87,7 +87,7 @@ impl Check {
 
     /// The checks that `--ignore` accepts. Without them the migration may fail, or the domU may
     /// lack something on the target, but there can be no split brain.
-    pub const IGNORABLE: [Check; 6] = [
+    pub(crate) const IGNORABLE: [Check; 6] = [
         Check::Versions,
         Check::Memory,
         Check::Config,
@@ -181,13 +181,13 @@ impl Objection {
     }
 
     /// `--ignore` ignores it.
-    pub fn is_ignored(&self, ignored: &[Check]) -> bool {
+    pub(crate) fn is_ignored(&self, ignored: &[Check]) -> bool {
         ignored.contains(&self.check) && self.can_be_ignored()
     }
 }
 
 /// The checks that `--ignore` names, on the command line or in the domU's entry on either host.
-pub fn ignored_checks(
+pub(crate) fn ignored_checks(
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
     typed: &[Check],
@@ -202,7 +202,7 @@ pub fn ignored_checks(
 
 /// The checks that fail for a migration from `here` to `there`. Without a migration key `there` is
 /// `None`, and the target is only checked as far as DRBD on this host shows it.
-pub fn objections(
+pub(crate) fn objections(
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
     migration: &Migration,
@@ -215,7 +215,7 @@ pub fn objections(
 }
 
 /// The same with those that are ignored.
-pub fn all_objections(
+pub(crate) fn all_objections(
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
     migration: &Migration,
@@ -262,7 +262,7 @@ impl Checks<'_> {
 }
 
 /// The checks that have passed, if none has failed.
-pub fn passed(there: Option<&DomuSnapshot>, ignored: &[Check]) -> Vec<Check> {
+pub(crate) fn passed(there: Option<&DomuSnapshot>, ignored: &[Check]) -> Vec<Check> {
     let all = Check::ALL.into_iter();
     let made = all.filter(|(_, _, needs_target)| there.is_some() || !needs_target);
     made.map(|(check, ..)| check)
@@ -271,7 +271,7 @@ pub fn passed(there: Option<&DomuSnapshot>, ignored: &[Check]) -> Vec<Check> {
 }
 
 /// The options that ignore these checks; empty if one of them cannot be ignored.
-pub fn ignoring(objections: &[Objection]) -> Message {
+pub(crate) fn ignoring(objections: &[Objection]) -> Message {
     if !objections.iter().all(Objection::can_be_ignored) {
         return Message::default();
     }
@@ -280,7 +280,7 @@ pub fn ignoring(objections: &[Objection]) -> Message {
     msg!("\nTo migrate anyway, add: {}", join(options, " "))
 }
 
-pub fn this_very_host(to: &HostName) -> Objection {
+pub(crate) fn this_very_host(to: &HostName) -> Objection {
     Objection::new(
         Check::Host,
         msg!("{} is this host", to),
@@ -288,7 +288,7 @@ pub fn this_very_host(to: &HostName) -> Objection {
     )
 }
 
-pub fn no_config(here: &DomuSnapshot, ours: &ConfigSeen, to: &HostName) -> Objection {
+pub(crate) fn no_config(here: &DomuSnapshot, ours: &ConfigSeen, to: &HostName) -> Objection {
     Objection::new(
         Check::Config,
         msg!("{} has no config file for {}", to, here.domu),
@@ -297,7 +297,7 @@ pub fn no_config(here: &DomuSnapshot, ours: &ConfigSeen, to: &HostName) -> Objec
 }
 
 /// `migrate2` on the host that has the domU sends it only to a host that may have it.
-pub fn would_not_send(there: &DomuSnapshot, us: &HostName) -> Option<Objection> {
+pub(crate) fn would_not_send(there: &DomuSnapshot, us: &HostName) -> Option<Objection> {
     if there.in_flight() || there.may_be_fetched_by(us) {
         return None;
     }
@@ -314,7 +314,7 @@ pub fn would_not_send(there: &DomuSnapshot, us: &HostName) -> Option<Objection> 
 
 /// Whether `there` could not send the domU back. Without a migration key a host can still do that
 /// over root's own ssh, or with xend, but not with disks that only `migrate2` would promote.
-pub fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
+pub(crate) fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
     let needs_migrate2 = here
         .disks
         .iter()
@@ -324,7 +324,7 @@ pub fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
 }
 
 /// After a cut link the receiver may wait for ever, until `recover` ends it.
-pub fn does_not_end(domu: &DomuName) -> Advice {
+pub(crate) fn does_not_end(domu: &DomuName) -> Advice {
     Advice::recover(domu).when(msg!("it does not arrive"))
 }
 
