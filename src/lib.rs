@@ -4,6 +4,7 @@
 
 // Only what the executable and the test crates use is exported, so that the compiler finds dead code.
 #![warn(unreachable_pub)]
+#![warn(clippy::match_bool)]
 
 pub mod applets;
 pub mod autostart;

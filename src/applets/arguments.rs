@@ -117,9 +117,12 @@ fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<
     }
     // Global options are in the help of the applet, and not again in the help of each verb.
     if args.first().is_some_and(|word| !word.starts_with('-')) {
-        command = command.mut_args(|arg| match arg.is_global_set() {
-            true => arg.hide(true),
-            false => arg,
+        command = command.mut_args(|arg| {
+            if arg.is_global_set() {
+                arg.hide(true)
+            } else {
+                arg
+            }
         });
     }
     let verbs = command.get_subcommands().filter(|verb| !verb.is_hide_set());

@@ -112,9 +112,10 @@ fn real_system(applet: &Applet, language: Language) -> RealSystem {
 /// the environment may come from the peer.
 fn root(applet: &Applet) -> Option<PathBuf> {
     let given = applet.everywhere().root.clone();
-    let root = match applet.is_forced_command() {
-        true => given,
-        false => given.or_else(environment_root),
+    let root = if applet.is_forced_command() {
+        given
+    } else {
+        given.or_else(environment_root)
     };
     root.map(PathBuf::from)
 }

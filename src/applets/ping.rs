@@ -13,12 +13,11 @@ use crate::system::{System, To};
 /// The name of this host. Fails if `peer` is this host.
 pub(super) fn this_host(system: &dyn System, peer: &HostName) -> CommandResult<HostName> {
     let us = hostname::host(system)?;
-    match peer.same_host(&us) {
-        true => {
-            let text = msg!("{} is this host. Name the peer.", peer);
-            Err(Failure::new(Exit::Usage, text))
-        }
-        false => Ok(us),
+    if peer.same_host(&us) {
+        let text = msg!("{} is this host. Name the peer.", peer);
+        Err(Failure::new(Exit::Usage, text))
+    } else {
+        Ok(us)
     }
 }
 

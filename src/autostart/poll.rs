@@ -289,9 +289,12 @@ fn wait(
         last_start,
         state: Events2State::default(),
     };
-    let mut on_line = |line: &str| match filter.is_changed_by(line) {
-        true => Flow::Stop,
-        false => Flow::On,
+    let mut on_line = |line: &str| {
+        if filter.is_changed_by(line) {
+            Flow::Stop
+        } else {
+            Flow::On
+        }
     };
     let start = system.clock();
     let waited = system.wait(call.as_ref(), until, &mut on_line);

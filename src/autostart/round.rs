@@ -348,9 +348,10 @@ fn restore_interrupted(context: Context<'_>, diary: &mut Diary) {
             actions::put_options_back(system, &name)
         };
         // A resource that is down has no role, and gets the options of drbd.conf when it comes up.
-        let restored = match is_up || !host_state.drbd.unseen.is_empty() {
-            true => restore(),
-            false => Ok(()),
+        let restored = if is_up || !host_state.drbd.unseen.is_empty() {
+            restore()
+        } else {
+            Ok(())
         };
         match restored {
             Ok(()) => {

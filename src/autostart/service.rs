@@ -95,12 +95,11 @@ fn leave_to_daemon(context: Context<'_>, diary: &Diary) -> Result<(), Failure> {
 
 /// Stops the daemon. Running domUs are not affected.
 pub(crate) fn stop(context: Context<'_>) -> CommandResult<i32> {
-    let text = match stop_daemon(context)? {
-        true => msg!("Stopped. Running domUs are not affected."),
-        false => {
-            note_stopped(context);
-            msg!("No daemon is running.")
-        }
+    let text = if stop_daemon(context)? {
+        msg!("Stopped. Running domUs are not affected.")
+    } else {
+        note_stopped(context);
+        msg!("No daemon is running.")
     };
     context.console.tell(To::Out, &text);
     Ok(0)

@@ -361,10 +361,10 @@ impl StatusInput {
             .iter()
             .filter(|(file, domu)| !is_well(file, domu));
         let domus = join(domus.map(|(file, domu)| domu.name(file)), ", ");
-        match domus.is_empty() {
-            // Users of the original scripts look for "daemon gone".
-            true => msg!("daemon: finished (daemon gone, nothing left to wait for)"),
-            false => msg!("daemon: finished; manual action needed for: {}", domus),
+        if domus.is_empty() {
+            msg!("daemon: finished (daemon gone, nothing left to wait for)")
+        } else {
+            msg!("daemon: finished; manual action needed for: {}", domus)
         }
     }
 }

@@ -85,9 +85,10 @@ pub(super) fn choice(
     Choice {
         host: migration.to.clone(),
         target,
-        steps: match objections.is_empty() {
-            true => plan::plan(source, Some(there), migration),
-            false => vec![],
+        steps: if objections.is_empty() {
+            plan::plan(source, Some(there), migration)
+        } else {
+            vec![]
         },
         objections,
     }

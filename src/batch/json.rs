@@ -29,9 +29,10 @@ pub(super) fn run(
         To::Machine => console.say(to, line),
         _ => tell(&line_event(which.one(), to, line)),
     };
-    let language = match which.french {
-        true => Language::french(),
-        false => Language::english(),
+    let language = if which.french {
+        Language::french()
+    } else {
+        Language::english()
     };
     let exit = body(Context {
         console: &Redirected {

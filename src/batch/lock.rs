@@ -21,9 +21,10 @@ pub(super) fn take<'a>(
     if request.is_dry_run() {
         return Ok(None);
     }
-    let why = match request.is_shutdown() {
-        true => format!(", {}", lock_holder::SHUTDOWN),
-        false => String::new(),
+    let why = if request.is_shutdown() {
+        format!(", {}", lock_holder::SHUTDOWN)
+    } else {
+        String::new()
     };
     let purpose = format!("xen-migrate {} of several domUs{why}", request.verb());
     let waits = request.is_shutdown() && request.selection().deadline.is_some();

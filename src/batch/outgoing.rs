@@ -44,9 +44,10 @@ pub(super) fn one(context: Context<'_>, domu: &DomuName, args: &Migrate) -> Comm
     let request = BatchRequest::Migrate(args);
     let run = Run::new(context, &request, here);
     let (hosts, options) = run.route(domu, args.to.as_ref()).map_err(|o| {
-        match run.here.knows(context.system, domu) {
-            false => fleet::not_found(context, &run.here, domu),
-            true => Failure::new(Exit::Usage, msg!("{}.", o.seen)).advise(o.advice),
+        if !run.here.knows(context.system, domu) {
+            fleet::not_found(context, &run.here, domu)
+        } else {
+            Failure::new(Exit::Usage, msg!("{}.", o.seen)).advise(o.advice)
         }
     })?;
     let to = match &args.to {
@@ -144,9 +145,10 @@ impl Run<'_> {
                 .filter(|file| file.hosts().next().is_some())
                 .peekable();
             let has_no_disk = files.peek().is_some() && !files.any(|file| file.has_host(to));
-            Advice::Do(match has_no_disk {
-                true => msg!("By drbd.conf, {} has no disk of {}.", to, domu),
-                false => msg!("Add {} to its entry in {}.", to, migrate_tab::PATH),
+            Advice::Do(if has_no_disk {
+                msg!("By drbd.conf, {} has no disk of {}.", to, domu)
+            } else {
+                msg!("Add {} to its entry in {}.", to, migrate_tab::PATH)
             })
         });
         let hosts = join(hosts, ", ");

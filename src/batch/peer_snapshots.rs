@@ -43,9 +43,10 @@ impl PeerSnapshots {
         }
         let asked = domus.iter().map(|(host, domus)| (host, &domus[..]));
         let asked: Vec<(&HostName, &[Meant])> = asked.collect();
-        let answers = match ssh::has_key(system, us) {
-            true => inventory::looks(system, us, &asked),
-            false => vec![],
+        let answers = if ssh::has_key(system, us) {
+            inventory::looks(system, us, &asked)
+        } else {
+            vec![]
         };
         let mut answers = answers.into_iter();
         let mut all = PeerSnapshots {

@@ -73,9 +73,10 @@ impl Run<'_> {
         let domus = self.domus();
         let mut rows: Vec<&StatusRow> = self.here.status_file.rows.iter().collect();
         rows.retain(|row| domus.contains(&row.domu));
-        let untold = match self.request.is_dry_run() {
-            true => vec![],
-            false => without_told_target(self.context, &self.here.host, &rows),
+        let untold = if self.request.is_dry_run() {
+            vec![]
+        } else {
+            without_told_target(self.context, &self.here.host, &rows)
         };
         rows.retain(|row| row.is_unfinished() || untold.contains(&row.domu));
         rows
@@ -86,9 +87,10 @@ impl Run<'_> {
     /// who still does when the time is over.
     fn recover(&self, context: Context<'_>, row: &StatusRow) -> Result<Exit, Message> {
         // A host that shuts down migrates the other domUs meanwhile, and waits after that.
-        let patience = match self.request.is_shutdown() {
-            true => Duration::ZERO,
-            false => LONGEST_MIGRATION,
+        let patience = if self.request.is_shutdown() {
+            Duration::ZERO
+        } else {
+            LONGEST_MIGRATION
         };
         let deadline = self.request.selection().deadline.unwrap_or(patience);
         let until = context.system.clock() + deadline.min(patience);

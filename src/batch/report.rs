@@ -37,9 +37,10 @@ impl Run<'_> {
             return self.tell_steps(plan);
         }
         self.tell_totals(plan, jobs);
-        let detail = match request.is_dry_run() {
-            true => To::Out,
-            false => To::Step,
+        let detail = if request.is_dry_run() {
+            To::Out
+        } else {
+            To::Step
         };
         let tell = |line: Message| context.console.tell(detail, &line);
         for m in &plan.moves {
@@ -118,9 +119,10 @@ impl Run<'_> {
         }
         let all = result.ends.len() + result.not_begun.len();
         let migrated = result.ends.iter().filter(|(_, e)| *e == Exit::Done).count();
-        let count = match migrated == all {
-            true => domus(all),
-            false => msg!("{} of {}", migrated, domus(all)),
+        let count = if migrated == all {
+            domus(all)
+        } else {
+            msg!("{} of {}", migrated, domus(all))
         };
         let time = progress::time(context.system.clock().saturating_sub(progress.began));
         context.out(match self.request {
@@ -167,9 +169,10 @@ impl Run<'_> {
     /// Why nothing migrates: all objections to each domU that cannot. `recovered`: interrupted
     /// migrations were recovered before.
     pub(super) fn refusal(&self, plan: &Plan, recovered: bool) -> Failure {
-        let so_far = match recovered {
-            true => msg!("no changes after the recovery above"),
-            false => msg!("no changes made"),
+        let so_far = if recovered {
+            msg!("no changes after the recovery above")
+        } else {
+            msg!("no changes made")
         };
         let (refused, others) = (plan.left.len(), plan.moves.len());
         let mut text = match (&plan.left[..], others) {

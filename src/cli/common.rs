@@ -58,12 +58,13 @@ pub(crate) fn time(word: &str) -> Result<Duration, String> {
 
 /// Refuses `ALL` together with names, because it is not clear which of them is a mistake.
 pub(crate) fn all_or_names(all: bool, words: usize, hint: &str) -> Result<(), Failure> {
-    match all && words > 1 {
-        true => Err(Failure::new(
+    if all && words > 1 {
+        Err(Failure::new(
             Exit::Usage,
             msg!("Use either ALL or names{}", hint),
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 

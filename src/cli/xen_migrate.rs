@@ -298,11 +298,10 @@ fn address(word: &str) -> Result<String, String> {
 /// characters only.
 pub(crate) fn program(word: &str) -> Result<String, String> {
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._+-".contains(c);
-    match word.starts_with('/') && word.chars().all(plain) {
-        true => Ok(word.to_string()),
-        false => Err(
-            "the full path of a program is expected, of letters, digits and / . _ + -".to_string(),
-        ),
+    if word.starts_with('/') && word.chars().all(plain) {
+        Ok(word.to_string())
+    } else {
+        Err("the full path of a program is expected, of letters, digits and / . _ + -".to_string())
     }
 }
 

@@ -316,9 +316,10 @@ impl Replica {
         fn list<T: fmt::Display>(words: impl Iterator<Item = T>) -> String {
             let mut words: Vec<String> = words.map(|word| word.to_string()).collect();
             words.dedup();
-            match words.is_empty() {
-                true => "?".to_string(),
-                false => words.join("+"),
+            if words.is_empty() {
+                "?".to_string()
+            } else {
+                words.join("+")
             }
         }
         let (name, role) = (&self.resource, &self.role);

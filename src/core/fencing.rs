@@ -150,9 +150,10 @@ pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
     let is_down = lost.cluster == ClusterView::Quorum(PeerInCluster::Down);
     if !lost.is_primary {
         // DRBD asks before it promotes. The promotion can be tried again.
-        return Answer(match is_down && !lost.is_noted_old {
-            true => PeerFenced,
-            false => Unknown,
+        return Answer(if is_down && !lost.is_noted_old {
+            PeerFenced
+        } else {
+            Unknown
         });
     }
     let is_late = lost.waited >= LONGEST;

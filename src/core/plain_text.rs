@@ -6,9 +6,10 @@ use crate::core::file_error::Fault;
 pub fn read(bytes: &[u8]) -> String {
     let mut text = decoded(bytes);
     text.retain(|c| !is_invisible(c));
-    match text.contains('\r') {
-        true => text.replace("\r\n", "\n").replace('\r', "\n"),
-        false => text,
+    if text.contains('\r') {
+        text.replace("\r\n", "\n").replace('\r', "\n")
+    } else {
+        text
     }
 }
 

@@ -259,9 +259,10 @@ pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
             without_config(text).chars().take(120).collect::<String>()
         ))
     };
-    let longest = match text.contains(" keep ") {
-        true => LONGEST_WITH_CONFIG,
-        false => LONGEST,
+    let longest = if text.contains(" keep ") {
+        LONGEST_WITH_CONFIG
+    } else {
+        LONGEST
     };
     if text.len() > longest {
         return Err(BadRequest::TooLong(longest));

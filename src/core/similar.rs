@@ -14,9 +14,10 @@ pub(crate) fn nearest<'a, T: ToString>(name: &str, known: &'a [T]) -> Option<&'a
     let likeness = |other: &T| {
         let other = other.to_string().to_lowercase();
         let mut parts = other.split(['-', '_', '.']);
-        match !name.is_empty() && parts.any(|part| part == name) {
-            true => 1.0,
-            false => strsim::normalized_damerau_levenshtein(&name, &other),
+        if !name.is_empty() && parts.any(|part| part == name) {
+            1.0
+        } else {
+            strsim::normalized_damerau_levenshtein(&name, &other)
         }
     };
     let names = known.iter().map(|other| (likeness(other), other));

@@ -316,9 +316,10 @@ pub fn parse(text: &str) -> Result<StatusFile, Vec<Fault>> {
             "as many rows as `# EOF rows=…` says",
         ));
     }
-    match faults.is_empty() {
-        true => Ok(status_file),
-        false => Err(faults),
+    if faults.is_empty() {
+        Ok(status_file)
+    } else {
+        Err(faults)
     }
 }
 

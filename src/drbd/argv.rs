@@ -37,7 +37,7 @@ pub(crate) fn show_all() -> Call {
 pub(super) fn change(args: &[&str], limit: Duration) -> Call {
     Call::new("drbdadm", args.iter().copied())
         .within(limit)
-        .as_change()
+        .changing()
 }
 
 /// The calls that change the options from `present` to `wanted`; none when they are the same.
@@ -59,9 +59,10 @@ pub fn set_options(
         DrbdVersion::V9 => Ok(vec![net_options(name, wanted)]),
         DrbdVersion::V83 => {
             // 8.3 has no `allow-two-primaries no;`: to switch it off, the option must be removed.
-            let net = match wanted.two_primaries {
-                true => "net { allow-two-primaries; }",
-                false => "net { } without allow-two-primaries",
+            let net = if wanted.two_primaries {
+                "net { allow-two-primaries; }"
+            } else {
+                "net { } without allow-two-primaries"
             };
             let fencing = &wanted.fencing;
             Err(DrbdCommandError {

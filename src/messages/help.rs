@@ -39,9 +39,10 @@ fn argument(arg: Arg, tr: Translate<'_>) -> Arg {
     let names: Vec<_> = names.iter().map(|name| value(name)).collect();
     let help = sentence(arg.get_help(), tr);
     let long_help = sentence(arg.get_long_help(), tr);
-    let arg = match names.is_empty() {
-        true => arg,
-        false => arg.value_names(names),
+    let arg = if names.is_empty() {
+        arg
+    } else {
+        arg.value_names(names)
     };
     arg.help(help).long_help(long_help)
 }

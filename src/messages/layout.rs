@@ -80,12 +80,11 @@ fn wrap(line: &str, indent: usize) -> String {
         text += word;
     };
     for (n, word) in words.split(' ').enumerate() {
-        match columns(word) + indent > WIDTH {
-            true => {
-                let parts = word.split(mark::BLANK).enumerate();
-                parts.for_each(|(m, part)| add(part, n + m == 0));
-            }
-            false => add(&word.replace(mark::BLANK, " "), n == 0),
+        if columns(word) + indent > WIDTH {
+            let parts = word.split(mark::BLANK).enumerate();
+            parts.for_each(|(m, part)| add(part, n + m == 0));
+        } else {
+            add(&word.replace(mark::BLANK, " "), n == 0)
         }
     }
     text

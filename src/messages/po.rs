@@ -20,9 +20,10 @@ pub(crate) fn parse(text: &str) -> Result<Vec<PoEntry>, String> {
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
-        let (keyword, string) = match line.starts_with('"') {
-            true => ("", line),
-            false => line.split_once(' ').unwrap_or((line, "")),
+        let (keyword, string) = if line.starts_with('"') {
+            ("", line)
+        } else {
+            line.split_once(' ').unwrap_or((line, ""))
         };
         let string = unquoted(string).ok_or(format!("{number}: a string in quotes is expected"))?;
         match (keyword, entries.last_mut()) {

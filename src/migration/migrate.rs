@@ -117,9 +117,10 @@ pub(crate) fn no_entry(
     host_state: &inspect::HostState,
     domu: &DomuName,
 ) -> Failure {
-    let what = match host_state.table.missing {
-        true => msg!("There is no {}.", migrate_tab::PATH),
-        false => msg!("{} has no entry in {}.", domu, migrate_tab::PATH),
+    let what = if host_state.table.missing {
+        msg!("There is no {}.", migrate_tab::PATH)
+    } else {
+        msg!("{} has no entry in {}.", domu, migrate_tab::PATH)
     };
     Failure::new(Exit::Usage, what)
         .advise(add_entry(system, host_state, domu))

@@ -187,9 +187,10 @@ fn send_seen(
         Err(failure) => context.err(msg!("Migration failed: {}", failure.why)),
         Ok(_) => {}
     }
-    let place = match arrived {
-        true => msg!("{} is now running on {} ({}).", domu, to, took),
-        false => msg!("{} is still running on {}.", domu, us),
+    let place = if arrived {
+        msg!("{} is now running on {} ({}).", domu, to, took)
+    } else {
+        msg!("{} is still running on {}.", domu, us)
     };
     let exit = session.report(&migration, &outcome, Some(place));
     if arrived {
@@ -223,9 +224,10 @@ fn after_crash(
 
 /// Fails after SIGINT or SIGTERM. Only called before the first change.
 pub(crate) fn not_cancelled(context: Context<'_>) -> Result<(), Failure> {
-    match context.stopping() {
-        true => Err(failed(msg!("Cancelled. No changes made."))),
-        false => Ok(()),
+    if context.stopping() {
+        Err(failed(msg!("Cancelled. No changes made.")))
+    } else {
+        Ok(())
     }
 }
 

@@ -201,9 +201,10 @@ impl Receiver<'_> {
         let checked = self.check(stage);
         self.never_ran =
             stage != StreamStage::Unknown && (self.never_ran || stage == StreamStage::Complete);
-        let checked = match self.context.stopping() {
-            true => Err(Message::plain(STOPPED)),
-            false => checked,
+        let checked = if self.context.stopping() {
+            Err(Message::plain(STOPPED))
+        } else {
+            checked
         };
         self.ready |= stage == StreamStage::Ready && checked.is_ok();
         let Err(why) = checked else { return Flow::On };

@@ -193,9 +193,10 @@ impl<'a> Session<'a> {
             resources.any(|name| there.replica(name).is_none())
         };
         let is_partial = matches!(&there, Some(Ok(there)) if lacks_one(there));
-        Ok(match is_partial {
-            true => (here, self.look_there()),
-            false => (here, there),
+        Ok(if is_partial {
+            (here, self.look_there())
+        } else {
+            (here, there)
         })
     }
 
@@ -344,9 +345,10 @@ impl<'a> Session<'a> {
         let mut migration = migration.clone();
         let (mut rounds, mut failures, mut failed) = (0, 0, None);
         let mut waiting_for = Message::default();
-        let mut finished = match reported {
-            true => self.finish_there(&migration)?,
-            false => None,
+        let mut finished = if reported {
+            self.finish_there(&migration)?
+        } else {
+            None
         };
         loop {
             let (here, there) = match finished.take() {
@@ -422,9 +424,10 @@ impl<'a> Session<'a> {
     /// Whether DRBD is still connected after the last steps. If all of them were on this host, the
     /// look before them is recent enough.
     fn is_connected_after(&self, verdict: &Settlement, here: &DomuSnapshot) -> bool {
-        match verdict.steps.iter().all(|step| step.place == Side::Here) {
-            true => here.replicas.iter().all(|r| r.replica.is_connected()),
-            false => self.is_replicating(),
+        if verdict.steps.iter().all(|step| step.place == Side::Here) {
+            here.replicas.iter().all(|r| r.replica.is_connected())
+        } else {
+            self.is_replicating()
         }
     }
 
@@ -491,9 +494,10 @@ impl<'a> Session<'a> {
             }
             Outcome::Moving(what) | Outcome::Nowhere(what) | Outcome::Undecided(what) => {
                 exit = Exit::Undecided;
-                context.err(match self.peer_unreachable.get() {
-                    true => what.clone(),
-                    false => msg!("MANUAL ACTION NEEDED: {}", what),
+                context.err(if self.peer_unreachable.get() {
+                    what.clone()
+                } else {
+                    msg!("MANUAL ACTION NEEDED: {}", what)
                 });
             }
         }
@@ -563,9 +567,10 @@ fn wait_for(
         _ if verdict.is_over() => None,
         _ => {
             let is_alive = here.replicas.iter().any(|r| r.replica.is_connected());
-            let limit = match is_alive && !stopped {
-                true => WAIT_LIMIT,
-                false => DEAD_PEER_LIMIT,
+            let limit = if is_alive && !stopped {
+                WAIT_LIMIT
+            } else {
+                DEAD_PEER_LIMIT
             };
             Some((msg!("{} does not answer", away?), limit))
         }
@@ -608,9 +613,10 @@ pub(crate) fn host_state(context: Context<'_>) -> Result<HostState, Failure> {
 
 /// Another command holds the domU's lock.
 pub(crate) fn locked(domu: &DomuName, holder: &Holder) -> Failure {
-    let text = match holder.was_killed_while_migrating() {
-        true => msg!("{} is still migrating, its xen-migrate was killed.", domu),
-        false => msg!("{} is locked by {}.\nNo changes made.", domu, holder),
+    let text = if holder.was_killed_while_migrating() {
+        msg!("{} is still migrating, its xen-migrate was killed.", domu)
+    } else {
+        msg!("{} is locked by {}.\nNo changes made.", domu, holder)
     };
     let failure = Failure::new(Exit::Refused, text);
     if holder.state != HolderState::Gone {

@@ -58,9 +58,10 @@ impl Console for Chosen<'_> {
     }
 
     fn draw_target(&self) -> ProgressDrawTarget {
-        match self.verbosity.quiet {
-            true => ProgressDrawTarget::hidden(),
-            false => self.console.draw_target(),
+        if self.verbosity.quiet {
+            ProgressDrawTarget::hidden()
+        } else {
+            self.console.draw_target()
         }
     }
 }

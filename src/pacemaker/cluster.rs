@@ -15,9 +15,10 @@ struct Cluster {
 /// without fencing or quorum: then Pacemaker may start a domU on both sides of a cut link.
 pub(super) fn hosts_down(system: &dyn System) -> Vec<HostName> {
     let cluster = look(system).ok().flatten().unwrap_or_default();
-    match cluster.has_quorum {
-        true => cluster.down(),
-        false => vec![],
+    if cluster.has_quorum {
+        cluster.down()
+    } else {
+        vec![]
     }
 }
 

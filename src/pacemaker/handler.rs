@@ -101,9 +101,10 @@ fn look(
     let is_up_to_date = replica.is_up_to_date();
     let remote = RemoteHost::new(system, us, &peer);
     // Only a Primary with good data may outdate its peer. Otherwise the peer's data may be newer.
-    let state = match is_primary && is_up_to_date {
-        true => remote.outdate(resource),
-        false => remote.data_state(resource),
+    let state = if is_primary && is_up_to_date {
+        remote.outdate(resource)
+    } else {
+        remote.data_state(resource)
     };
     if let Err(why) = &state {
         system.log(&format!("{resource}: {}", why.reason()));

@@ -130,9 +130,10 @@ fn has_caught_up(replica: &Replica) -> bool {
 fn run(system: &dyn System, program: &str, words: &[&str]) -> Result<Output, Message> {
     let call = Call::new(program, words.iter().copied()).within(LIMIT);
     let output = system.run(&call)?;
-    match output.ok() {
-        true => Ok(output),
-        false => Err(msg!("{}: {}", program, output.stderr.trim())),
+    if output.ok() {
+        Ok(output)
+    } else {
+        Err(msg!("{}: {}", program, output.stderr.trim()))
     }
 }
 

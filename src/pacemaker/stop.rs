@@ -104,9 +104,10 @@ fn end_and_lock(context: Context<'_>, lock: &str) -> CommandResult<Box<dyn LockG
         if waited > GENTLY * 2 {
             return Err(failed(holder));
         }
-        let what = match is_gone || waited > GENTLY {
-            true => LockSignal::StopPrograms,
-            false => LockSignal::Stop,
+        let what = if is_gone || waited > GENTLY {
+            LockSignal::StopPrograms
+        } else {
+            LockSignal::Stop
         };
         let _ = system.signal_lock_holder(lock, what);
         system.sleep_uninterrupted(SECOND);

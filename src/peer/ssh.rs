@@ -75,9 +75,10 @@ pub(crate) fn words(
     peer: &HostName,
     socket: Option<&str>,
 ) -> Vec<String> {
-    let config = match has_config(system) {
-        true => system.real_path(CONFIG),
-        false => "none".to_string(),
+    let config = if has_config(system) {
+        system.real_path(CONFIG)
+    } else {
+        "none".to_string()
     };
     // If this process is killed, the connection closes by itself.
     let (master, persist, path) = match socket {
@@ -141,9 +142,10 @@ const WHY_NO_LOGIN: &str = "IgnoreUnknown=LogVerbose LogVerbose=packet.c:sshpkt_
 
 /// ssh_config(5) needs double quotes around a path with blanks.
 fn quoted(path: String) -> String {
-    match path.contains(char::is_whitespace) {
-        true => format!("\"{path}\""),
-        false => path,
+    if path.contains(char::is_whitespace) {
+        format!("\"{path}\"")
+    } else {
+        path
     }
 }
 
@@ -295,9 +297,10 @@ impl Trouble {
         stderr: &str,
     ) -> Advice {
         // With the same config a person's ssh reaches the same host.
-        let by_hand = match has_config(system) {
-            true => format!("ssh -F {CONFIG} root@{peer}"),
-            false => format!("ssh root@{peer}"),
+        let by_hand = if has_config(system) {
+            format!("ssh -F {CONFIG} root@{peer}")
+        } else {
+            format!("ssh root@{peer}")
         };
         match self {
             Trouble::NotAuthorised => Advice::Fix(format!("xen-migrate setup {peer}")),

@@ -383,9 +383,10 @@ impl<'a> Claim<'a> {
     ) -> Result<(), Message> {
         let names = self.resources.iter().map(|(name, _)| name);
         let errors = Message::join(names.filter_map(|name| action(name).err()), "; ");
-        match errors.is_empty() {
-            true => Ok(()),
-            false => Err(errors),
+        if errors.is_empty() {
+            Ok(())
+        } else {
+            Err(errors)
         }
     }
 }

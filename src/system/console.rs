@@ -90,9 +90,10 @@ pub trait Console {
             for (column, (text, color)) in row.iter().enumerate() {
                 let style = style(*color, colors);
                 let is_text = ends_in_text && column + 1 == row.len();
-                let shown = match is_text {
-                    true => layout::fit_cell(text, begin),
-                    false => text.clone(),
+                let shown = if is_text {
+                    layout::fit_cell(text, begin)
+                } else {
+                    text.clone()
                 };
                 line += &format!("{:spaces$}{style}{shown}{style:#}", "");
                 spaces = widths[column] + 2 - text.chars().count();

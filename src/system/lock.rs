@@ -133,9 +133,10 @@ fn holder_pid(real: &RealSystem, name: &str) -> io::Result<Option<u32>> {
     let mut open = fs::read_dir(format!("/proc/{pid}/fd"))?
         .flatten()
         .filter_map(|fd| fs::metadata(fd.path()).ok());
-    match open.any(|file| is_same_file(&file, &lock)) {
-        true => Ok(Some(pid)),
-        false => Err(invalid(&format!("pid {pid} is another program"))),
+    if open.any(|file| is_same_file(&file, &lock)) {
+        Ok(Some(pid))
+    } else {
+        Err(invalid(&format!("pid {pid} is another program")))
     }
 }
 

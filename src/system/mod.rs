@@ -339,7 +339,7 @@ impl Call {
     }
 
     /// See [`Call::is_change`].
-    pub(crate) fn as_change(mut self) -> Call {
+    pub(crate) fn changing(mut self) -> Call {
         self.is_change = true;
         self
     }
@@ -348,9 +348,10 @@ impl Call {
 /// A word for a shell, in single quotes if it needs them.
 pub fn quoted(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "_-./:=,@%+".contains(c);
-    match !word.is_empty() && word.chars().all(plain) {
-        true => word.to_string(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
+    if !word.is_empty() && word.chars().all(plain) {
+        word.to_string()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
     }
 }
 

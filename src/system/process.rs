@@ -85,9 +85,10 @@ fn run_command(real: &RealSystem, call: &Call, command: Command) -> Result<Outpu
         running::wait_for(real, iter::once(&program), left.min(PAUSE));
     };
     program.read_rest(real);
-    match program.has_printed_too_much() {
-        true => Err(too_much(call)),
-        false => Ok(program.output(status)),
+    if program.has_printed_too_much() {
+        Err(too_much(call))
+    } else {
+        Ok(program.output(status))
     }
 }
 
@@ -232,11 +233,12 @@ fn search_path(real: &RealSystem) -> OsString {
 
 /// Finds the program's file. If the kernel then says "not found", the interpreter is missing.
 fn find(call: &Call, path: &OsStr) -> Result<PathBuf, CallError> {
-    let candidates: Vec<PathBuf> = match call.program.contains('/') {
-        true => vec![PathBuf::from(&call.program)],
-        false => env::split_paths(path)
+    let candidates: Vec<PathBuf> = if call.program.contains('/') {
+        vec![PathBuf::from(&call.program)]
+    } else {
+        env::split_paths(path)
             .map(|folder| folder.join(&call.program))
-            .collect(),
+            .collect()
     };
     let files: Vec<&PathBuf> = candidates.iter().filter(|file| file.is_file()).collect();
     let Some(first) = files.first() else {

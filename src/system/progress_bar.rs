@@ -22,11 +22,10 @@ pub(crate) fn wants_plain_text() -> bool {
 
 /// Standard error, if it is a terminal on which lines can be redrawn.
 pub(crate) fn draw_target() -> ProgressDrawTarget {
-    match io::stderr().is_terminal() && !wants_plain_text() {
-        true => {
-            ProgressDrawTarget::term_like_with_hz(Box::new(Terminal::default()), FRAMES_PER_SECOND)
-        }
-        false => ProgressDrawTarget::hidden(),
+    if io::stderr().is_terminal() && !wants_plain_text() {
+        ProgressDrawTarget::term_like_with_hz(Box::new(Terminal::default()), FRAMES_PER_SECOND)
+    } else {
+        ProgressDrawTarget::hidden()
     }
 }
 
@@ -60,9 +59,10 @@ fn mib(state: &ProgressState, out: &mut dyn fmt::Write) {
 /// will be is unknown.
 fn copied(sent: u64, memory: u64) -> String {
     let (sent, all) = (sent >> 20, memory >> 20);
-    match sent > all {
-        true => format!("{} MiB changed meanwhile", sent - all),
-        false => format!("{sent}/{all} MiB"),
+    if sent > all {
+        format!("{} MiB changed meanwhile", sent - all)
+    } else {
+        format!("{sent}/{all} MiB")
     }
 }
 

@@ -149,9 +149,10 @@ pub(crate) fn wait_for<'a>(
     let is_told = |program: &Running| {
         program.exit.is_some() && program.log.as_ref().is_none_or(|log| log.changes.is_some())
     };
-    let at_most = match programs.clone().all(is_told) {
-        true => at_most,
-        false => at_most.min(POLL),
+    let at_most = if programs.clone().all(is_told) {
+        at_most
+    } else {
+        at_most.min(POLL)
     };
     let fds = programs.flat_map(|program| {
         let changes = program.log.as_ref().map(|log| &log.changes);

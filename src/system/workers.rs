@@ -68,9 +68,10 @@ impl WorkerProcess {
         }
         let status = program.status();
         let has_ended = !matches!(status, Ok(None));
-        match has_ended {
-            true => program.read_rest(real),
-            false => drop(program.read()),
+        if has_ended {
+            program.read_rest(real);
+        } else {
+            program.read();
         }
         for (printed, to) in [(&mut program.out, To::Out), (&mut program.err, To::Err)] {
             for line in printed.lines(has_ended, 0) {

@@ -167,9 +167,10 @@ fn cannot_look(stderr: &str) -> bool {
 pub(crate) fn tail(text: &str) -> String {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     let lines: Vec<String> = lines.map(|line| shortened(line, 300)).collect();
-    match lines.is_empty() {
-        true => "it said nothing".to_string(),
-        false => lines[lines.len().saturating_sub(4)..].join("; "),
+    if lines.is_empty() {
+        "it said nothing".to_string()
+    } else {
+        lines[lines.len().saturating_sub(4)..].join("; ")
     }
 }
 

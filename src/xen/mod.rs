@@ -140,9 +140,10 @@ pub fn long(system: &dyn System, ts: Toolstack, id: u32) -> Result<Long, XenErro
 pub(crate) fn long_all(ts: Toolstack, answer: ToolAnswer) -> Result<Vec<Long>, XenError> {
     let call = argv::list_long(ts, None);
     let found = longs(ts, &call, answer)?;
-    match ts == Toolstack::Xl || found.iter().any(|long| long.id == Some(0)) {
-        true => Ok(found),
-        false => Err(not_understood(&call, "the list is without Domain-0".into())),
+    if ts == Toolstack::Xl || found.iter().any(|long| long.id == Some(0)) {
+        Ok(found)
+    } else {
+        Err(not_understood(&call, "the list is without Domain-0".into()))
     }
 }
 
@@ -263,7 +264,7 @@ pub fn destroy(
     }
     // libxl detaches the devices one by one, each with a timeout of its own.
     let call = on_domain(ts, "destroy", id).within(Duration::from_secs(60));
-    let done = ask(system, ts, &call.as_change());
+    let done = ask(system, ts, &call.changing());
     let mut after = domains(system, ts)?.into_iter();
     match after.find(|domain| domain.id == id) {
         None => Ok(None),
@@ -301,11 +302,11 @@ pub fn unpause(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Resul
 pub(crate) fn wake(system: &dyn System, id: u32, name: &str) -> Result<(), XenError> {
     let ts = Toolstack::Xl;
     check_name(system, ts, id, name)?;
-    system.run(&on_domain(ts, "resume", id).as_change())?;
+    system.run(&on_domain(ts, "resume", id).changing())?;
     let mut domains = domains(system, ts)?.into_iter();
     if domains.any(|domain| domain.id == id && domain.state.is_suspended()) {
         let save = Call::new("xl", ["save", "-c", &id.to_string(), "/dev/null"]);
-        let save = save.within(Duration::from_secs(600)).as_change();
+        let save = save.within(Duration::from_secs(600)).changing();
         ask(system, ts, &save)?;
     }
     Ok(())
@@ -332,7 +333,7 @@ fn change(
     call: Call,
 ) -> Result<(), XenError> {
     check_name(system, ts, id, name)?;
-    ask(system, ts, &call.as_change()).map(drop)
+    ask(system, ts, &call.changing()).map(drop)
 }
 
 fn on_domain(ts: Toolstack, command: &str, id: u32) -> Call {
@@ -340,11 +341,12 @@ fn on_domain(ts: Toolstack, command: &str, id: u32) -> Call {
 }
 
 fn check_name(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Result<(), XenError> {
-    match is_there(system, ts, id, name)? {
-        true => Ok(()),
-        false => Err(XenError::Failed(format!(
+    if is_there(system, ts, id, name)? {
+        Ok(())
+    } else {
+        Err(XenError::Failed(format!(
             "{name} (id {id}) is gone; nothing was done"
-        ))),
+        )))
     }
 }
 

@@ -346,9 +346,10 @@ impl Diary {
     /// What the daemon waits for.
     pub(crate) fn waits_for(&self) -> Message {
         let domus = join(self.waiting().map(|(file, domu)| domu.name(file)), ", ");
-        match domus.is_empty() {
-            true => msg!("the DRBD options"),
-            false => Message::plain(domus),
+        if domus.is_empty() {
+            msg!("the DRBD options")
+        } else {
+            Message::plain(domus)
         }
     }
 

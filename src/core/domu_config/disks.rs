@@ -149,9 +149,10 @@ fn of_path(target: &str) -> Result<DrbdUse, String> {
     if !target.starts_with('/') || parts.contains(&"..") {
         let is_relative_drbd = !target.starts_with('/') && target.starts_with("drbd");
         let is_hidden_drbd = parts.contains(&"..") && parts.iter().any(|p| p.contains("drbd"));
-        return match is_relative_drbd || is_hidden_drbd {
-            true => unknown(),
-            false => Ok(DrbdUse::Plain(target.to_string())),
+        return if is_relative_drbd || is_hidden_drbd {
+            unknown()
+        } else {
+            Ok(DrbdUse::Plain(target.to_string()))
         };
     }
     let path = format!("/{}", parts.join("/"));
@@ -237,15 +238,14 @@ pub fn resolve(used: &DrbdUse, configured: &[Configured]) -> Result<Option<Resou
         let file = configured.find(|c| c.resource == *name);
         file.ok_or_else(|| not_configured(&format!("the resource {name}")))
     };
-    let with_volume = |name: &ResourceName, volume: u32| match by_name(name)?
-        .volumes
-        .iter()
-        .any(|v| v.number == volume)
-    {
-        true => Ok(Some(name.clone())),
-        false => Err(format!(
-            "the resource {name} has no volume {volume} on this host"
-        )),
+    let with_volume = |name: &ResourceName, volume: u32| {
+        if by_name(name)?.volumes.iter().any(|v| v.number == volume) {
+            Ok(Some(name.clone()))
+        } else {
+            Err(format!(
+                "the resource {name} has no volume {volume} on this host"
+            ))
+        }
     };
     // `block-drbd` and the link `by-res/RES` stand for one volume.
     let not_one = |name: &ResourceName, count: usize| {

@@ -203,17 +203,16 @@ fn split_brain(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>)
         let is_zero = |s: &&AfterSplitBrain| s.resource == *name && s.option == "after-sb-0pri";
         let zero = all.iter().find(is_zero);
         found.push(
-            match is_harmless(set, zero.map_or("disconnect", |s| &s.policy)) {
-                true => Finding::ok(
+            if is_harmless(set, zero.map_or("disconnect", |s| &s.policy)) {
+                Finding::ok(
                     &inventory.host,
                     "after-sb",
                     msg!("{}: {} {}", name, option, policy),
-                ),
-                false => {
-                    let what = msg!("{} of {} can discard data", policy, name);
-                    let advice = in_drbd_conf(msg!("Set {} disconnect;", option));
-                    Finding::warning(&inventory.host, "after-sb", what, advice)
-                }
+                )
+            } else {
+                let what = msg!("{} of {} can discard data", policy, name);
+                let advice = in_drbd_conf(msg!("Set {} disconnect;", option));
+                Finding::warning(&inventory.host, "after-sb", what, advice)
             },
         );
     }

@@ -154,9 +154,10 @@ fn clock(facts: &HostFacts<'_>, inventory: &Inventory, found: &mut Vec<Finding>)
     let (asked, answered) = facts.between;
     let ahead = inventory.now.0.saturating_sub(answered);
     let behind = asked.saturating_sub(inventory.now.0);
-    let what = match ahead > 0 {
-        true => msg!("clock is {} s ahead", ahead),
-        false => msg!("clock is {} s behind", behind),
+    let what = if ahead > 0 {
+        msg!("clock is {} s ahead", ahead)
+    } else {
+        msg!("clock is {} s behind", behind)
     };
     if ahead.max(behind) > CLOCKS_APART {
         let advice = Advice::Do(msg!("Enable NTP on both hosts."));

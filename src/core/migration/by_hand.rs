@@ -137,10 +137,10 @@ pub(super) fn start_again(here: &DomuSnapshot) -> Vec<Advice> {
         let replica = &seen.replica;
         seen.is_secondary_everywhere() && replica.is_up_to_date() && replica.peers_are_up_to_date()
     };
-    let first = match !here.replicas.is_empty() && here.replicas.iter().all(is_whole) {
-        // `xen-drbd-auto start` refuses after an interrupted migration.
-        true => Advice::Fix(here.create_command()).on(&here.host),
-        false => Advice::Do(msg!("Restore the DRBD connection between its hosts.")),
+    let first = if !here.replicas.is_empty() && here.replicas.iter().all(is_whole) {
+        Advice::Fix(here.create_command()).on(&here.host)
+    } else {
+        Advice::Do(msg!("Restore the DRBD connection between its hosts."))
     };
     vec![first, recover(&here.domu)]
 }

@@ -209,9 +209,10 @@ impl Cleanup<'_> {
             // DRBD passes the option on to a connected peer, and nothing else was changed there.
             PeerView::Blind => {
                 for name in &changed {
-                    match self.is_connected(name) {
-                        true => self.steps([restore(Side::Here, name)]),
-                        false => self.wait_for(not_connected(name)),
+                    if self.is_connected(name) {
+                        self.steps([restore(Side::Here, name)])
+                    } else {
+                        self.wait_for(not_connected(name))
                     }
                 }
             }

@@ -149,9 +149,10 @@ impl DomuSnapshot {
 
 /// Why a migration that the state file has is to be recovered.
 pub(crate) fn unfinished(row: &StatusRow) -> Message {
-    match row.state.in_flight() {
-        true => msg!("interrupted migration ({})", row.in_words()),
-        false => msg!("cleanup pending after its migration ({})", row.host),
+    if row.state.in_flight() {
+        msg!("interrupted migration ({})", row.in_words())
+    } else {
+        msg!("cleanup pending after its migration ({})", row.host)
     }
 }
 

@@ -356,9 +356,10 @@ impl BothHosts<'_> {
         if there.receiving.is_some() {
             // `xl migrate` has ended here, or the lock would be held. So the receiver will never be
             // given permission to run the domU.
-            return Some(match self.migration.waited {
-                true => first(here, Step::there(Action::EndReceiving)),
-                false => moving(msg!("{} is still receiving {}", there.host, here.domu)),
+            return Some(if self.migration.waited {
+                first(here, Step::there(Action::EndReceiving))
+            } else {
+                moving(msg!("{} is still receiving {}", there.host, here.domu))
             });
         }
         let copy = self.h.dying.or(self.t.dying)?;
@@ -474,9 +475,10 @@ impl BothHosts<'_> {
             ));
             commands = choose_disk(here, there, &lost);
         }
-        let ending = match doubts.is_empty() {
-            true => Outcome::Arrived(None),
-            false => Outcome::Unwell(Message::join(doubts, "; ")),
+        let ending = if doubts.is_empty() {
+            Outcome::Arrived(None)
+        } else {
+            Outcome::Unwell(Message::join(doubts, "; "))
         };
         Settlement::new(ending, commands)
     }

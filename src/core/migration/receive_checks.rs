@@ -37,13 +37,14 @@ pub(crate) fn may_promote(
 pub(crate) fn may_say_ready(r: &Replica) -> Result<(), Message> {
     let is_source = |p: &Peer| p.connection == Connection::Connected && p.role == Role::Primary;
     let is_ready = r.role == Role::Primary && r.is_up_to_date() && r.peers.iter().any(is_source);
-    match is_ready {
-        true => Ok(()),
-        false => Err(msg!(
+    if is_ready {
+        Ok(())
+    } else {
+        Err(msg!(
             "{} is not Primary, UpToDate and connected here: {}",
             r.resource,
             r.in_words()
-        )),
+        ))
     }
 }
 

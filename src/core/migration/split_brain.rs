@@ -238,9 +238,12 @@ pub(crate) fn of_two(
     }
     if let Some((end, why)) = loser {
         commands.push(Advice::Do(why));
-        let discard = |_: &DomuSnapshot, command| match is_certain {
-            true => Advice::Fix(command),
-            false => Advice::If(msg!("it is StandAlone again"), command),
+        let discard = |_: &DomuSnapshot, command| {
+            if is_certain {
+                Advice::Fix(command)
+            } else {
+                Advice::If(msg!("it is StandAlone again"), command)
+            }
         };
         commands.extend(discard_on(&[end], &ends, name, discard, destroyed));
     } else {

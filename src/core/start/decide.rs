@@ -275,12 +275,11 @@ fn primary_elsewhere(facts: &DomuFacts<'_>, replicas: &Replicas<'_>) -> Option<L
     // During a claim of this host both can be Primary for a moment, and the claim is rolled back.
     // Otherwise an admin must demote one of them.
     let is_double = replica.role == Role::Primary && !facts.ours.contains(name);
-    let evidence = match is_double {
-        true => {
-            let what = msg!("DRBD {} is Primary here and on {}", name, host);
-            Evidence::new(what, [demote(name)])
-        }
-        false => msg!("DRBD {} is Primary on {}", name, host).into(),
+    let evidence = if is_double {
+        let what = msg!("DRBD {} is Primary here and on {}", name, host);
+        Evidence::new(what, [demote(name)])
+    } else {
+        msg!("DRBD {} is Primary on {}", name, host).into()
     };
     Some(LeftAlone {
         evidence,
@@ -375,9 +374,10 @@ fn objection_to_peer(domu: &DomuName, file: &Configured, peer: &Peer) -> StartOb
             // Two ends with different `allow-two-primaries` flags refuse to connect. `drbdadm
             // adjust` sets the flag of drbd.conf and connects. If it is a split brain, DRBD reports
             // that then.
-            let command = match file.options.two_primaries {
-                true => format!("drbdadm adjust {name}"),
-                false => format!("xen-migrate recover {domu}"),
+            let command = if file.options.two_primaries {
+                format!("drbdadm adjust {name}")
+            } else {
+                format!("xen-migrate recover {domu}")
             };
             let what = msg!("DRBD {} is StandAlone, perhaps a split brain", name);
             (what, Some(Advice::Fix(command)))
@@ -420,9 +420,10 @@ fn objection_to_data(
     let is_resync =
         |v: &PeerVolume| !matches!(v.replication, Replication::Established | Replication::Off);
     let mut peer_volumes = replica.peers.iter().flat_map(|p| &p.volumes);
-    let what = match peer_volumes.any(|v| v.number == volume.number && is_resync(v)) {
-        true => msg!("local disk {} is {}, resync running", name, disk),
-        false => msg!("local disk {} is {}", name, disk),
+    let what = if peer_volumes.any(|v| v.number == volume.number && is_resync(v)) {
+        msg!("local disk {} is {}, resync running", name, disk)
+    } else {
+        msg!("local disk {} is {}", name, disk)
     };
     Some((what, None))
 }

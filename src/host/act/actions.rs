@@ -155,9 +155,10 @@ fn note(status_file: &mut StatusFile, row: &StatusRow) {
 
 /// Writes a row, or removes it if the domU is at home and nothing is left to do.
 fn put(status_file: &mut StatusFile, row: StatusRow) {
-    match row.state == MigrationState::Here && row.open.is_empty() {
-        true => status_file.forget(&row.domu),
-        false => status_file.put(row),
+    if row.state == MigrationState::Here && row.open.is_empty() {
+        status_file.forget(&row.domu)
+    } else {
+        status_file.put(row)
     }
 }
 
@@ -179,9 +180,10 @@ fn expect(
             MigrationState::Arriving => r.from.clone(),
             _ => None,
         });
-        let state = match returns {
-            true => MigrationState::Returning,
-            false => MigrationState::Arriving,
+        let state = if returns {
+            MigrationState::Returning
+        } else {
+            MigrationState::Arriving
         };
         let row = StatusRow {
             open: open.to_vec(),
@@ -213,9 +215,10 @@ fn arrived(system: &dyn System, cause: &Cause) -> Result<(), LookError> {
         // The source says where its home is. An older version does not, then the table here counts.
         let home_is_here = matches!(row.state, MigrationState::Returning | MigrationState::Here)
             || row.home.as_ref().map_or(listed, |home| home.same_host(us));
-        row.state = match home_is_here {
-            true => MigrationState::Here,
-            false => MigrationState::Visiting,
+        row.state = if home_is_here {
+            MigrationState::Here
+        } else {
+            MigrationState::Visiting
         };
         (row.since, row.from) = (now, None);
         put(status_file, row);
@@ -397,9 +400,10 @@ fn replica(
             drbd_state(system, &us)
         }
     };
-    let seen = match with_options {
-        true => drbd.replica(system, resource),
-        false => drbd.replica_without_options(resource),
+    let seen = if with_options {
+        drbd.replica(system, resource)
+    } else {
+        drbd.replica_without_options(resource)
     };
     match seen {
         _ if !drbd.unseen.is_empty() => not_yet(drbd.unseen.join("; ")),

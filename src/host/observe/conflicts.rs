@@ -47,9 +47,10 @@ impl Foreign {
         let of =
             |key: &str, usual: &str| setting(&settings, key).unwrap_or_else(|| usual.to_string());
         let files = |folder: String| {
-            let names = match folder.is_empty() {
-                true => vec![],
-                false => system.list(Path::new(&folder)).unwrap_or_default(),
+            let names = if folder.is_empty() {
+                vec![]
+            } else {
+                system.list(Path::new(&folder)).unwrap_or_default()
             };
             let path = move |name| (format!("{}/{name}", folder.trim_end_matches('/')), name);
             names.into_iter().map(path)

@@ -126,9 +126,10 @@ impl HostState {
         let generation = self.drbd.generation;
         let wants_options = self.options.get().is_none()
             && matches!(generation, Some(DrbdVersion::V84 | DrbdVersion::V9));
-        let config = match has_arrived {
-            true => None,
-            false => self.likely_config(system, domu),
+        let config = if has_arrived {
+            None
+        } else {
+            self.likely_config(system, domu)
         };
         let wanted = [
             wants_info.then(|| xen::argv::info(ts)),

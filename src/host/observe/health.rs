@@ -42,9 +42,10 @@ pub(super) fn look(
         .collect();
     let diary = autostart_files::diary(system, context.console);
     // If no `on` section of drbd.conf names this host, it was perhaps renamed.
-    let other_names = match drbd.files.resources.is_empty() && drbd.unseen.is_empty() {
-        true => drbd.files.hosts.clone(),
-        false => vec![],
+    let other_names = if drbd.files.resources.is_empty() && drbd.unseen.is_empty() {
+        drbd.files.hosts.clone()
+    } else {
+        vec![]
     };
     let block_drbd_is_ours = hotplug_script::is_ours(system);
     Ok(Health {

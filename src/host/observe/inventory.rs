@@ -45,9 +45,10 @@ pub(crate) fn survey_of(
     let asked = |domu: &DomuName| scope.has(domu) || users.contains(domu);
     let is_ours = |name: &str| name == "(null)" || domu_of(name).is_some_and(|domu| asked(&domu));
     configs.retain(|c| asked(&c.domu));
-    let health = match scope.health {
-        true => Some(health::look(context, &host_state, scope, &configs, asker)?),
-        false => None,
+    let health = if scope.health {
+        Some(health::look(context, &host_state, scope, &configs, asker)?)
+    } else {
+        None
     };
     let mine = |name: &ResourceName| {
         scope.domus.is_empty()
@@ -182,12 +183,13 @@ fn unshown(configured: &[Configured], replicas: &[Replica]) -> Vec<(ResourceName
             Some(replica) => file.unshown_peers(replica),
             None => file.peers.iter().collect(),
         };
-        let hosts = peers
-            .into_iter()
-            .flat_map(|peer| match peer.hosts.is_empty() {
-                true => vec![None],
-                false => peer.hosts.iter().cloned().map(Some).collect(),
-            });
+        let hosts = peers.into_iter().flat_map(|peer| {
+            if peer.hosts.is_empty() {
+                vec![None]
+            } else {
+                peer.hosts.iter().cloned().map(Some).collect()
+            }
+        });
         hosts.map(|host| (file.resource.clone(), host)).collect()
     };
     configured.iter().flat_map(of).collect()

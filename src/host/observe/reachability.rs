@@ -28,9 +28,10 @@ pub(crate) fn heard(
             Some(name) => Reachability::Alive(format!("{name} is connected to it")),
             None => by_ssh(&peer.host, peer.pinged(answer)),
         };
-        let hearing = match hearing == Reachability::Silent && !drbd.unseen.is_empty() {
-            true => Reachability::Unknown(drbd.unseen.join("; ")),
-            false => hearing,
+        let hearing = if hearing == Reachability::Silent && !drbd.unseen.is_empty() {
+            Reachability::Unknown(drbd.unseen.join("; "))
+        } else {
+            hearing
         };
         (peer.host.clone(), hearing)
     };

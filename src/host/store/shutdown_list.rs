@@ -75,9 +75,10 @@ impl Sent {
                 self.domus.push(domu);
             }
         }
-        match self.domus.len() == before {
-            true => Ok(()),
-            false => self.write(system),
+        if self.domus.len() == before {
+            Ok(())
+        } else {
+            self.write(system)
         }
     }
 
@@ -192,9 +193,10 @@ pub(crate) fn keep(system: &dyn System, stays: impl Fn(&DomuName) -> bool) -> Re
     let mut sent = Sent::read(system)?;
     let before = sent.domus.len();
     sent.domus.retain(|(domu, _)| stays(domu));
-    match sent.domus.len() == before {
-        true => Ok(()),
-        false => sent.write(system),
+    if sent.domus.len() == before {
+        Ok(())
+    } else {
+        sent.write(system)
     }
 }
 

@@ -123,7 +123,7 @@ fn a_change_keeps_all_locks_but_the_daemons() {
         real.lock(DAEMON_LOCK, "test").unwrap(),
     ];
     let action = real
-        .run(&sh("sleep 1000 </dev/null >/dev/null 2>&1 & echo $!").as_change())
+        .run(&sh("sleep 1000 </dev/null >/dev/null 2>&1 & echo $!").changing())
         .unwrap()
         .stdout;
     drop(held);

@@ -31,9 +31,10 @@ pub(crate) fn list(ts: Toolstack, text: &str) -> Result<Listing, Misread> {
             return Err(misread(line));
         }
     }
-    match text.ends_with('\n') && listing.domains.iter().any(|domain| domain.id == 0) {
-        true => Ok(listing),
-        false => Err("the list is not whole, or without Domain-0".to_string()),
+    if text.ends_with('\n') && listing.domains.iter().any(|domain| domain.id == 0) {
+        Ok(listing)
+    } else {
+        Err("the list is not whole, or without Domain-0".to_string())
     }
 }
 

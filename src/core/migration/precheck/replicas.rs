@@ -50,9 +50,10 @@ impl Checks<'_> {
         }
         let seen_there = self.there.and_then(|there| there.replica(name));
         let mut ends = [Some(seen), seen_there].into_iter().flatten();
-        let link = match ends.any(|end| end.replica.is_standalone()) {
-            true => Advice::recover(&here.domu),
-            false => restore_link(),
+        let link = if ends.any(|end| end.replica.is_standalone()) {
+            Advice::recover(&here.domu)
+        } else {
+            restore_link()
         };
         let role = (!here.copies.is_empty()).then_some(Role::Primary);
         self.problem(Check::Drbd, condition(here, seen, role, Some(&link)));
@@ -255,9 +256,10 @@ fn condition(
 
 /// Checks the connection to one peer, and the peer's disks.
 fn connection(name: &ResourceName, peer: &Peer, link: &Advice) -> Option<DiskProblem> {
-    let peer_name = match peer.is_named() {
-        true => Message::plain(&peer.name),
-        false => msg!("its peer"),
+    let peer_name = if peer.is_named() {
+        Message::plain(&peer.name)
+    } else {
+        msg!("its peer")
     };
     if peer.connection != Connection::Connected {
         let state = &peer.connection;

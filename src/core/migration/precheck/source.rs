@@ -57,8 +57,9 @@ impl Checks<'_> {
 }
 
 fn how_to_start(here: &DomuSnapshot) -> Advice {
-    match here.config.is_some() && here.row.is_none() && here.is_stopped_everywhere() {
-        true => here.start_advice(),
-        false => Advice::See(format!("xen-migrate where {}", here.domu)),
+    if here.config.is_some() && here.row.is_none() && here.is_stopped_everywhere() {
+        here.start_advice()
+    } else {
+        Advice::See(format!("xen-migrate where {}", here.domu))
     }
 }

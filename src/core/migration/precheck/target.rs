@@ -98,12 +98,11 @@ impl Checks<'_> {
         for copy in &there.copies {
             let is_plain = copy.called == CopyName::Plain;
             let runs_twice = is_twice && is_plain && here.running().and(there.running()).is_some();
-            let seen = match runs_twice {
-                true => msg!("{} is RUNNING TWICE, on {} and {}", domu, here.host, to),
-                false => {
-                    let state = copy.domain.state.to_message();
-                    msg!("{} has a domU {} already ({})", to, copy.domain.name, state)
-                }
+            let seen = if runs_twice {
+                msg!("{} is RUNNING TWICE, on {} and {}", domu, here.host, to)
+            } else {
+                let state = copy.domain.state.to_message();
+                msg!("{} has a domU {} already ({})", to, copy.domain.name, state)
             };
             let advice = match is_plain && !is_twice {
                 _ if runs_twice => Advice::Do(msg!(
