@@ -5,10 +5,10 @@ use crate::autostart::round::Trigger;
 use crate::autostart::{metrics, poll, service, status};
 use crate::cli::xen_drbd_auto::XenDrbdAutoVerb;
 use crate::core::exit::{CommandResult, Exit};
+use crate::core::start::StartCause;
 use crate::failover;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
-use crate::start::peers::StartCause;
 use crate::start::single;
 use crate::system::To;
 
@@ -19,7 +19,7 @@ pub(crate) fn run(context: Context<'_>, verb: &XenDrbdAutoVerb) -> CommandResult
             options,
         } => {
             conflicts::refuse_where_clustered(context.system, domu)?;
-            single::start(context, domu, *options, StartCause::Asked)
+            single::start(context, domu, StartCause::Boot, options.trust_quorum)
         }
         XenDrbdAutoVerb::Start { options, .. } => service::start(context, Trigger::Start(*options)),
         XenDrbdAutoVerb::Stop => service::stop(context),

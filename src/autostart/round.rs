@@ -7,6 +7,8 @@ use crate::core::exit::{Exit, Failure, failed};
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
 use crate::core::start::Decision;
+use crate::core::start::PeerAnswers;
+use crate::core::start::StartCause;
 use crate::core::status_file::Moment;
 use crate::host::act::actions;
 use crate::host::context::Context;
@@ -17,8 +19,8 @@ use crate::host::store::domu_lock;
 use crate::host::store::history::Recording;
 use crate::msg;
 use crate::start::claim::{self, Claim};
-use crate::start::facts::{copies, decision, saved_options};
-use crate::start::peers::{Peers, StartCause};
+use crate::start::facts::{WantedStart, copies};
+use crate::start::peers::Peers;
 use crate::start::single::check_domu;
 use crate::system::{System, To};
 use crate::xen::ConfigError;
@@ -195,11 +197,11 @@ impl Round {
         let system = context.system;
         let mut claims = Vec::new();
         let cause = if all {
-            StartCause::Asked
+            StartCause::Boot
         } else {
             StartCause::Waited
         };
-        let peers = &mut Peers::new(cause);
+        let peers = &mut Peers::default();
         let pause = &mut StartPause::read(context);
         for (file, planned) in configs {
             let last = self.diary.last(file);
@@ -209,14 +211,23 @@ impl Round {
             // Before the claim, so that no disk is Primary for nothing during the pause.
             if let Ok(planned) = planned
                 && pause.is_set()
-                && let Decision::Claim(_) = decision(host_state, planned, &self.diary, None)
+                && let Decision::Claim(_) = WantedStart::as_saved(planned, cause, &self.diary)
+                    .decision(system, host_state, &self.diary, &PeerAnswers::default())
             {
                 pause.wait(context);
                 if system.stopping() {
                     break;
                 }
             }
-            match check_config(system, host_state, file, planned, &mut self.diary, peers) {
+            match check_config(
+                system,
+                host_state,
+                file,
+                planned,
+                cause,
+                &mut self.diary,
+                peers,
+            ) {
                 Err(result) => self.add_result(context, file, planned.as_ref().ok(), result),
                 Ok(claim) => claims.push(claim),
             }
@@ -297,10 +308,10 @@ fn check_config<'a>(
     host_state: &HostState,
     file: &str,
     planned: &'a Result<PlannedStart, ConfigError>,
+    cause: StartCause,
     diary: &mut Diary,
     peers: &mut Peers,
 ) -> Result<Claim<'a>, LookResult> {
-    let options = saved_options(diary);
     let decision = match planned {
         Err(ConfigError::Unseen(why)) => Decision::wait(why.into()),
         Err(why) => Decision::Fault(why.into()),
@@ -311,7 +322,10 @@ fn check_config<'a>(
                 autostart_files::FOLDER,
                 file
             )),
-            None => return check_domu(system, host_state, planned, diary, options, peers),
+            None => {
+                let wanted = WantedStart::as_saved(planned, cause, diary);
+                return check_domu(system, host_state, wanted, diary, peers);
+            }
         },
     };
     Err(LookResult::Decided(decision))

@@ -7,7 +7,9 @@ use crate::core::fleet::DomuState;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, join};
 use crate::core::similar::did_you_mean;
+use crate::core::snapshot::DiskSeen;
 use crate::core::start::{Decision, Evidence};
+use crate::core::start::{PeerAnswers, StartCause};
 use crate::core::status_file::Moment;
 use crate::core::table_cell::{Color, TableCell};
 use crate::fleet::LocalStatus;
@@ -18,8 +20,8 @@ use crate::host::store::autostart_files::{self, FOLDER};
 use crate::host::store::maintenance;
 use crate::messages::layout;
 use crate::msg;
-use crate::start::facts;
-use crate::start::peers::{self, Peers};
+use crate::start::facts::WantedStart;
+use crate::start::peers::Peers;
 use crate::system::{Holder, HolderState, System, To};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -110,16 +112,15 @@ fn changes(
         if !is_wanted(&file) || is_watched && !last.is_final() {
             continue;
         }
-        let worker = facts::worker(system, &planned.domu);
-        let mut now = facts::decision(&host_state, &planned, diary, worker);
-        if now.finds_no_domu() {
-            now = peers::kept_off(system, &planned.domu).unwrap_or(now);
-        }
-        // Only the other hosts can tell whether the config still names the wrong disks.
-        if let (LookResult::Decided(Decision::Fault(_)), Decision::Claim(_)) = (&last.outcome, &now)
-            && let Some(objection) = peers.objection(system, &host_state, &planned)
-        {
-            now = objection;
+        let wanted = WantedStart::as_saved(&planned, StartCause::Boot, diary);
+        let mut now = wanted.decision(system, &host_state, diary, &PeerAnswers::default());
+        // Only the other hosts can tell whether the config still names the wrong disks, and whose
+        // disks outside DRBD are the right ones.
+        let was_fault = matches!(last.outcome, LookResult::Decided(Decision::Fault(_)));
+        let has_local_disk = planned.disks.iter().any(DiskSeen::is_local);
+        if (was_fault || has_local_disk) && matches!(now, Decision::Claim(_)) {
+            let answers = peers.ask(system, &host_state, &planned);
+            now = wanted.decision(system, &host_state, diary, &answers);
         }
         if !still_holds(last, &now) {
             names.push(planned.domu);

@@ -107,10 +107,6 @@ pub struct StartOptions {
     /// DRBD 9: start with a quorum although a host is missing
     #[arg(long)]
     pub trust_quorum: bool,
-    /// The disconnected peers answered over ssh that their data is outdated. Only Pacemaker's
-    /// resource agent sets this.
-    #[arg(skip)]
-    pub peers_are_outdated: bool,
     /// Start N domUs in parallel
     #[arg(long, value_name = "N", default_value = "1", value_parser = jobs)]
     pub jobs: NonZeroU8,
@@ -120,7 +116,6 @@ impl Default for StartOptions {
     fn default() -> StartOptions {
         StartOptions {
             trust_quorum: false,
-            peers_are_outdated: false,
             jobs: NonZeroU8::MIN,
         }
     }

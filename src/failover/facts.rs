@@ -3,18 +3,17 @@
 use super::unfinished;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::exit::CommandResult;
-use crate::core::failover::{
-    self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts, OldData,
-};
+use crate::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts};
 use crate::core::fleet::Fleet;
 use crate::core::inventory::Scope;
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen, resources_of};
+use crate::core::start::{PeerAnswers, StartCause};
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::store::autostart_files::{self, PlannedStart};
-use crate::start::facts;
+use crate::start::facts::WantedStart;
 
 /// This host, at one moment.
 pub(super) struct LocalLook {
@@ -28,28 +27,22 @@ impl LocalLook {
         context: Context<'_>,
         host_state: HostState,
         planned: &PlannedStart,
-        args: &FailoverArgs,
+        cause: StartCause,
     ) -> LocalLook {
         let domu = &planned.domu;
-        let mut diary = autostart_files::diary(context.system, context.console);
-        if let Some(row) = host_state.status_file.row(domu)
-            && row.state.in_flight()
-        {
-            for name in &row.open {
-                diary.guard(name, domu);
-            }
-        }
-        let mut without = unfinished::as_if_removed(&host_state, domu);
-        without.status_file.forget(domu);
+        let diary = autostart_files::diary(context.system, context.console);
+        let wanted = WantedStart {
+            planned,
+            cause,
+            trust_quorum: false,
+        };
+        // The copy that a migration has left is removed before the start. The other hosts are asked
+        // as a fleet.
+        let without = unfinished::as_if_removed(&host_state, domu);
+        let not_asked = PeerAnswers::default();
         let facts = LocalFacts {
             disks: resources_of(&planned.disks).into_iter().cloned().collect(),
-            boot_decision: facts::decision(&without, planned, &diary, None),
-            promoted: diary.guarded_for(domu),
-            old_data: if args.only_up_to_date {
-                OldData::Refused
-            } else {
-                OldData::Accepted
-            },
+            permit: wanted.permit(context.system, &without, &diary, None, &not_asked),
         };
         LocalLook {
             snapshot: host_state.snapshot_to_permit(context.system, domu, &facts.disks),

@@ -18,6 +18,7 @@ use crate::core::command::REASON_PLACEHOLDER;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
+use crate::core::start::StartCause;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, conflicts};
 use crate::migration::verbosity::{self, Chosen};
@@ -51,7 +52,12 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
         )),
         (DomuWord::Domu(domu), None) => {
             refuse_if_clustered(context, domu)?;
-            one::run(context, domu, args)
+            let cause = if args.only_up_to_date {
+                StartCause::FailoverOfHost
+            } else {
+                StartCause::Failover
+            };
+            one::run(context, domu, args, cause)
         }
     }
 }
@@ -104,5 +110,5 @@ pub(crate) fn after_fencing(
         after: vec![],
         verbosity: console.verbosity,
     };
-    one::run(context, domu, &args)
+    one::run(context, domu, &args, StartCause::Fenced)
 }

@@ -8,6 +8,7 @@ use crate::core::advice::Advice;
 use crate::core::autostart::diary::LookResult;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::failover::check_confirmed;
 use crate::core::failover::{FailoverPlan, LocalCopies, local_copies};
 use crate::core::fleet::Fleet;
 use crate::core::history::Operation;
@@ -16,6 +17,7 @@ use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::start::{StartCause, local_disks};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::fleet;
 use crate::host::context::Context;
@@ -30,10 +32,11 @@ use crate::system::SleepEnd;
 use crate::system::To;
 use std::time::Duration;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 enum Pass {
     First,
-    AfterConfirmation,
+    /// The operator has confirmed that these hosts are off.
+    AfterConfirmation(Vec<HostName>),
 }
 
 enum AttemptEnd {
@@ -43,8 +46,13 @@ enum AttemptEnd {
 }
 
 /// No lock is held while the operator answers, so all checks are repeated afterwards.
-pub(super) fn run(context: Context<'_>, domu: &DomuName, args: &FailoverArgs) -> CommandResult {
-    if let AttemptEnd::Confirm(dead) = attempt(context, domu, args, Pass::First)? {
+pub(super) fn run(
+    context: Context<'_>,
+    domu: &DomuName,
+    args: &FailoverArgs,
+    cause: StartCause,
+) -> CommandResult {
+    if let AttemptEnd::Confirm(dead) = attempt(context, domu, args, cause, Pass::First)? {
         context.confirm(&match &dead[..] {
             [] => msg!("Is its host switched off? [y/N]"),
             [host] => msg!("Is {} switched off? [y/N]", host),
@@ -53,7 +61,7 @@ pub(super) fn run(context: Context<'_>, domu: &DomuName, args: &FailoverArgs) ->
                 join(hosts, ", ")
             ),
         })?;
-        attempt(context, domu, args, Pass::AfterConfirmation)?;
+        attempt(context, domu, args, cause, Pass::AfterConfirmation(dead))?;
     }
     Ok(Exit::Done)
 }
@@ -62,6 +70,7 @@ fn attempt(
     context: Context<'_>,
     domu: &DomuName,
     args: &FailoverArgs,
+    cause: StartCause,
     pass: Pass,
 ) -> CommandResult<AttemptEnd> {
     let (system, console) = (context.system, context.console);
@@ -76,12 +85,18 @@ fn attempt(
     }
     let planned = single::find_config(context, &host_state, domu)
         .map_err(|failure| on_another_host(context, domu).unwrap_or(failure))?;
-    let local = LocalLook::new(context, host_state, &planned, args);
+    let local = LocalLook::new(context, host_state, &planned, cause);
     let (plan, fleet) = facts::plan(context, &local, args)?;
+    if let Pass::AfterConfirmation(confirmed) = &pass {
+        check_confirmed(&plan, confirmed).map_err(|refusal| refusal.failure(domu, &args.dead))?;
+    }
 
     if pass == Pass::First {
         for warning in &plan.warnings {
             console.tell(To::Warning, warning);
+        }
+        for warning in local_disks::warnings(&planned.disks) {
+            console.tell(To::Warning, &warning);
         }
         // `failover ALL` runs this with `--quiet`.
         if let Some(origin) = config_copies::origin(context, domu, &planned.path) {

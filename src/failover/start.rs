@@ -42,7 +42,12 @@ pub(super) fn start(
     // and the domU's own lock is enough.
     let round = lock_round(context, &format!("xen-migrate failover {domu}"))?;
     // Waiting for silent hosts takes long.
-    let now = LocalLook::new(context, session::host_state(context)?, planned, args);
+    let now = LocalLook::new(
+        context,
+        session::host_state(context)?,
+        planned,
+        plan.permit.cause(),
+    );
     let (was, is) = (
         DomuOnHost::of(&before.snapshot),
         DomuOnHost::of(&now.snapshot),
@@ -58,10 +63,10 @@ pub(super) fn start(
         };
         save(session, entry, Action::WriteStatus(row))?;
     }
-    let proofs = plan.proofs(&now.facts.disks);
     let mut diary = autostart_files::diary_to_continue(system, context.console);
     diary.version = 1;
-    let claim = Claim::new(system, now.host_state, planned, proofs).promote(&mut diary);
+    let claim =
+        Claim::new(system, now.host_state, planned, plan.permit.clone()).promote(&mut diary);
     drop(round);
     let result = match claim {
         Ok(claim) => claim.finish(&mut diary),

@@ -5,20 +5,22 @@ use crate::core::action::Action;
 use crate::core::autostart::diary::LookResult;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migration::Migration;
-use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, resources_of};
-use crate::core::start::claim::{Proof, proof};
+use crate::core::names::{DomuName, HostName};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::start::StartCause;
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::host::act::actions::{self, Cause};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, HostState};
-use crate::host::store::autostart_files::{self, PlannedStart};
+use crate::host::store::autostart_files::{self};
 use crate::host::store::{domu_lock, shutdown_list, status_file};
 use crate::lifecycle::shutdown::{OnSignal, shut_down};
 use crate::msg;
 use crate::start::claim::Claim;
+use crate::start::facts::WantedStart;
 use crate::start::lock::lock_round;
+use crate::start::peers::Peers;
 use crate::start::single;
 use std::time::Duration;
 
@@ -118,10 +120,23 @@ fn start(context: Context<'_>, host_state: HostState, row: &StatusRow) -> Result
     let (system, domu) = (context.system, &row.domu);
     let planned =
         single::find_config(context, &host_state, domu).map_err(|failure| failure.text)?;
-    let proofs = proofs(&host_state, &planned)?;
     let _round = lock_round(context, "xen-migrate --cold").map_err(|failure| failure.text)?;
+    let mut diary = autostart_files::diary_to_continue(system, context.console);
+    diary.version = 1;
+    let cause = if row.state == MigrationState::Leaving {
+        StartCause::ColdRollback
+    } else {
+        StartCause::ColdArrival
+    };
+    let wanted = WantedStart {
+        planned: &planned,
+        cause,
+        trust_quorum: false,
+    };
+    let claim = Claim::decide(system, &host_state, wanted, &diary, &mut Peers::default());
+    let claim = claim.map_err(|ended| ended.evidence().to_message())?;
     // The start changes options of DRBD for a moment, which `recover` has to know after a crash.
-    let open = proofs.iter().map(|(name, _)| name.clone()).collect();
+    let open = claim.resources().cloned().collect();
     write_row(
         context,
         domu,
@@ -130,12 +145,6 @@ fn start(context: Context<'_>, host_state: HostState, row: &StatusRow) -> Result
             ..row.clone()
         }),
     )?;
-    let mut diary = autostart_files::diary_to_continue(system, context.console);
-    diary.version = 1;
-    let mut claim = Claim::new(system, host_state, &planned, proofs).even_if_cancelled();
-    if row.state == MigrationState::Leaving {
-        claim = claim.even_if_diskless();
-    }
     let result = match claim.promote(&mut diary) {
         Ok(claim) => claim.finish(&mut diary),
         Err(ended) => ended,
@@ -147,27 +156,4 @@ fn start(context: Context<'_>, host_state: HostState, row: &StatusRow) -> Result
         LookResult::Started(_) => Ok(()),
         other => Err(other.evidence().to_message()),
     }
-}
-
-fn proofs(
-    host_state: &HostState,
-    planned: &PlannedStart,
-) -> Result<Vec<(ResourceName, Proof)>, Message> {
-    let drbd = &host_state.drbd;
-    let mut proofs = Vec::new();
-    for name in resources_of(&planned.disks) {
-        let seen = drbd.shown(name).zip(drbd.file(name));
-        let (replica, file) = seen.ok_or_else(|| msg!("DRBD {} is down", name))?;
-        if proof(replica, file) != Some(Proof::EveryPeer) {
-            return Err(msg!(
-                "another host may be using its disk: {}",
-                replica.in_words()
-            ));
-        }
-        proofs.push((name.clone(), Proof::EveryPeer));
-    }
-    if proofs.is_empty() {
-        return Err(msg!("no disk is on DRBD"));
-    }
-    Ok(proofs)
 }

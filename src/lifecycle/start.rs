@@ -2,11 +2,11 @@
 //! a `stop`.
 
 use crate::cli::lifecycle::StartArgs;
-use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::action::Action;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::names::DomuName;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::start::StartCause;
 use crate::host::context::Context;
 use crate::host::store::{config_copies, domu_notes, status_file};
 use crate::lifecycle::other_hosts::{OtherHosts, hosts_of};
@@ -14,7 +14,6 @@ use crate::lifecycle::{LockedDomu, new_mark, newest_mark};
 use crate::migration::verbosity;
 use crate::msg;
 use crate::peer::RemoteHost;
-use crate::start::peers::StartCause;
 use crate::start::single;
 
 pub(crate) fn run(context: Context<'_>, args: &StartArgs) -> CommandResult {
@@ -40,12 +39,7 @@ fn start(context: Context<'_>, domu: &DomuName) -> CommandResult {
         }
         // The start takes the lock itself, and decides again under it.
         drop(locked);
-        single::start(
-            context,
-            domu,
-            StartOptions::default(),
-            StartCause::Overruling,
-        )?;
+        single::start(context, domu, StartCause::Operator, false)?;
     }
 
     // The mark is changed last: a start that was refused leaves the domU off.

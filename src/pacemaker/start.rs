@@ -1,11 +1,11 @@
 //! The action `start`: starts the domU as soon as it is certain that no other host runs it.
 
-use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fencing::DataState;
 use crate::core::fleet::links;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::resources_of;
+use crate::core::start::StartCause;
 use crate::failover;
 use crate::host::context::Context;
 use crate::host::observe::inspect;
@@ -14,7 +14,6 @@ use crate::migration::recover;
 use crate::msg;
 use crate::pacemaker::{Resource, cluster, forget, old_data, saved};
 use crate::peer::RemoteHost;
-use crate::start::peers::StartCause;
 use crate::start::single;
 use crate::system::SleepEnd;
 use std::time::Duration;
@@ -50,12 +49,7 @@ fn attempt(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
         Some(_) => forget(context, domu)?,
         None => {}
     }
-    let Err(refused) = single::start(
-        context,
-        domu,
-        StartOptions::default(),
-        StartCause::Overruling,
-    ) else {
+    let Err(refused) = single::start(context, domu, StartCause::Cluster, false) else {
         return Ok(());
     };
     let host_state = inspect::host_state(context.system, context.toolstack).map_err(failed)?;
@@ -85,11 +79,7 @@ fn attempt(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
         return Err(failed(why));
     }
     if !are_down {
-        let options = StartOptions {
-            peers_are_outdated: true,
-            ..StartOptions::default()
-        };
-        return single::start(context, domu, options, StartCause::Overruling).map(drop);
+        return single::start(context, domu, StartCause::ClusterWithOutdatedPeers, false).map(drop);
     }
     let mut hosts: Vec<HostName> = missing.into_iter().map(|(host, _)| host).collect();
     hosts.sort();

@@ -3,18 +3,18 @@
 //!
 //! A failover is a claim as well: a person, or the cluster, vouches for the missing peers.
 
-use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::autostart::diary::{Diary, LookResult};
 use crate::core::drbd::Role;
 use crate::core::history::Operation;
-use crate::core::lifecycle::cold;
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
-use crate::core::snapshot::{ReplicaSeen, resources_of};
+use crate::core::snapshot::ReplicaSeen;
 use crate::core::start::Decision;
+use crate::core::start::claim::as_used;
 use crate::core::start::claim::{
-    ClaimStep, Proof, fenced, has_runtime_options, holds, lost_no_peer, proof,
+    ClaimStep, Proof, fenced, has_runtime_options, holds, lost_no_peer,
 };
+use crate::core::start::{Permit, StartCause};
 use crate::core::xen::Domain;
 use crate::drbd::{self, Why};
 use crate::host::act::actions;
@@ -25,7 +25,7 @@ use crate::host::store::history::Recording;
 use crate::host::store::{domu_lock, maintenance};
 use crate::msg;
 use crate::start::create::{self, CreateFailure, Creation};
-use crate::start::facts;
+use crate::start::facts::WantedStart;
 use crate::start::peers::Peers;
 use crate::system::{Call, LockError, LockGuard, System};
 use crate::xen;
@@ -61,29 +61,12 @@ pub(crate) fn create<'a>(
     results.collect()
 }
 
-/// What DRBD proves about a resource, if the current options accept this kind of proof.
-fn accepted_proof(
-    host_state: &HostState,
-    options: StartOptions,
-    name: &ResourceName,
-) -> Option<Proof> {
-    let drbd = &host_state.drbd;
-    proof(drbd.shown(name)?, drbd.file(name)?).filter(|proof| match proof {
-        Proof::EveryPeer => true,
-        Proof::Quorum => options.trust_quorum,
-        Proof::OutdatedPeers => options.peers_are_outdated,
-        Proof::DeadPeers => false,
-    })
-}
-
 /// A start that has begun. Until [`create`] does the rest, the disks are Primary on this host only.
 pub(crate) struct Claim<'a> {
     system: &'a dyn System,
     host_state: HostState,
     planned: &'a PlannedStart,
-    resources: Vec<(ResourceName, Proof)>,
-    /// Why the domU may be started.
-    evidence: Message,
+    permit: Permit,
     /// The domain that this claim has created.
     created: Option<Domain>,
     /// Another process has created a domU with this name. It uses the disks, so they stay Primary.
@@ -96,92 +79,78 @@ pub(crate) struct Claim<'a> {
     warning: Option<Message>,
     /// The reason for the rollback, and then the errors during the rollback.
     errors: Vec<Message>,
-    /// `None`: the caller holds the domU's lock, because a person, or the cluster, wants the domU
-    /// here. That counts also during a maintenance.
-    lock: Option<Box<dyn LockGuard>>,
-    can_be_cancelled: bool,
-    needs_own_disks: bool,
+    /// The domU's lock, unless the caller holds it.
+    _lock: Option<Box<dyn LockGuard>>,
 }
 
 impl<'a> Claim<'a> {
-    /// Does the steps before the creation. The state in `before` is older than the domU's lock, so
-    /// the decision is made again with a new one. An error is the result if the claim has ended.
+    /// Takes the domU's lock, and does the steps before the creation. An error is the result if the
+    /// claim has ended.
     pub(crate) fn begin(
         system: &'a dyn System,
         before: &HostState,
-        planned: &'a PlannedStart,
+        wanted: WantedStart<'a>,
         diary: &mut Diary,
-        options: StartOptions,
         peers: &mut Peers,
     ) -> Result<Claim<'a>, LookResult> {
-        let domu = &planned.domu;
-        let wait = |why: Message| LookResult::Decided(Decision::wait(why));
+        let domu = &wanted.planned.domu;
         let purpose = format!("xen-drbd-auto starting {domu}");
         let lock = system.lock(&domu_lock::lock_name(domu), &purpose);
         let lock = lock.map_err(|error| match error {
             LockError::Held(who) => wait(msg!("locked by {}", who)),
             LockError::Io(why) => wait(msg!("its lock: {}", why)),
         })?;
-        // Asking can take long, so it comes before the look that the claim relies on.
-        let objection = peers.objection(system, before, planned);
-        let host_state = before.known().look(system);
-        let host_state = host_state.map_err(|error| wait(error.into()))?;
-        let receiving = system.lock_holder(&domu_lock::receive_lock_name(domu));
-        let decision = facts::decision_with(&host_state, planned, diary, options, receiving);
-        let evidence = match decision {
-            Decision::Claim(evidence) => evidence,
-            decision => return Err(LookResult::Decided(decision)),
-        };
-        if let Some(decision) = objection {
-            return Err(LookResult::Decided(decision));
-        }
-        let with_proof = |name: &ResourceName| {
-            let proof = accepted_proof(&host_state, options, name)?;
-            Some((name.clone(), proof))
-        };
-        let resources = resources_of(&planned.disks).into_iter().map(with_proof);
-        let resources: Option<Vec<_>> = resources.collect();
-        let resources = resources.ok_or_else(|| wait(msg!("DRBD has changed meanwhile")))?;
-        let mut claim = Claim::new(system, host_state, planned, resources);
-        (claim.evidence, claim.lock) = (evidence, Some(lock));
+        let mut claim = Claim::decide(system, before, wanted, diary, peers)?;
+        claim._lock = Some(lock);
         claim.promote(diary)
     }
 
-    /// A claim for a caller that holds the domU's lock and has the proofs.
+    /// Asks the other hosts, looks at this one again, and decides. The caller holds the domU's lock,
+    /// and the state in `before` may be older than that.
+    pub(crate) fn decide(
+        system: &'a dyn System,
+        before: &HostState,
+        wanted: WantedStart<'a>,
+        diary: &Diary,
+        peers: &mut Peers,
+    ) -> Result<Claim<'a>, LookResult> {
+        // Asking can take long, so it comes before the look that the claim relies on.
+        let answers = peers.ask(system, before, wanted.planned);
+        let host_state = before.known().look(system);
+        let host_state = host_state.map_err(|error| wait(error.into()))?;
+        // A cold move holds that lock itself.
+        let receiving = system.lock_holder(&domu_lock::receive_lock_name(&wanted.planned.domu));
+        let busy = receiving.filter(|_| !wanted.cause.is_cold_move());
+        let permit = wanted.permit(system, &host_state, diary, busy, &answers);
+        let permit = permit.map_err(LookResult::Decided)?;
+        Ok(Claim::new(system, host_state, wanted.planned, permit))
+    }
+
+    /// A claim for a caller that holds the domU's lock, and has got the permit under it.
     pub(crate) fn new(
         system: &'a dyn System,
         host_state: HostState,
         planned: &'a PlannedStart,
-        resources: Vec<(ResourceName, Proof)>,
+        permit: Permit,
     ) -> Claim<'a> {
         Claim {
             system,
             host_state,
             planned,
-            resources,
-            evidence: Message::default(),
+            permit,
             created: None,
             name_taken: false,
             next: Some(ClaimStep::FIRST),
             still_primary: vec![],
             warning: None,
             errors: vec![],
-            lock: None,
-            can_be_cancelled: true,
-            needs_own_disks: true,
+            _lock: None,
         }
     }
 
-    /// For a domU that this command has shut down: SIGINT and SIGTERM do not keep it off.
-    pub(crate) fn even_if_cancelled(mut self) -> Self {
-        self.can_be_cancelled = false;
-        self
-    }
-
-    /// For a domU that has just run here although a disk had failed, on the disk of a peer.
-    pub(crate) fn even_if_diskless(mut self) -> Self {
-        self.needs_own_disks = false;
-        self
+    /// The resources whose options and roles it changes.
+    pub(crate) fn resources(&self) -> impl Iterator<Item = &ResourceName> {
+        self.permit.proofs().iter().map(|(name, _)| name)
     }
 
     /// Begins the entry of this start in `xen-migrate history`.
@@ -228,7 +197,10 @@ impl<'a> Claim<'a> {
     fn result(self) -> LookResult {
         match self.errors.split_first() {
             None => {
-                let texts = [Some(self.evidence), self.warning].into_iter().flatten();
+                // A failover has told its reasons before it asked, and prints only the warning.
+                let is_told = self.permit.cause().is_failover();
+                let evidence = (!is_told).then(|| self.permit.evidence().clone());
+                let texts = [evidence, self.warning].into_iter().flatten();
                 let texts = texts.filter(|text| !text.is_empty());
                 LookResult::Started(Message::join(texts, "; "))
             }
@@ -245,18 +217,18 @@ impl<'a> Claim<'a> {
         let (system, toolstack) = (self.system, self.host_state.toolstack);
         match step {
             ClaimStep::SaveDiary => {
-                for (name, _) in &self.resources {
+                for (name, _) in self.permit.proofs() {
                     diary.guard(name, &self.planned.domu);
                 }
                 autostart_files::save(system, diary)?;
             }
             ClaimStep::SetFencing => {
-                for (name, proof) in &self.resources {
+                for (name, proof) in self.permit.proofs() {
                     set_fencing(system, &self.host_state.drbd, name, *proof)?;
                 }
             }
             ClaimStep::Promote => {
-                for (name, proof) in &self.resources {
+                for (name, proof) in self.permit.proofs() {
                     self.promote_one(name, *proof)?;
                 }
             }
@@ -293,6 +265,10 @@ impl<'a> Claim<'a> {
         // An interrupted start has left it Primary. DRBD refuses to demote it while the disk is in
         // use; a promotion would succeed although another program uses it.
         if drbd.shown(name).is_some_and(|r| r.role == Role::Primary) {
+            // Whatever holds it open did so while the guest ran, too.
+            if self.permit.cause() == StartCause::ColdRollback {
+                return Ok(());
+            }
             actions::demote(system, name)?;
         }
         match (drbd::promote(system, name), drbd.generation) {
@@ -310,7 +286,7 @@ impl<'a> Claim<'a> {
     fn check_drbd(&self) -> Result<(), Message> {
         let drbd = &self.host_state.drbd;
         let replicas = drbd.replicas_now(self.system)?;
-        self.resources.iter().try_for_each(|(name, proof)| {
+        self.permit.proofs().iter().try_for_each(|(name, proof)| {
             let replica = replicas.iter().find(|r| r.resource == *name);
             let replica = replica.ok_or_else(|| msg!("{} is gone", name))?;
             let file = drbd.file(name);
@@ -318,21 +294,19 @@ impl<'a> Claim<'a> {
             if let Some(before) = drbd.shown(name).filter(|_| *proof == Proof::DeadPeers) {
                 lost_no_peer(before, replica)?;
             }
-            if self.needs_own_disks {
-                holds(replica, file, *proof)
-            } else {
-                holds(&cold::with_data_of_peers(replica), file, *proof)
-            }
+            holds(&as_used(replica, self.permit.cause()), file, *proof)
         })
     }
 
     /// Prepares the creation, unless something has changed since the decision.
     fn prepare(&mut self) -> Result<Creation<'a>, Message> {
         let system = self.system;
-        if system.stopping() && self.can_be_cancelled {
+        if system.stopping() && self.permit.cause().can_be_cancelled() {
             return Err(msg!("cancelled"));
         }
-        if let Some(why) = maintenance::closed(system).filter(|_| self.lock.is_some()) {
+        if self.permit.cause().heeds_maintenance()
+            && let Some(why) = maintenance::closed(system)
+        {
             return Err(why);
         }
         self.check_config()?;
@@ -381,7 +355,7 @@ impl<'a> Claim<'a> {
         &self,
         mut action: impl FnMut(&ResourceName) -> Result<(), Message>,
     ) -> Result<(), Message> {
-        let names = self.resources.iter().map(|(name, _)| name);
+        let names = self.resources();
         let errors = Message::join(names.filter_map(|name| action(name).err()), "; ");
         if errors.is_empty() {
             Ok(())
@@ -389,6 +363,10 @@ impl<'a> Claim<'a> {
             Err(errors)
         }
     }
+}
+
+fn wait(why: Message) -> LookResult {
+    LookResult::Decided(Decision::wait(why))
 }
 
 /// Sets the options of [`fenced`] on this host only. DRBD negotiates `allow-two-primaries` with

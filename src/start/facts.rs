@@ -1,15 +1,78 @@
 //! Collects what this host knows about a domU, and has it decided.
 
-use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::autostart::diary::Diary;
+use crate::core::domu_config::COPIES;
 use crate::core::names::DomuName;
 use crate::core::snapshot::copy_name;
-use crate::core::start::{Decision, DomuFacts, decide};
+use crate::core::start::{self, Decision, PeerAnswers, Permit, Residence, StartCause, StartFacts};
+use crate::core::status_file::MigrationState;
 use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::autostart_files::PlannedStart;
-use crate::host::store::domu_lock;
+use crate::host::store::{domu_lock, domu_notes};
 use crate::system::{Holder, System};
+
+/// A domU that is to be started from this config.
+#[derive(Clone, Copy)]
+pub(crate) struct WantedStart<'a> {
+    pub planned: &'a PlannedStart,
+    pub cause: StartCause,
+    pub trust_quorum: bool,
+}
+
+impl<'a> WantedStart<'a> {
+    /// With the options of the last `start` for all domUs.
+    pub(crate) fn as_saved(planned: &'a PlannedStart, cause: StartCause, diary: &Diary) -> Self {
+        WantedStart {
+            planned,
+            cause,
+            trust_quorum: diary.trust_quorum,
+        }
+    }
+
+    /// `busy` is another process that works on the domU.
+    pub(crate) fn permit(
+        self,
+        system: &dyn System,
+        host_state: &HostState,
+        diary: &Diary,
+        busy: Option<Holder>,
+        answers: &PeerAnswers,
+    ) -> Result<Permit, Decision> {
+        let domu = &self.planned.domu;
+        start::may_start(&StartFacts {
+            cause: self.cause,
+            domu,
+            disks: &self.planned.disks,
+            residence: residence(host_state, self.planned),
+            copies: copies(host_state, domu),
+            row: host_state.status_file.row(domu),
+            mark: domu_notes::read(system, domu).map(|notes| notes.mark),
+            replicas: &host_state.drbd.replicas,
+            ours: &diary.guarded_for(domu),
+            configured: &host_state.drbd.files.resources,
+            trust_quorum: self.trust_quorum,
+            busy,
+            unseen: &host_state.drbd.unseen,
+            answers,
+        })
+    }
+
+    /// What would be decided now. It takes no lock, so it permits nothing.
+    pub(crate) fn decision(
+        self,
+        system: &dyn System,
+        host_state: &HostState,
+        diary: &Diary,
+        answers: &PeerAnswers,
+    ) -> Decision {
+        let busy = worker(system, &self.planned.domu);
+        match self.permit(system, host_state, diary, busy, answers) {
+            Ok(permit) => Decision::Claim(permit.evidence().clone()),
+            Err(decision) => decision,
+        }
+    }
+}
 
 /// The process that migrates, receives or starts the domU.
 pub(crate) fn worker(system: &dyn System, domu: &DomuName) -> Option<Holder> {
@@ -18,51 +81,25 @@ pub(crate) fn worker(system: &dyn System, domu: &DomuName) -> Option<Holder> {
         .or_else(|| system.lock_holder(&domu_lock::receive_lock_name(domu)))
 }
 
-/// The options of the last `start` for all domUs, as far as decisions depend on them.
-pub(crate) fn saved_options(diary: &Diary) -> StartOptions {
-    StartOptions {
-        trust_quorum: diary.trust_quorum,
-        ..StartOptions::default()
-    }
-}
-
-/// Decides about one domU. `busy` is another process that works on it.
-pub(crate) fn decision(
-    host_state: &HostState,
-    planned: &PlannedStart,
-    diary: &Diary,
-    busy: Option<Holder>,
-) -> Decision {
-    decision_with(host_state, planned, diary, saved_options(diary), busy)
-}
-
-/// The same with the options of a single start.
-pub(crate) fn decision_with(
-    host_state: &HostState,
-    planned: &PlannedStart,
-    diary: &Diary,
-    options: StartOptions,
-    busy: Option<Holder>,
-) -> Decision {
-    decide(&DomuFacts {
-        domu: &planned.domu,
-        disks: &planned.disks,
-        copies: copies(host_state, &planned.domu),
-        row: host_state.status_file.row(&planned.domu),
-        replicas: &host_state.drbd.replicas,
-        ours: &diary.guarded_for(&planned.domu),
-        configured: &host_state.drbd.files.resources,
-        trust_quorum: options.trust_quorum,
-        peers_are_outdated: options.peers_are_outdated,
-        busy,
-        unseen: &host_state.drbd.unseen,
-    })
-}
-
 pub(crate) fn copies<'a>(host_state: &'a HostState, domu: &DomuName) -> Vec<&'a Domain> {
     host_state
         .domains
         .iter()
         .filter(|d| copy_name(domu, &d.name).is_some())
         .collect()
+}
+
+fn residence(host_state: &HostState, planned: &PlannedStart) -> Residence {
+    let (us, domu) = (&host_state.host, &planned.domu);
+    // An entry that names this host was copied from the home.
+    let entry = host_state.table.entry(domu);
+    let is_listed = entry.is_some_and(|entry| !entry.hosts.iter().any(|host| host.same_host(us)));
+    let row = host_state.status_file.row(domu);
+    if is_listed || row.is_some_and(|row| row.state == MigrationState::Visiting) {
+        Residence::Here
+    } else if entry.is_some() || planned.path.starts_with(COPIES) {
+        Residence::Standby
+    } else {
+        Residence::Unknown
+    }
 }

@@ -1,90 +1,74 @@
 //! Asks the other hosts before a start whether they have the domU, and whether it is kept off. DRBD
 //! only knows about the disks that the config here names, and that config may be out of date.
 
+use crate::core::autostart::diary::Diary;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen, resources_of};
 use crate::core::start::Decision;
-use crate::core::start::elsewhere;
+use crate::core::start::PeerAnswers;
 use crate::host::observe::inspect::{HostState, Purpose};
 use crate::host::observe::inventory;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::domu_notes;
 use crate::peer::ssh::{self, Trouble};
 use crate::peer::{PeerError, PeerFault};
+use crate::start::facts::WantedStart;
 use crate::system::System;
-
-/// Why a domU is to be started.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum StartCause {
-    /// The boot, or `xen-drbd-auto start` or `reload`.
-    #[default]
-    Asked,
-    /// The daemon has waited for it, and nobody has asked since.
-    Waited,
-    /// `xen-migrate start`, or Pacemaker: an earlier `stop` does not count.
-    Overruling,
-}
 
 /// The other hosts, during one command or one round of the daemon.
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
-    cause: StartCause,
     /// These are not asked again, so that only the first domU waits for a dead host.
     unreachable: Vec<HostName>,
 }
 
 impl Peers {
-    pub(crate) fn new(cause: StartCause) -> Peers {
-        Peers {
-            cause,
-            unreachable: Vec::new(),
-        }
-    }
-
-    /// Why the domU must not be started here. A host that cannot be asked does not prevent a start:
-    /// DRBD alone decides then.
-    pub(crate) fn objection(
+    /// What the other hosts say of the domU. Their stop marks are saved here.
+    pub(crate) fn ask(
         &mut self,
         system: &dyn System,
         host_state: &HostState,
         planned: &PlannedStart,
-    ) -> Option<Decision> {
+    ) -> PeerAnswers {
         let resources = resources_of(&planned.disks);
-        let snapshots = self.learn(system, host_state, &[(&planned.domu, resources.clone())]);
-        elsewhere::objection(&resources, &snapshots).or_else(|| match self.cause {
-            StartCause::Overruling => None,
-            StartCause::Asked => kept_off(system, &planned.domu),
-            StartCause::Waited => {
-                kept_off(system, &planned.domu).or_else(|| elsewhere::shut_down_at_home(&snapshots))
-            }
-        })
+        let seen = self.learn(system, host_state, &[(&planned.domu, resources)]);
+        let mut silent = Vec::new();
+        if ssh::has_key(system, &host_state.host) {
+            silent = other_hosts(host_state);
+            silent.retain(|host| !seen.iter().any(|there| there.host.same_host(host)));
+        }
+        PeerAnswers {
+            were_asked: true,
+            seen,
+            silent,
+        }
     }
 
-    /// Replaces the decision about a domU that is kept off. This host may have been down at the
-    /// `stop` or at a later `start`, so the others are asked.
-    pub(crate) fn unless_kept_off(
+    /// The decision before the domU's lock is taken. This host may have been down at a `stop` or at a
+    /// later `start`, so the others are asked about a domU that seems to be off.
+    pub(crate) fn first_decision(
         &mut self,
         system: &dyn System,
         host_state: &HostState,
-        planned: &PlannedStart,
-        decision: Decision,
+        wanted: WantedStart<'_>,
+        diary: &Diary,
     ) -> Decision {
-        let domu = &planned.domu;
-        if self.cause == StartCause::Overruling {
-            return decision;
-        }
+        let domu = &wanted.planned.domu;
+        let not_asked = PeerAnswers::default();
+        let decision = wanted.decision(system, host_state, diary, &not_asked);
         let has_ended_away = matches!(&decision, Decision::Migrated(seen) if !seen.well);
-        if has_ended_away || kept_off(system, domu).is_some() {
-            self.learn(system, host_state, &[(domu, resources_of(&planned.disks))]);
-        }
-        let Some(off) = kept_off(system, domu).filter(|_| decision.finds_no_domu()) else {
+        if !wanted.cause.heeds_stop() || !has_ended_away && !may_be_kept_off(system, domu) {
             return decision;
-        };
-        if let Ok(here) = host_state.snapshot(system, domu, &[], Purpose::Sending) {
+        }
+        self.ask(system, host_state, wanted.planned);
+        let decision = wanted.decision(system, host_state, diary, &not_asked);
+        if matches!(&decision, Decision::Ignored(seen) if seen.stopped)
+            && let Ok(here) = host_state.snapshot(system, domu, &[], Purpose::Sending)
+        {
             log_error(system, domu, domu_notes::end_visit(system, &here));
         }
-        off
+        decision
     }
 
     /// Learns what became of the domUs that are not started at boot, but by a failover.
@@ -187,12 +171,9 @@ impl Peers {
     }
 }
 
-/// The decision about a domU that this host keeps off. Notes that cannot be read may say so, too.
-pub(crate) fn kept_off(system: &dyn System, domu: &DomuName) -> Option<Decision> {
-    match domu_notes::read(system, domu) {
-        Ok(notes) => elsewhere::kept_off(domu, notes.mark.as_ref()),
-        Err(why) => Some(elsewhere::may_be_kept_off(domu, why)),
-    }
+fn may_be_kept_off(system: &dyn System, domu: &DomuName) -> bool {
+    let notes = domu_notes::read(system, domu).ok();
+    notes.is_none_or(|notes| notes.mark.is_some_and(|mark| mark.off))
 }
 
 fn log_error(system: &dyn System, domu: &DomuName, result: Result<(), Message>) {

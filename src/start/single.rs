@@ -1,7 +1,6 @@
-//! `xen-drbd-auto start DOMU`: starts one domU, with the same checks as at boot. If they fail, no
+//! Starts one domU by its name, with the same checks as at boot. If they fail, no
 //! daemon waits for it.
 
-use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::advice::Advice;
 use crate::core::autostart::diary::{Diary, LookResult, REBOOTS_WITHIN};
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
@@ -9,6 +8,7 @@ use crate::core::message::{Message, ToMessage};
 use crate::core::names::DomuName;
 use crate::core::snapshot::resources_of;
 use crate::core::start::Decision;
+use crate::core::start::StartCause;
 use crate::core::status_file::Moment;
 use crate::fleet;
 use crate::host::context::Context;
@@ -17,9 +17,9 @@ use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::host::store::maintenance;
 use crate::msg;
 use crate::start::claim::Claim;
-use crate::start::facts::{decision_with, worker};
+use crate::start::facts::WantedStart;
 use crate::start::lock::lock_round;
-use crate::start::peers::{Peers, StartCause};
+use crate::start::peers::Peers;
 use crate::system::System;
 use crate::system::{SleepEnd, To};
 use crate::xen::ConfigError;
@@ -28,8 +28,8 @@ use std::time::Duration;
 pub(crate) fn start(
     context: Context<'_>,
     domu: &DomuName,
-    options: StartOptions,
     cause: StartCause,
+    trust_quorum: bool,
 ) -> CommandResult<i32> {
     let system = context.system;
     let _lock = lock_round(context, "xen-drbd-auto start")?;
@@ -39,7 +39,12 @@ pub(crate) fn start(
 
     let mut diary = autostart_files::diary_to_continue(system, context.console);
     diary.version = 1;
-    let result = check_and_start(context, &host_state, planned, &mut diary, options, cause)?;
+    let wanted = WantedStart {
+        planned,
+        cause,
+        trust_quorum,
+    };
+    let result = check_and_start(context, &host_state, wanted, &mut diary)?;
     // The domU may also be waiting for a start by the daemon, which must see that it runs.
     if let (LookResult::Started(_), Some(file)) = (&result, planned.file()) {
         let now = Moment::from(system.now());
@@ -103,15 +108,13 @@ pub(crate) fn find_config(
 fn check_and_start(
     context: Context<'_>,
     host_state: &HostState,
-    planned: &PlannedStart,
+    wanted: WantedStart<'_>,
     diary: &mut Diary,
-    options: StartOptions,
-    cause: StartCause,
 ) -> Result<LookResult, Failure> {
-    let system = context.system;
+    let (system, planned) = (context.system, wanted.planned);
     let file = planned.file().unwrap_or(&planned.path);
-    let peers = &mut Peers::new(cause);
-    let claim = match check_domu(system, host_state, planned, diary, options, peers) {
+    let peers = &mut Peers::default();
+    let claim = match check_domu(system, host_state, wanted, diary, peers) {
         Err(LookResult::Decided(Decision::Wait(why))) if diary.rebooting.remove(file) => {
             let text = msg!("Waiting a minute ({}) ...", why);
             context.console.tell(To::Warning, &text);
@@ -119,7 +122,7 @@ fn check_and_start(
                 let why = msg!("cancelled");
                 return Err(not_started(&planned.domu, Exit::Failed, why));
             }
-            Claim::begin(system, host_state, planned, diary, options, peers)
+            Claim::begin(system, host_state, wanted, diary, peers)
         }
         claim => claim,
     };
@@ -138,14 +141,12 @@ fn check_and_start(
 pub(crate) fn check_domu<'a>(
     system: &'a dyn System,
     host_state: &HostState,
-    planned: &'a PlannedStart,
+    wanted: WantedStart<'a>,
     diary: &mut Diary,
-    options: StartOptions,
     peers: &mut Peers,
 ) -> Result<Claim<'a>, LookResult> {
-    let busy = worker(system, &planned.domu);
-    let decided = decision_with(host_state, planned, diary, options, busy);
-    let decided = peers.unless_kept_off(system, host_state, planned, decided);
+    let planned = wanted.planned;
+    let decided = peers.first_decision(system, host_state, wanted, diary);
     let two_primaries = resources_of(&planned.disks).into_iter().any(|name| {
         let file = host_state.drbd.file(name);
         file.is_some_and(|file| file.options.two_primaries)
@@ -155,7 +156,7 @@ pub(crate) fn check_domu<'a>(
     let decision = match diary.delay_claim(file, now, decided, two_primaries) {
         Decision::Claim(_) => match maintenance::closed(system) {
             Some(why) => Decision::wait(why),
-            None => return Claim::begin(system, host_state, planned, diary, options, peers),
+            None => return Claim::begin(system, host_state, wanted, diary, peers),
         },
         decision => decision,
     };

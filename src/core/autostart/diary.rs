@@ -2,7 +2,7 @@
 
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName, join};
-use crate::core::start::decide::LeftAlone;
+use crate::core::start::LeftAlone;
 use crate::core::start::{Decision, Evidence};
 use crate::core::status_file::Moment;
 use crate::core::table_cell::{Color, TableCell};
@@ -362,7 +362,7 @@ impl Diary {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::start::decide::LeftAlone;
+    use crate::core::start::LeftAlone;
 
     fn wait(why: &str) -> LookResult {
         LookResult::Decided(Decision::wait(Message::plain(why)))

@@ -6,86 +6,43 @@ use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::ResourceName;
 use crate::core::start::Decision;
+use crate::core::start::{Permit, StartCause};
 use crate::msg;
 
 #[derive(Debug, Clone)]
 pub struct LocalFacts {
     /// The resources in the domU's config.
     pub disks: Vec<ResourceName>,
-    /// What a start at boot would decide without the domU's entry in the state file, which the
-    /// operator overrules, and without a copy that a migration has left.
-    pub boot_decision: Decision,
-    /// Resources that an interrupted start of this domU may have left Primary.
-    pub promoted: Vec<ResourceName>,
-    pub old_data: OldData,
+    /// What [`crate::core::start::may_start`] says of a failover.
+    pub permit: Result<Permit, Decision>,
 }
 
-/// Whether somebody has agreed to lose the last writes of this domU.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OldData {
-    Accepted,
-    Refused,
-}
-
-/// The resources that need a forced promotion. Refuses if the domU must not start here even if its
-/// host is dead.
-pub(super) fn forced_disks(
+/// Refuses if the domU must not start here even if its host is dead.
+pub(super) fn permit<'a>(
     here: &DomuOnHost<'_>,
-    local: &LocalFacts,
-) -> Result<Vec<ResourceName>, FailoverRefusal> {
-    match &local.boot_decision {
-        Decision::Wait(_) | Decision::Claim(_) => {}
+    local: &'a LocalFacts,
+) -> Result<&'a Permit, FailoverRefusal> {
+    let permit = local.permit.as_ref().map_err(|decision| match decision {
         Decision::Exists(seen) if !seen.well => {
-            return Err(FailoverRefusal::CopyHere(seen.evidence.to_message()));
+            FailoverRefusal::CopyHere(seen.evidence.to_message())
         }
         Decision::Ignored(seen) if seen.well => {
             let primary = here.links().find(|link| link.is_primary());
-            return Err(FailoverRefusal::PeerIsPrimary {
+            FailoverRefusal::PeerIsPrimary {
                 evidence: seen.evidence.to_message(),
                 peer: primary.map_or("the peer".to_string(), DrbdLink::called),
-            });
+            }
         }
-        decision => {
-            return Err(FailoverRefusal::Other(
-                decision.evidence().to_message(),
-                None,
-            ));
-        }
-    }
-    let mut by_force = Vec::new();
-    for name in &local.disks {
-        let Some(disk) = here.disk(name) else {
-            return Err(FailoverRefusal::NotConfigured(name.clone()));
-        };
-        check_usable(disk, local)?;
-        if !is_connected_to_all(disk) {
-            by_force.push(name.clone());
+        decision => FailoverRefusal::NotPermitted(decision.evidence()),
+    })?;
+    // Only somebody who names the domU can agree to lose its last writes.
+    if permit.cause() != StartCause::Failover {
+        let mut disks = local.disks.iter().filter_map(|name| here.disk(name));
+        if let Some(disk) = disks.find(|disk| !disk.replica.is_up_to_date()) {
+            return Err(FailoverRefusal::MayBeOld(disk.name().clone()));
         }
     }
-    Ok(by_force)
-}
-
-fn check_usable(disk: &DiskOnHost<'_>, local: &LocalFacts) -> Result<(), FailoverRefusal> {
-    let (replica, name) = (disk.replica, disk.name().clone());
-    if !replica.is_up() {
-        return Err(FailoverRefusal::Down(name));
-    }
-    if disk.is_primary() && !local.promoted.contains(&name) {
-        return Err(FailoverRefusal::InUseHere(name));
-    }
-    if let Some(volume) = replica.volumes.iter().find(|it| it.disk.is_unusable()) {
-        return Err(FailoverRefusal::Unusable(name, volume.disk.clone()));
-    }
-    // The operator's word does not help if DRBD's status is not understood, or lacks volumes.
-    if !disk.is_fully_shown()
-        && let Some((why, advice)) = disk.file.and_then(|file| file.unshown(replica))
-    {
-        return Err(FailoverRefusal::Other(why, advice));
-    }
-    if local.old_data == OldData::Refused && !replica.is_up_to_date() {
-        return Err(FailoverRefusal::MayBeOld(name));
-    }
-    Ok(())
+    Ok(permit)
 }
 
 fn is_connected_to_all(disk: &DiskOnHost<'_>) -> bool {

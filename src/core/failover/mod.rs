@@ -12,7 +12,7 @@ mod refusal;
 mod tests;
 
 pub(crate) use dead_hosts::check_whole_host;
-pub use disks::{LocalFacts, OldData};
+pub use disks::LocalFacts;
 pub(crate) use refusal::FailoverRefusal;
 
 use crate::core::advice::Advice;
@@ -21,10 +21,10 @@ use crate::core::fleet::{Domu, DomuOnHost, Fleet, is_left_over};
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::start::Permit;
 use crate::core::start::claim::Proof;
 use crate::msg;
 use dead_hosts::DeadHosts;
-use disks::forced_disks;
 
 pub struct FailoverFacts<'a> {
     pub fleet: &'a Fleet,
@@ -44,6 +44,7 @@ pub enum FailoverDecision {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailoverPlan {
+    pub permit: Permit,
     /// The resources that need `primary --force`, because a peer is not connected.
     pub by_force: Vec<ResourceName>,
     /// The hosts that the operator confirms to be off.
@@ -75,7 +76,12 @@ pub(crate) fn local_copies(here: &DomuSnapshot) -> Result<LocalCopies, FailoverR
 pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRefusal> {
     let here = facts.domu.here();
     other_hosts::check(facts)?;
-    let by_force = forced_disks(here, facts.local)?;
+    let permit = disks::permit(here, facts.local)?.clone();
+    let forced = permit
+        .proofs()
+        .iter()
+        .filter(|(_, proof)| *proof == Proof::DeadPeers);
+    let by_force: Vec<ResourceName> = forced.map(|(name, _)| name.clone()).collect();
     let returns_from = returns_from(facts)?;
     let dead = DeadHosts::new(facts, &by_force);
     dead.check()?;
@@ -97,6 +103,7 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
         }
     }
     Ok(FailoverDecision::Start(FailoverPlan {
+        permit,
         by_force,
         dead,
         returns_from,
@@ -127,10 +134,24 @@ pub fn check_unchanged(
     now: &DomuOnHost<'_>,
     local: &LocalFacts,
 ) -> Result<(), FailoverRefusal> {
-    if forced_disks(now, local)? != plan.by_force || connections(before) != connections(now) {
+    if *disks::permit(now, local)? != plan.permit || connections(before) != connections(now) {
         return Err(FailoverRefusal::Changed);
     }
     Ok(())
+}
+
+/// While the operator thought about the question, another host may have gone silent. Nobody has said
+/// that this one is off.
+pub(crate) fn check_confirmed(
+    plan: &FailoverPlan,
+    confirmed: &[HostName],
+) -> Result<(), FailoverRefusal> {
+    let is_confirmed = |host: &HostName| confirmed.iter().any(|it| it.same_host(host));
+    if plan.dead.iter().all(is_confirmed) {
+        Ok(())
+    } else {
+        Err(FailoverRefusal::Changed)
+    }
 }
 
 fn connections<'a>(on: &DomuOnHost<'a>) -> Vec<(&'a ResourceName, String)> {
@@ -141,20 +162,6 @@ fn connections<'a>(on: &DomuOnHost<'a>) -> Vec<(&'a ResourceName, String)> {
         }
     }
     connections
-}
-
-impl FailoverPlan {
-    /// What shows for each of these disks that no other host uses it.
-    pub(crate) fn proofs(&self, disks: &[ResourceName]) -> Vec<(ResourceName, Proof)> {
-        let proof = |name: &ResourceName| {
-            if self.by_force.contains(name) {
-                Proof::DeadPeers
-            } else {
-                Proof::EveryPeer
-            }
-        };
-        disks.iter().map(|it| (it.clone(), proof(it))).collect()
-    }
 }
 
 impl FailoverFacts<'_> {

@@ -2,11 +2,11 @@
 
 use crate::core::advice::{self, Advice, Note};
 use crate::core::command::OwnCommand;
-use crate::core::drbd::Disk;
 use crate::core::exit::{Exit, Failure};
 use crate::core::fleet::NoAnswer;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, join};
+use crate::core::start::Evidence;
 use crate::core::status_file::StatusRow;
 use crate::core::xen::Domain;
 use crate::msg;
@@ -19,15 +19,11 @@ pub enum FailoverRefusal {
         evidence: Message,
         peer: String,
     },
-    NotConfigured(ResourceName),
-    Down(ResourceName),
-    InUseHere(ResourceName),
-    Unusable(ResourceName, Disk),
     MayBeOld(ResourceName),
     /// DRBD has changed while the other hosts were asked.
     Changed,
-    /// Something that would refuse a start at boot as well.
-    Other(Message, Option<Advice>),
+    /// Something that refuses every start.
+    NotPermitted(Evidence),
 
     // A host that answers.
     CopyElsewhere {
@@ -122,14 +118,8 @@ impl FailoverRefusal {
         match self {
             Self::CopyHere(why)
             | Self::PeerIsPrimary { evidence: why, .. }
-            | Self::Other(why, _)
             | Self::WitnessUnsure { doubt: why, .. } => why.clone(),
-            Self::NotConfigured(name) => msg!("no resource {} in drbd.conf here", name),
-            Self::Down(name) => msg!("DRBD resource {} is down here", name),
-            Self::InUseHere(name) => msg!("DRBD resource {} is Primary here, and in use", name),
-            Self::Unusable(name, disk) => {
-                msg!("DRBD resource {} has no usable disk here ({})", name, disk)
-            }
+            Self::NotPermitted(evidence) => evidence.reason.clone(),
             Self::MayBeOld(name) => msg!("the data of DRBD {} here may be old", name),
             Self::Changed => msg!("DRBD has changed while the other hosts were asked; try again"),
             Self::CopyElsewhere { host, domain, .. } => msg!(
@@ -211,12 +201,10 @@ impl FailoverRefusal {
                 advice::just_died(peer),
                 Advice::Do(msg!("Otherwise it is up, and running {}.", domu)),
             ],
-            Self::Down(name) => vec![Advice::Fix(format!("drbdadm up {name}"))],
-            Self::InUseHere(_) => vec![Advice::See("fuser -v /dev/drbd*".to_string())],
             Self::MayBeOld(_) => {
                 vec![again(domu, named_dead, &[], msg!("its last writes may be lost"))]
             }
-            Self::Other(_, advice) => Vec::from_iter(advice.clone()),
+            Self::NotPermitted(evidence) => evidence.advice.clone(),
             Self::CopyElsewhere {
                 host,
                 is_left_over: true,
@@ -259,9 +247,7 @@ impl FailoverRefusal {
                 let condition = msg!("{} is switched off", join(dead, ", "));
                 vec![ping(witness), again(domu, named_dead, dead, condition)]
             }
-            Self::NotConfigured(_)
-            | Self::Unusable(..)
-            | Self::Changed
+            Self::Changed
             | Self::CopyElsewhere { .. }
             | Self::SeesPrimary { .. }
             | Self::CannotSee(..)

@@ -3,19 +3,38 @@ use crate::core::drbd::{Connection, Disk};
 use crate::core::fleet::testing::{TestHosts, host, no_answer, web};
 use crate::core::fleet::{NoAnswerKind, Testimony};
 use crate::core::inventory::Reachability;
+use crate::core::migration::testing::disk;
 use crate::core::migration::testing::{copy, pair, row};
 use crate::core::snapshot::CopyName;
-use crate::core::start::Decision;
+use crate::core::start::{PeerAnswers, Residence, StartCause, StartFacts, may_start};
 use crate::core::status_file::MigrationState;
 use FailoverRefusal as Refusal;
 
-fn local() -> LocalFacts {
+/// What the host that decides makes of its own DRBD.
+fn local_for(fleet: &Fleet, cause: StartCause, ours: &[ResourceName]) -> LocalFacts {
     LocalFacts {
         disks: vec!["r0".parse().unwrap()],
-        boot_decision: Decision::wait(msg!("not connected")),
-        promoted: vec![],
-        old_data: OldData::Accepted,
+        permit: may_start(&StartFacts {
+            cause,
+            domu: &web(),
+            disks: &[disk(Some("r0"))],
+            residence: Residence::Here,
+            copies: vec![],
+            row: None,
+            mark: Ok(None),
+            replicas: &fleet.here.replicas,
+            ours,
+            configured: &fleet.here.configured,
+            trust_quorum: false,
+            busy: None,
+            unseen: &[],
+            answers: &PeerAnswers::default(),
+        }),
     }
+}
+
+fn local(fleet: &Fleet) -> LocalFacts {
+    local_for(fleet, StartCause::Failover, &[])
 }
 
 fn decide_with(
@@ -33,11 +52,11 @@ fn decide_with(
 }
 
 fn refusal(fleet: &Fleet, dead: &[&str]) -> Refusal {
-    decide_with(fleet, dead, &local()).unwrap_err()
+    decide_with(fleet, dead, &local(fleet)).unwrap_err()
 }
 
 fn plan(fleet: &Fleet, dead: &[&str]) -> FailoverPlan {
-    match decide_with(fleet, dead, &local()) {
+    match decide_with(fleet, dead, &local(fleet)) {
         Ok(FailoverDecision::Start(plan)) => plan,
         other => panic!("{other:?}"),
     }
@@ -59,7 +78,7 @@ fn testified(mut fleet: Fleet, reachability: Reachability) -> Fleet {
 #[test]
 fn a_domu_of_a_silent_host_is_started_by_force() {
     let plan = plan(&beta_has_died().asked("alpha", &["beta"]), &[]);
-    assert_eq!(plan.by_force, local().disks);
+    assert_eq!(plan.by_force, ["r0".parse::<ResourceName>().unwrap()]);
     assert_eq!(plan.dead, [host("beta")]);
     assert_eq!(plan.returns_from, Some(host("beta")));
 }
@@ -143,7 +162,7 @@ fn a_third_host_is_heard_before_anything_is_forced() {
     let hosts = TestHosts::trio().away_on("beta").isolate("beta");
     let fleet = hosts.asked("alpha", &["beta"]);
     assert_eq!(
-        decide_with(&fleet, &["beta"], &local()),
+        decide_with(&fleet, &["beta"], &local(&fleet)),
         Ok(FailoverDecision::AskWitnesses(vec![host("beta")]))
     );
     let silent = testified(fleet.clone(), Reachability::Silent);
@@ -180,11 +199,10 @@ fn a_primary_that_only_a_third_host_sees_refuses_it() {
 fn a_primary_that_an_interrupted_failover_has_left_here_does_not() {
     let hosts = TestHosts::trio().isolate("beta").primary("alpha");
     let fleet = testified(hosts.asked("alpha", &["beta"]), Reachability::Silent);
-    assert!(matches!(refusal(&fleet, &[]), Refusal::InUseHere(_)));
-    let promoted = LocalFacts {
-        promoted: local().disks,
-        ..local()
-    };
+    assert!(
+        matches!(refusal(&fleet, &[]), Refusal::NotPermitted(why) if why.reason.english().contains("in use"))
+    );
+    let promoted = local_for(&fleet, StartCause::Failover, &["r0".parse().unwrap()]);
     assert!(matches!(
         decide_with(&fleet, &[], &promoted),
         Ok(FailoverDecision::Start(_))
@@ -220,17 +238,14 @@ fn old_data_needs_consent_and_an_unusable_disk_is_never_started() {
         "WARNING: the data of r0 here is older than on the dead host: its last writes are lost."
     );
     assert!(plan(&outdated, &[]).warnings.contains(&warning));
-    let careful = LocalFacts {
-        old_data: OldData::Refused,
-        ..local()
-    };
+    let careful = local_for(&outdated, StartCause::FailoverOfHost, &[]);
     assert!(matches!(
         decide_with(&outdated, &[], &careful),
         Err(Refusal::MayBeOld(_))
     ));
     assert!(matches!(
         refusal(&with_disk(Disk::Inconsistent), &[]),
-        Refusal::Unusable(..)
+        Refusal::NotPermitted(why) if why.reason.english().contains("no usable disk")
     ));
 }
 
@@ -254,11 +269,22 @@ fn a_connection_that_comes_up_after_the_decision_refuses_the_start() {
     let (_, connected) = pair();
     let mut before = connected.clone();
     before.replicas[0].replica.peers[0].connection = Connection::Connecting;
-    let plan = plan(&beta_has_died().asked("alpha", &["beta"]), &[]);
+    let fleet = beta_has_died().asked("alpha", &["beta"]);
+    let (plan, local) = (plan(&fleet, &[]), local(&fleet));
     let (before, connected) = (DomuOnHost::of(&before), DomuOnHost::of(&connected));
-    assert_eq!(check_unchanged(&plan, &before, &before, &local()), Ok(()));
+    assert_eq!(check_unchanged(&plan, &before, &before, &local), Ok(()));
     assert_eq!(
-        check_unchanged(&plan, &before, &connected, &local()),
+        check_unchanged(&plan, &before, &connected, &local),
+        Err(Refusal::Changed)
+    );
+}
+
+#[test]
+fn a_host_that_went_silent_after_the_question_is_not_confirmed() {
+    let plan = plan(&beta_has_died().asked("alpha", &["beta"]), &[]);
+    assert_eq!(check_confirmed(&plan, &[host("beta")]), Ok(()));
+    assert_eq!(
+        check_confirmed(&plan, &[host("gamma")]),
         Err(Refusal::Changed)
     );
 }

@@ -1,13 +1,14 @@
 //! Whether a domU can move cold: be shut down on one host and started on the other.
 
 use crate::core::advice::Advice;
-use crate::core::drbd::{Disk, Replica};
+use crate::core::drbd::Disk;
 use crate::core::fleet::DrbdLink;
 use crate::core::lifecycle::configs;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::names::{HostName, join};
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::start::claim::with_data_of_peers;
 use crate::core::status_file::MigrationState;
 use crate::msg;
 
@@ -111,18 +112,6 @@ fn without_failed_source_disks(
         }
     }
     (source, target)
-}
-
-/// The replica as a domU on it sees it: if its disk has failed, DRBD uses that of a peer.
-pub(crate) fn with_data_of_peers(replica: &Replica) -> Replica {
-    let mut replica = replica.clone();
-    for volume in replica.volumes.iter_mut().filter(|v| v.disk.is_lost()) {
-        let mut others = replica.peers.iter().flat_map(|peer| &peer.volumes);
-        if others.any(|other| other.number == volume.number && other.disk == Disk::UpToDate) {
-            volume.disk = Disk::UpToDate;
-        }
-    }
-    replica
 }
 
 /// Where a domU may move from here: a visitor to its home or to where it came from, any other to

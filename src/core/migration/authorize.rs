@@ -70,14 +70,16 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
         | Action::Resume { .. }
         | Action::Destroy { .. } => false,
     };
-    match is_permitted {
-        true => Ok(()),
-        false if here.row.is_none() && here.copies.is_empty() => Err(msg!(
+    if is_permitted {
+        Ok(())
+    } else if here.row.is_none() && here.copies.is_empty() {
+        Err(msg!(
             "no migration of {} from {} was announced",
             here.domu,
             peer
-        )),
-        false => Err(msg!("not possible now: {}", situation(here))),
+        ))
+    } else {
+        Err(msg!("not possible now: {}", situation(here)))
     }
 }
 

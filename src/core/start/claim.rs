@@ -24,6 +24,7 @@ use crate::core::drbd::{
 };
 use crate::core::message::Message;
 use crate::core::names::join;
+use crate::core::start::StartCause;
 use crate::core::xen::{BlockDevice, Domain, ShutdownReason};
 use crate::msg;
 
@@ -79,6 +80,28 @@ pub(crate) fn proof(replica: &Replica, file: &Configured) -> Option<Proof> {
         .iter()
         .all(is_outdated)
         .then_some(Proof::OutdatedPeers)
+}
+
+/// The replica as a start for this cause may use it. A domU that has just run here although a disk
+/// had failed may do so again.
+pub(crate) fn as_used(replica: &Replica, cause: StartCause) -> Replica {
+    if cause == StartCause::ColdRollback {
+        with_data_of_peers(replica)
+    } else {
+        replica.clone()
+    }
+}
+
+/// The replica as a domU on it sees it: if its disk has failed, DRBD uses that of a peer.
+pub(crate) fn with_data_of_peers(replica: &Replica) -> Replica {
+    let mut replica = replica.clone();
+    for volume in replica.volumes.iter_mut().filter(|v| v.disk.is_lost()) {
+        let mut others = replica.peers.iter().flat_map(|peer| &peer.volumes);
+        if others.any(|other| other.number == volume.number && other.disk == Disk::UpToDate) {
+            volume.disk = Disk::UpToDate;
+        }
+    }
+    replica
 }
 
 /// One step of a claim. It is done for all resources of the domU before the next step begins.

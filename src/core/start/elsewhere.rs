@@ -1,18 +1,25 @@
-//! Whether the answers of other hosts forbid a start that DRBD allows.
+//! Whether a `stop`, or the answers of other hosts, forbid a start that DRBD allows.
 
 use crate::core::advice::{self, Advice};
-use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::{DomuSnapshot, resources_of};
-use crate::core::start::decide::LeftAlone;
+use crate::core::start::LeftAlone;
 use crate::core::start::{Decision, Evidence};
+use crate::core::start::{StartCause, StartFacts};
 use crate::core::xen::{Domain, ShutdownReason};
 use crate::msg;
 
+/// A host that did not answer forbids nothing: DRBD alone decides then.
+pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
+    let others = &facts.answers.seen;
+    has_it(&resources_of(facts.disks), others)
+        .or_else(|| shut_down_at_home(others).filter(|_| facts.cause == StartCause::Waited))
+}
+
 /// `ours`: the resources in the domU's config on this host.
-pub(crate) fn objection(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option<Decision> {
+fn has_it(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option<Decision> {
     for there in others {
         let Some(copy) = there.copies.iter().find(|copy| may_run(&copy.domain)) else {
             continue;
@@ -40,23 +47,25 @@ pub(crate) fn objection(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Opti
     Some(Decision::wait(what))
 }
 
-/// The decision about a domU that `xen-migrate stop` has stopped.
-pub(crate) fn kept_off(domu: &DomuName, mark: Option<&StopMark>) -> Option<Decision> {
-    let mark = mark.filter(|mark| mark.off)?;
-    Some(Decision::Ignored(LeftAlone {
-        evidence: with_start_advice(mark.in_words(), domu),
-        well: true,
-        stopped: true,
-    }))
-}
-
-/// `why` it is not known whether the domU was stopped.
-pub(crate) fn may_be_kept_off(domu: &DomuName, why: Message) -> Decision {
-    Decision::Wait(with_start_advice(why, domu))
+/// The decision about a domU that `xen-migrate stop` has stopped. A mark that cannot be read may say
+/// so, too.
+pub(super) fn kept_off(facts: &StartFacts<'_>) -> Option<Decision> {
+    if !facts.cause.heeds_stop() {
+        return None;
+    }
+    match &facts.mark {
+        Ok(Some(mark)) if mark.off => Some(Decision::Ignored(LeftAlone {
+            evidence: with_start_advice(mark.in_words(), facts.domu),
+            well: true,
+            stopped: true,
+        })),
+        Ok(_) => None,
+        Err(why) => Some(Decision::Wait(with_start_advice(why.clone(), facts.domu))),
+    }
 }
 
 /// A domU that somebody has shut down at its home is not for a daemon to start elsewhere.
-pub(crate) fn shut_down_at_home(others: &[DomuSnapshot]) -> Option<Decision> {
+fn shut_down_at_home(others: &[DomuSnapshot]) -> Option<Decision> {
     let home = others.iter().find(|there| there.was_shut_down)?;
     Some(Decision::Ignored(LeftAlone {
         evidence: with_start_advice(msg!("shut down on {}", home.host), &home.domu),

@@ -13,8 +13,9 @@ use crate::core::lock_holder::Holder;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::DomuName;
 use crate::core::snapshot::{DiskSeen, Promoter};
-use crate::core::start::claim::{self, Proof};
-use crate::core::start::{Decision, DomuFacts, decide};
+use crate::core::start::claim::Proof;
+use crate::core::start::{Decision, StartFacts};
+use crate::core::start::{PeerAnswers, Residence, StartCause, may_start};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::ShutdownReason;
 use crate::msg;
@@ -61,7 +62,7 @@ pub enum Attach {
     BesidePrimary,
     /// Promote it: no other host has this resource.
     WithoutPeers,
-    /// Promote it under fencing, and check [`claim::holds`].
+    /// Promote it under fencing, and check [`super::claim::holds`].
     Claim(Proof),
     Refuse(Message),
 }
@@ -77,6 +78,7 @@ pub fn attach(facts: &AttachFacts<'_>) -> Attach {
         Occasion::Arrival if has_primary_peer(replica) => Attach::BesidePrimary,
         Occasion::Arrival => Attach::Refuse(no_primary_peer(replica)),
         Occasion::Claimed | Occasion::RunningDomain if is_only_primary => Attach::AsItIs,
+        _ if facts.is_shared && is_only_primary => Attach::AsItIs,
         _ if may_share && has_primary_peer(replica) => Attach::BesidePrimary,
         _ if has_no_peers(facts) => Attach::WithoutPeers,
         _ => start(facts),
@@ -99,39 +101,29 @@ fn start(facts: &AttachFacts<'_>) -> Attach {
         writable: true,
         cdrom: false,
     };
-    let decision = decide(&DomuFacts {
+    let permit = may_start(&StartFacts {
+        cause: StartCause::Hotplug,
         domu: facts.domu,
         disks: &[disk],
+        residence: Residence::Unknown,
         copies: vec![],
-        row: if has_ended_elsewhere(facts) {
-            None
-        } else {
-            facts.row
-        },
+        row: facts.row,
+        mark: Ok(None),
         replicas: slice::from_ref(facts.replica),
-        // Primary here is no obstacle, because the device is not in use. It is no proof either.
-        ours: slice::from_ref(name),
+        ours: &[],
         configured: slice::from_ref(facts.file),
         trust_quorum: facts.trust_quorum,
-        peers_are_outdated: false,
         busy: facts.busy.clone(),
         unseen: facts.errors,
+        answers: &PeerAnswers::default(),
     });
-    match (&decision, claim::proof(facts.replica, facts.file)) {
-        (Decision::Claim(_), Some(_)) if facts.replica.role == Role::Primary => Attach::AsItIs,
-        (Decision::Claim(_), Some(proof)) => Attach::Claim(proof),
-        _ => Attach::Refuse(refusal(facts, &decision)),
+    match permit {
+        Err(decision) => Attach::Refuse(refusal(facts, &decision)),
+        Ok(permit) => match permit.proofs() {
+            [(_, proof)] if facts.replica.role != Role::Primary => Attach::Claim(*proof),
+            _ => Attach::AsItIs,
+        },
     }
-}
-
-/// DRBD overrules the state file: the daemon leaves a domU alone that was stopped on another host or
-/// lost in a migration, but a person may start it. With two Primaries allowed, one that is away may
-/// be rebooting there, under a script that checks nothing.
-fn has_ended_elsewhere(facts: &AttachFacts<'_>) -> bool {
-    let was_interrupted = facts.row.is_some_and(|row| row.state.in_flight());
-    facts.replica.role == Role::Secondary
-        && (was_interrupted || !facts.file.options.two_primaries)
-        && claim::proof(facts.replica, facts.file) == Some(Proof::EveryPeer)
 }
 
 /// For the daemon a domU on another host needs no advice. Here a person wants it on this host.

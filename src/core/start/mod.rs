@@ -1,14 +1,21 @@
-//! Decides whether a domU may be started.
+//! Decides whether a domU may be started on this host, whoever asks for it.
 //!
-//! * [`decide`](decide()): the decision about one domU: fault, exists, migrated, ignored, claim or
-//!   wait.
+//! * [`may_start`]: the one decision. Only it makes the [`Permit`] that a start needs.
 //! * [`claim`]: the steps of a start, and the checks between them.
+//! * [`hotplug`]: tells a start from the other reasons for which Xen attaches a disk.
 
+mod cause;
 pub mod claim;
-pub mod decide;
-pub(crate) mod elsewhere;
-pub(crate) mod evidence;
+mod decision;
+mod elsewhere;
+mod evidence;
+mod gate;
 pub mod hotplug;
+pub(crate) mod local_disks;
+mod replicas;
 
-pub use crate::core::start::decide::{Decision, DomuFacts, decide};
-pub(crate) use crate::core::start::evidence::Evidence;
+pub use cause::StartCause;
+pub use decision::{Decision, LeftAlone};
+pub use evidence::Evidence;
+pub use gate::{PeerAnswers, Permit, StartFacts, decide, may_start};
+pub use local_disks::Residence;

@@ -17,7 +17,8 @@ use xen_drbd::core::snapshot::{DiskSeen, Promoter};
 use xen_drbd::core::start::claim::{
     ClaimStep, Proof, Stands, fenced, has_runtime_options, holds, stands,
 };
-use xen_drbd::core::start::{Decision, DomuFacts, decide};
+use xen_drbd::core::start::{Decision, StartFacts, decide};
+use xen_drbd::core::start::{PeerAnswers, Residence, StartCause};
 use xen_drbd::core::status_file::Moment;
 use xen_drbd::core::xen::{BlockDevice, Domain, DomainState};
 use xen_drbd::drbd::argv;
@@ -228,11 +229,11 @@ impl SystemState {
         }
     }
 
-    /// Calls `core::autostart::decide` with what this host shows.
+    /// Calls `core::start::decide` with what this host shows.
     pub fn decision(&self, setup: &Setup, at: usize) -> Decision {
         let dom0 = &self.dom0s[at];
         let here = dom0.domain();
-        decide(&DomuFacts {
+        decide(&StartFacts {
             domu: &WEB,
             disks: &*DISKS,
             copies: here.iter().collect(),
@@ -241,7 +242,10 @@ impl SystemState {
             ours: &self.diary(at).guarded_for(&WEB),
             configured: &[self.file(setup, at)],
             trust_quorum: false,
-            peers_are_outdated: false,
+            cause: StartCause::Boot,
+            residence: Residence::Here,
+            mark: Ok(None),
+            answers: &PeerAnswers::default(),
             busy: dom0.is_busy(setup).then(|| {
                 xen_drbd::core::lock_holder::Holder::awake(
                     "a command that has outlived its program",

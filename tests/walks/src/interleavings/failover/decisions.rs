@@ -5,15 +5,14 @@ use super::world::{Claim, Findings, HOSTS, Heard, Shown, View};
 use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::sync::Mutex;
-use xen_drbd::core::failover::{
-    self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts, OldData,
-};
+use xen_drbd::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts};
 use xen_drbd::core::fleet::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, Testimony};
 use xen_drbd::core::inventory::{Inventory, Reachability};
 use xen_drbd::core::names::HostName;
 use xen_drbd::core::start;
-use xen_drbd::core::start::DomuFacts;
+use xen_drbd::core::start::StartFacts;
 use xen_drbd::core::start::claim::{Proof, holds, lost_no_peer};
+use xen_drbd::core::start::{PeerAnswers, Residence, StartCause};
 
 const NAMES: [&str; 3] = ["dom0-alpha", "dom0-beta", "dom0-gamma"];
 
@@ -149,7 +148,7 @@ fn fleet(away_on: Option<usize>, here: usize, findings: Findings) -> Fleet {
 fn local_facts(here: &Inventory) -> LocalFacts {
     LocalFacts {
         disks: vec![RESOURCE.clone()],
-        boot_decision: start::decide(&DomuFacts {
+        permit: start::may_start(&StartFacts {
             domu: &WEB,
             disks: &*DISKS,
             copies: here.domains.iter().collect(),
@@ -158,12 +157,13 @@ fn local_facts(here: &Inventory) -> LocalFacts {
             ours: &[],
             configured: &here.configured,
             trust_quorum: false,
-            peers_are_outdated: false,
+            cause: StartCause::Failover,
+            residence: Residence::Here,
+            mark: Ok(None),
+            answers: &PeerAnswers::default(),
             busy: None,
             unseen: &[],
         }),
-        promoted: Vec::new(),
-        old_data: OldData::Accepted,
     }
 }
 

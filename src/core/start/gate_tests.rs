@@ -1,5 +1,6 @@
 use super::*;
 use crate::core::drbd::{ConfiguredPeer, ConfiguredVolume, Options, PeerVolume, UNNAMED, Volume};
+use crate::core::drbd::{Connection, Disk, Peer, Replication};
 use crate::core::message::ToMessage;
 use crate::core::snapshot::Promoter;
 use crate::core::status_file::Moment;
@@ -112,7 +113,10 @@ struct Situation {
     ours: Vec<ResourceName>,
     configured: Vec<Configured>,
     trust_quorum: bool,
-    peers_are_outdated: bool,
+    cause: StartCause,
+    residence: Residence,
+    mark: Result<Option<StopMark>, Message>,
+    answers: PeerAnswers,
     busy: Option<Holder>,
     unseen: Vec<String>,
 }
@@ -126,7 +130,10 @@ fn healthy_domu() -> Situation {
         ours: vec![],
         configured: vec![file("r0"), file("r1"), file("other")],
         trust_quorum: false,
-        peers_are_outdated: false,
+        cause: StartCause::Boot,
+        residence: Residence::Here,
+        mark: Ok(None),
+        answers: PeerAnswers::default(),
         busy: None,
         unseen: vec![],
     }
@@ -134,7 +141,7 @@ fn healthy_domu() -> Situation {
 
 fn decided(situation: &Situation) -> Decision {
     let domu = "web".parse().unwrap();
-    decide(&DomuFacts {
+    decide(&StartFacts {
         domu: &domu,
         disks: &situation.disks,
         copies: situation.copies.iter().collect(),
@@ -143,7 +150,10 @@ fn decided(situation: &Situation) -> Decision {
         ours: &situation.ours,
         configured: &situation.configured,
         trust_quorum: situation.trust_quorum,
-        peers_are_outdated: situation.peers_are_outdated,
+        cause: situation.cause,
+        residence: situation.residence,
+        mark: situation.mark.clone(),
+        answers: &situation.answers,
         busy: situation.busy.clone(),
         unseen: &situation.unseen,
     })
@@ -598,4 +608,87 @@ fn is_well_unless_an_admin_is_needed() {
     }
     assert!(!is_well(&|s| s.disks = vec![disk(None)]), "a fault");
     assert!(!is_well(&|s| s.replicas[0].peers.clear()), "it waits");
+}
+
+#[test]
+fn a_standby_does_not_start_on_its_own_copy_of_a_disk_outside_drbd() {
+    let asked = PeerAnswers {
+        were_asked: true,
+        ..PeerAnswers::default()
+    };
+    let silent = PeerAnswers {
+        silent: vec!["beta".parse().unwrap()],
+        ..asked.clone()
+    };
+    let cases = [
+        (StartCause::Boot, Residence::Here, &silent, "claim"),
+        (StartCause::Boot, Residence::Unknown, &asked, "claim"),
+        (StartCause::Boot, Residence::Unknown, &silent, "wait"),
+        (StartCause::Boot, Residence::Standby, &asked, "wait"),
+        (StartCause::Operator, Residence::Standby, &asked, "wait"),
+        (
+            StartCause::FailoverOfHost,
+            Residence::Unknown,
+            &asked,
+            "wait",
+        ),
+        (StartCause::Failover, Residence::Standby, &asked, "claim"),
+        (StartCause::Cluster, Residence::Standby, &asked, "claim"),
+    ];
+    for (cause, residence, answers, word) in cases {
+        let situation = Situation {
+            cause,
+            residence,
+            answers: answers.clone(),
+            ..healthy_domu()
+        };
+        assert_eq!(decided(&situation).word(), word, "{cause:?}, {residence:?}");
+    }
+}
+
+#[test]
+fn a_disk_that_is_only_read_may_be_in_use_by_another_guest() {
+    let shared = |s: &mut Situation| {
+        s.disks[2].writable = false;
+        s.replicas[1].role = Role::Primary;
+    };
+    expect(shared, "claim", "r0");
+    let without_own_disk = |s: &mut Situation| {
+        shared(s);
+        s.disks[0].writable = false;
+    };
+    expect(without_own_disk, "wait", "r1 is Primary here");
+    let on_the_peer = |s: &mut Situation| {
+        s.disks[2].writable = false;
+        s.replicas[1].peers[0].role = Role::Primary;
+    };
+    expect(on_the_peer, "wait", "r1 is Primary on beta");
+}
+
+#[test]
+fn both_ends_of_a_cold_move_need_every_disk_that_was_in_use() {
+    let ends = [
+        (StartCause::ColdArrival, MigrationState::Arriving),
+        (StartCause::ColdRollback, MigrationState::Leaving),
+    ];
+    for (cause, state) in ends {
+        let using = |s: &mut Situation, resource: &str| {
+            s.cause = cause;
+            s.row = Some(StatusRow {
+                open: vec![name(resource)],
+                ..row(state)
+            });
+        };
+        expect(|s| using(s, "r0"), "claim", "r0");
+        expect(|s| using(s, "other"), "fault", "lacks other");
+        expect(|s| s.cause = cause, "wait", "no migration");
+    }
+}
+
+#[test]
+fn a_mark_that_cannot_be_read_keeps_the_domu_off_until_it_is_started_by_name() {
+    expect(|s| s.mark = Err(msg!("damaged")), "wait", "damaged");
+    let by_name =
+        |s: &mut Situation| (s.mark, s.cause) = (Err(msg!("damaged")), StartCause::Operator);
+    expect(by_name, "claim", "r0");
 }

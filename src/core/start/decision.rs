@@ -1,0 +1,84 @@
+//! What is decided about a domU, as the diary stores it.
+
+use crate::core::message::Message;
+use crate::core::start::Evidence;
+use serde::{Deserialize, Serialize};
+
+/// What to do with a domU, with the evidence for it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "decision", content = "evidence", rename_all = "lowercase")]
+pub enum Decision {
+    /// The config is invalid or has no DRBD disk. An admin must fix it.
+    Fault(Message),
+    /// The domU is on this host. `well`: it runs under its own name.
+    Exists(LeftAlone),
+    /// According to the status file the domU is on another host. `well`: DRBD does not contradict
+    /// that.
+    Migrated(LeftAlone),
+    /// A disk of the domU is Primary on another host. `well`: it is not Primary here as well.
+    Ignored(LeftAlone),
+    /// DRBD proves that no other host runs the domU, so it may be started.
+    Claim(Message),
+    /// The state is not certain, or another process works on the domU. It is checked again later.
+    Wait(Evidence),
+}
+
+/// Why a domU is not started, and whether an admin has to do something.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeftAlone {
+    pub evidence: Evidence,
+    /// As far as this host knows, the domU runs, and nothing needs to be repaired.
+    pub well: bool,
+    /// Somebody has stopped it, so it is left alone although it runs nowhere. Older versions read
+    /// the diary, too, so this is no decision of its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stopped: bool,
+}
+
+impl Decision {
+    /// Waiting, without advice.
+    pub fn wait(reason: Message) -> Decision {
+        Decision::Wait(reason.into())
+    }
+
+    /// Nothing shows that the domU runs on any host.
+    pub(crate) fn finds_no_domu(&self) -> bool {
+        match self {
+            Decision::Claim(_) | Decision::Wait(_) => true,
+            Decision::Migrated(seen) => !seen.well,
+            Decision::Fault(_) | Decision::Exists(_) | Decision::Ignored(_) => false,
+        }
+    }
+
+    /// The name in `status --json` and in the metrics.
+    pub fn word(&self) -> &'static str {
+        match self {
+            Decision::Fault(_) => "fault",
+            Decision::Exists(_) => "exists",
+            Decision::Migrated(_) => "migrated",
+            Decision::Ignored(_) => "ignored",
+            Decision::Claim(_) => "claim",
+            Decision::Wait(_) => "wait",
+        }
+    }
+
+    /// Whether the domU runs somewhere, as far as this host knows, and needs no admin.
+    pub fn is_well(&self) -> bool {
+        match self {
+            Decision::Exists(seen) | Decision::Migrated(seen) | Decision::Ignored(seen) => {
+                seen.well
+            }
+            Decision::Fault(_) | Decision::Claim(_) | Decision::Wait(_) => false,
+        }
+    }
+
+    pub fn evidence(&self) -> Evidence {
+        match self {
+            Decision::Exists(seen) | Decision::Migrated(seen) | Decision::Ignored(seen) => {
+                seen.evidence.clone()
+            }
+            Decision::Wait(evidence) => evidence.clone(),
+            Decision::Fault(reason) | Decision::Claim(reason) => reason.clone().into(),
+        }
+    }
+}

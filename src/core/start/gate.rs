@@ -1,0 +1,364 @@
+//! The one decision that permits a start.
+
+use crate::core::advice::Advice;
+use crate::core::drbd::{Configured, Replica, Role};
+use crate::core::fleet::{DrbdLink, links};
+use crate::core::lifecycle::notes::StopMark;
+use crate::core::lock_holder::Holder;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::snapshot::{DiskSeen, DomuSnapshot, Promoter, resources_of};
+use crate::core::start::claim::{self, Proof};
+use crate::core::start::replicas::{self, demote, is_secondary};
+use crate::core::start::{
+    Decision, Evidence, LeftAlone, Residence, StartCause, elsewhere, local_disks,
+};
+use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::xen::Domain;
+use crate::msg;
+
+/// What this host knows about a domU with a valid config.
+#[derive(Debug, Clone)]
+pub struct StartFacts<'a> {
+    pub cause: StartCause,
+    pub domu: &'a DomuName,
+    /// Those of the config that will boot.
+    pub disks: &'a [DiskSeen],
+    pub residence: Residence,
+    /// The domains on this host that have the domU's name, or one of its names during a migration.
+    pub copies: Vec<&'a Domain>,
+    pub row: Option<&'a StatusRow>,
+    /// The last `stop` or `start` that this host knows of, or why that cannot be read.
+    pub mark: Result<Option<StopMark>, Message>,
+    /// All resources that the kernel shows, also those of other domUs.
+    pub replicas: &'a [Replica],
+    /// Resources that may be Primary because a claim of this host was interrupted.
+    pub ours: &'a [ResourceName],
+    /// All resources in drbd.conf.
+    pub configured: &'a [Configured],
+    /// Whether a quorum may replace a missing peer. A quorum keeps the missing host from writing,
+    /// but a domU there may still run. So an admin must allow it.
+    pub trust_quorum: bool,
+    /// Another process that holds the domU's lock or receives the domU.
+    pub busy: Option<Holder>,
+    /// What this host could not read, and why.
+    pub unseen: &'a [String],
+    pub answers: &'a PeerAnswers,
+}
+
+/// What the other hosts have said about the domU over ssh. They can forbid a start that DRBD allows.
+#[derive(Debug, Clone, Default)]
+pub struct PeerAnswers {
+    /// False in a first look, which only finds out whether it is worth asking.
+    pub were_asked: bool,
+    pub seen: Vec<DomuSnapshot>,
+    pub silent: Vec<HostName>,
+}
+
+/// The permission for one start. Only [`may_start`] makes one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Permit {
+    cause: StartCause,
+    proofs: Vec<(ResourceName, Proof)>,
+    evidence: Message,
+}
+
+impl Permit {
+    pub(crate) fn cause(&self) -> StartCause {
+        self.cause
+    }
+
+    /// The resources to claim, each with what shows that no other host uses it.
+    pub(crate) fn proofs(&self) -> &[(ResourceName, Proof)] {
+        &self.proofs
+    }
+
+    pub(crate) fn evidence(&self) -> &Message {
+        &self.evidence
+    }
+}
+
+/// The DRBD resources of the domU; `None` if a resource is down.
+type Replicas<'a> = [(&'a ResourceName, Option<&'a Replica>)];
+
+/// Whether the domU may be started here. The error is never [`Decision::Claim`].
+pub fn may_start(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
+    let permit = by_this_host(facts);
+    let finds_no_domu = permit.as_ref().err().is_none_or(Decision::finds_no_domu);
+    if finds_no_domu && let Some(off) = elsewhere::kept_off(facts) {
+        return Err(off);
+    }
+    let permit = permit?;
+    if let Some(decision) = elsewhere::objection(facts) {
+        return Err(decision);
+    }
+    match local_disks::objection(facts) {
+        Some(evidence) => Err(Decision::Wait(evidence)),
+        None => Ok(permit),
+    }
+}
+
+/// The same for a caller that only shows or records it.
+pub fn decide(facts: &StartFacts<'_>) -> Decision {
+    match may_start(facts) {
+        Ok(permit) => Decision::Claim(permit.evidence),
+        Err(decision) => decision,
+    }
+}
+
+/// What the domains, the state file and DRBD of this host allow.
+fn by_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
+    let resources = resources_of(facts.disks);
+    if resources.is_empty() {
+        return Err(Decision::Fault(msg!("no disk is on DRBD")));
+    }
+    if !facts.copies.is_empty() {
+        let mut copies = facts.copies.iter();
+        return Err(Decision::Exists(LeftAlone {
+            evidence: Message::join(copies.clone().map(|d| d.in_words()), ", ").into(),
+            well: copies.all(|d| d.name == facts.domu.as_str() && d.state.executes()),
+            stopped: false,
+        }));
+    }
+    let own: Vec<(&ResourceName, Option<&Replica>)> = resources
+        .iter()
+        .filter(|name| !facts.may_share(name))
+        .map(|name| (*name, facts.replica(name)))
+        .collect();
+    check_state_file(facts, &own)?;
+    // This comes before the checks for missing information: one Primary peer is enough to keep the
+    // domU off this host.
+    if let Some(seen) = primary_elsewhere(facts, &own) {
+        return Err(Decision::Ignored(seen));
+    }
+    if let Some(who) = &facts.busy {
+        return Err(Decision::wait(msg!("locked by {}", who)));
+    }
+    if !facts.unseen.is_empty() {
+        return Err(Decision::wait(Message::plain(facts.unseen.join("; "))));
+    }
+    prove_all(facts, &resources)
+}
+
+fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Permit, Decision> {
+    let (mut proofs, mut evidence) = (Vec::new(), Vec::new());
+    let (mut reasons, mut all_advice) = (Vec::new(), Vec::new());
+    for &name in resources {
+        if facts.is_in_shared_use(name) {
+            continue;
+        }
+        match replicas::proof(facts, name) {
+            Ok(proof) => {
+                proofs.push((name.clone(), proof));
+                evidence.extend(facts.replica(name).map(|it| replicas::in_words(it, proof)));
+            }
+            Err((reason, advice)) => {
+                reasons.push(reason);
+                all_advice.extend(advice);
+            }
+        }
+    }
+    if !reasons.is_empty() {
+        all_advice.dedup();
+        let reasons = Message::join(reasons, "; ");
+        return Err(Decision::Wait(Evidence::new(reasons, all_advice)));
+    }
+    Ok(Permit {
+        cause: facts.cause,
+        proofs,
+        evidence: Message::join(evidence, "; "),
+    })
+}
+
+fn check_state_file(facts: &StartFacts<'_>, own: &Replicas<'_>) -> Result<(), Decision> {
+    if facts.cause.is_cold_move() {
+        return check_disks_in_use(facts);
+    }
+    let Some(row) = facts.row else {
+        return Ok(());
+    };
+    if facts.cause.is_failover() || has_ended_elsewhere(facts, row, own) {
+        return Ok(());
+    }
+    if row.state.in_flight() {
+        return Err(Decision::Wait(match &facts.busy {
+            Some(who) => msg!("locked by {}", who).into(),
+            None => interrupted(row),
+        }));
+    }
+    if matches!(row.state, MigrationState::Away | MigrationState::Passed) {
+        return Err(Decision::Migrated(migrated(facts, row, own)));
+    }
+    Ok(())
+}
+
+/// Only DRBD keeps the two ends of a cold move from both starting the domU, so each must claim every
+/// disk that the guest has used. The row of the move has them.
+fn check_disks_in_use(facts: &StartFacts<'_>) -> Result<(), Decision> {
+    let Some(row) = facts.row.filter(|row| row.state.in_flight()) else {
+        let why = msg!("the state file has no migration of {}", facts.domu);
+        return Err(Decision::wait(why));
+    };
+    let resources = resources_of(facts.disks);
+    let mut missing = row.open.clone();
+    missing.retain(|name| !resources.contains(&name));
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let why = msg!("its config lacks {}, which it uses", join(missing, ", "));
+    Err(Decision::Fault(why))
+}
+
+/// For `xl create`, DRBD overrules the state file: the daemon leaves a domU alone that was stopped on
+/// another host or lost in a migration, but a person may start it. With two Primaries allowed, one
+/// that is away may be rebooting there, under a script that checks nothing.
+fn has_ended_elsewhere(facts: &StartFacts<'_>, row: &StatusRow, own: &Replicas<'_>) -> bool {
+    facts.cause == StartCause::Hotplug
+        && own.iter().all(|(name, replica)| {
+            replica
+                .zip(facts.file(name))
+                .is_some_and(|(replica, file)| {
+                    replica.role == Role::Secondary
+                        && (row.state.in_flight() || !file.options.two_primaries)
+                        && claim::proof(replica, file) == Some(Proof::EveryPeer)
+                })
+        })
+}
+
+/// The daemon recovers an interrupted migration by itself. The advice is for an admin who does not
+/// want to wait.
+fn interrupted(row: &StatusRow) -> Evidence {
+    let what = match row.state {
+        MigrationState::Leaving => msg!("interrupted migration to {}", row.host),
+        _ => msg!("interrupted migration from {}", row.host),
+    };
+    Evidence::new(what, [Advice::recover(&row.domu)])
+}
+
+/// The reason for [`Decision::Migrated`].
+fn migrated(facts: &StartFacts<'_>, row: &StatusRow, replicas: &Replicas<'_>) -> LeftAlone {
+    let (domu, host) = (facts.domu, &row.host);
+    let is_away = row.state == MigrationState::Away;
+    let is_unused = |replica: &Replica| {
+        let file = facts.file(&replica.resource);
+        replica.is_connected()
+            && replica.peers.iter().all(is_secondary)
+            && file.is_some_and(|file| file.unshown(replica).is_none())
+    };
+    let is_stopped = replicas.iter().all(|(_, r)| r.is_some_and(is_unused));
+    let seen = || replicas.iter().filter_map(|(_, replica)| *replica);
+    let all_links: Vec<DrbdLink<'_>> = seen()
+        .flat_map(|replica| links(replica, facts.file(&replica.resource)))
+        .collect();
+    let primary = all_links.iter().find(|link| link.is_primary());
+    let is_cut_off = seen().count() < replicas.len()
+        || all_links
+            .iter()
+            .any(|link| !link.is_connected() && link.may_lead_to(host));
+    let evidence = if is_stopped && is_away {
+        let advice = Advice::start_after_stop_on(host, domu);
+        Evidence::new(msg!("stopped on {}", host), [advice])
+    } else if is_stopped {
+        Evidence::new(msg!("stopped on {}", host), [Advice::recover(domu)])
+    } else if is_away && is_cut_off && primary.is_none() {
+        // A disconnected peer may be dead, so failover is offered.
+        Evidence::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
+    } else {
+        msg!("on {}", primary.and_then(DrbdLink::host).unwrap_or(host)).into()
+    };
+    LeftAlone {
+        evidence,
+        well: !is_stopped,
+        stopped: false,
+    }
+}
+
+/// The reason for [`Decision::Ignored`], if another host has a disk Primary.
+fn primary_elsewhere(facts: &StartFacts<'_>, replicas: &Replicas<'_>) -> Option<LeftAlone> {
+    let (replica, peer) = replicas.iter().find_map(|(_, replica)| {
+        let replica = (*replica)?;
+        let peer = replica.peers.iter().find(|p| p.role == Role::Primary)?;
+        Some((replica, peer))
+    })?;
+    let name = &replica.resource;
+    let file = facts.file(name);
+    let host = DrbdLink::of(peer, file).called();
+    // During a claim of this host both can be Primary for a moment, and the claim is rolled back.
+    // Otherwise an admin must demote one of them.
+    let is_double = replica.role == Role::Primary && !facts.may_be_primary(name);
+    let evidence = if is_double {
+        let what = msg!("DRBD {} is Primary here and on {}", name, host);
+        Evidence::new(what, [demote(name)])
+    } else {
+        msg!("DRBD {} is Primary on {}", name, host).into()
+    };
+    Some(LeftAlone {
+        evidence,
+        well: !is_double,
+        stopped: false,
+    })
+}
+
+impl<'a> StartFacts<'a> {
+    /// The resource in drbd.conf.
+    pub(super) fn file(&self, name: &ResourceName) -> Option<&'a Configured> {
+        self.configured.iter().find(|c| c.resource == *name)
+    }
+
+    /// `None` if the resource is down.
+    pub(super) fn replica(&self, name: &ResourceName) -> Option<&'a Replica> {
+        let mut replicas = self.replicas.iter();
+        replicas.find(|r| r.resource == *name && r.is_up())
+    }
+
+    /// Whether it is known why the resource is Primary here without the domU.
+    pub(super) fn may_be_primary(&self, name: &ResourceName) -> bool {
+        let is_in_row = self
+            .row
+            .is_some_and(|row| row.state.in_flight() && row.open.contains(name));
+        match self.cause {
+            // `block-drbd` has found that nothing uses the device.
+            StartCause::Hotplug => true,
+            // A migration or a failover of this domU has left it so.
+            StartCause::ColdRollback
+            | StartCause::Failover
+            | StartCause::FailoverOfHost
+            | StartCause::Fenced
+                if is_in_row =>
+            {
+                true
+            }
+            _ => self.ours.contains(name),
+        }
+    }
+
+    /// Other guests may use this resource too: the domU only reads it, and has a disk of its own that
+    /// keeps it from running twice.
+    fn may_share(&self, name: &ResourceName) -> bool {
+        let written = resources_of(self.disks.iter().filter(|disk| disk.writable));
+        !written.is_empty() && !written.contains(&name)
+    }
+
+    /// Another guest has made it Primary, and this one can read it as it is. A claim would demote it.
+    fn is_in_shared_use(&self, name: &ResourceName) -> bool {
+        let Some(replica) = self.replica(name).filter(|_| self.may_share(name)) else {
+            return false;
+        };
+        if !replica.peer_is_primary() {
+            return replica.role == Role::Primary && !self.may_be_primary(name);
+        }
+        // `block-drbd` promotes it beside the peer.
+        let mut disks = self
+            .disks
+            .iter()
+            .filter(|it| it.resource.as_ref() == Some(name));
+        disks.all(|disk| disk.promoter == Promoter::Script)
+            && self
+                .file(name)
+                .is_some_and(|file| file.options.two_primaries)
+    }
+}
+
+#[cfg(test)]
+#[path = "gate_tests.rs"]
+mod tests;

@@ -1,0 +1,88 @@
+//! Writable disks outside DRBD. A standby may have one of the same name, but never with its data.
+
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
+use crate::core::message::Message;
+use crate::core::migrate_tab;
+use crate::core::migration::precheck::{Check, ignored_checks};
+use crate::core::names::HostName;
+use crate::core::snapshot::{DiskSeen, resources_of};
+use crate::core::start::{Evidence, StartCause, StartFacts};
+use crate::msg;
+
+/// What this host's own files say about where the domU belongs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Residence {
+    /// The table has it as a domU of this host, or it has migrated here.
+    Here,
+    /// Its config is a copy that its home has sent.
+    Standby,
+    Unknown,
+}
+
+/// Why the domU must not start on what this host has of its disks outside DRBD.
+pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Evidence> {
+    let disk = facts.disks.iter().find(|disk| disk.is_local())?;
+    if facts.residence == Residence::Here {
+        return None;
+    }
+    let domu = facts.domu;
+    let what = not_replicated(disk);
+    match facts.cause {
+        StartCause::Boot | StartCause::Waited | StartCause::Operator => {}
+        StartCause::FailoverOfHost => {
+            let advice = OwnCommand::failover(domu).when(msg!("that disk is good enough here"));
+            return Some(Evidence::new(what, [advice]));
+        }
+        // Somebody has chosen this host for it. A cold move has the check `disks`.
+        StartCause::Cluster
+        | StartCause::ClusterWithOutdatedPeers
+        | StartCause::Hotplug
+        | StartCause::Failover
+        | StartCause::Fenced
+        | StartCause::ColdArrival
+        | StartCause::ColdRollback => return None,
+    }
+    if let Some(home) = facts.answers.seen.iter().find(|there| there.is_at_home()) {
+        // The operator has said that both hosts share the disk.
+        if ignored_checks(home, None, &[]).contains(&Check::Disks) {
+            return None;
+        }
+        let start = Advice::Fix(format!("xen-migrate start {domu}")).on(&home.host);
+        let what = msg!("{}, and its home is {}", what, home.host);
+        return Some(Evidence::new(what, [start]));
+    }
+    let add_entry = Advice::Do(msg!(
+        "If its home is here, give it an entry in {}.",
+        migrate_tab::PATH
+    ));
+    if let Some(host) = facts.answers.silent.iter().find(|it| has_disks(facts, it)) {
+        let what = msg!("{}, and its home may be {}", what, host);
+        return Some(Evidence::new(what, [add_entry]));
+    }
+    let is_standby = facts.residence == Residence::Standby && facts.answers.were_asked;
+    is_standby.then(|| Evidence::new(msg!("{}, and this is not its home", what), [add_entry]))
+}
+
+/// For a failover by name, which starts the domU all the same.
+pub(crate) fn warnings(disks: &[DiskSeen]) -> Vec<Message> {
+    let mut warnings = Vec::new();
+    for disk in disks.iter().filter(|disk| disk.is_local()) {
+        warnings.push(msg!(
+            "WARNING: {}. Unless both hosts share it, it lacks what the guest wrote elsewhere.",
+            not_replicated(disk)
+        ));
+    }
+    warnings
+}
+
+fn not_replicated(disk: &DiskSeen) -> Message {
+    msg!("disk {} ({}) is not on DRBD", disk.vdev, disk.target)
+}
+
+fn has_disks(facts: &StartFacts<'_>, host: &HostName) -> bool {
+    resources_of(facts.disks)
+        .into_iter()
+        .filter_map(|name| facts.file(name))
+        .any(|file| file.has_host(host))
+}

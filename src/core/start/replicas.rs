@@ -1,0 +1,219 @@
+//! Whether one DRBD resource allows a start: all its volumes and peers must be safe.
+
+use crate::core::advice::Advice;
+use crate::core::drbd::{
+    Configured, Connection, Disk, Peer, PeerVolume, Replica, Replication, Role,
+};
+use crate::core::fleet::{DrbdLink, links};
+use crate::core::message::Message;
+use crate::core::names::{DomuName, ResourceName, join};
+use crate::core::start::claim::{self, Proof};
+use crate::core::start::{StartCause, StartFacts};
+use crate::msg;
+
+/// A reason against a start, and what to do about it.
+pub(super) type StartObjection = (Message, Option<Advice>);
+
+/// What proves that no other host uses this resource.
+pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof, StartObjection> {
+    let Some(replica) = facts.replica(name) else {
+        let up = Advice::Fix(format!("drbdadm up {name}"));
+        return Err((msg!("DRBD {} is down", name), Some(up)));
+    };
+    match replica.role {
+        Role::Secondary => {}
+        Role::Primary if facts.may_be_primary(name) => {}
+        Role::Primary if facts.cause.is_failover() => {
+            let what = msg!("DRBD resource {} is Primary here, and in use", name);
+            return Err((what, Some(Advice::See("fuser -v /dev/drbd*".to_string()))));
+        }
+        Role::Primary => {
+            let what = msg!("DRBD {} is Primary here without the domU", name);
+            return Err((what, Some(demote(name))));
+        }
+        Role::Unknown | Role::Other(_) => {
+            return Err((msg!("DRBD {} is {} here", name, replica.role), None));
+        }
+    }
+    if replica.peers.is_empty() && !facts.cause.is_failover() {
+        return Err((msg!("DRBD {} has no peer", name), None));
+    }
+    let Some(file) = facts.file(name) else {
+        return Err((msg!("DRBD {} is not in drbd.conf", name), None));
+    };
+    if facts.cause.is_failover() {
+        return proof_for_failover(facts, replica, file);
+    }
+    if let Some(unshown) = file.unshown(replica) {
+        return Err(unshown);
+    }
+    let proof = proof_by_peers(facts, replica, file)?;
+    match objection_to_data(&claim::as_used(replica, facts.cause), file, facts) {
+        Some(objection) => Err(objection),
+        None => Ok(proof),
+    }
+}
+
+/// The evidence for a start.
+pub(super) fn in_words(replica: &Replica, proof: Proof) -> Message {
+    let name = &replica.resource;
+    match proof {
+        Proof::EveryPeer => msg!("DRBD {} is Secondary on all hosts and UpToDate", name),
+        Proof::OutdatedPeers => msg!("DRBD {} is UpToDate here alone", name),
+        Proof::Quorum => msg!(
+            "DRBD {} has quorum without {}",
+            name,
+            missing_peers(replica)
+        ),
+        Proof::DeadPeers => msg!("the missing peers of DRBD {} were called dead", name),
+    }
+}
+
+/// `drbdadm secondary` is safe advice: DRBD refuses it while the disk is in use.
+pub(super) fn demote(name: &ResourceName) -> Advice {
+    Advice::Fix(format!("drbdadm secondary {name}"))
+}
+
+pub(super) fn is_secondary(peer: &Peer) -> bool {
+    peer.role == Role::Secondary
+}
+
+fn missing_peers(replica: &Replica) -> String {
+    let peers = replica.peers.iter();
+    let missing = peers.filter(|p| p.connection != Connection::Connected);
+    join(missing.map(Peer::called), ", ")
+}
+
+/// The operator's word stands in for missing peers, but not for a usable disk, nor for a status of
+/// DRBD that is not understood or lacks volumes.
+fn proof_for_failover(
+    facts: &StartFacts<'_>,
+    replica: &Replica,
+    file: &Configured,
+) -> Result<Proof, StartObjection> {
+    if let Some(volume) = replica.volumes.iter().find(|it| it.disk.is_unusable()) {
+        let what = msg!(
+            "DRBD resource {} has no usable disk here ({})",
+            replica.resource,
+            volume.disk
+        );
+        return Err((what, None));
+    }
+    let is_understood = replica.strange.is_none() && file.unshown_volumes(replica).is_empty();
+    if !is_understood && let Some(unshown) = file.unshown(replica) {
+        return Err(unshown);
+    }
+    let links = links(replica, Some(file));
+    let is_connected = !links.is_empty() && links.iter().all(DrbdLink::is_connected);
+    if is_connected || replica.peer_is_primary() {
+        proof_by_peers(facts, replica, file)
+    } else {
+        Ok(Proof::DeadPeers)
+    }
+}
+
+fn proof_by_peers(
+    facts: &StartFacts<'_>,
+    replica: &Replica,
+    file: &Configured,
+) -> Result<Proof, StartObjection> {
+    let (name, missing) = (&replica.resource, missing_peers(replica));
+    let are_outdated = facts.cause == StartCause::ClusterWithOutdatedPeers;
+    let proof = claim::proof(replica, file);
+    match proof.filter(|proof| *proof != Proof::OutdatedPeers || are_outdated) {
+        None => {
+            let mut peers = replica.peers.iter();
+            let peer = peers.find(|p| p.connection != Connection::Connected || !is_secondary(p));
+            Err(match peer {
+                Some(peer) => objection_to_peer(facts.domu, file, peer),
+                None => (msg!("DRBD {} does not show who is Primary", name), None),
+            })
+        }
+        Some(Proof::Quorum) if !facts.trust_quorum => {
+            let command = "xen-drbd-auto start --trust-quorum".to_string();
+            let advice = Advice::If(msg!("{} is dead", missing), command);
+            let what = msg!(
+                "DRBD {} has quorum without {}, which may be running it",
+                name,
+                missing
+            );
+            Err((what, Some(advice)))
+        }
+        // A DRBD quorum can need more than a majority of the nodes (quorum-minimum-redundancy), so
+        // DRBD's `may_promote` counts as well.
+        Some(Proof::Quorum) if replica.may_promote != Some(true) => {
+            let what = msg!(
+                "DRBD {} has quorum without {}, and may not promote",
+                name,
+                missing
+            );
+            Err((what, None))
+        }
+        Some(proof) => Ok(proof),
+    }
+}
+
+/// Why this peer does not prove that its host does not run the domU.
+fn objection_to_peer(domu: &DomuName, file: &Configured, peer: &Peer) -> StartObjection {
+    let (name, host) = (&file.resource, DrbdLink::of(peer, Some(file)).called());
+    match &peer.connection {
+        Connection::StandAlone => {
+            // Two ends with different `allow-two-primaries` flags refuse to connect. `drbdadm
+            // adjust` sets the flag of drbd.conf and connects. If it is a split brain, DRBD reports
+            // that then.
+            let command = if file.options.two_primaries {
+                format!("drbdadm adjust {name}")
+            } else {
+                format!("xen-migrate recover {domu}")
+            };
+            let what = msg!("DRBD {} is StandAlone, perhaps a split brain", name);
+            (what, Some(Advice::Fix(command)))
+        }
+        Connection::Connected => (msg!("DRBD {} is {} on {}", name, peer.role, host), None),
+        state => {
+            let what = msg!("{} unreachable (DRBD {} {})", host, name, state);
+            (what, Some(Advice::failover_if_dead(host, domu)))
+        }
+    }
+}
+
+/// Why the data on this host may be old or incomplete.
+fn objection_to_data(
+    replica: &Replica,
+    file: &Configured,
+    facts: &StartFacts<'_>,
+) -> Option<StartObjection> {
+    let (name, domu) = (&replica.resource, facts.domu);
+    // The guest of a cold move has just run on these data, so a failed disk has none that are newer.
+    if !facts.cause.is_cold_move()
+        && let Some((peer, volume)) = replica.uncompared()
+    {
+        let what = msg!(
+            "disk {} on {} is {}, its data may be newer",
+            name,
+            DrbdLink::of(peer, Some(file)).called(),
+            volume.disk
+        );
+        let command = format!("xen-migrate failover {domu} --reason '...'");
+        let advice = Advice::If(msg!("its data is not newer"), command);
+        return Some((what, Some(advice)));
+    }
+    let volume = replica.volumes.iter().find(|v| v.disk != Disk::UpToDate)?;
+    let disk = &volume.disk;
+    if file.is_diskless() {
+        return Some((msg!("DRBD {} has no disk here (disk none)", name), None));
+    }
+    if matches!(disk, Disk::Diskless | Disk::Failed) {
+        let what = msg!("local disk {} is {}", name, disk);
+        return Some((what, Some(Advice::replace_disk(name))));
+    }
+    let is_resync =
+        |v: &PeerVolume| !matches!(v.replication, Replication::Established | Replication::Off);
+    let mut peer_volumes = replica.peers.iter().flat_map(|p| &p.volumes);
+    let what = if peer_volumes.any(|v| v.number == volume.number && is_resync(v)) {
+        msg!("local disk {} is {}, resync running", name, disk)
+    } else {
+        msg!("local disk {} is {}", name, disk)
+    };
+    Some((what, None))
+}
