@@ -18,7 +18,7 @@ use crate::core::status_file::{MigrationState, Moment};
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::details::Inquiries;
-use crate::host::observe::inspect::HostState;
+use crate::host::observe::inspect::{HostState, Purpose};
 use crate::host::observe::inventory;
 use crate::host::store::{config_copies, status_file};
 use crate::migration::session;
@@ -57,6 +57,7 @@ pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
     let mut here = inventory::survey_of(context, host_state.clone(), &scope, None)?;
     let began = Moment::from(context.system.now()).0;
     let mut asked = ask_peers(context, &host_state, &here, &domus, args, everything);
+    add_disks_of_peers(context, &host_state, &mut here, &asked)?;
     if args.sync {
         sync(context, &mut here, &mut asked);
     }
@@ -106,6 +107,27 @@ pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
 fn concerns(host_state: &HostState, domu: &Wanted, host: &HostName) -> bool {
     let mut hosts = domu.partners.iter().chain(at(host_state, &domu.domu));
     hosts.any(|h| h.same_host(host))
+}
+
+/// A domU that runs on another host may have got a disk there that its config here lacks.
+fn add_disks_of_peers(
+    context: Context<'_>,
+    host_state: &HostState,
+    here: &mut Inventory,
+    asked: &[HostAnswer],
+) -> CommandResult<()> {
+    let answers = asked.iter().flat_map(|peer| &peer.answer);
+    let theirs = answers.flat_map(|it| &it.health).flat_map(|it| &it.ends);
+    for there in theirs.filter(|there| there.running().is_some()) {
+        let mut ours = here.health.iter_mut().flat_map(|health| &mut health.ends);
+        if let Some(ours) = ours.find(|it| it.domu == there.domu)
+            && there.resources().any(|name| ours.replica(name).is_none())
+        {
+            let known: Vec<ResourceName> = there.resources().cloned().collect();
+            *ours = host_state.snapshot(context.system, &there.domu, &known, Purpose::General)?;
+        }
+    }
+    Ok(())
 }
 
 /// Asks each host what its snapshots leave out, for the migrations between it and this host.
