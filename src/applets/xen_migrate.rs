@@ -35,7 +35,9 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
                 Some(DomuWord::Domu(domu)) => Some(domu),
                 Some(DomuWord::All) | None => None,
             };
-            recover::run(context, domu, *verbosity)
+            let recovered = recover::run(context, domu, *verbosity);
+            lifecycle::marks::repeat(context, domu, *verbosity);
+            recovered
         }
         XenMigrateVerb::Ping { host } => ping::run(context, host),
         XenMigrateVerb::Setup(args) => setup::run(context, args),

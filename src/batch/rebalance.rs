@@ -11,10 +11,11 @@ use crate::core::migration::{Migration, precheck};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::Moment;
-use crate::fleet;
+use crate::fleet::{self, KnownNames};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
 use crate::host::observe::inspect::Purpose;
+use crate::lifecycle::marks;
 use crate::migration::{recover, session, verbosity};
 use crate::msg;
 use crate::peer::RemoteHost;
@@ -36,6 +37,12 @@ pub(crate) fn run(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
 fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
     let fleet = fleet::ask_all(context, &[])?;
     let us = &fleet.here.host;
+    fleet::check_except(context, &args.except, KnownNames::InFleet(&fleet), |domu| {
+        away_from_home(&fleet.domu(domu)).is_some()
+    })?;
+    if !args.dry_run {
+        marks::repeat_in(context, &fleet);
+    }
     let mut exits: Vec<Exit> = Vec::new();
     for (host, no_answer) in fleet.missing() {
         let text = msg!("{}: {}", host, no_answer.in_words());
@@ -104,15 +111,19 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
     exits
 }
 
-/// Prints where a domU will migrate, if it runs on another host than its home and both answer.
-fn visitor(context: Context<'_>, cluster: &ClusterDomus, domu: &Domu<'_>) -> Option<Visitor> {
+/// Its host and its home, if it runs on another host than its home and both answer.
+fn away_from_home<'a>(domu: &Domu<'a>) -> Option<(&'a HostName, &'a HostName)> {
     let Location::On(host, domain) = domu.location else {
         return None;
     };
     let home = domu.home()?;
-    if !domain.state.executes() || home.same_host(host) || domu.reach(home) != Reach::Answered {
-        return None;
-    }
+    let is_away = domain.state.executes() && !home.same_host(host);
+    (is_away && domu.reach(home) == Reach::Answered).then_some((host, home))
+}
+
+/// Prints where a domU will migrate, if it is away from its home.
+fn visitor(context: Context<'_>, cluster: &ClusterDomus, domu: &Domu<'_>) -> Option<Visitor> {
+    let (host, home) = away_from_home(domu)?;
     if let Some((why, advice)) = cluster.refusal(&domu.name) {
         context.console.advise(To::Out, &why, &[advice], 2);
         return None;

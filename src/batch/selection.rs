@@ -7,10 +7,9 @@ use crate::batch::run::Run;
 use crate::core::exit::Failure;
 use crate::core::names::DomuName;
 use crate::core::status_file::{MigrationState, StatusRow};
-use crate::fleet;
+use crate::fleet::{self, KnownNames};
 use crate::host::observe::inspect::LookError;
 use crate::migration::migrate;
-use crate::msg;
 
 impl Run<'_> {
     /// The selected domUs without those of `--except`.
@@ -39,12 +38,11 @@ impl Run<'_> {
         }
     }
 
-    /// Refuses names that this host does not know: with a typo in `--except`, the domU that should
-    /// stay would migrate. Warns of an `--except` that has no effect.
+    /// Refuses names that this host does not know.
     pub(crate) fn check_names(&self) -> Result<(), Failure> {
         let (context, which) = (self.context, self.request.selection());
         let named = which.meant([]);
-        let mut names = named.iter().chain(&which.except);
+        let mut names = named.iter();
         if let Some(domu) = names.find(|domu| !self.here.knows(context.system, domu)) {
             // `migrate web dom0-beta` without a table.
             let listed = |domu: &&DomuName| self.here.table.entry(domu).is_some();
@@ -65,12 +63,12 @@ impl Run<'_> {
         let selected = self.selected();
         // `migrate ALL` says of each running domU that it stays.
         let is_all = which.all() && matches!(self.request, BatchRequest::Migrate(_));
-        for domu in &which.except {
-            if !(selected.contains(domu) || is_all && self.here.has_domain(domu)) {
-                context.warn(msg!("Warning: --except {} has no effect.", domu));
-            }
-        }
-        Ok(())
+        fleet::check_except(
+            context,
+            &which.except,
+            KnownNames::Here(&self.here),
+            |domu| selected.contains(domu) || is_all && self.here.has_domain(domu),
+        )
     }
 
     /// Looks at these domUs, here and on the other hosts.

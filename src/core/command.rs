@@ -13,6 +13,10 @@ pub(crate) enum OwnCommand<'a> {
     Check,
     Where(&'a DomuName),
     Start(&'a DomuName),
+    /// It also takes back a `stop`.
+    StartStopped(&'a DomuName),
+    Stop(&'a DomuName),
+    Forget(&'a DomuName),
     Recover(&'a DomuName),
     RecoverAll,
     Reverse(&'a DomuName),
@@ -25,6 +29,8 @@ pub(crate) enum OwnCommand<'a> {
     },
     FailoverAll {
         host: &'a HostName,
+        dead: &'a [HostName],
+        except: &'a [DomuName],
         reason: Option<&'a str>,
     },
 }
@@ -57,23 +63,42 @@ impl fmt::Display for OwnCommand<'_> {
             OwnCommand::Check => write!(f, "xen-migrate check"),
             OwnCommand::Where(domu) => write!(f, "xen-migrate where {domu}"),
             OwnCommand::Start(domu) => write!(f, "xen-drbd-auto start {domu}"),
+            OwnCommand::StartStopped(domu) => write!(f, "xen-migrate start {domu}"),
+            OwnCommand::Stop(domu) => write!(f, "xen-migrate stop {domu}"),
+            OwnCommand::Forget(domu) => write!(f, "xen-migrate forget {domu}"),
             OwnCommand::Recover(domu) => write!(f, "xen-migrate recover {domu}"),
             OwnCommand::RecoverAll => write!(f, "xen-migrate recover"),
             OwnCommand::Reverse(domu) => write!(f, "xen-migrate reverse {domu}"),
             OwnCommand::Rebalance => write!(f, "xen-migrate rebalance"),
             OwnCommand::Failover { domu, dead, reason } => {
                 write!(f, "xen-migrate failover {domu}")?;
-                for host in *dead {
-                    write!(f, " --dead {host}")?;
-                }
+                write_each(f, "--dead", dead)?;
                 write_reason(f, *reason)
             }
-            OwnCommand::FailoverAll { host, reason } => {
+            OwnCommand::FailoverAll {
+                host,
+                dead,
+                except,
+                reason,
+            } => {
                 write!(f, "xen-migrate failover ALL --host {host}")?;
+                write_each(f, "--dead", dead)?;
+                write_each(f, "--except", except)?;
                 write_reason(f, *reason)
             }
         }
     }
+}
+
+fn write_each(
+    f: &mut fmt::Formatter<'_>,
+    option: &str,
+    values: &[impl fmt::Display],
+) -> fmt::Result {
+    for value in values {
+        write!(f, " {option} {value}")?;
+    }
+    Ok(())
 }
 
 fn write_reason(f: &mut fmt::Formatter<'_>, reason: Option<&str>) -> fmt::Result {

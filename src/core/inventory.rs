@@ -82,6 +82,9 @@ pub struct Inventory {
     /// The last `stop` or `start` of each domU that had one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub marks: BTreeMap<DomuName, StopMark>,
+    /// The domUs with a config whose mark cannot be read, and why.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub damaged_marks: BTreeMap<DomuName, String>,
     /// `None`: not asked for.
     #[serde(default)]
     pub health: Option<Box<Health>>,
@@ -199,6 +202,11 @@ impl Inventory {
 
     pub fn replica(&self, name: &ResourceName) -> Option<&Replica> {
         self.replicas.iter().find(|r| &r.resource == name)
+    }
+
+    /// The host has a version without `stop` and `forget`.
+    pub(crate) fn is_older_version(&self) -> bool {
+        self.version.starts_with("0.1.")
     }
 
     /// This host, and all that its table, its state file and DRBD name.

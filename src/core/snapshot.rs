@@ -101,6 +101,9 @@ pub struct DomuSnapshot {
     /// The copy that last arrived here has crashed, by the log of its `xl`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crash: Option<Crash>,
+    /// The guest reboots: its `xl` is about to replace its domain, or to unpause the new one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_rebooting: bool,
 }
 
 /// Tells one crash from another.

@@ -50,6 +50,9 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
         (DomuWord::Domu(_), Some(_)) => usage(msg!(
             "--host goes with ALL: xen-migrate failover ALL --host HOST"
         )),
+        (DomuWord::Domu(_), None) if !args.except.is_empty() => {
+            usage(msg!("--except goes with ALL"))
+        }
         (DomuWord::Domu(domu), None) => {
             refuse_if_clustered(context, domu)?;
             let cause = if args.only_up_to_date {

@@ -9,9 +9,10 @@ use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::failover::check_whole_host;
 use crate::core::fleet::{Fleet, Orphan, Orphans};
 use crate::core::inventory::Scope;
+use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, has_host, join, unique};
 use crate::core::similar::nearest;
-use crate::fleet::{self, FleetRequest, WithoutKey};
+use crate::fleet::{self, FleetRequest, KnownNames, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
 use crate::host::observe::inventory;
@@ -29,25 +30,28 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
     let fleet = ask_about(context, dead)?;
     let us = &fleet.here.host;
     let cluster = ClusterDomus::started_after_fencing(context.system);
+    let left_out = Orphans::of(&fleet.named(&args.except), dead, &args.dead);
+    fleet::check_except(context, &args.except, KnownNames::InFleet(&fleet), |domu| {
+        left_out.names().any(|name| name == domu)
+    })?;
     let mut domus = fleet.domus();
     domus.retain(|domu| !args.except.contains(&domu.name));
     let (clustered, ours): (Vec<_>, Vec<_>) = domus.iter().partition(|it| cluster.has(&it.name));
     let clustered = Orphans::of(clustered, dead, &args.dead);
     let orphans = Orphans::of(ours, dead, &args.dead);
-    if !orphans.kept_off.is_empty() {
-        let text = msg!(
-            "Stopped on purpose, and not started: {}",
-            join(&orphans.kept_off, ", ")
-        );
-        console.tell(To::Out, &text);
-    }
+    tell_kept_off(context, args, &orphans);
     if orphans.is_empty() && clustered.is_empty() {
-        let text = msg!("Nothing to start: no domU of {} is down.", dead);
+        let text = if left_out.is_empty() && orphans.kept_off.is_empty() {
+            msg!("Nothing to start: no domU of {} is down.", dead)
+        } else {
+            msg!("Nothing to start: no other domU of {} is down.", dead)
+        };
         console.tell(To::Out, &text);
         return Ok(Exit::Done);
     }
 
-    let (mut ready, all) = (ready_on(&orphans, us), orphans.to_start.len());
+    let mut ready = ready_on(&orphans, us);
+    let all = orphans.to_start.len() + orphans.maybe_kept_off.len();
     sort_as_at_boot(&mut ready, &fleet);
     let mut exit = Exit::Partly;
     if !ready.is_empty() {
@@ -141,6 +145,26 @@ fn confirm(
     context.confirm(&msg!("Is {} dead, and shall they be started? [y/N]", dead))
 }
 
+/// With who stopped them and when: the dead host may have started one since, and told nobody.
+fn tell_kept_off(context: Context<'_>, args: &FailoverArgs, orphans: &Orphans) {
+    for (domu, mark) in &orphans.kept_off {
+        let since = context.console.time(mark.since);
+        let text = msg!("{} is not started: {} ({})", domu, mark.in_words(), since);
+        let advice = failover_of(args, domu, msg!("it should run"));
+        context.console.advise(To::Out, &text, &[advice], 2);
+    }
+}
+
+/// The failover of one domU, with the options that were typed.
+fn failover_of(args: &FailoverArgs, domu: &DomuName, condition: Message) -> Advice {
+    let command = OwnCommand::Failover {
+        domu,
+        dead: &args.dead,
+        reason: Some(&quoted(args.reason.trim())),
+    };
+    command.when(condition)
+}
+
 /// What is left for a person: the domUs that other hosts can start, those whose data may be old,
 /// those that no host can start, and those that may be stopped on purpose or running elsewhere.
 fn tell_the_rest(
@@ -151,19 +175,17 @@ fn tell_the_rest(
     orphans: &Orphans,
 ) {
     let (console, us) = (context.console, &fleet.here.host);
-    let reason = quoted(args.reason.trim());
-    let reason = Some(&*reason);
-    let failover = |domu| OwnCommand::Failover {
-        domu,
+    let failover_all = OwnCommand::FailoverAll {
+        host: dead,
         dead: &args.dead,
-        reason,
+        except: &args.except,
+        reason: Some(&quoted(args.reason.trim())),
     };
     for inventory in &fleet.inventories()[1..] {
         let (host, ready) = (&inventory.host, ready_on(orphans, &inventory.host));
         if !ready.is_empty() {
             let text = msg!("Can be started on {}: {}", host, join(ready, ", "));
-            let advice = OwnCommand::FailoverAll { host: dead, reason }.fix();
-            console.advise(To::Out, &text, &[advice.on(host)], 2);
+            console.advise(To::Out, &text, &[failover_all.fix().on(host)], 2);
         }
     }
     let mut lost = Vec::new();
@@ -177,7 +199,7 @@ fn tell_the_rest(
                     host,
                     disk
                 );
-                let advice = failover(domu).when(msg!("its last writes may be lost"));
+                let advice = failover_of(args, domu, msg!("its last writes may be lost"));
                 console.advise(To::Out, &text, &[advice.on(host).read_on(us)], 2);
             }
             (_, Some(_), None) => {}
@@ -192,8 +214,18 @@ fn tell_the_rest(
     }
     for Orphan { domu, start_on, .. } in &orphans.stopped_at_home {
         let home = start_on.as_ref().unwrap_or(us);
-        let advice = failover(domu).when(msg!("it should run")).on(home);
+        let advice = failover_of(args, domu, msg!("it should run")).on(home);
         let text = msg!("{} is stopped at its home, {}.", domu, home);
+        console.advise(To::Out, &text, &[advice.read_on(us)], 2);
+    }
+    for (Orphan { domu, start_on, .. }, why) in &orphans.maybe_kept_off {
+        let host = start_on.as_ref().unwrap_or(us);
+        let advice = failover_of(args, domu, msg!("it should run")).on(host);
+        let text = msg!(
+            "{} is not started: cannot read whether it was stopped on purpose ({})",
+            domu,
+            why
+        );
         console.advise(To::Out, &text, &[advice.read_on(us)], 2);
     }
     for (domu, hosts) in &orphans.elsewhere {

@@ -10,9 +10,10 @@ use crate::core::fleet::{
 };
 use crate::core::inventory::{Inventory, Reachability, Scope};
 use crate::core::names::{DomuName, HostName, add_host};
+use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
-use crate::host::observe::inspect::LookError;
-use crate::host::observe::inventory::AT_ONCE;
+use crate::host::observe::inspect::{HostState, LookError};
+use crate::host::observe::inventory::{self, AT_ONCE};
 use crate::msg;
 use crate::peer::ssh::{self, Trouble};
 use crate::peer::{PeerError, PeerFault, RemoteHost, printable, retry};
@@ -75,6 +76,28 @@ pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet,
         .collect();
     ask_witnesses(context.system, &mut fleet, &silent);
     Ok(fleet)
+}
+
+/// All hosts with their snapshots of one domU, for a command that holds its lock here.
+pub(crate) fn ask_closely(
+    context: Context<'_>,
+    host_state: &HostState,
+    snapshot: &DomuSnapshot,
+) -> Result<Fleet, LookError> {
+    let resources = snapshot.resources().cloned().collect();
+    let mut scope = Scope {
+        domus: vec![(snapshot.domu.clone(), resources)],
+        health: false,
+    };
+    let mut here = inventory::survey_of(context, host_state.clone(), &scope, None)?;
+    here.ends = vec![snapshot.clone()];
+    // With this, every release sends a snapshot, also of a domU that has no problem.
+    scope.health = true;
+    let request = FleetRequest {
+        scopes: vec![scope],
+        without_key: WithoutKey::AskNobody,
+    };
+    Ok(ask(context.system, here, &request, &[]))
 }
 
 /// Asks the hosts that this one knows, those in `also`, and the peers of all that answer.

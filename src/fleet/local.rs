@@ -173,7 +173,7 @@ impl LocalStatus {
             let has_other_disks = snapshot
                 .resources()
                 .any(|name| !configured.contains(&(&domu.name, name)));
-            if has_other_disks || !domu.problems().is_empty() {
+            if has_other_disks || snapshot.is_rebooting || !domu.problems().is_empty() {
                 snapshots.push(snapshot.clone());
             }
         }

@@ -5,10 +5,7 @@ mod local;
 mod table_faults;
 mod unknown_names;
 
-pub(crate) use ask::{FleetRequest, WithoutKey, ask_all, ask_witnesses};
-pub(crate) use ask::{ask, follow};
-pub(crate) use local::survey;
-pub(crate) use local::{LocalStatus, known_domus};
+pub(crate) use ask::{FleetRequest, WithoutKey, ask, ask_all, ask_closely, ask_witnesses, follow};
+pub(crate) use local::{LocalStatus, known_domus, survey};
 pub(crate) use table_faults::table_faults;
-pub(crate) use unknown_names::elsewhere;
-pub(crate) use unknown_names::not_found;
+pub(crate) use unknown_names::{KnownNames, check_except, elsewhere, not_found};

@@ -1,14 +1,51 @@
-//! What is said about a name that is no domU of this host.
+//! What is said about a name that is no domU, as an argument or in `--except`.
 
 use super::local::known_domus;
 use crate::core::exit::{Exit, Failure};
-use crate::core::fleet::Domu;
+use crate::core::fleet::{Domu, Fleet};
+use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join};
 use crate::core::similar::nearest;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, Purpose};
 use crate::msg;
 use crate::system::System;
+
+/// Where a command finds its domUs.
+#[derive(Clone, Copy)]
+pub(crate) enum KnownNames<'a> {
+    Here(&'a HostState),
+    InFleet(&'a Fleet),
+}
+
+/// Refuses an `--except` that names no domU: after a typing error, the domU that was meant would not
+/// be left out. Warns of one that the command would leave alone anyway.
+pub(crate) fn check_except(
+    context: Context<'_>,
+    except: &[DomuName],
+    known: KnownNames<'_>,
+    is_affected: impl Fn(&DomuName) -> bool,
+) -> Result<(), Failure> {
+    for domu in except {
+        match known {
+            KnownNames::Here(host_state) if !host_state.knows(context.system, domu) => {
+                return Err(not_found(context, host_state, domu));
+            }
+            KnownNames::Here(_) => {}
+            KnownNames::InFleet(fleet) => {
+                let domus = fleet.domus_with(except).into_iter();
+                let names: Vec<DomuName> = domus.map(|it| it.name).collect();
+                if !names.contains(domu) {
+                    return Err(Failure::new(Exit::Usage, none_of(domu, &names)));
+                }
+            }
+        }
+    }
+    for domu in except.iter().filter(|domu| !is_affected(domu)) {
+        context.warn(msg!("Warning: --except {} has no effect.", domu));
+    }
+    Ok(())
+}
 
 /// The failure of a command for a domU that this host does not know, or that is not here.
 pub(crate) fn not_found(context: Context<'_>, host_state: &HostState, domu: &DomuName) -> Failure {
@@ -22,18 +59,23 @@ pub(crate) fn not_found(context: Context<'_>, host_state: &HostState, domu: &Dom
         .iter()
         .flat_map(|entry| &entry.hosts)
         .any(|host| host.as_str() == domu.as_str());
-    let known = known_domus(context, host_state);
     let text = if is_host {
         msg!("{} is a host, not a domU.", domu)
-    } else if let Some(similar) = nearest(domu.as_str(), &known) {
+    } else {
+        none_of(domu, &known_domus(context, host_state))
+    };
+    Failure::new(Exit::Usage, text)
+}
+
+fn none_of(domu: &DomuName, known: &[DomuName]) -> Message {
+    if let Some(similar) = nearest(domu.as_str(), known) {
         msg!("domU '{}' not found. Did you mean {}?", domu, similar)
     } else if known.is_empty() {
         msg!("domU '{}' not found.", domu)
     } else {
         let known = join(known.iter().take(5), ", ");
         msg!("domU '{}' not found. Known here: {}", domu, known)
-    };
-    Failure::new(Exit::Usage, text)
+    }
 }
 
 /// The other host that has the domU, as far as this one can tell. Without a config here, its

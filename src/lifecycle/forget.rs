@@ -2,22 +2,23 @@
 
 use crate::cli::lifecycle::ForgetArgs;
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::fleet::{Domu, Location};
 use crate::core::history::Operation;
 use crate::core::lifecycle::notes::DomuNotes;
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migrate_tab;
+use crate::core::names::has_host;
 use crate::core::similar::did_you_mean;
 use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
 use crate::host::context::Context;
 use crate::host::store::history::Recording;
 use crate::host::store::{config_copies, domu_notes, status_file};
-use crate::lifecycle::LockedDomu;
-use crate::lifecycle::other_hosts::{OtherHosts, hosts_of};
+use crate::lifecycle::{LockedDomu, peer, refuse_if_busy};
 use crate::migration::{self, session, verbosity};
-use crate::peer::RemoteHost;
-use crate::system::System;
+use crate::system::{System, quoted};
 use crate::{fleet, msg};
 
 pub(crate) fn run(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
@@ -32,16 +33,12 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     let (system, domu) = (context.system, &args.domu);
     let locked = LockedDomu::take(context, domu, "forget")?;
     let here = &locked.here;
-    let mut hosts = hosts_of(here);
-    if here.replicas.is_empty() {
-        // Its entry and its resources may be gone already, and with them the names of its hosts.
-        hosts.extend(crate::start::peers::other_hosts(&locked.host_state));
-    }
-    let others = OtherHosts::look(context, here, hosts);
-    check(here, &others, args)?;
+    let fleet = fleet::ask_closely(context, &locked.host_state, here)?;
+    let whole = fleet.domu(domu);
+    check(&whole, args)?;
     migration::not_cancelled(context)?;
 
-    let everywhere = || [here].into_iter().chain(others.snapshots());
+    let everywhere = || whole.hosts.iter().filter_map(|on| on.snapshot);
     if !everywhere().any(has_something_to_forget) {
         context.out(msg!("Nothing to forget of {}.", domu));
         let known = fleet::known_domus(context, &locked.host_state);
@@ -57,24 +54,25 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     }
     let recording = Recording::begin(context, Operation::Forget, domu);
     let mut exit = Exit::Done;
-    for (host, there) in &others.seen {
-        if !has_something_to_forget(there) {
-            continue;
-        }
+    for there in everywhere()
+        .skip(1)
+        .filter(|it| has_something_to_forget(it))
+    {
+        let host = &there.host;
         let advice = if there.is_older_version() {
             context.err(msg!(
                 "{} has an older xen-migrate, and still knows {}.",
                 host,
                 domu
             ));
-            Advice::If(msg!("it is upgraded"), format!("xen-migrate forget {domu}"))
+            OwnCommand::Forget(domu).when(msg!("it is upgraded"))
         } else {
-            let peer = RemoteHost::new(system, &here.host, host);
+            let peer = peer(context, &fleet, host);
             let Err(error) = peer.lifecycle(domu, &LifecycleRequest::Forget) else {
                 continue;
             };
             context.err(error.message());
-            Advice::Fix(format!("xen-migrate forget {domu}"))
+            OwnCommand::Forget(domu).fix()
         };
         context.err(msg!("  {}", advice.on(host)));
         exit = Exit::Partly;
@@ -93,43 +91,55 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
 }
 
 /// Refuses unless every host shows that the domU is not running.
-fn check(here: &DomuSnapshot, others: &OtherHosts, args: &ForgetArgs) -> Result<(), Failure> {
-    let domu = &here.domu;
+fn check(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
+    let name = &domu.name;
     let refusal = |exit: Exit, why: Message| {
-        let text = msg!("{} was not forgotten (no changes made):\n  {}", domu, why);
+        let text = msg!("{} was not forgotten (no changes made):\n  {}", name, why);
         Failure::new(exit, text)
     };
-    for host in [here].into_iter().chain(others.snapshots()) {
-        if !host.copies.is_empty() {
-            let why = msg!("{}: {}", host.host, host.copies_in_words());
-            let stop = format!("xen-migrate stop {domu}");
-            let stop = Advice::If(msg!("it is no longer needed"), stop).on(&host.host);
-            return Err(refusal(Exit::Refused, why).advise(stop.read_on(&here.host)));
+    for on in &domu.hosts {
+        let Some(host) = on.snapshot else { continue };
+        if !on.copies.is_empty() || on.is_rebooting() {
+            let why = if on.is_rebooting() {
+                msg!("it is rebooting on {}", on.host)
+            } else {
+                msg!("{}: {}", on.host, host.copies_in_words())
+            };
+            let stop = OwnCommand::Stop(name).when(msg!("it is no longer needed"));
+            let stop = stop.on(on.host).read_on(domu.here().host);
+            return Err(refusal(Exit::Refused, why).advise(stop));
         }
-        if let Some(holder) = host.holder() {
-            return Err(session::locked(domu, holder));
-        }
-        if let Some(row) = host.row.as_ref().filter(|_| needs_recovery(host)) {
+        refuse_if_busy(on)?;
+        if let Some(row) = on.row.filter(|_| needs_recovery(host)) {
             return Err(session::interrupted(row));
         }
         if !host.unseen.is_empty() {
-            let why = msg!("{}: {}", host.host, host.unseen.join("; "));
+            let why = msg!("{}: {}", on.host, host.unseen.join("; "));
             return Err(refusal(Exit::Refused, why));
         }
     }
-    for (host, why) in &others.unseen {
-        if !args.dead.iter().any(|dead| dead.same_host(host)) {
-            let command = format!("xen-migrate forget {domu} --dead {host}");
+    for (host, no_answer) in domu.missing_hosts() {
+        if !has_host(&args.dead, host) {
+            let mut command = OwnCommand::Forget(name).to_string();
+            for dead in args.dead.iter().chain([host]) {
+                command += &format!(" --dead {dead}");
+            }
+            if let Some(reason) = &args.reason {
+                command += &format!(" --reason {}", quoted(reason));
+            }
             let advice = Advice::If(msg!("{} is gone", host), command);
-            return Err(refusal(Exit::Unreachable, why.clone()).advise(advice));
+            return Err(refusal(Exit::Unreachable, no_answer.about(host)).advise(advice));
         }
     }
-    if here.replicas.iter().any(|r| r.replica.peer_is_primary()) {
-        let why = msg!("its disks are in use on another host");
-        let find = Advice::See(format!("xen-migrate where {domu}"));
-        return Err(refusal(Exit::Refused, why).advise(find));
-    }
-    Ok(())
+    let why = match domu.location {
+        _ if domu.is_used_elsewhere() || domu.has_hidden_primary() => {
+            msg!("its disks are in use on another host")
+        }
+        // DRBD has a peer that no file names, so it was not asked.
+        Location::Unknown(_) if args.dead.is_empty() => msg!("it is not known where it is"),
+        _ => return Ok(()),
+    };
+    Err(refusal(Exit::Refused, why).advise(OwnCommand::Where(name).see()))
 }
 
 /// The state file is all that remembers DRBD options that a migration has changed.
@@ -169,6 +179,9 @@ pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<()
     }
     config_copies::remove_all(system, domu)?;
     status_file::update(system, |file| file.forget(domu))?;
+    if own_config(here).is_none() {
+        return domu_notes::remove(system, domu);
+    }
     domu_notes::update(system, domu, |notes| *notes = notes_to_keep(here))
 }
 

@@ -4,6 +4,7 @@
 pub(crate) mod cold;
 mod cold_steps;
 pub(crate) mod forget;
+pub(crate) mod marks;
 mod other_hosts;
 pub(crate) mod replace_config;
 pub(crate) mod serve;
@@ -12,18 +13,17 @@ pub(crate) mod start;
 pub(crate) mod stop;
 
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::lifecycle::notes::{self, StopMark};
-use crate::core::names::DomuName;
+use crate::core::fleet::{DomuOnHost, Fleet};
+use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::inspect::{HostState, Purpose};
-use crate::host::store::{domu_lock, history};
+use crate::host::store::domu_lock;
 use crate::migration::session;
+use crate::peer::RemoteHost;
 use crate::system::{LockError, LockGuard};
 use crate::{fleet, msg};
-use other_hosts::OtherHosts;
 
 /// A domU on this host, which no other command can change.
 struct LockedDomu {
@@ -81,14 +81,15 @@ fn look(context: Context<'_>, domu: &DomuName) -> CommandResult<DomuSnapshot> {
     Ok(host_state.snapshot(context.system, domu, &[], Purpose::Sending)?)
 }
 
-/// The last `stop` or `start` that any host knows of.
-fn newest_mark<'a>(here: &'a DomuSnapshot, others: &'a OtherHosts) -> Option<&'a StopMark> {
-    let snapshots = others.snapshots().chain([here]);
-    notes::newest(snapshots.filter_map(DomuSnapshot::mark))
+/// A host that has answered.
+fn peer<'a>(context: Context<'a>, fleet: &'a Fleet, host: &'a HostName) -> RemoteHost<'a> {
+    RemoteHost::new(context.system, &fleet.here.host, fleet.address_of(host))
 }
 
-fn new_mark(context: Context<'_>, here: &DomuSnapshot, others: &OtherHosts, off: bool) -> StopMark {
-    let by = history::who(context).unwrap_or_else(|| here.host.to_string());
-    let now = Moment::from(context.system.now());
-    StopMark::after(newest_mark(here, others), off, now, &by, context.reason)
+/// Refuses while a process on that host works on the domU.
+fn refuse_if_busy(on: &DomuOnHost<'_>) -> Result<(), Failure> {
+    match on.snapshot.and_then(|it| Some((&it.domu, it.holder()?))) {
+        Some((domu, holder)) => Err(session::locked(domu, holder)),
+        None => Ok(()),
+    }
 }

@@ -4,17 +4,15 @@
 use crate::cli::lifecycle::StartArgs;
 use crate::core::action::Action;
 use crate::core::exit::{CommandResult, Exit, failed};
+use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location};
 use crate::core::names::DomuName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
 use crate::host::context::Context;
 use crate::host::store::{config_copies, domu_notes, status_file};
-use crate::lifecycle::other_hosts::{OtherHosts, hosts_of};
-use crate::lifecycle::{LockedDomu, new_mark, newest_mark};
+use crate::lifecycle::{LockedDomu, marks, peer};
 use crate::migration::verbosity;
-use crate::msg;
-use crate::peer::RemoteHost;
 use crate::start::single;
+use crate::{fleet, msg};
 
 pub(crate) fn run(context: Context<'_>, args: &StartArgs) -> CommandResult {
     let context = Context {
@@ -26,65 +24,83 @@ pub(crate) fn run(context: Context<'_>, args: &StartArgs) -> CommandResult {
     })
 }
 
-fn start(context: Context<'_>, domu: &DomuName) -> CommandResult {
-    let locked = LockedDomu::take_settled(context, domu, "start")?;
-    let here = locked.here.clone();
-    let mut others = OtherHosts::look(context, &here, hosts_of(&here));
-    let runner = others.snapshots().find(|there| there.running().is_some());
-    if let Some(there) = runner.filter(|_| here.copies.is_empty()) {
-        context.out(msg!("{} is already running on {}.", domu, there.host));
+fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
+    let locked = LockedDomu::take_settled(context, name, "start")?;
+    let fleet = fleet::ask_closely(context, &locked.host_state, &locked.here)?;
+    let domu = fleet.domu(name);
+    let runner = domu
+        .runner()
+        .filter(|on| on.running().is_some() || on.is_rebooting());
+    if let Some(on) = runner.filter(|on| on.is_rebooting() || domu.here().copies.is_empty()) {
+        context.out(msg!("{} is already running on {}.", name, on.host));
     } else {
-        if others.with_domain().is_none() {
-            end_visit(context, &here, &others)?;
-        }
+        end_visit(context, &fleet, &domu)?;
         // The start takes the lock itself, and decides again under it.
         drop(locked);
-        single::start(context, domu, StartCause::Operator, false)?;
+        single::start(context, name, StartCause::Operator, false)?;
     }
 
     // The mark is changed last: a start that was refused leaves the domU off.
-    if here.is_at_home() {
-        for (host, there) in &mut others.seen {
-            if let Err(error) = config_copies::send_to(context.system, &here, there, host) {
-                context.warn(msg!("Warning: {}", error.message()));
-            }
-        }
-    }
-    let is_damaged = domu_notes::read(context.system, domu).is_err();
-    let known = newest_mark(&here, &others);
-    // A host that could not be asked may know of a later `stop`.
-    let is_certain = others.unseen.is_empty() && !is_damaged;
-    let mark = match known {
+    send_config(context, &fleet, &domu);
+    // A host that could not be asked, or cannot read its mark, may know of a later `stop`.
+    let is_certain =
+        domu.missing_hosts().is_empty() && domu.hosts.iter().all(|on| on.damaged_mark.is_none());
+    let mark = match domu.mark() {
         Some(mark) if !mark.off && is_certain => mark.clone(),
         None if is_certain => return Ok(Exit::Done),
-        _ => new_mark(context, &here, &others, false),
+        _ => marks::new(context, &domu, false),
     };
-    domu_notes::save_mark(context.system, domu, &mark).map_err(failed)?;
-    for host in others.tell(context, &here, &mark) {
-        if known.is_some() {
-            host.report(context, domu, &mark);
-        }
+    domu_notes::save_mark(context.system, name, &mark).map_err(failed)?;
+    let warnings = marks::tell_all(context, &fleet, &domu, &mark);
+    if domu.mark().is_some() {
+        marks::warn(context, &warnings);
     }
     Ok(Exit::Done)
 }
 
-/// A domU that has ended while it was away is taken out of the state files, if DRBD proves that it
-/// runs nowhere. The start would otherwise leave it to its last host.
-fn end_visit(context: Context<'_>, here: &DomuSnapshot, others: &OtherHosts) -> CommandResult<()> {
-    let is_idle = |there: &DomuSnapshot| there.holder().is_none() && !there.in_flight();
-    if !here.is_at_home() || !here.is_stopped_everywhere() || !others.snapshots().all(is_idle) {
-        return Ok(());
-    }
-    for (host, there) in &others.seen {
-        if there.row.is_some() && !there.is_at_home() {
-            let peer = RemoteHost::new(context.system, &here.host, host);
-            if let Err(error) = peer.act(&here.domu, &[Action::CancelIncoming]) {
-                context.warn(msg!("Warning: {}", error.message()));
-            }
+/// From its home to the hosts that need a copy.
+fn send_config(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
+    let Some(here) = domu.here().snapshot.filter(|here| here.is_at_home()) else {
+        return;
+    };
+    for there in domu.hosts[1..].iter().filter_map(|on| on.snapshot) {
+        let address = fleet.address_of(&there.host);
+        if domu
+            .here()
+            .disks
+            .iter()
+            .all(|disk| disk.may_be_on(&there.host))
+            && let Err(error) =
+                config_copies::send_to(context.system, here, &mut there.clone(), address)
+        {
+            context.warn(msg!("Warning: {}", error.message()));
         }
     }
-    if here.went_on_to().is_some() {
-        status_file::update(context.system, |file| file.forget(&here.domu))?;
+}
+
+/// A domU that has ended while it was away is taken out of the state files, if DRBD proves that it
+/// runs nowhere. The start would otherwise leave it to its last host.
+fn end_visit(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) -> CommandResult<()> {
+    let here = domu.here();
+    let is_stopped = domu.location == Location::Stopped && here.is_stopped_everywhere();
+    if !here.is_home()
+        || !is_stopped
+        || domu.is_busy()
+        || domu.hosts.iter().any(DomuOnHost::in_flight)
+    {
+        return Ok(());
+    }
+    for on in &domu.hosts[1..] {
+        if on.row.is_some()
+            && !on.is_home()
+            && let Err(error) =
+                peer(context, fleet, on.host).act(&domu.name, &[Action::CancelIncoming])
+        {
+            context.warn(msg!("Warning: {}", error.message()));
+        }
+    }
+    if here.sent_to().is_some() {
+        status_file::update(context.system, |file| file.forget(&domu.name))?;
     }
     Ok(())
 }

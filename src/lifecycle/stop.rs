@@ -4,24 +4,24 @@
 
 use crate::cli::lifecycle::StopArgs;
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location};
 use crate::core::history::Operation;
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::lifecycle::request::{DEFAULT_TIMEOUT, LifecycleRequest};
 use crate::core::message::Message;
 use crate::core::migration::by_hand::go_on;
-use crate::core::names::{DomuName, HostName};
-use crate::core::snapshot::{CopyName, DomuSnapshot};
+use crate::core::names::DomuName;
+use crate::core::snapshot::CopyName;
 use crate::core::xen::ShutdownReason;
 use crate::host::context::Context;
 use crate::host::store::domu_notes;
 use crate::host::store::history::Recording;
-use crate::lifecycle::other_hosts::{OtherHosts, hosts_of};
 use crate::lifecycle::shutdown::{OnSignal, shut_down};
-use crate::lifecycle::{LockedDomu, look, new_mark, newest_mark};
+use crate::lifecycle::{LockedDomu, look, marks, peer, refuse_if_busy};
 use crate::migration::{self, session, verbosity};
-use crate::msg;
-use crate::peer::RemoteHost;
+use crate::{fleet, msg};
 use std::time::Duration;
 
 pub(crate) fn run(context: Context<'_>, args: &StopArgs) -> CommandResult {
@@ -35,170 +35,183 @@ pub(crate) fn run(context: Context<'_>, args: &StopArgs) -> CommandResult {
     })
 }
 
-fn stop(context: Context<'_>, domu: &DomuName, timeout: Duration) -> CommandResult {
-    let locked = LockedDomu::take_settled(context, domu, "stop")?;
-    let here = &locked.here;
-    let others = OtherHosts::look(context, here, hosts_of(here));
-    let remote = others.with_domain();
-    let earlier = newest_mark(here, &others).filter(|mark| mark.off);
-    check(here, &others, earlier.is_some())?;
+fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResult {
+    let locked = LockedDomu::take_settled(context, name, "stop")?;
+    let fleet = fleet::ask_closely(context, &locked.host_state, &locked.here)?;
+    let domu = fleet.domu(name);
+    check(&domu)?;
     migration::not_cancelled(context)?;
 
-    let runner = remote.map_or(here, |(_, there)| there);
-    let is_repeated = earlier.is_some() && runner.copies.is_empty();
-    let recording = Recording::begin(context, Operation::Stop, domu).source(&runner.host);
-    let mark = match earlier {
-        Some(mark) if context.reason.is_none() => mark.clone(),
-        _ => new_mark(context, here, &others, true),
+    let runner = domu.runner().unwrap_or(domu.here());
+    let remote = Some(runner.host).filter(|host| **host != fleet.here.host);
+    let recording = Recording::begin(context, Operation::Stop, name).source(runner.host);
+    let mark = match domu.mark() {
+        Some(mark) if mark.off && context.reason.is_none() => mark.clone(),
+        _ => marks::new(context, &domu, true),
     };
-    if let Some((host, _)) = remote {
+    if let Some(host) = remote {
         // If the host that has the domU refuses, nothing has been changed yet.
-        let peer = RemoteHost::new(context.system, &here.host, host);
-        let told = peer.lifecycle(domu, &LifecycleRequest::Mark(mark.clone()));
-        told.map_err(|error| Failure::from(error).advise(stop_on(host, domu)))?;
+        let there = OwnCommand::Stop(name).fix().on(host);
+        marks::send(context, &fleet, host, name, &mark)
+            .map_err(|error| Failure::from(error).advise(there))?;
     }
-    domu_notes::save_mark(context.system, domu, &mark).map_err(failed)?;
-    for host in others.tell(context, here, &mark) {
-        host.report(context, domu, &mark);
-    }
+    domu_notes::save_mark(context.system, name, &mark).map_err(failed)?;
+    marks::warn(context, &marks::tell_all(context, &fleet, &domu, &mark));
 
-    if !runner.copies.is_empty() {
-        context.warn(msg!("Shutting down {} on {} ...", domu, runner.host));
+    if domu.runner().is_some() {
+        context.warn(msg!("Shutting down {} on {} ...", name, runner.host));
     }
     let ended = match remote {
-        Some((host, _)) => RemoteHost::new(context.system, &here.host, host)
-            .lifecycle(domu, &LifecycleRequest::Stop(timeout))
+        Some(host) => peer(context, &fleet, host)
+            .lifecycle(name, &LifecycleRequest::Stop(timeout))
             .map_err(|error| error.message()),
-        None => shut_down(context, here, timeout, OnSignal::GiveUp),
+        None => shut_down(context, &locked.here, timeout, OnSignal::GiveUp),
     };
     if let Err(why) = ended {
-        return recording.end_with(Err(not_stopped(here, runner, why)));
+        return recording.end_with(Err(not_stopped(&domu, runner, why)));
     }
-    end_visits(context, here, &others, &mark);
-    if is_repeated {
-        context.out(msg!("{} is already stopped, and stays off.", domu));
+    end_visits(context, &fleet, &domu, &mark);
+    if domu.is_kept_off() && domu.runner().is_none() {
+        context.out(msg!("{} is already stopped, and stays off.", name));
     } else {
         recording.end(Exit::Done);
         context.out(msg!(
             "{} is stopped, and stays off until: xen-migrate start {}",
-            domu,
-            domu
+            name,
+            name
         ));
     }
     Ok(Exit::Done)
 }
 
 /// Refuses unless it is known where the domU is, and this host may stop it.
-fn check(here: &DomuSnapshot, others: &OtherHosts, is_marked: bool) -> Result<(), Failure> {
-    let domu = &here.domu;
-    let refused = |why: Message, advice: Advice| {
-        let text = msg!("{} was not stopped (no changes made):\n  {}", domu, why);
-        Err(Failure::new(Exit::Refused, text).advise(advice.read_on(&here.host)))
-    };
-    let everywhere = || others.snapshots().chain([here]);
-    let mut with_domain = everywhere().filter(|host| !host.copies.is_empty());
-    let runner = with_domain.next();
-    if with_domain.next().is_some() {
-        return refused(msg!("it is on more than one host"), Advice::recover(domu));
+fn check(domu: &Domu<'_>) -> Result<(), Failure> {
+    let name = &domu.name;
+    let with_domain = domu.hosts.iter().filter(|on| !on.copies.is_empty());
+    if with_domain.count() > 1 {
+        let why = msg!("it is on more than one host");
+        return Err(refused(domu, why, Advice::recover(name)));
     }
-    for there in others.snapshots() {
-        if let Some(holder) = there.holder() {
-            return Err(session::locked(domu, holder));
-        }
-        if let Some(row) = there.row.as_ref().filter(|row| row.state.in_flight()) {
+    for on in &domu.hosts {
+        refuse_if_busy(on)?;
+        if let Some(row) = on.row.filter(|row| row.state.in_flight()) {
             return Err(session::interrupted(row));
         }
+        if let Some(copy) = on.copies.iter().find(|it| it.called != CopyName::Plain) {
+            return Err(refused(domu, copy.domain.in_words(), Advice::recover(name)));
+        }
     }
+    match (domu.runner(), &domu.location) {
+        (Some(runner), _) if !domu.has_hidden_primary() => check_runner(domu, runner),
+        (None, Location::Stopped | Location::NotFound) => check_stopped(domu),
+        _ => Err(unseen(domu)),
+    }
+}
 
-    let Some(runner) = runner else {
-        let is_used = here.replicas.iter().any(|r| r.replica.peer_is_primary());
-        if is_used || here.went_on_to().is_some() && !here.is_stopped_everywhere() {
-            if let Some((_, why)) = others.unseen.first() {
-                let text = msg!(
-                    "{} may be running elsewhere: {}\nNo changes made.",
-                    domu,
-                    why
-                );
-                return Err(Failure::new(Exit::Unreachable, text));
-            }
-            if is_used {
-                let find = Advice::See(format!("xen-migrate where {domu}"));
-                return refused(msg!("its disks are in use on another host"), find);
-            }
-        }
-        return match others.snapshots().find(|there| there.is_at_home()) {
-            Some(home) if !here.is_at_home() && !is_marked => {
-                refused(msg!("its home is {}", home.host), stop_on(&home.host, domu))
-            }
-            _ => Ok(()),
-        };
-    };
-    for copy in &runner.copies {
+fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure> {
+    let (name, host) = (&domu.name, runner.host);
+    if let Some(snapshot) = runner.snapshot.filter(|it| !it.is_rebooting)
+        && let Some(copy) = snapshot.copy(CopyName::Plain)
+    {
         let state = &copy.domain.state;
-        if copy.called != CopyName::Plain {
-            return refused(runner.copies_in_words(), Advice::recover(domu));
-        }
         let is_ending = matches!(
             state.shutdown,
             Some(ShutdownReason::Poweroff | ShutdownReason::Reboot)
         );
         if !state.executes() && !is_ending && !state.dying {
-            return refused(copy.domain.in_words(), go_on(runner, copy));
+            return Err(refused(domu, copy.domain.in_words(), go_on(snapshot, copy)));
         }
     }
-    let host = &runner.host;
-    if *host == here.host {
+    if host == domu.here().host {
         Ok(())
-    } else if runner.is_older_version() {
+    } else if runner.is_older_version {
         let why = msg!("it is running on {}, which has an older xen-migrate", host);
-        let shut_down = format!("{} shutdown -w {domu}", runner.toolstack);
-        let again = Advice::Then(format!("xen-migrate stop {domu}"));
-        refused(why, Advice::Fix(shut_down).on(host)).map_err(|failure| failure.advise(again))
-    } else if here.is_at_home() && !runner.is_at_home() {
+        let shut_down = Advice::Fix(format!("{} shutdown -w {name}", runner.toolstack));
+        let again = Advice::Then(OwnCommand::Stop(name).to_string());
+        Err(refused(domu, why, shut_down.on(host)).advise(again))
+    } else if domu.here().is_home() && !runner.is_home() {
         Ok(())
     } else {
-        refused(msg!("it is running on {}", host), stop_on(host, domu))
+        let there = OwnCommand::Stop(name).fix().on(host);
+        Err(refused(domu, msg!("it is running on {}", host), there))
     }
 }
 
-fn stop_on(host: &HostName, domu: &DomuName) -> Advice {
-    Advice::Fix(format!("xen-migrate stop {domu}")).on(host)
+fn check_stopped(domu: &Domu<'_>) -> Result<(), Failure> {
+    let name = &domu.name;
+    if domu.is_used_elsewhere() {
+        let why = msg!("its disks are in use on another host");
+        return Err(refused(domu, why, OwnCommand::Where(name).see()));
+    }
+    match domu.hosts.iter().find(|on| on.is_home()) {
+        Some(home) if !domu.here().is_home() && !domu.is_kept_off() => {
+            let there = OwnCommand::Stop(name).fix().on(home.host);
+            Err(refused(domu, msg!("its home is {}", home.host), there))
+        }
+        _ => Ok(()),
+    }
 }
 
-fn not_stopped(here: &DomuSnapshot, runner: &DomuSnapshot, why: Message) -> Failure {
-    let domu = &runner.domu;
+/// It may be running on a host that has not answered.
+fn unseen(domu: &Domu<'_>) -> Failure {
+    let missing = domu.missing_hosts();
+    let look = OwnCommand::Where(&domu.name).see();
+    if missing.is_empty() {
+        return refused(domu, msg!("it is not known where it is"), look);
+    }
+    let why = Message::join(missing.iter().map(|(host, why)| why.about(host)), "; ");
+    let text = msg!(
+        "{} may be running elsewhere: {}\nNo changes made.",
+        domu.name,
+        why
+    );
+    let fix = missing.iter().find_map(|(_, no_answer)| no_answer.fix());
+    Failure::new(Exit::Unreachable, text).advise(fix.unwrap_or(look))
+}
+
+fn refused(domu: &Domu<'_>, why: Message, advice: Advice) -> Failure {
+    let text = msg!(
+        "{} was not stopped (no changes made):\n  {}",
+        domu.name,
+        why
+    );
+    Failure::new(Exit::Refused, text).advise(advice.read_on(domu.here().host))
+}
+
+fn not_stopped(domu: &Domu<'_>, runner: &DomuOnHost<'_>, why: Message) -> Failure {
+    let name = &domu.name;
     let text = msg!(
         "{} may still be running on {}: {}\nOnce it has ended, it stays off.",
-        domu,
+        name,
         runner.host,
         why
     );
     let destroy = format!(
-        "{} destroy {domu}; xen-migrate stop {domu}",
-        runner.toolstack
+        "{} destroy {name}; {}",
+        runner.toolstack,
+        OwnCommand::Stop(name)
     );
-    let destroy = Advice::If(msg!("it hangs"), destroy).on(&runner.host);
-    let start = format!("xen-migrate start {domu}");
+    let destroy = Advice::If(msg!("it hangs"), destroy).on(runner.host);
     failed(text)
-        .advise(destroy.read_on(&here.host))
-        .advise(Advice::If(msg!("it should run"), start))
+        .advise(destroy.read_on(domu.here().host))
+        .advise(OwnCommand::StartStopped(name).when(msg!("it should run")))
 }
 
 /// A domU that was away is at home from now on. A host ends its visit when it gets the mark again
 /// and sees that the domU runs nowhere. What fails here is made up for by `start`.
-fn end_visits(context: Context<'_>, here: &DomuSnapshot, others: &OtherHosts, mark: &StopMark) {
-    if here.row.is_some()
-        && let Ok(now) = look(context, &here.domu)
+fn end_visits(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>, mark: &StopMark) {
+    if domu.here().row.is_some()
+        && let Ok(now) = look(context, &domu.name)
         && let Err(why) = domu_notes::end_visit(context.system, &now)
     {
         context.warn(msg!("Warning: {}", why));
     }
-    for (host, there) in &others.seen {
-        if there.row.is_some() && !there.is_older_version() {
-            let peer = RemoteHost::new(context.system, &here.host, host);
-            if let Err(error) = peer.lifecycle(&here.domu, &LifecycleRequest::Mark(mark.clone())) {
-                context.step(error.message());
-            }
+    for on in &domu.hosts[1..] {
+        if on.row.is_some()
+            && !on.is_older_version
+            && let Err(error) = marks::send(context, fleet, on.host, &domu.name, mark)
+        {
+            context.step(error.message());
         }
     }
 }

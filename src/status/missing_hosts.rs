@@ -137,6 +137,8 @@ impl<'a> MissingHosts<'a> {
             [(only, _)] => OwnCommand::failover(&only.domu),
             _ => OwnCommand::FailoverAll {
                 host: dead,
+                dead: &[],
+                except: &[],
                 reason: None,
             },
         };

@@ -32,6 +32,7 @@ pub(crate) fn run(context: Context<'_>, args: &WhereArgs) -> CommandResult {
         super::fleet::problems(&fleet, &domus, &missing).print(context);
     }
     Ok(match domu.map(|domu| &domu.location) {
+        _ if domu.is_some_and(Domu::is_rebooting) => Exit::Done,
         Some(Location::On(..) | Location::LeftOver(_)) => Exit::Done,
         Some(Location::Twice(_)) => Exit::Undecided,
         Some(Location::Primary(_) | Location::Recorded(_) | Location::Unknown(_)) => {
@@ -60,6 +61,7 @@ fn sentence(domu: &Domu<'_>) -> Message {
     let mut text = match domu.location {
         _ if hosts.is_empty() => msg!("{}: {}", name, state),
         Location::On(..) | Location::Twice(_) => msg!("{}: {} on {}", name, state, hosts),
+        _ if domu.is_rebooting() => msg!("{}: {} on {}", name, state, hosts),
         _ if domu.is_shown_by_drbd() => msg!("{}: running on {}, as DRBD shows", name, hosts),
         _ => msg!("{}: probably on {}, which is unreachable", name, hosts),
     };

@@ -29,7 +29,8 @@ impl<'a> Domu<'a> {
             let problem = Problem::TwoHomes(one.clone(), other.clone());
             found.push(self.seen_on(self.here(), problem));
         }
-        let is_busy = self.is_busy();
+        // A reboot passes through states that would be problems if they lasted.
+        let is_busy = self.is_busy() || self.is_rebooting();
         for on in &self.hosts {
             let mut problems = if is_busy {
                 Vec::from_iter(of_worker(on))
@@ -56,14 +57,50 @@ impl<'a> Domu<'a> {
         // Whatever else is true of it, a domU that is down is never passed over in silence.
         if found.is_empty()
             && !is_busy
-            && !self.is_kept_off()
+            && !self.may_be_kept_off()
             && self.location == Location::Stopped
             && let Some(home) = self.home().and_then(|home| self.on(home))
             && !home.disks.is_empty()
         {
             found.push(self.seen_on(home, Problem::Stopped));
         }
+        if !is_busy {
+            found.extend(self.of_marks());
+        }
         found
+    }
+
+    /// The hosts that would go by a wrong mark at their boot, or in a failover.
+    fn of_marks(&self) -> Vec<DomuProblem> {
+        let runner = self.runner().map(|on| on.host);
+        let teller = runner.or(self.home()).unwrap_or(self.here().host);
+        let mut found = Vec::new();
+        for on in &self.hosts {
+            if let Some(why) = on.damaged_mark {
+                let problem = Problem::DamagedMark(why.to_string(), teller.clone());
+                found.push(self.seen_on(on, problem));
+            }
+        }
+        // A running domU that is marked as stopped is a problem of its own.
+        if self.runner().is_some_and(DomuOnHost::is_kept_off) {
+            return found;
+        }
+        for on in self.misinformed() {
+            let problem = match (self.is_kept_off(), runner) {
+                (true, Some(_)) => continue,
+                (true, None) => Problem::MissedStop(teller.clone()),
+                (false, _) => Problem::MissedStart {
+                    teller: teller.clone(),
+                    is_running: runner.is_some(),
+                },
+            };
+            found.push(self.seen_on(on, problem));
+        }
+        found
+    }
+
+    fn may_be_kept_off(&self) -> bool {
+        self.is_kept_off() || self.hosts.iter().any(|on| on.damaged_mark.is_some())
     }
 
     pub(crate) fn seen_on(&self, on: &DomuOnHost<'_>, problem: Problem) -> DomuProblem {
@@ -110,10 +147,10 @@ impl<'a> Domu<'a> {
             problems.extend(self.of_disk(on, disk));
         }
         problems.extend(self.absent(on));
-        if self.is_kept_off() {
+        if self.may_be_kept_off() {
             problems.retain(|problem| !problem.is_only_a_stop());
         }
-        if on.running().is_some() && (self.is_kept_off() || self.is_kept_off_by(on)) {
+        if on.running().is_some() && (self.is_kept_off() || on.is_kept_off()) {
             problems.push(Problem::RunningButKeptOff);
         }
         problems
@@ -225,6 +262,7 @@ impl<'a> Domu<'a> {
             None if state.paused && self.is_only_on(on) && !self.is_in_migration() => {
                 Some(Problem::Paused)
             }
+            None if state.paused && self.is_only_cut_off(on) => Some(Problem::PausedAndCutOff),
             None if state.paused => Some(Problem::PausedAndMayRunElsewhere),
             None => on
                 .snapshot
@@ -239,6 +277,14 @@ impl<'a> Domu<'a> {
                 .hosts
                 .iter()
                 .all(|other| other.host == on.host || other.copies.is_empty())
+    }
+
+    /// Nothing but a lost connection keeps it from being known to be on this host alone.
+    fn is_only_cut_off(&self, on: &DomuOnHost<'a>) -> bool {
+        let with_copies = self.hosts.iter().filter(|on| !on.copies.is_empty());
+        with_copies.count() == 1
+            && !self.is_in_migration()
+            && on.links().all(|link| link.is_secondary() || link.is_lost())
     }
 
     fn of_disk(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Vec<Problem> {

@@ -141,6 +141,12 @@ impl Fleet {
             })
     }
 
+    /// The name under which a host that has answered was reached. The table may have its address.
+    pub(crate) fn address_of<'a>(&'a self, host: &'a HostName) -> &'a HostName {
+        let is_it = |other: &&HostAnswer| other.answer.as_ref().is_ok_and(|it| it.host == *host);
+        self.others.iter().find(is_it).map_or(host, |it| &it.host)
+    }
+
     pub(crate) fn no_answer(&self, host: &HostName) -> Option<&NoAnswer> {
         self.missing()
             .find(|(missing, _)| missing.same_host(host))
@@ -169,15 +175,8 @@ impl Fleet {
 
     /// The other hosts that have answered, by the names under which they were reached.
     pub fn witnesses(&self) -> Vec<&HostName> {
-        let mut witnesses: Vec<(&HostName, &HostName)> = Vec::new();
-        for other in &self.others {
-            if let Ok(inventory) = &other.answer
-                && !witnesses.iter().any(|(_, own)| **own == inventory.host)
-            {
-                witnesses.push((&other.host, &inventory.host));
-            }
-        }
-        witnesses.into_iter().map(|(asked, _)| asked).collect()
+        let others = self.inventories().into_iter().skip(1);
+        others.map(|it| self.address_of(&it.host)).collect()
     }
 
     pub(crate) fn testimony_about(
@@ -270,6 +269,17 @@ impl NoAnswer {
             msg!("unreachable ({})", self.in_one_line())
         } else {
             Message::plain(self.in_one_line())
+        }
+    }
+
+    /// `dom0-beta is unreachable (No route to host)`.
+    pub(crate) fn about(&self, host: &HostName) -> Message {
+        if self.is_silence() {
+            msg!("{} is unreachable ({})", host, self.in_one_line())
+        } else if self.kind == NoAnswerKind::NoKey {
+            msg!("there is no migration key for {}", host)
+        } else {
+            msg!("{}: {}", host, self.in_one_line())
         }
     }
 

@@ -186,9 +186,11 @@ impl<'a> InventoryIndex<'a> {
     fn on_host(&self, domu: &DomuName) -> DomuOnHost<'a> {
         let inventory = self.inventory;
         let is_awaited = self.awaited.contains(domu);
+        let damaged_mark = inventory.damaged_marks.get(domu).map(String::as_str);
         if let Some(snapshot) = self.snapshots.get(domu) {
             return DomuOnHost {
                 is_awaited,
+                damaged_mark,
                 unseen: &inventory.unseen,
                 ..DomuOnHost::of(snapshot)
             };
@@ -208,6 +210,9 @@ impl<'a> InventoryIndex<'a> {
                 .collect(),
             activity: *self.activities.get(domu).unwrap_or(&Activity::Idle),
             is_awaited,
+            mark: inventory.marks.get(domu),
+            damaged_mark,
+            is_older_version: inventory.is_older_version(),
             unseen: &inventory.unseen,
             snapshot: None,
         }

@@ -1,10 +1,10 @@
 //! Where a domU is, and where its home is.
 
-use super::hosts::{Fleet, Reach};
+use super::hosts::{Fleet, NoAnswer, Reach};
 use super::links::DrbdLink;
 use super::on_host::{Activity, DiskOnHost, DomuOnHost};
 use crate::core::lifecycle::notes::{self, StopMark};
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::Domain;
@@ -102,10 +102,7 @@ impl<'a> Domu<'a> {
 
     /// The last `stop` or `start` that a host knows of.
     pub fn mark(&self) -> Option<&'a StopMark> {
-        let inventories = self.fleet.into_iter().flat_map(Fleet::inventories);
-        let of_hosts = inventories.filter_map(|inventory| inventory.marks.get(&self.name));
-        let of_snapshots = self.hosts.iter().filter_map(|on| on.snapshot?.mark());
-        notes::newest(of_hosts.chain(of_snapshots))
+        notes::newest(self.hosts.iter().filter_map(|on| on.mark))
     }
 
     /// `xen-migrate stop` has stopped it, and no `start` has followed.
@@ -113,13 +110,55 @@ impl<'a> Domu<'a> {
         self.mark().is_some_and(|mark| mark.off)
     }
 
-    /// The same by the mark of that host alone, which may not have heard of a later `start`.
-    pub(super) fn is_kept_off_by(&self, on: &DomuOnHost<'a>) -> bool {
-        let inventories = self.fleet.into_iter().flat_map(Fleet::inventories);
-        let mut of_host = inventories.filter(|inventory| inventory.host == *on.host);
-        let mark = of_host.find_map(|inventory| inventory.marks.get(&self.name));
-        mark.or_else(|| on.snapshot?.mark())
-            .is_some_and(|mark| mark.off)
+    /// The hosts that could start the domU, and have not heard of its last `stop` or `start`.
+    pub(crate) fn misinformed(&self) -> impl Iterator<Item = &DomuOnHost<'a>> {
+        let is_kept_off = self.is_kept_off();
+        self.hosts.iter().filter(move |on| {
+            let can_know = !on.is_older_version && on.damaged_mark.is_none();
+            on.has_config && can_know && on.is_kept_off() != is_kept_off
+        })
+    }
+
+    /// The host that has its domain, or is between two domains of a reboot.
+    pub(crate) fn runner(&self) -> Option<&DomuOnHost<'a>> {
+        match self.location {
+            Location::On(host, _) => self.on(host),
+            Location::Twice(_) => None,
+            _ => self.hosts.iter().find(|on| on.is_rebooting()),
+        }
+    }
+
+    pub(crate) fn is_rebooting(&self) -> bool {
+        self.runner().is_some_and(DomuOnHost::is_rebooting)
+    }
+
+    /// The hosts without an answer that may run the domU or keep something of it, and what happened
+    /// when they were asked. If it has no disks here, that can be any host.
+    pub(crate) fn missing_hosts(&self) -> Vec<(&'a HostName, &'a NoAnswer)> {
+        let here = self.here();
+        let mut named = self.suspects();
+        named.extend(here.listed.into_iter().flatten().cloned());
+        for row in self.rows() {
+            named.push(row.host.clone());
+            named.extend(row.home.clone());
+        }
+        for link in here.links().filter(|link| !link.is_diskless) {
+            named.extend(link.hosts.iter().cloned());
+        }
+        let missing = self.fleet.into_iter().flat_map(Fleet::missing);
+        missing
+            .filter(|(host, _)| here.disks.is_empty() || has_host(&named, host))
+            .collect()
+    }
+
+    /// DRBD here shows that another host uses its disks.
+    pub(crate) fn is_used_elsewhere(&self) -> bool {
+        self.here().links().any(DrbdLink::is_primary)
+    }
+
+    /// DRBD shows its disks Primary on a host that has not answered.
+    pub(crate) fn has_hidden_primary(&self) -> bool {
+        self.suspect_links().iter().any(|link| link.is_primary())
     }
 
     pub fn reach(&self, host: &HostName) -> Reach<'a> {

@@ -2,6 +2,7 @@
 
 use super::links::{DrbdLink, links};
 use crate::core::drbd::{Configured, Replica, Role};
+use crate::core::lifecycle::notes::StopMark;
 use crate::core::lock_holder::Holder;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{CopyName, DomuSnapshot, ReplicaSeen};
@@ -22,6 +23,12 @@ pub struct DomuOnHost<'a> {
     pub activity: Activity,
     /// `xen-drbd-auto` waits to start it.
     pub is_awaited: bool,
+    /// The last `stop` or `start` that this host knows of.
+    pub mark: Option<&'a StopMark>,
+    /// Why the file with that mark cannot be read.
+    pub damaged_mark: Option<&'a str>,
+    /// The host has a version without `stop` and `forget`.
+    pub is_older_version: bool,
     /// What the host could not find out about itself.
     pub unseen: &'a [String],
     /// The details. A host sends them only where its inventory does not tell everything.
@@ -83,6 +90,9 @@ impl<'a> DomuOnHost<'a> {
                 .collect(),
             activity,
             is_awaited: false,
+            mark: snapshot.mark(),
+            damaged_mark: None,
+            is_older_version: snapshot.is_older_version(),
             unseen: &[],
             snapshot: Some(snapshot),
         }
@@ -96,6 +106,15 @@ impl<'a> DomuOnHost<'a> {
 
     pub fn running(&self) -> Option<&'a Domain> {
         self.domain().filter(|domain| domain.state.executes())
+    }
+
+    pub(crate) fn is_rebooting(&self) -> bool {
+        self.snapshot.is_some_and(|it| it.is_rebooting)
+    }
+
+    /// This host was told to keep the domU off. It may not have heard of a later `start`.
+    pub(crate) fn is_kept_off(&self) -> bool {
+        self.mark.is_some_and(|mark| mark.off)
     }
 
     pub(crate) fn row_is(&self, state: MigrationState) -> bool {

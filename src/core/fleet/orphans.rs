@@ -3,7 +3,10 @@
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost, has_left, has_never_run};
 use crate::core::drbd::Disk;
+use crate::core::lifecycle::notes::StopMark;
+use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
+use crate::msg;
 use serde::Serialize;
 
 /// The domUs that share a disk or a migration with a dead host, and run on no host that answers.
@@ -16,7 +19,9 @@ pub(crate) struct Orphans {
     /// They may be running on these hosts, which do not answer either.
     pub elsewhere: Vec<(DomuName, Vec<HostName>)>,
     /// `xen-migrate stop` has stopped them, so they are not missed.
-    pub kept_off: Vec<DomuName>,
+    pub kept_off: Vec<(DomuName, StopMark)>,
+    /// It may have stopped them: a host cannot read their mark, for this reason.
+    pub maybe_kept_off: Vec<(Orphan, Message)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -46,8 +51,14 @@ impl Orphans {
             if !domu.depends_on(dead) || domu.is_alive_without(dead) {
                 continue;
             }
-            if domu.is_kept_off() {
-                orphans.kept_off.push(domu.name.clone());
+            if let Some(mark) = domu.mark().filter(|mark| mark.off) {
+                orphans.kept_off.push((domu.name.clone(), mark.clone()));
+                continue;
+            }
+            let mut hosts = domu.hosts.iter();
+            if let Some(why) = hosts.find_map(|on| Some(msg!("{}: {}", on.host, on.damaged_mark?)))
+            {
+                orphans.maybe_kept_off.push((domu.orphan(), why));
                 continue;
             }
             let mut others = domu.suspects();
@@ -76,6 +87,7 @@ impl Orphans {
     pub(crate) fn names(&self) -> impl Iterator<Item = &DomuName> {
         let startable = self.to_start.iter().chain(&self.stopped_at_home);
         startable
+            .chain(self.maybe_kept_off.iter().map(|(orphan, _)| orphan))
             .map(|orphan| &orphan.domu)
             .chain(self.elsewhere.iter().map(|(domu, _)| domu))
     }
@@ -111,6 +123,9 @@ impl Domu<'_> {
 
     /// Another host has a copy that runs or can go on, or is Primary.
     fn is_alive_without(&self, dead: &HostName) -> bool {
+        if self.is_rebooting() {
+            return true;
+        }
         if let Location::Primary(host) = &self.location {
             return host.as_ref().is_none_or(|host| !host.same_host(dead));
         }

@@ -43,6 +43,15 @@ pub enum Problem {
     /// It runs on another host than its home, and no migration took it there.
     StartedElsewhere,
 
+    // The mark of `stop` and `start`. Each has the host that can set it right.
+    MissedStop(HostName),
+    MissedStart {
+        teller: HostName,
+        is_running: bool,
+    },
+    /// With the reason why it cannot be read.
+    DamagedMark(String, HostName),
+
     // The state file.
     Interrupted(HostName, Interruption),
     CleanupPending {
@@ -69,6 +78,8 @@ pub enum Problem {
     Paused,
     /// Unpausing it might make it run twice.
     PausedAndMayRunElsewhere,
+    /// The same, but there is nothing to recover.
+    PausedAndCutOff,
     /// Suspended, without a migration in the state file.
     Frozen,
     /// Up to Xen 4.19 this follows a migration that failed at its end.
@@ -219,6 +230,8 @@ impl Problem {
                 self,
                 Problem::SecondCopy(_)
                     | Problem::TwoHomes(..)
+                    | Problem::MissedStop(_)
+                    | Problem::MissedStart { .. }
                     | Problem::Stopped
                     | Problem::StoppedAway(_)
                     | Problem::OutdatedEntry(_)
@@ -266,6 +279,16 @@ impl DomuProblem {
             Problem::RunningButKeptOff => {
                 msg!("running, but marked as stopped: nothing would start it again")
             }
+            Problem::MissedStop(_) => {
+                msg!("{} was not told of its stop, and may start it", self.host)
+            }
+            Problem::MissedStart { .. } => msg!(
+                "{} was not told of its start, and would keep it off in a failover",
+                self.host
+            ),
+            Problem::DamagedMark(why, _) => {
+                msg!("cannot read whether it was stopped on purpose: {}", why)
+            }
             Problem::Stopped => msg!("stopped"),
             Problem::StoppedAway(host) => msg!("stopped on {}", host),
             Problem::StoppedOrRebootingAway(host) => {
@@ -299,7 +322,9 @@ impl DomuProblem {
                 msg!("a migration has left a copy here: {}", domain.in_words())
             }
             Problem::Crashed(_) => msg!("crashed, its disks are still in use"),
-            Problem::Paused | Problem::PausedAndMayRunElsewhere => msg!("paused"),
+            Problem::Paused | Problem::PausedAndMayRunElsewhere | Problem::PausedAndCutOff => {
+                msg!("paused")
+            }
             Problem::Frozen => msg!("down, frozen (suspended)"),
             Problem::Unwatched => {
                 msg!("its xl process has ended, so it will not restart when it reboots")
@@ -369,10 +394,17 @@ impl DomuProblem {
                 "Delete its line on the one that is not its home."
             ))],
             Problem::NotFound => vec![OwnCommand::Check.see()],
-            Problem::RunningButKeptOff => vec![
-                Advice::If(msg!("it should run"), format!("xen-migrate start {domu}")),
-                Advice::If(msg!("it should be off"), format!("xen-migrate stop {domu}")),
-            ],
+            Problem::RunningButKeptOff => start_or_stop(domu, &self.host),
+            Problem::DamagedMark(_, teller) => start_or_stop(domu, teller),
+            Problem::MissedStop(teller) => vec![OwnCommand::Stop(domu).fix().on(teller)],
+            Problem::MissedStart { teller, is_running } => {
+                let start = OwnCommand::StartStopped(domu);
+                if *is_running {
+                    vec![start.fix().on(teller)]
+                } else {
+                    vec![start.when(msg!("it should run")).on(teller)]
+                }
+            }
             Problem::Stopped => vec![OwnCommand::Start(domu).fix()],
             Problem::StoppedAway(host) => vec![Advice::start_after_stop_on(host, domu)],
             Problem::StoppedOrRebootingAway(host) => {
@@ -395,6 +427,7 @@ impl DomuProblem {
                 msg!("it was not paused on purpose"),
                 format!("{tool} unpause {domu}"),
             )],
+            Problem::PausedAndCutOff => vec![look],
             Problem::Frozen => vec![Advice::If(
                 msg!("it is not being saved or migrated by hand"),
                 format!("{tool} destroy {domu}"),
@@ -480,6 +513,12 @@ impl DomuProblem {
         }
         advice
     }
+}
+
+fn start_or_stop(domu: &DomuName, host: &HostName) -> Vec<Advice> {
+    let start = OwnCommand::StartStopped(domu).when(msg!("it should run"));
+    let stop = OwnCommand::Stop(domu).when(msg!("it should be off"));
+    vec![start.on(host), stop.on(host)]
 }
 
 impl Interruption {

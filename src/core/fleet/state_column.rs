@@ -14,6 +14,7 @@ pub enum DomuState {
     RunningAfterInterruption,
     /// Its domain exists, and is paused, crashed or shut down.
     Halted(DomainState),
+    Rebooting,
     /// It has left this host for one that was not asked.
     Away,
     Migrating,
@@ -36,6 +37,7 @@ impl Domu<'_> {
         match &self.location {
             Location::Twice(_) => DomuState::RunningTwice,
             _ if self.is_in_migration() => self.state_in_migration(),
+            _ if self.is_rebooting() => DomuState::Rebooting,
             Location::On(_, domain) if domain.state.executes() => DomuState::Running,
             Location::On(_, domain) => DomuState::Halted(domain.state.clone()),
             Location::Primary(host) => self.state_on_primary(host.as_ref()),
@@ -98,6 +100,7 @@ impl Domu<'_> {
     pub(crate) fn shown_hosts(&self) -> Vec<&HostName> {
         match &self.location {
             Location::Twice(hosts) => hosts.clone(),
+            _ if self.is_rebooting() => self.runner().iter().map(|on| on.host).collect(),
             // A host that was not asked is no more than a guess.
             Location::Recorded(host) if self.is_in_migration() => match self.reach(host) {
                 Reach::NotAsked => Vec::new(),
@@ -118,6 +121,7 @@ impl DomuState {
             DomuState::Running => Color::Green.cell(msg!("running")),
             DomuState::RunningAfterInterruption => Color::Yellow.cell(msg!("running")),
             DomuState::Halted(state) => Color::Yellow.cell(state.to_message()),
+            DomuState::Rebooting => Color::Yellow.cell(msg!("rebooting")),
             DomuState::Away => Color::Green.cell(msg!("away")),
             DomuState::Migrating => Color::Yellow.cell(msg!("migrating")),
             DomuState::Interrupted => Color::Red.cell(msg!("interrupted")),
@@ -136,6 +140,7 @@ impl DomuState {
         match self {
             DomuState::Running | DomuState::RunningAfterInterruption => "running",
             DomuState::Halted(state) => state.in_words(),
+            DomuState::Rebooting => "rebooting",
             DomuState::Away => "away",
             DomuState::Migrating => "migrating",
             DomuState::Interrupted => "interrupted",

@@ -48,6 +48,7 @@ fn no_answer(said: &str, advice: Option<&str>) -> NoAnswer {
 fn survey(end: DomuSnapshot) -> Inventory {
     Inventory {
         marks: Default::default(),
+        damaged_marks: Default::default(),
         protocol: PROTOCOL,
         version: "1".into(),
         host: end.host.clone(),

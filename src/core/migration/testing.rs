@@ -181,6 +181,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         offers: None,
         ignored: vec![],
         crash: None,
+        is_rebooting: false,
     }
 }
 

@@ -91,6 +91,9 @@ impl HostState {
         }
         seen.offers = Some(offers);
         seen.crash = self.last_crash(system, domu);
+        seen.is_rebooting = self.toolstack == Toolstack::Xl
+            && seen.running().is_none()
+            && xen::is_restarting(system, domu.as_str());
         Ok(seen)
     }
 
@@ -219,6 +222,7 @@ impl HostState {
             offers: None,
             ignored: self.ignored_checks(domu),
             crash: None,
+            is_rebooting: false,
             row,
         }
     }

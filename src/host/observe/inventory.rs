@@ -87,6 +87,7 @@ pub(crate) fn survey_of(
     marks.retain(|domu, _| asked(domu));
     Ok(Inventory {
         marks,
+        damaged_marks: domu_notes::damaged(system, configs.iter().map(|config| &config.domu)),
         working,
         receiving,
         waiting,

@@ -43,7 +43,27 @@ pub(crate) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
     marks
 }
 
-/// Changes the notes under a lock. A file that cannot be read is replaced.
+/// Those of these domUs whose notes cannot be read, and why.
+pub(crate) fn damaged<'a>(
+    system: &dyn System,
+    domus: impl Iterator<Item = &'a DomuName>,
+) -> BTreeMap<DomuName, String> {
+    domus
+        .filter_map(|domu| Some((domu.clone(), read(system, domu).err()?.english())))
+        .collect()
+}
+
+/// Also notes that cannot be read.
+pub(crate) fn remove(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
+    let path = path(domu);
+    match system.remove(&path) {
+        Err(why) if why.kind() != ErrorKind::NotFound => Err(msg!("{}: {}", path.display(), why)),
+        _ => Ok(()),
+    }
+}
+
+/// Changes the notes under a lock. A file that cannot be read may keep the domU off, so only a mark
+/// replaces it.
 pub(crate) fn update(
     system: &dyn System,
     domu: &DomuName,
@@ -53,15 +73,14 @@ pub(crate) fn update(
     let before = read(system, domu).ok();
     let mut notes = before.clone().unwrap_or_default();
     change(&mut notes);
-    if before.as_ref() == Some(&notes) {
+    if before.as_ref() == Some(&notes) || before.is_none() && notes.mark.is_none() {
         return Ok(());
     }
+    if notes == DomuNotes::default() {
+        return remove(system, domu);
+    }
     let path = path(domu);
-    let written = if notes == DomuNotes::default() {
-        system.remove(&path)
-    } else {
-        system.replace(&path, serde_json::to_string(&notes)?.as_bytes())
-    };
+    let written = system.replace(&path, serde_json::to_string(&notes)?.as_bytes());
     written.map_err(|why| msg!("{}: {}", path.display(), why))
 }
 
