@@ -22,6 +22,10 @@ pub const SINGLE_OPTIONS: &str = "no-port-forwarding,no-X11-forwarding,no-agent-
 
 /// The longest wait for anything, enough for a busy machine.
 pub const LIMIT: Duration = Duration::from_secs(120);
+const _: () = assert!(
+    LIMIT.as_secs() > 60,
+    "two waits of the tool itself fit into a test's"
+);
 
 /// The real programs that scripts and tests use.
 pub const SYSTEM_PATH: &str = "/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin";
@@ -158,6 +162,10 @@ impl Fleet {
         programs_with(&[&self.temp.path().display().to_string(), "[mux]"])
     }
 
+    pub fn dir(&self) -> &Path {
+        self.temp.path()
+    }
+
     pub fn alpha(&self) -> &Dom0 {
         &self.dom0s[0]
     }
@@ -206,8 +214,9 @@ impl Drop for Sshd {
 
 impl Dom0 {
     fn new(base: &Path, name: &str) -> Dom0 {
-        let folder = base.join(name);
-        let (root, bin) = (folder.join("root"), folder.join("bin"));
+        // Where the lab has a host's root, so that its programs can work on this one.
+        let folder = base.join("hosts").join(name);
+        let (root, bin) = (folder.join("root"), folder.join("scripts"));
         for path in [
             "root/.ssh",
             "etc/xen/drbd-auto",
@@ -600,7 +609,7 @@ pub fn keygen(path: &Path, comment: &str) {
 fn safe_base() -> (PathBuf, bool) {
     let safe = |folder: &&PathBuf| {
         // The path of a Unix socket has 107 bytes at most.
-        folder.as_os_str().len() <= 24
+        folder.as_os_str().len() <= 18
             && folder.ancestors().all(|f| {
                 f.metadata()
                     .is_ok_and(|m| m.is_dir() && m.uid() == 0 && m.mode() & 0o022 == 0)

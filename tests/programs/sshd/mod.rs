@@ -1,10 +1,11 @@
 //! Tests through real OpenSSH: a real `sshd` for each simulated host, the real `ssh`, real keys,
 //! and the real executable on both hosts.
 //!
-//! Only `hostname`, `getent` and a few others are replaced by small scripts.
+//! Only `hostname`, `getent` and a few others are replaced by small scripts. Migrations use the
+//! lab's Xen and DRBD.
 //!
 //! Each test is marked `#[ignore = "needs root and OpenSSH"]`, and fails without them. To run them:
-//! `cargo test --test programs sshd -- --ignored`.
+//! `cargo build --example lab && cargo test --test programs sshd -- --ignored`.
 
 #![expect(
     clippy::disallowed_methods,

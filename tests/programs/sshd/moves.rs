@@ -1,73 +1,75 @@
 //! Migrations in both directions with the dedicated key, also with connections that are cut.
 //!
-//! `xl`, `drbdadm` and `drbdsetup` are small scripts (`tests/programs/sshd/programs`) that send
-//! real data through the real ssh.
+//! `xl`, `drbdadm` and `drbdsetup` are the lab's, and send real data through the real ssh.
 
-use super::dom0::{Dom0, Fleet, LIMIT, Ran, find, finish, run, wait_for};
+use super::dom0::{Dom0, Fleet, Ran, find, finish, run, wait_for};
+use sim::processes::{Folder, Programs};
+use sim::{DiskForm, Lab, Stage};
 use std::fs;
 use std::io::{Read, Write};
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::thread;
+use xen_drbd::core::drbd::{DrbdVersion, Role};
+use xen_drbd::core::xen::Toolstack;
 use xen_drbd::system::System;
 use xen_drbd::system::real::RealSystem;
 
-const PROGRAMS: [(&str, &str); 3] = [
-    ("xl", include_str!("programs/xl")),
-    ("drbdadm", include_str!("programs/drbdadm")),
-    ("drbdsetup", include_str!("programs/drbdsetup")),
-];
+/// The size of the guest's memory, in bytes.
+const MEMORY: usize = 6 << 20;
 
-const CONFIG: &str =
-    "name = 'web'\nmemory = 128\ndisk = [ 'script=block-drbd,vdev=xvda,target=r0' ]\n";
+/// Half of the memory is sent.
+const HALF: Stage = Stage::Memory(50);
+
+/// The domU runs on the target, which has not reported that yet.
+const STARTED: Stage = Stage::Unpaused;
 
 /// Two hosts that have authorized each other's keys, with the domU `web` on the first.
 struct Pair {
     fleet: Fleet,
-    state: PathBuf,
+    folder: Folder,
+}
+
+/// The lab's hosts without its keys, because ssh is real here.
+fn lab() -> Lab {
+    let hosts = ["dom0-alpha", "dom0-beta"];
+    let lab = Lab::new(1);
+    for host in hosts {
+        lab.host(host, DrbdVersion::V9, Toolstack::Xl);
+    }
+    lab.resource("r0", 0, &hosts);
+    lab.domu(
+        "web",
+        128,
+        &[&DiskForm::Script.line("r0", 0, "xvda")],
+        &hosts,
+    );
+    lab.put(
+        hosts[0],
+        "/etc/xen/migrate-tab.txt",
+        "web  dom0-beta  --live\n",
+    );
+    lab.start(hosts[0], "web");
+    lab
 }
 
 impl Pair {
     fn new() -> Pair {
         let fleet = Fleet::pair();
         fleet.exchange_keys();
-        let state = fleet.alpha().root.parent().unwrap().with_file_name("state");
-        for (dom0, peer) in [(fleet.alpha(), fleet.beta()), (fleet.beta(), fleet.alpha())] {
-            let mine = state.join(&dom0.name);
-            fs::create_dir_all(mine.join("dom")).unwrap();
-            for (file, text) in [
-                ("last", "6"),
-                ("role", "Secondary"),
-                ("two", "no"),
-                ("fencing", "dont-care"),
-            ] {
-                fs::write(mine.join(file), format!("{text}\n")).unwrap();
-            }
-            for (name, script) in PROGRAMS {
-                let with = format!(
-                    "FLEET={} HOST={} PEER={}\nPATH={}\n",
-                    state.display(),
-                    dom0.name,
-                    peer.name,
-                    dom0.path()
-                );
-                dom0.write_program(
-                    name,
-                    &format!("{with}{}", script.split_once('\n').unwrap().1),
-                );
+        let programs = Programs {
+            lab: Programs::lab_beside_test().unwrap(),
+            tool: env!("CARGO_BIN_EXE_xen-drbd").into(),
+        };
+        let folder = Folder::make(fleet.dir(), lab(), &programs).unwrap();
+        folder.set_memory(&bytes(MEMORY)).unwrap();
+        for dom0 in &fleet.dom0s {
+            for name in ["xl", "drbdadm", "drbdsetup"] {
+                let program = folder.bin(&dom0.name).join(name);
+                dom0.write_program(name, &format!("exec {} \"$@\"", program.display()));
             }
             dom0.write_program("xm", "echo 'xm: no xend' >&2; exit 1");
-            dom0.write("/proc/drbd", "version: 9.2.16 (api:2/proto:118-123)\n");
-            dom0.write("/etc/xen/scripts/block-drbd", "");
-            dom0.write("/etc/xen/web.cfg", CONFIG);
         }
-        fleet
-            .alpha()
-            .write("/etc/xen/migrate-tab.txt", "web  dom0-beta  --live\n");
-        fs::write(state.join("memory"), bytes(6 << 20)).unwrap();
-        fs::write(state.join("dom0-alpha/dom/3"), "web -b----\n").unwrap();
-        fs::write(state.join("dom0-alpha/role"), "Primary\n").unwrap();
-        Pair { fleet, state }
+        Pair { fleet, folder }
     }
 
     fn alpha(&self) -> &Dom0 {
@@ -78,24 +80,17 @@ impl Pair {
         self.fleet.beta()
     }
 
-    fn of(&self, dom0: &str, file: &str) -> String {
-        fs::read_to_string(self.state.join(dom0).join(file))
-            .unwrap_or_default()
-            .trim()
-            .to_string()
-    }
-
     /// `NAME STATE` of each domain on a host.
     fn domains(&self, dom0: &str) -> Vec<String> {
-        let folder = fs::read_dir(self.state.join(dom0).join("dom")).unwrap();
-        folder
-            .map(|entry| {
-                fs::read_to_string(entry.unwrap().path())
-                    .unwrap()
-                    .trim()
-                    .to_string()
-            })
+        let domains = self.folder.with(|lab| lab.domains(dom0)).unwrap();
+        domains
+            .iter()
+            .map(|(name, state)| format!("{name} {state}"))
             .collect()
+    }
+
+    fn received(&self, dom0: &str) -> Vec<u8> {
+        self.folder.received_memory(dom0).unwrap()
     }
 
     /// Checks that web runs on this host only, that the other replica is Secondary, and that DRBD
@@ -109,38 +104,36 @@ impl Pair {
         };
         assert_eq!(self.domains(here), ["web -b----"]);
         assert_eq!(self.domains(there), [] as [&str; 0]);
-        assert_eq!(
-            (
-                self.of(here, "role").as_str(),
-                self.of(there, "role").as_str()
-            ),
-            ("Primary", "Secondary")
-        );
-        for dom0 in [here, there] {
-            assert_eq!(
-                (
-                    self.of(dom0, "two").as_str(),
-                    self.of(dom0, "fencing").as_str()
-                ),
-                ("no", "dont-care"),
-                "{dom0}"
-            );
+        for (dom0, role) in [(here, Role::Primary), (there, Role::Secondary)] {
+            let found = self
+                .folder
+                .with(|lab| (lab.role(dom0, "r0"), lab.options(dom0, "r0")));
+            let options = (false, "dont-care".to_string());
+            assert_eq!(found.unwrap(), (role, options), "{dom0}");
         }
     }
 
     /// The next migration stops at this place, until `go_on`.
-    fn hold(&self, place: &str) {
-        fs::write(self.state.join(format!("hold-{place}")), "").unwrap();
+    fn hold(&self, place: Stage) {
+        self.folder.hold(place).unwrap();
     }
 
-    fn go_on(&self, place: &str) {
-        fs::remove_file(self.state.join(format!("hold-{place}"))).unwrap();
+    fn go_on(&self, place: Stage) {
+        self.folder.go_on(place).unwrap();
     }
 
-    fn wait_at(&self, place: &str) {
-        let mark = self.state.join(format!("at-{place}"));
-        wait_for(&format!("a migration at {place}"), || {
-            mark.exists().then_some(())
+    fn wait_at(&self, place: Stage) {
+        wait_for(&format!("a migration at {place:?}"), || {
+            self.folder.has_held(place).then_some(())
+        });
+    }
+
+    /// Until the source's xl has lost the other end. Otherwise it might be done before it notices.
+    fn wait_for_the_loss(&self) {
+        wait_for("the end of the transport", || {
+            let fleet = self.folder.with(Lab::fleet).unwrap();
+            let migration = fleet.migrations.last()?;
+            (migration.transport_ended || migration.target_gone).then_some(())
         });
     }
 
@@ -156,8 +149,10 @@ impl Pair {
 
 impl Drop for Pair {
     fn drop(&mut self) {
-        // After a failed test, scripts that still wait at a place must end.
-        let _ = fs::remove_dir_all(&self.state);
+        // After a failed test, an xl that still waits must end.
+        for place in [HALF, STARTED] {
+            let _ = self.folder.go_on(place);
+        }
     }
 }
 
@@ -185,9 +180,9 @@ fn there_and_back_again() {
     let ran = alpha.xen_migrate(&["migrate", "web"]).code(0);
     one_line(&ran, "web is now running on dom0-beta (");
     pair.runs_on("dom0-beta");
-    let memory = fs::read(pair.state.join("memory")).unwrap();
+    let memory = bytes(MEMORY);
     assert!(
-        fs::read(pair.state.join("dom0-beta/received")).unwrap() == memory,
+        pair.received("dom0-beta") == memory,
         "the memory is not the same"
     );
     assert!(
@@ -224,7 +219,7 @@ fn there_and_back_again() {
     );
     pair.runs_on("dom0-alpha");
     assert!(
-        fs::read(pair.state.join("dom0-alpha/received")).unwrap() == memory,
+        pair.received("dom0-alpha") == memory,
         "the memory is not the same"
     );
     for dom0 in [alpha, beta] {
@@ -241,8 +236,8 @@ fn memory_is_compressed_in_both_directions_and_goes_by_the_cipher_that_is_chosen
     let pair = Pair::new();
     let mut memory = bytes(2 << 20);
     memory.resize(16 << 20, 0);
-    fs::write(pair.state.join("memory"), &memory).unwrap();
-    let log = pair.state.join("ssh.log");
+    pair.folder.set_memory(&memory).unwrap();
+    let log = pair.fleet.dir().join("ssh.log");
     for dom0 in [pair.alpha(), pair.beta()] {
         wrap_the_transport(dom0, &format!("set -- -v -E {} \"$@\"", log.display()));
     }
@@ -264,7 +259,7 @@ fn memory_is_compressed_in_both_directions_and_goes_by_the_cipher_that_is_chosen
         let copied = r#"{"event":"copied","domu":"web","sent_mib":17,"wire_mib":3}"#;
         assert!(ran.out.contains(copied), "{ran:?}");
         pair.runs_on(target);
-        assert!(fs::read(pair.state.join(target).join("received")).unwrap() == memory);
+        assert!(pair.received(target) == memory);
         let said = fs::read_to_string(&log).unwrap();
         assert!(said.contains(&format!("server cipher: {cipher}")), "{said}");
         fs::remove_file(&log).unwrap();
@@ -278,9 +273,9 @@ fn memory_is_compressed_in_both_directions_and_goes_by_the_cipher_that_is_chosen
 #[ignore = "needs root and OpenSSH"]
 fn a_damaged_frame_leaves_the_domu_on_the_source() {
     let pair = Pair::new();
-    let fifo = pair.state.join("fifo");
+    let fifo = pair.fleet.dir().join("fifo");
     let one_byte_more = format!(
-        "mkfifo {0}; exec 3<&0; {{ head -c 1000000; echo; cat; }} <&3 >{0} & exec <{0} 3<&-",
+        "mkfifo {0}; exec 3<&0; {{ stdbuf -o0 head -c 1000000; echo; cat; }} <&3 >{0} & exec <{0} 3<&-",
         fifo.display()
     );
     wrap_the_transport(pair.alpha(), &one_byte_more);
@@ -322,7 +317,7 @@ fn a_migration_logs_in_twice() {
 #[test]
 #[ignore = "needs root and OpenSSH"]
 fn a_lost_connection_is_made_anew() {
-    for place in ["half", "go"] {
+    for place in [HALF, STARTED] {
         let pair = Pair::new();
         pair.hold(place);
         let child = pair.start(&["migrate", "web"]);
@@ -342,14 +337,15 @@ fn a_lost_connection_is_made_anew() {
 fn the_line_is_cut_while_the_memory_goes_over() {
     for whom in ["the client", "the server's child"] {
         let pair = Pair::new();
-        pair.hold("half");
+        pair.hold(HALF);
         let child = pair.start(&["migrate", "web"]);
-        pair.wait_at("half");
+        pair.wait_at(HALF);
         wait_for("the copy over there", || {
             (pair.domains("dom0-beta") == ["web--incoming --p---"]).then_some(())
         });
         cut(&pair, child.id(), whom);
-        pair.go_on("half");
+        pair.wait_for_the_loss();
+        pair.go_on(HALF);
         let ran = finish(child, "a migration with a cut line").code(1);
         assert!(
             ran.err.contains("web is still running on dom0-alpha."),
@@ -365,11 +361,12 @@ fn the_line_is_cut_while_the_memory_goes_over() {
 fn the_line_is_cut_after_the_permission() {
     for whom in ["the client", "the server's child"] {
         let pair = Pair::new();
-        pair.hold("go");
+        pair.hold(STARTED);
         let child = pair.start(&["migrate", "web"]);
-        pair.wait_at("go");
+        pair.wait_at(STARTED);
         cut(&pair, child.id(), whom);
-        pair.go_on("go");
+        pair.wait_for_the_loss();
+        pair.go_on(STARTED);
         // xl alone reports an undefined state. xen-migrate checks both hosts, and finds the domU on
         // the peer.
         let ran = finish(child, "a migration that nobody knows the end of");
@@ -399,9 +396,9 @@ fn reverse_loses_sight_of_the_other_end() {
     for whom in ["the client", "the server's child", "the program there"] {
         let pair = Pair::new();
         pair.alpha().xen_migrate(&["migrate", "web"]).code(0);
-        pair.hold("half");
+        pair.hold(HALF);
         let child = pair.start(&["reverse", "web"]);
-        pair.wait_at("half");
+        pair.wait_at(HALF);
         cut(&pair, child.id(), whom);
         let ran = finish(child, "a reverse with a cut line").code(5);
         let ran = ran.reports(&[
@@ -416,7 +413,7 @@ fn reverse_loses_sight_of_the_other_end() {
             "web is being migrated to dom0-alpha.",
             "If it does not arrive: xen-migrate recover web",
         ]);
-        pair.go_on("half");
+        pair.go_on(HALF);
         // After that, the migration is either settled, or the message names `recover`.
         let again = wait_for("the reception's end", || {
             let ran = pair.alpha().xen_migrate(&["reverse", "web"]);
@@ -452,15 +449,15 @@ fn reverse_loses_sight_of_the_other_end() {
 #[ignore = "needs root and OpenSSH"]
 fn killed_in_the_middle_and_recovered() {
     let pair = Pair::new();
-    pair.hold("half");
+    pair.hold(HALF);
     let mut child = pair.start(&["migrate", "web"]);
-    pair.wait_at("half");
+    pair.wait_at(HALF);
     child.kill().unwrap();
     child.wait().unwrap();
     // xl continues, and the domU stays locked until it ends.
     let ran = pair.alpha().xen_migrate(&["migrate", "web"]).code(3);
     ran.reports(&["web is still migrating, its xen-migrate was killed."]);
-    pair.go_on("half");
+    pair.go_on(HALF);
     let ran = wait_for("xl to end", || {
         let ran = pair.alpha().xen_migrate(&["recover", "web"]);
         (ran.code != Some(3)).then_some(ran)
@@ -476,16 +473,17 @@ fn killed_in_the_middle_and_recovered() {
 #[ignore = "needs root and OpenSSH"]
 fn stopped_by_a_person() {
     let pair = Pair::new();
-    pair.hold("half");
+    pair.hold(HALF);
     let child = pair.start(&["migrate", "web"]);
-    pair.wait_at("half");
+    pair.wait_at(HALF);
     let pid = rustix::process::Pid::from_child(&child);
     rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
     // xen-migrate ends the transport, which xl notices.
     wait_for("the end of ssh", || {
         ssh_below(child.id()).is_none().then_some(())
     });
-    pair.go_on("half");
+    pair.wait_for_the_loss();
+    pair.go_on(HALF);
     let ran = finish(child, "a migration that is stopped")
         .code(1)
         .reports(&["stopped on request", "web is still running on dom0-alpha."]);
@@ -642,30 +640,4 @@ fn bytes(count: usize) -> Vec<u8> {
     let mut bytes = vec![0; count];
     TestRng::deterministic_rng(RngAlgorithm::XorShift).fill_bytes(&mut bytes);
     bytes
-}
-
-/// Checks the syntax of the scripts, because a syntax error would be hard to find in the other
-/// tests.
-#[test]
-fn the_scripts_are_scripts() {
-    assert!(
-        LIMIT.as_secs() > 60,
-        "two waits of the tool itself fit into a test's"
-    );
-    for (name, script) in PROGRAMS {
-        let mut child = Command::new("sh")
-            .arg("-n")
-            .stdin(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        child
-            .stdin
-            .take()
-            .unwrap()
-            .write_all(script.as_bytes())
-            .unwrap();
-        let ran = finish(child, name);
-        assert_eq!((ran.code, ran.err.as_str()), (Some(0), ""), "{name}");
-    }
 }

@@ -34,8 +34,10 @@
 //! ```
 
 pub mod handlers;
+mod holds;
 pub mod host_commands;
 pub mod kernel_files;
+mod memory;
 pub mod program;
 pub mod real_process;
 pub mod receiver;

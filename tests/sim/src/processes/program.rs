@@ -59,6 +59,8 @@ fn host_arguments(folder: &Folder, host: &str, name: &str, argv: &[String]) -> V
     let creates = matches!(name, "xl" | "xm") && argv.get(1).is_some_and(|word| word == "create");
     let words = argv.iter().enumerate().map(|(n, word)| match word {
         _ if n == 0 => if name == "xend" { "xm" } else { name }.to_string(),
+        // The transport is run as a real process, and may be the real ssh.
+        transport if name == "xl" && argv[n - 1] == "-s" => transport.clone(),
         file if creates && n > 1 && !file.starts_with(['-', '/']) && Path::new(file).is_file() => {
             let here = std::env::current_dir().unwrap_or_default();
             here.join(file).to_string_lossy().replace(&root, "/")
@@ -80,11 +82,13 @@ fn act(folder: &Folder, host: &str, name: &str, argv: &[String]) -> Printed {
         host,
     ))));
     let (caller, passing) = caller(&session, host);
-    let what = format!("run {}", argv.join(" "));
+    let root = format!("{}/", folder.root(host).display());
+    let line = argv.join(" ").replace(&root, "/");
+    let what = format!("run {line}");
     let number = lab.begin(host, caller, &what);
     lab.pass(100);
     lab.exit_if_killed(host, caller);
-    let quirk = lab.with(|f| f.take_quirk(host, &argv.join(" ")));
+    let quirk = lab.with(|f| f.take_quirk(host, &line));
     let printed = match quirk {
         Some(Quirk::Instead { code, out, err, .. }) => Printed {
             code,

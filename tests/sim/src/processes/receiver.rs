@@ -9,6 +9,7 @@ use crate::processes::real_process::RealProcess;
 use crate::processes::session::{Session, or_exit, read_driver, read_fleet};
 use crate::processes::transport::{POLL_INTERVAL, sleep};
 use crate::programs::{Printed, xl_protocol, xl_receive, xl_stream};
+use std::fs::File;
 use std::io::{Read, Write};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
@@ -28,7 +29,7 @@ pub(crate) fn receive(session: &Session, folder: &Folder, host: &str, caller: Pi
         let _ = out
             .write_all(xl_receive::BANNER.as_bytes())
             .and_then(|()| out.flush());
-        let (events, config) = listen();
+        let (events, config) = listen(folder.create_stream(host));
         stream = Some(events);
         config
             .recv()
@@ -93,7 +94,7 @@ enum StreamEvent {
 }
 
 /// Reads standard input in a thread: the config first, then the end of the stream.
-fn listen() -> (Receiver<StreamEvent>, Receiver<String>) {
+fn listen(mut saved: Option<File>) -> (Receiver<StreamEvent>, Receiver<String>) {
     let ((to, events), (tell, config)) = (channel(), channel());
     thread::spawn(move || {
         let mut head = Some(Vec::new());
@@ -101,6 +102,9 @@ fn listen() -> (Receiver<StreamEvent>, Receiver<String>) {
         let mut buffer = vec![0; 256 * 1024];
         while let Ok(count @ 1..) = std::io::stdin().lock().read(&mut buffer) {
             let bytes = &buffer[..count];
+            if let Some(file) = &mut saved {
+                or_exit(file.write_all(bytes));
+            }
             if let Some(bytes_so_far) = &mut head {
                 bytes_so_far.extend(bytes);
                 if let Ok(text) = xl_stream::config(bytes_so_far) {

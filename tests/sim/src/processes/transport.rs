@@ -4,10 +4,9 @@
 //! other end of the transport until the model says how it ends, or until the source's xl is gone.
 
 use crate::model::{HandlerCall, Millis};
-use crate::processes::handlers;
 use crate::processes::real_process::{RealProcess, end_by_signal};
-use crate::processes::receiver;
 use crate::processes::session::{Session, or_exit, read_fleet};
+use crate::processes::{handlers, holds, memory, receiver};
 use crate::programs::{Printed, Relaying, xl_protocol, xl_receive, xl_stream};
 use crate::{Lab, RealPrograms, Stage};
 use rustix::process::Signal;
@@ -26,6 +25,9 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The longest wait for a real process.
 const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The most memory in one record of the stream, in bytes.
+const RECORD: usize = 65536;
 
 /// The simulated program that runs in this process.
 pub(crate) struct RunningProgram {
@@ -128,6 +130,20 @@ impl RunningProgram {
         }
     }
 
+    /// Waits for [`Folder::go_on`](crate::processes::Folder::go_on), and notices meanwhile if the
+    /// transport ends.
+    fn wait_while_held(&self, lab: &Lab, id: usize, stage: Stage) {
+        while holds::must_wait(self.session.dir(), stage) {
+            self.session.unlocked(|| {
+                sleep(5 * POLL_INTERVAL);
+                if let Some(transport) = self.transport.borrow_mut().as_mut() {
+                    transport.has_gone();
+                }
+            });
+            self.update_ended_transport(lab, id);
+        }
+    }
+
     /// Updates the model if the transport has ended.
     fn update_ended_transport(&self, lab: &Lab, id: usize) {
         let mut transport = self.transport.borrow_mut();
@@ -190,8 +206,14 @@ impl RealPrograms for RunningProgram {
             // Without a caller, no real time need pass.
             self.paced.set(lab.clock());
         }
+        let content = match stage {
+            Stage::Memory(percent) if !m.sender_gone => {
+                memory::quarter(self.session.dir(), percent)
+            }
+            _ => None,
+        };
         let bytes = match stage {
-            _ if m.sender_gone => 0,
+            _ if m.sender_gone || content.is_some() => 0,
             Stage::Memory(_) if self.session.pace() > 0.0 => {
                 lab.with(|f| {
                     f.host_mut(&m.from)
@@ -205,6 +227,11 @@ impl RealPrograms for RunningProgram {
             _ => 0,
         };
         self.session.unlocked(|| {
+            if let Some(content) = &content
+                && let Some(transport) = self.transport.borrow_mut().as_mut()
+            {
+                transport.send_pages(content);
+            }
             self.pass_real_time(bytes);
             self.wait_for_stopping(&asked);
             // Updates `gone`.
@@ -212,6 +239,7 @@ impl RealPrograms for RunningProgram {
                 transport.has_gone();
             }
         });
+        self.wait_while_held(lab, id, stage);
         // Do not wait for time that other programs have let pass.
         self.paced.set(lab.clock());
         self.update_ended_transport(lab, id);
@@ -331,19 +359,25 @@ impl Transport {
         true
     }
 
-    /// Sends this many bytes of a guest's memory.
+    /// Sends this many bytes of empty memory.
     fn send(&mut self, bytes: u64) {
-        static PAGE: [u8; 65536] = [0; 65536];
-        for _ in 0..bytes / PAGE.len() as u64 {
-            if let Some(stdin) = &mut self.stdin
-                && stdin
-                    .write_all(&xl_stream::memory(PAGE.len() as u32))
-                    .and_then(|()| stdin.write_all(&PAGE))
-                    .is_err()
-            {
+        static EMPTY: [u8; RECORD] = [0; RECORD];
+        for _ in 0..bytes / RECORD as u64 {
+            if !self.send_pages(&EMPTY) {
                 return;
             }
         }
+    }
+
+    /// False if the transport takes no more.
+    fn send_pages(&mut self, pages: &[u8]) -> bool {
+        let Some(stdin) = &mut self.stdin else {
+            return false;
+        };
+        pages.chunks(RECORD).all(|body| {
+            let header = xl_stream::memory(body.len() as u32);
+            stdin.write_all(&header).is_ok() && stdin.write_all(body).is_ok()
+        })
     }
 
     /// Whether the transport has ended.
