@@ -30,6 +30,9 @@ pub struct HotplugState {
     pub tasks: Vec<Vec<String>>,
     /// The uuids of the guests that an `xl` is creating or rebooting.
     pub booting: Vec<String>,
+    /// Those of them that reboot, as they were before.
+    #[serde(default)]
+    pub rebooting: Vec<Domain>,
 }
 
 impl Host {
@@ -48,6 +51,15 @@ impl Fleet {
     pub(crate) fn has_domain_to_reap(&self) -> bool {
         let mut domains = self.hosts.values().flat_map(|host| &host.domains);
         domains.any(|domain| domain.life == Life::Shutdown('-'))
+    }
+
+    /// The domain keeps its disks, under another name and uuid.
+    fn preserve_domain(&mut self, host: &str, id: u32) {
+        let uuid = self.fresh_uuid();
+        if let Some(domain) = self.host_mut(host).domain_by_id(id) {
+            domain.name = format!("{}-20260101T{id:04}Z", domain.name);
+            domain.uuid = uuid;
+        }
     }
 
     pub(crate) fn next_removed(&mut self) -> Option<(String, Domain)> {
@@ -165,13 +177,19 @@ impl Lab {
                 Some(domain.clone())
             });
             if let Some(old) = rebooting {
+                self.with(|f| f.host_mut(&host).hotplug.rebooting.push(old.clone()));
                 self.while_booting(&host, &old, || self.recreate(&host, &old));
+                self.with(|f| f.host_mut(&host).hotplug.rebooting.pop());
             }
         }
     }
 
     fn recreate(&self, host: &str, old: &Domain) {
-        self.with(|f| f.remove_domain(host, old.id));
+        if old.config.on_reboot.as_deref() == Some("rename-restart") {
+            self.with(|f| f.preserve_domain(host, old.id));
+        } else {
+            self.with(|f| f.remove_domain(host, old.id));
+        }
         self.gap(host, &old.name);
         if !self.with(|f| f.host(host).powered) {
             return;

@@ -1,7 +1,7 @@
 //! The [`System`] of `block-drbd`. A fault of one of its programs is armed as `block-drbd PROGRAM`.
 
 use crate::hotplug::xenstore::{self, Keys};
-use crate::model::{DomDisk, Domain, Files, Millis, Quirk};
+use crate::model::{DomDisk, Domain, Files, Host, Millis, Quirk};
 use crate::programs::{self, Ctx, Printed, xl};
 use crate::{Lab, SimSystem};
 use fs2::FileExt;
@@ -31,6 +31,21 @@ pub(super) struct ScriptSystem<'a> {
 /// One `xl` stays with a guest through its reboots, as its uuid does.
 fn xl_pid(uuid: &str) -> u32 {
     u32::from_str_radix(uuid.get(..5).unwrap_or(""), 16).unwrap_or(2)
+}
+
+/// The end of the log of the `xl` that monitors a domain. One that first creates it has none.
+fn monitor_log(host: &Host, pid: u32) -> Option<String> {
+    let is_its = |domain: &&Domain| domain.complete && xl_pid(&domain.uuid) == pid;
+    let rebooting = host.hotplug.rebooting.iter().find(is_its);
+    let Domain {
+        name, id, config, ..
+    } = rebooting.or(host.domains.iter().find(is_its))?;
+    let mut log = format!("Waiting for domain {name} (domid {id}) to die [pid {pid}]\n");
+    if rebooting.is_some() {
+        let action = config.on_reboot.as_deref().unwrap_or("restart");
+        log += &format!("Action for shutdown reason code 1 is {action}\n");
+    }
+    Some(log)
 }
 
 fn proc_stat(pid: u32, name: &str, parent: u32) -> String {
@@ -108,8 +123,16 @@ impl<'a> ScriptSystem<'a> {
             if path == "/proc/self/stat" {
                 return Some(proc_stat(1, "block-drbd", parent?));
             }
+            if let Some(pid) = path
+                .strip_prefix("/proc/")
+                .and_then(|p| p.strip_suffix("/fd/2"))
+            {
+                return monitor_log(host, pid.parse().ok()?);
+            }
             let booting = host.hotplug.booting.iter().map(|uuid| xl_pid(uuid));
-            let mut pids = booting.chain(parent);
+            let monitors = host.domains.iter().filter(|domain| domain.complete);
+            let monitors = monitors.map(|domain| xl_pid(&domain.uuid));
+            let mut pids = booting.chain(monitors).chain(parent);
             let pid = pids.find(|pid| path == format!("/proc/{pid}/stat"))?;
             Some(proc_stat(pid, "xl", 1))
         })

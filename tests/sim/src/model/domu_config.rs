@@ -16,6 +16,9 @@ pub struct DomuConfig {
     pub uuid: Option<String>,
     /// Without it a crashed domain is preserved, so that it can be looked at. `xl` would destroy it.
     pub on_crash: Option<String>,
+    /// Only `rename-restart` differs from the default.
+    #[serde(default)]
+    pub on_reboot: Option<String>,
     /// `type`; `pvh` by default.
     pub kind: String,
     /// The bridges of `vif`; empty for a card without one.
@@ -46,6 +49,7 @@ pub fn parse(text: &str) -> Result<DomuConfig, String> {
         vcpus: one("vcpus").and_then(|m| m.parse().ok()).unwrap_or(1),
         uuid: one("uuid"),
         on_crash: one("on_crash"),
+        on_reboot: one("on_reboot"),
         bootloader: one("bootloader"),
         vncpasswd: one("vncpasswd"),
         kernel: one("kernel"),

@@ -69,6 +69,8 @@ pub struct Host {
     pub autoballoon: bool,
     #[serde(default)]
     pub cpu: Cpu,
+    /// How many CPUs it has.
+    pub cpus: u32,
     pub bridges: Vec<String>,
     /// The domains except Dom0, ordered by id.
     pub domains: Vec<Domain>,
@@ -160,6 +162,7 @@ impl Host {
             dom0_memory: 2048,
             autoballoon: false,
             cpu: Cpu::default(),
+            cpus: 4,
             bridges: vec!["xenbr0".to_string()],
             domains: Vec::new(),
             next_domid: 1,

@@ -172,6 +172,8 @@ pub enum CreateError {
     /// A domain with this name exists.
     NameTaken,
     NoMemory,
+    /// It is pinned to a CPU that the host lacks.
+    NoSuchCpu,
 }
 
 /// A disk could not be attached.
@@ -267,6 +269,12 @@ impl Fleet {
         self.host_mut(host).next_domid += 1;
         if self.host(host).domain(name).is_some() {
             return Err(CreateError::NameTaken);
+        }
+        if config
+            .pinned_to
+            .is_some_and(|cpu| cpu >= self.host(host).cpus)
+        {
+            return Err(CreateError::NoSuchCpu);
         }
         let uuid = match uuid.or_else(|| config.uuid.clone()) {
             Some(uuid) => uuid,

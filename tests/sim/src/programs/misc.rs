@@ -248,6 +248,7 @@ pub fn virtual_file(lab: &Lab, host: &str, path: &str) -> Option<String> {
             "/sys/hypervisor/version/major" => Some(format!("{}\n", here.xl.or(here.xm)?.major)),
             "/sys/hypervisor/version/minor" => Some(format!("{}\n", here.xl.or(here.xm)?.minor)),
             "/sys/hypervisor/version/extra" => Some(".7\n".to_string()),
+            "/sys/hypervisor/properties/capabilities" => Some(format!("{}\n", here.cpu.xen_caps())),
             "/proc/cpuinfo" => Some(here.cpu.cpuinfo()),
             // Dom0 itself uses 320 MiB.
             "/proc/meminfo" => Some(format!(

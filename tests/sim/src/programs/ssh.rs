@@ -20,7 +20,26 @@ struct Arguments {
     command: String,
 }
 
+/// The ciphers that the client knows. In FIPS mode it lacks ChaCha20.
+fn ciphers(ctx: &Ctx<'_>) -> Vec<&'static str> {
+    let mut known = vec![
+        "aes128-ctr",
+        "aes192-ctr",
+        "aes256-ctr",
+        "aes128-gcm@openssh.com",
+        "aes256-gcm@openssh.com",
+    ];
+    let fips = ctx.lab.file(ctx.host, "/proc/sys/crypto/fips_enabled");
+    if !fips.is_some_and(|flag| flag.starts_with('1')) {
+        known.push("chacha20-poly1305@openssh.com");
+    }
+    known
+}
+
 pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
+    if args == ["-Q", "cipher"] {
+        return Printed::ok(ciphers(ctx).join("\n") + "\n");
+    }
     let connection = match connect(ctx, args) {
         Ok(connection) => connection,
         Err(printed) => return printed,
@@ -64,6 +83,12 @@ pub(crate) struct Connection {
 /// Connects and authenticates. The command is not started yet.
 pub(crate) fn connect(ctx: &Ctx<'_>, args: &[&str]) -> Result<Connection, Printed> {
     let arguments = parse(args).map_err(|text| Printed::fail(255, text))?;
+    if let Some(list) = arguments.option("Ciphers")
+        && !list.split(',').all(|name| ciphers(ctx).contains(&name))
+    {
+        let text = format!("command-line line 0: Bad SSH2 cipher spec '{list}'.\n");
+        return Err(Printed::fail(255, text));
+    }
     let name = arguments.host.rsplit('@').next();
     let name = name.unwrap_or(&arguments.host);
     let (there, outcome) = reach(ctx, &arguments, name)?;

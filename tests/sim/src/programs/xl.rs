@@ -1,7 +1,8 @@
 //! `xl`: the commands that print, and simple ones that change something. Formats of `xl_info.c` and
 //! `xl_list.c`, short messages of Xen 4.17 (the Xen Project's).
 
-use crate::model::domu_config::DomuConfig;
+use crate::model::domu_config::{self, DomuConfig};
+use crate::model::hosts::Cpu;
 use crate::model::{DomDisk, Domain, Fleet, Host, Life, Version};
 use crate::programs::{Ctx, Printed, xl_create, xl_migrate, xl_receive};
 use serde_json::{Map, Value, json};
@@ -19,7 +20,10 @@ pub fn run(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
     let Some((command, args)) = args.split_first() else {
         return Printed::fail(1, "Usage xl [-vfNtT] <subcommand> [args]\n\n");
     };
+    let is_arm = ctx.lab.with(|f| f.host(ctx.host).cpu == Cpu::Arm);
     match *command {
+        "save" | "migrate" | "migrate-receive" if is_arm => Printed::fail(1, "command not implemented\n"),
+        "config-update" => config_update(ctx, version, args),
         "list" => list(ctx, version, args),
         "vm-list" => Printed::ok(ctx.lab.with(|f| vm_list(f.host(ctx.host)))),
         "info" => info(ctx, version, args),
@@ -170,6 +174,20 @@ fn save(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
             }
         }
     }
+}
+
+/// The domain keeps its devices, and gets those of the file when it reboots.
+fn config_update(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
+    let text = args.get(1).and_then(|path| ctx.lab.file(ctx.host, path));
+    let Some(Ok(config)) = text.map(|text| domu_config::parse(&text)) else {
+        return Printed::fail(1, "Failed to read config file\n");
+    };
+    on_domain(ctx, version, args, "config-update", |f, host, id| {
+        if let Some(domain) = f.host_mut(host).domain_by_id(id) {
+            domain.config = config;
+        }
+        Printed::ok("")
+    })
 }
 
 fn rename(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
@@ -499,8 +517,8 @@ fn info(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
             ("release", text("6.1.0-56-amd64")),
             ("version", text("#1 SMP PREEMPT_DYNAMIC Debian 6.1.192-2")),
             ("machine", text("x86_64")),
-            ("nr_cpus", text("4")),
-            ("max_cpu_id", text("3")),
+            ("nr_cpus", host.cpus.to_string()),
+            ("max_cpu_id", (host.cpus - 1).to_string()),
             ("nr_nodes", text("1")),
             ("cores_per_socket", text("4")),
             ("threads_per_core", text("1")),
@@ -519,10 +537,7 @@ fn info(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
                 "xen_version",
                 format!("{}.{}.7", version.major, version.minor),
             ),
-            (
-                "xen_caps",
-                text("xen-3.0-x86_64 hvm-3.0-x86_32 hvm-3.0-x86_32p hvm-3.0-x86_64"),
-            ),
+            ("xen_caps", text(host.cpu.xen_caps())),
             ("xen_scheduler", text("credit2")),
             ("xen_pagesize", text("4096")),
             (

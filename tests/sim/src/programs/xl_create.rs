@@ -4,6 +4,8 @@ use crate::model::domu_config::{self, DomuConfig};
 use crate::model::xen::{AttachError, CreateError};
 use crate::programs::{Ctx, Printed, xl};
 
+pub const NO_SUCH_CPU: &str = "libxl: error: libxl_sched.c:62:libxl__set_vcpuaffinity: Setting vcpu affinity: Invalid argument";
+
 pub fn create(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
     let (mut path, mut assignments, mut paused, mut dry, mut quiet) =
         (None, Vec::new(), false, false, false);
@@ -88,7 +90,11 @@ pub fn create(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
 /// Creates a domain and attaches its disks. The error is xl's exit code and text.
 pub fn build(ctx: &Ctx<'_>, config: &DomuConfig, paused: bool) -> Result<u32, (i32, String)> {
     let lab = ctx.lab;
+    let dom0_memory = || lab.with(|f| f.host(ctx.host).dom0_memory);
+    let before = dom0_memory();
     let made = lab.with(|f| f.make_domain(ctx.host, config, &config.name, None));
+    // With autoballoon xl waits while Dom0 shrinks, here by one MiB in a millisecond.
+    let shrinking = before - dom0_memory();
     let next = lab.with(|f| f.host(ctx.host).next_domid);
     let id = match made {
         Ok(id) => id,
@@ -103,6 +109,9 @@ pub fn build(ctx: &Ctx<'_>, config: &DomuConfig, paused: bool) -> Result<u32, (i
                 ),
             ));
         }
+        Err(CreateError::NoSuchCpu) => {
+            return Err((3, format!("{NO_SUCH_CPU}\n{}", gone(next - 1))));
+        }
         Err(CreateError::NoMemory) => {
             let id = next - 1;
             return Err((
@@ -114,7 +123,7 @@ pub fn build(ctx: &Ctx<'_>, config: &DomuConfig, paused: bool) -> Result<u32, (i
             ));
         }
     };
-    lab.pass(700);
+    lab.pass(700 + shrinking);
     if let Err(failed) = lab.boot_domain(ctx.host, id) {
         let text = not_attached(&failed, id, 1000 + id * 7);
         lab.with(|f| f.remove_domain(ctx.host, id));

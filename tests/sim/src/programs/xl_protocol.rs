@@ -291,6 +291,13 @@ impl<'a> Protocol<'a> {
         });
         let copy = match made {
             Ok(id) => id,
+            Err(CreateError::NoSuchCpu) => {
+                self.target_says(super::xl_create::NO_SUCH_CPU);
+                return Err(self.creation_failed(
+                    None,
+                    "migration sender: libxl_domain_suspend failed (rc=-3)\n",
+                ));
+            }
             Err(CreateError::NameTaken | CreateError::NoMemory) => {
                 let id = self.lab.with(|f| f.host(&self.to).next_domid - 1);
                 self.target_says(&format!(

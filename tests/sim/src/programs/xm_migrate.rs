@@ -3,7 +3,7 @@
 //! The source does not learn whether the target started the guest. If that fails after the end of
 //! the stream, the guest runs nowhere, and the exit code is 0.
 
-use crate::model::xen::{CreateError, Migration};
+use crate::model::xen::Migration;
 use crate::model::{Life, Quirk, Stdin, Version};
 use crate::programs::{Ctx, Printed, xm};
 use crate::{Millis, Stage};
@@ -177,7 +177,7 @@ impl Run<'_> {
             .with(|f| f.make_domain(&self.to, &source.config, &m.name, Some(source.uuid.clone())));
         let copy = match made {
             Ok(copy) => copy,
-            Err(CreateError::NameTaken | CreateError::NoMemory) => {
+            Err(_) => {
                 return self.failed("/usr/lib/xen/bin/xc_save 4 7 0 0 1 failed");
             }
         };

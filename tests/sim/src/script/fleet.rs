@@ -128,8 +128,12 @@ pub(super) fn apply(lab: &Lab, words: &[&str], line: &str) -> Result<(), String>
             host.dom0_memory += host.free_memory().saturating_sub(29);
         }),
         ["cpu", host, word] => {
-            let cpu = Cpu::of_word(word).ok_or("old, new, unpatched or amd is expected")?;
+            let cpu = Cpu::of_word(word).ok_or("no such CPU")?;
             lab.with(|f| f.host_mut(host).cpu = cpu);
+        }
+        ["cpus", host, count] => {
+            let count = count.parse().map_err(|_| "a number is expected")?;
+            lab.with(|f| f.host_mut(host).cpus = count);
         }
         ["version", host, version] => {
             let (major, minor) = version.split_once('.').ok_or("4.17 is expected")?;

@@ -11,7 +11,10 @@ pub enum Cpu {
     New,
     /// The same without that microcode.
     Unpatched,
+    /// The same with microcode from before Spectre, without the registers against it.
+    PreSpectre,
     Amd,
+    Arm,
 }
 
 impl Cpu {
@@ -20,7 +23,9 @@ impl Cpu {
             "old" => Some(Cpu::Old),
             "new" => Some(Cpu::New),
             "unpatched" => Some(Cpu::Unpatched),
+            "pre-spectre" => Some(Cpu::PreSpectre),
             "amd" => Some(Cpu::Amd),
+            "arm" => Some(Cpu::Arm),
             _ => None,
         }
     }
@@ -29,8 +34,16 @@ impl Cpu {
     pub fn runs_on(self, host: Cpu) -> bool {
         match (self, host) {
             (Cpu::Amd, _) | (_, Cpu::Amd) => self == host,
-            (Cpu::New | Cpu::Unpatched, Cpu::Old) => false,
+            (_, Cpu::Old | Cpu::PreSpectre) => self == host,
             _ => true,
+        }
+    }
+
+    /// `xen_caps` of `xl info`.
+    pub fn xen_caps(self) -> &'static str {
+        match self {
+            Cpu::Arm => "xen-3.0-aarch64 xen-3.0-armv7l",
+            _ => "xen-3.0-x86_64 hvm-3.0-x86_32 hvm-3.0-x86_32p hvm-3.0-x86_64",
         }
     }
 
@@ -41,6 +54,8 @@ impl Cpu {
             Cpu::New => ("GenuineIntel", 63, 0x49),
             Cpu::Unpatched => ("GenuineIntel", 63, 0x29),
             Cpu::Amd => ("AuthenticAMD", 49, 0x8301),
+            Cpu::PreSpectre => ("GenuineIntel", 63, 0x19),
+            Cpu::Arm => return "processor\t: 0\nCPU implementer\t: 0x41\n\n".to_string(),
         };
         format!(
             "processor\t: 0\nvendor_id\t: {vendor}\nmodel\t\t: {model}\nmicrocode\t: {microcode:#x}\n\n"
@@ -54,9 +69,10 @@ impl Cpu {
             _ => "756e6547:6c65746e:49656e69",
         };
         let (leaf_1, leaf_7) = match self {
-            Cpu::Old => ("9fba2203", "00000000:00000000:00000400"),
-            Cpu::New => ("fffa3203", "000007a9:00000000:00000400"),
-            Cpu::Unpatched | Cpu::Amd => ("fffa3203", "000007a9:00000000:00000000"),
+            Cpu::Old => ("9fba2203", "00000000:00000000:9c000400"),
+            Cpu::New => ("fffa3203", "000007a9:00000000:9c000400"),
+            Cpu::Unpatched => ("fffa3203", "000007a9:00000000:9c000000"),
+            Cpu::PreSpectre | Cpu::Amd | Cpu::Arm => ("fffa3203", "000007a9:00000000:00000000"),
         };
         let lines = [
             format!("{name} policy: 3 leaves, 0 MSRs"),
