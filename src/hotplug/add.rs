@@ -38,7 +38,7 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
     let system = context.system;
     let until = system.clock() + CONNECTING_TIME;
     let (mut resource, minor) = LockedResource::of_disk(system, &backend.target)?;
-    let mut decision = NewDisk::look(backend, name, &resource, minor)?.decide()?;
+    let mut decision = NewDisk::new(backend, name, &resource, minor).decide()?;
     // A guest that arrives is paused, and goes on at its source as soon as it is refused.
     if matches!(decision, Attach::Refuse(_))
         && hotplug::is_connecting(&resource.replica)
@@ -48,7 +48,7 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
             system.sleep_uninterrupted(Duration::from_millis(500));
             resource.look_again()?;
         }
-        decision = NewDisk::look(backend, name, &resource, minor)?.decide()?;
+        decision = NewDisk::new(backend, name, &resource, minor).decide()?;
     }
     match decision {
         Attach::Refuse(why) => Err(why),
@@ -77,35 +77,30 @@ struct NewDisk<'a> {
     name: &'a str,
     resource: &'a LockedResource<'a>,
     minor: u32,
+    /// All backends of this host, once they have been listed.
     backends: Vec<ListedBackend>,
     xl: Option<XlProcess>,
 }
 
 impl<'a> NewDisk<'a> {
-    fn look(
+    fn new(
         backend: &'a Backend,
         name: &'a str,
         resource: &'a LockedResource<'a>,
         minor: u32,
-    ) -> Result<Self, Message> {
-        let system = resource.system;
-        // Nothing uses a Secondary, so a migration need not wait for this list.
-        let mut backends = Vec::new();
-        if resource.is_primary() || backend.mode != Mode::Write {
-            backends = store::list(system)?;
-        }
-        Ok(NewDisk {
-            system,
+    ) -> Self {
+        NewDisk {
+            system: resource.system,
             backend,
             name,
             resource,
             minor,
-            backends,
-            xl: XlProcess::parent(system),
-        })
+            backends: Vec::new(),
+            xl: XlProcess::parent(resource.system),
+        }
     }
 
-    fn decide(&self) -> Result<Attach, Message> {
+    fn decide(mut self) -> Result<Attach, Message> {
         let system = self.system;
         let domu: DomuName = match self.name.parse() {
             Ok(domu) if self.backend.domid != 0 => domu,
@@ -136,11 +131,15 @@ impl<'a> NewDisk<'a> {
     }
 
     /// An error if something else on this host uses the device.
-    fn occasion(&self, domu: &DomuName, row: Option<&StatusRow>) -> Result<Occasion, Message> {
+    fn occasion(&mut self, domu: &DomuName, row: Option<&StatusRow>) -> Result<Occasion, Message> {
         self.check_not_mounted()?;
         // With `rename-restart` the old domain keeps its disks, so other users are no obstacle.
         if self.is_reboot(row) {
             return Ok(Occasion::Reboot);
+        }
+        // Nothing uses a Secondary, so a migration need not wait for this list.
+        if self.resource.is_primary() || self.backend.mode != Mode::Write {
+            self.backends = store::list(self.system)?;
         }
         if self.check_users()? {
             return Ok(Occasion::InUse);
@@ -168,7 +167,7 @@ impl<'a> NewDisk<'a> {
         }
         let is_reserved = reservation::is_for_reboot(self.resource, self.minor);
         if let Some(xl) = self.xl {
-            return is_reserved || xl.has_logged_restart(self.system, self.name);
+            return is_reserved || xl.is_restarting(self.system);
         }
         // Without xl, `remove` could not tell a reboot from the end of a migration.
         let state = row.map_or(MigrationState::Here, |row| row.state);

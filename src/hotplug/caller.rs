@@ -2,6 +2,7 @@
 
 use crate::system::System;
 use crate::system::transport::Process;
+use crate::xen::{self, Activity};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
@@ -26,26 +27,15 @@ impl XlProcess {
         (process.name == "xl" && process.state != 'Z').then_some(XlProcess { pid, started })
     }
 
-    pub(super) fn is_running(self, system: &dyn System) -> bool {
+    pub(super) fn is_restarting(self, system: &dyn System) -> bool {
+        xen::monitor_activity(system, self.pid) == Some(Activity::Restarting)
+    }
+
+    /// Whether it may still attach a disk. After a reboot it lives on, and waits for the new domain.
+    pub(super) fn is_at_work(self, system: &dyn System) -> bool {
         XlProcess::with_pid(system, self.pid) == Some(self)
+            && xen::monitor_activity(system, self.pid) != Some(Activity::Waiting)
     }
-
-    /// Whether its log says that it restarts this domain. Nothing else tells of
-    /// `on_poweroff="restart"`, or of a reboot without a `remove`. The log may have been rotated.
-    pub(crate) fn has_logged_restart(self, system: &dyn System, name: &str) -> bool {
-        ["", "--incoming"].iter().any(|suffix| {
-            let log = text(system, &format!("/var/log/xen/xl-{name}{suffix}.log"));
-            logs_restart(&log, self.pid)
-        })
-    }
-}
-
-fn logs_restart(log: &str, pid: u32) -> bool {
-    let Some((_, rest)) = log.rsplit_once(&format!("to die [pid {pid}]")) else {
-        return false;
-    };
-    rest.lines()
-        .any(|line| line.starts_with("Action for shutdown reason") && line.ends_with("restart"))
 }
 
 /// Whether another host is connected to xend's relocation server. xend gives an arriving domain no
@@ -77,20 +67,4 @@ fn xend_port(config: &str, key: &str) -> Option<u16> {
 pub(super) fn text(system: &dyn System, path: &str) -> String {
     let bytes = system.read(Path::new(path)).unwrap_or_default();
     String::from_utf8_lossy(&bytes).into_owned()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_last_action_of_this_process_counts() {
-        let waits = "Waiting for domain web (domid 7) to die [pid 12]\n";
-        let restarts = format!("{waits}Action for shutdown reason code 0 is restart\n");
-        let ends = format!("{restarts}{waits}Action for shutdown reason code 3 is destroy\n");
-        assert!(logs_restart(&restarts, 12));
-        assert!(!logs_restart(&restarts, 1));
-        assert!(!logs_restart(waits, 12));
-        assert!(!logs_restart(&ends, 12));
-    }
 }

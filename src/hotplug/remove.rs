@@ -63,10 +63,8 @@ fn needed_again(
     // A stub domain ends for the reason of its guest.
     let guest_name = domain.name.strip_suffix("-dm");
     let guest = domains.iter().find(|d| Some(d.name.as_str()) == guest_name);
-    let xl = XlProcess::parent(system);
-    let restarts = [domain].into_iter().chain(guest).any(|domain| {
-        may_restart(domain.state.shutdown)
-            || xl.is_some_and(|xl| xl.has_logged_restart(system, &domain.name))
-    });
+    let mut ended = [domain].into_iter().chain(guest);
+    let restarts = ended.any(|domain| may_restart(domain.state.shutdown))
+        || XlProcess::parent(system).is_some_and(|xl| xl.is_restarting(system));
     restarts.then_some(ReservedFor::Reboot)
 }

@@ -58,7 +58,7 @@ impl Reservation {
 
     pub(crate) fn is_valid(&self, system: &dyn System) -> bool {
         match self.xl {
-            Some(xl) => xl.is_running(system),
+            Some(xl) => xl.is_at_work(system),
             None => Moment::from(system.now()).0.abs_diff(self.since.0) < WITHOUT_XL,
         }
     }

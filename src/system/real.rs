@@ -201,7 +201,9 @@ impl System for RealSystem {
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        files::read(&self.at(path), path.starts_with("/proc"))
+        // `/proc/PID/fd/N` is a link to anything, also to a terminal or a pipe.
+        let is_descriptor = path.parent().is_some_and(|folder| folder.ends_with("fd"));
+        files::read(&self.at(path), path.starts_with("/proc") && !is_descriptor)
     }
 
     fn access(&self, path: &Path) -> io::Result<Access> {

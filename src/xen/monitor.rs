@@ -48,27 +48,47 @@ pub(crate) fn crash_after_arrival(system: &dyn System, name: &str) -> Option<Cra
     })
 }
 
+/// What a monitor is doing, by the end of its log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Activity {
+    /// Its domain is complete, and has not shut down.
+    Waiting,
+    /// It has decided on a restart, and does not wait for the new domain yet. Nothing else tells of
+    /// `on_poweroff="restart"`, or of `rename-restart`.
+    Restarting,
+    /// Its domain has shut down, and is not to be restarted.
+    Other,
+}
+
 /// Whether the monitor of a domU is about to create its next domain. For at least two seconds of a
 /// reboot there is none, and for longer while another `xl create` has xl's lock.
 pub(crate) fn is_restarting(system: &dyn System, name: &str) -> bool {
     logs(system, name)
         .iter()
-        .filter_map(|log| restarting_pid(log))
-        .any(|pid| is_xl(system, pid))
+        .filter_map(|log| last_activity(log))
+        .any(|(pid, activity)| activity == Activity::Restarting && is_xl(system, pid))
 }
 
-/// The pid of a monitor that has decided on a restart, and does not wait for the new domain yet.
-fn restarting_pid(log: &str) -> Option<u32> {
+/// `None`: this `xl` is no monitor, or its log cannot be read. The log is its standard error, so it
+/// is found without the domU's name, and after it has been rotated.
+pub(crate) fn monitor_activity(system: &dyn System, pid: u32) -> Option<Activity> {
+    let (writer, activity) = last_activity(&text(system, &format!("/proc/{pid}/fd/2")))?;
+    (writer == pid).then_some(activity)
+}
+
+/// The pid of the monitor that has written a log, and what it is doing.
+fn last_activity(log: &str) -> Option<(u32, Activity)> {
     let (_, last_wait) = log.rsplit_once(" to die [pid ")?;
     let (pid, since) = last_wait.split_once(']')?;
     let action = since
         .lines()
-        .find(|line| line.starts_with("Action for shutdown reason"))?;
-    if action.ends_with("restart") {
-        pid.parse().ok()
-    } else {
-        None
-    }
+        .find(|line| line.starts_with("Action for shutdown reason"));
+    let activity = match action {
+        None => Activity::Waiting,
+        Some(line) if line.ends_with("restart") => Activity::Restarting,
+        Some(_) => Activity::Other,
+    };
+    Some((pid.parse().ok()?, activity))
 }
 
 /// When a domU arrived by a migration, `xl` opened the log while it was called `web--incoming`.
@@ -90,6 +110,25 @@ mod tests {
     use super::*;
     use crate::core::xen::DomainState;
     use crate::system::fake::FakeSystem;
+
+    #[test]
+    fn only_the_last_action_of_this_process_counts() {
+        let waits = "Waiting for domain web (domid 7) to die [pid 12]\n";
+        let restarts = format!("{waits}Action for shutdown reason code 0 is restart\n");
+        let waits_again = format!("{restarts}{waits}");
+        let ends = format!("{waits_again}Action for shutdown reason code 3 is destroy\n");
+        for (log, pid, activity) in [
+            (waits, 12, Some(Activity::Waiting)),
+            (&restarts, 12, Some(Activity::Restarting)),
+            (&restarts, 1, None),
+            (&waits_again, 12, Some(Activity::Waiting)),
+            (&ends, 12, Some(Activity::Other)),
+            ("", 12, None),
+        ] {
+            let system = FakeSystem::new().file(&format!("/proc/{pid}/fd/2"), log);
+            assert_eq!(monitor_activity(&system, pid), activity, "{log}");
+        }
+    }
 
     #[test]
     fn a_domu_is_unwatched_if_its_monitor_in_the_log_has_ended() {

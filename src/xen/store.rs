@@ -5,6 +5,9 @@ use crate::core::start::hotplug::{DRBD_MAJOR, Mode};
 use crate::system::{Call, Output, System};
 use std::collections::BTreeMap;
 
+/// `xenstore-ls` of older Xen fails if any domain goes away while it lists.
+const LIST_ATTEMPTS: u32 = 3;
+
 /// Dom0's side of one disk of a domain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Backend {
@@ -86,6 +89,15 @@ pub(crate) fn domain_name(system: &dyn System, domid: u32) -> Result<Option<Stri
 
 /// The backends of all domains.
 pub(crate) fn list(system: &dyn System) -> Result<Vec<ListedBackend>, Message> {
+    for _ in 1..LIST_ATTEMPTS {
+        if let Ok(backends) = list_once(system) {
+            return Ok(backends);
+        }
+    }
+    list_once(system)
+}
+
+fn list_once(system: &dyn System) -> Result<Vec<ListedBackend>, Message> {
     let call = Call::new("xenstore-ls", ["-f", "backend/vbd"]);
     let output = system.run(&call)?;
     // The directory goes with the last backend.

@@ -222,3 +222,20 @@ fn two_writers_at_once_leave_one_whole_text() {
         (real.list(Path::new("/etc/xen")).unwrap().len() == 1).then_some(())
     });
 }
+
+#[test]
+fn a_descriptor_of_a_process_is_read_only_if_it_is_a_plain_file() {
+    use std::io::Write;
+    use std::os::fd::AsRawFd;
+
+    let real = RealSystem::new(None);
+    let read = |fd: i32| real.read(Path::new(&format!("/proc/self/fd/{fd}")));
+    let mut deleted = tempfile::tempfile().unwrap();
+    deleted.write_all(b"log\n").unwrap();
+    assert_eq!(read(deleted.as_raw_fd()).unwrap(), b"log\n");
+    let (reader, mut writer) = std::io::pipe().unwrap();
+    writer.write_all(b"for another\n").unwrap();
+    drop(writer);
+    assert!(read(reader.as_raw_fd()).is_err());
+    assert_eq!(std::io::read_to_string(reader).unwrap(), "for another\n");
+}
