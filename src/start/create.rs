@@ -71,8 +71,9 @@ pub(crate) fn prepare<'a>(
     }
     login_scope::leave(system);
     let path = autostart_files::copy_config(system, toolstack, planned)?;
+    let memory = planned.config.settings.memory().unwrap_or(0);
     Ok(Creation {
-        call: xen::creation(toolstack, &path, &domu_lock::lock_name(domu))?,
+        call: xen::creation(toolstack, &path, memory, &domu_lock::lock_name(domu))?,
         toolstack,
         planned,
         before,
@@ -218,7 +219,8 @@ mod tests {
             },
             bytes: vec![],
         };
-        let call = xen::creation(Toolstack::Xl, "/run/xen-drbd-auto/web.cfg", "domu-web").unwrap();
+        let call =
+            xen::creation(Toolstack::Xl, "/run/xen-drbd-auto/web.cfg", 512, "domu-web").unwrap();
         Creation {
             call,
             toolstack: Toolstack::Xl,

@@ -40,6 +40,10 @@ use std::time::Duration;
 /// 100 s), and with autoballoon `xl` waits on `/var/lock/xl` until another creation has ended.
 const CREATE_LIMIT: Duration = Duration::from_secs(300);
 
+/// Added for each GiB of the domU: with autoballoon `xl` waits as long as Dom0 shrinks (`freemem`),
+/// and Xen scrubs the memory.
+const CREATE_LIMIT_PER_GIB: Duration = Duration::from_secs(4);
+
 /// The toolstack of this host. With `wanted` no other is tried.
 pub fn find(system: &dyn System, wanted: Option<Toolstack>) -> Result<Toolstack, XenError> {
     first_answer(wanted, |ts| info(system, ts)).map(|(ts, _)| ts)
@@ -227,13 +231,20 @@ pub(crate) fn config_told(
 ///
 /// The caller must hold `lock`. It stays locked until the toolstack has ended, even if this process
 /// is killed, so the domU cannot be started a second time meanwhile.
-pub fn creation(ts: Toolstack, config: &str, lock: &str) -> Result<Call, XenError> {
+pub fn creation(
+    ts: Toolstack,
+    config: &str,
+    memory_mib: u64,
+    lock: &str,
+) -> Result<Call, XenError> {
     if !config.starts_with('/') || config.contains('=') || config.chars().any(char::is_control) {
         return Err(XenError::Failed(format!(
             "{config:?}: a config file is given by its full path, without = in it"
         )));
     }
-    let mut call = Call::new(ts.program(), ["create", config]).within(CREATE_LIMIT);
+    let gib = u32::try_from(memory_mib / 1024).unwrap_or(u32::MAX);
+    let limit = CREATE_LIMIT + CREATE_LIMIT_PER_GIB * gib;
+    let mut call = Call::new(ts.program(), ["create", config]).within(limit);
     call.keeps_lock = Some(lock.to_string());
     call.keeps_lock_alone = true;
     Ok(call)

@@ -290,7 +290,7 @@ fn block_list_exits_0_for_an_unknown_domain() {
 }
 
 fn create(system: &dyn System, ts: Toolstack, config: &str) -> Result<String, XenError> {
-    let call = creation(ts, config, "domu-web")?;
+    let call = creation(ts, config, 512, "domu-web")?;
     created(ts, &call, system.run(&call))
 }
 
