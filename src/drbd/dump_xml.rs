@@ -172,8 +172,18 @@ impl<'a, 'i> OurResource<'a, 'i> {
             peers: self.peers(host, &places, &options),
             options,
             auto_promote: word("auto-promote").is_none_or(|word| word != "no"),
-            quorum: word("quorum").is_some_and(|word| word != "off"),
+            quorum: word("quorum").is_some_and(|word| self.is_majority(word)),
         })
+    }
+
+    /// Whether only one side of a cut can have this `quorum`. DRBD takes a number as it is
+    /// (`calc_quorum_at`), and counts only the hosts with a disk.
+    fn is_majority(&self, quorum: &str) -> bool {
+        let disks = elements(self.resource, "host").filter(|host| !is_diskless(*host));
+        match quorum.parse::<usize>() {
+            Ok(number) => number > disks.count() / 2,
+            Err(_) => matches!(quorum, "majority" | "all"),
+        }
     }
 
     /// The sections that may have the net options of this host.

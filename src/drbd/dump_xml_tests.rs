@@ -56,6 +56,36 @@ fn in_9_the_dump_of_one_resource_leaves_common_out() {
     );
 }
 
+#[test]
+fn a_quorum_counts_only_if_it_is_more_than_half_of_the_disks() {
+    let disk = "/dev/vg0/web";
+    for (quorum, disks, counts) in [
+        ("majority", &[disk; 3][..], true),
+        ("all", &[disk; 3], true),
+        ("off", &[disk; 3], false),
+        ("0", &[disk; 3], false),
+        ("1", &[disk; 3], false),
+        ("2", &[disk; 3], true),
+        ("2", &[disk; 4], false),
+        ("3", &[disk; 4], true),
+        ("1", &[disk, disk, "none"], false),
+        ("2", &[disk, disk, disk, "none"], true),
+    ] {
+        let mut text = format!(
+            r#"<resource name="web"><section name="options">
+               <option name="quorum" value="{quorum}"/></section>"#
+        );
+        for (number, disk) in disks.iter().enumerate() {
+            text += &format!(
+                r#"<host name="h{number}"><volume vnr="0">
+                   <device minor="1">/dev/drbd1</device><disk>{disk}</disk></volume></host>"#
+            );
+        }
+        let found = configuration(&(text + "</resource>"), "h0").unwrap();
+        assert_eq!(found.resources[0].quorum, counts, "{quorum} of {disks:?}");
+    }
+}
+
 fn left_out(found: &Configuration) -> Vec<String> {
     found.left_out.iter().map(LeftOut::to_string).collect()
 }
