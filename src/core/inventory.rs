@@ -149,6 +149,9 @@ pub struct Health {
     pub block_drbd_is_ours: Option<bool>,
     /// DRBD's `disable_sendpage`; `None`: the module has no such parameter, or it could not be read.
     pub disable_sendpage: Option<bool>,
+    /// DRBD's module has `usermode_helper=disabled`, so it calls no handlers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_no_helper: bool,
     /// Those that drbd.conf has for the domUs in question.
     pub resources: Vec<ReplicaSeen>,
     /// Every `after-sb-…` option that is not `disconnect`: what DRBD does about a split brain by

@@ -14,6 +14,7 @@ pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         let before = found.len();
         in_force(facts, inventory, health, found);
         in_the_files(inventory, health, found);
+        fencing_without_helper(inventory, health, found);
         split_brain(inventory, health, found);
         // Options that differ during a migration are reported with the domU.
         let changed = |r: &ReplicaSeen| r.replica.is_up() && r.is_changed();
@@ -164,6 +165,32 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
         ));
         found.push(Finding::warning(host, "fencing", what, advice));
     }
+}
+
+/// With `usermode_helper=disabled` DRBD 9 takes the handler for successful, so `primary --force`
+/// never overrules fencing (`drbd_set_role`).
+fn fencing_without_helper(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
+    if !health.has_no_helper || health.generation != Some(DrbdVersion::V9) {
+        return;
+    }
+    if let Some(names) = those(&health.resources, |r| has_fencing(&r.configured)) {
+        let what = msg!(
+            "failover cannot promote {} (usermode_helper=disabled)",
+            names
+        );
+        let advice = Advice::Do(msg!(
+            "Remove that option from /etc/modprobe.d on {}, then run there: {}",
+            inventory.host,
+            "printf /sbin/drbdadm > /sys/module/drbd/parameters/usermode_helper"
+        ));
+        found.push(Finding::warning(&inventory.host, "fencing", what, advice));
+    }
+}
+
+/// On any of its connections.
+fn has_fencing(file: &Configured) -> bool {
+    let mut connections = file.peers.iter().filter_map(|peer| peer.options.as_ref());
+    file.options.fencing.guards() || connections.any(|options| options.fencing.guards())
 }
 
 /// Nothing keeps a host that is cut off from promoting its copy: neither fencing nor a quorum.

@@ -22,6 +22,7 @@ fn health_of(end: DomuSnapshot) -> Health {
         block_drbd: true,
         block_drbd_is_ours: Some(true),
         disable_sendpage: Some(true),
+        has_no_helper: false,
         resources,
         after_split_brain: vec![],
         promoted_at_boot: vec![],

@@ -17,6 +17,8 @@ use std::time::Duration;
 /// A boolean parameter of the module: `Y` or `N`.
 const SENDPAGE: &str = "/sys/module/drbd/parameters/disable_sendpage";
 
+const HELPER: &str = "/sys/module/drbd/parameters/usermode_helper";
+
 /// `scope`: the domUs that are checked.
 pub(super) fn look(
     context: Context<'_>,
@@ -62,6 +64,9 @@ pub(super) fn look(
         block_drbd: block_drbd_is_ours.is_some(),
         block_drbd_is_ours,
         disable_sendpage: parameter(system, SENDPAGE),
+        has_no_helper: system
+            .read(Path::new(HELPER))
+            .is_ok_and(|text| text.trim_ascii() == b"disabled"),
         resources,
         after_split_brain: drbd.files.after_split_brain.clone(),
         promoted_at_boot: drbd.files.promoted_at_boot.clone(),
