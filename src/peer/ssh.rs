@@ -108,15 +108,35 @@ pub(crate) fn words(
 
 /// ssh's default ciphers, with those first that a processor with AES instructions runs faster than
 /// ChaCha20.
-const AES_FIRST: &str = "Ciphers=aes128-gcm@openssh.com,aes256-gcm@openssh.com,aes128-ctr,\
-    aes192-ctr,aes256-ctr,chacha20-poly1305@openssh.com";
+const AES_FIRST: [&str; 6] = [
+    "aes128-gcm@openssh.com",
+    "aes256-gcm@openssh.com",
+    "aes128-ctr",
+    "aes192-ctr",
+    "aes256-ctr",
+    "chacha20-poly1305@openssh.com",
+];
 
 /// The options that make ssh prefer AES. None if [`CONFIG`] chooses the ciphers for this peer.
 pub(crate) fn prefer_aes(system: &dyn System, peer: &HostName) -> Vec<String> {
-    if chooses_ciphers(system, peer) {
+    let ciphers = known_ciphers(system);
+    if ciphers.is_empty() || chooses_ciphers(system, peer) {
         return vec![];
     }
-    vec!["-o".to_string(), AES_FIRST.to_string()]
+    vec!["-o".to_string(), format!("Ciphers={}", ciphers.join(","))]
+}
+
+/// Those of [`AES_FIRST`] that this ssh has: it rejects a list with one name that it does not know.
+/// Every usual build has them all, except in FIPS mode.
+fn known_ciphers(system: &dyn System) -> Vec<&'static str> {
+    let mut ciphers = AES_FIRST.to_vec();
+    let fips = system.read(Path::new("/proc/sys/crypto/fips_enabled"));
+    if fips.is_ok_and(|flag| flag.starts_with(b"1")) {
+        let answer = system.run(&Call::new("ssh", ["-Q", "cipher"]));
+        let known = answer.map(|output| output.stdout).unwrap_or_default();
+        ciphers.retain(|cipher| known.lines().any(|line| line == *cipher));
+    }
+    ciphers
 }
 
 fn chooses_ciphers(system: &dyn System, peer: &HostName) -> bool {
