@@ -368,6 +368,11 @@ impl Trouble {
     }
 }
 
+/// Whether a login may have failed only because one of the hosts was busy.
+pub(crate) fn may_be_overload(stderr: &str) -> bool {
+    Trouble::of(stderr) == Some(Trouble::TurnedAway) || stderr.contains(" timed out")
+}
+
 /// An error message of ssh without the host and port, which are shown anyway.
 pub(crate) fn why(said: &str) -> &str {
     ["ssh: connect to host ", "ssh: Could not resolve hostname "]

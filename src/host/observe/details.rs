@@ -8,8 +8,8 @@ use crate::core::needs::{Details, Inquiry, Offers};
 use crate::core::protocol::hex;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::xen::Toolstack;
-use crate::peer::RemoteHost;
-use crate::system::{Call, System};
+use crate::peer::{RemoteHost, ssh};
+use crate::system::{Call, CallError, System};
 use crate::xen::{self, parse::cpuid::policy};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -74,7 +74,7 @@ fn exists(system: &dyn System, path: &str) -> Option<bool> {
     }
 }
 
-/// InquiryAnswers an inquiry of `asker` about this host.
+/// Answers an inquiry of `asker` about this host.
 pub(crate) fn answer(system: &dyn System, inquiry: &Inquiry, asker: &HostName) -> Details {
     let mut details = Details::default();
     for path in &inquiry.files {
@@ -93,7 +93,7 @@ pub(crate) fn answer(system: &dyn System, inquiry: &Inquiry, asker: &HostName) -
         details.pools = pools(system);
     }
     if inquiry.root_ssh {
-        details.root_ssh = Some(can_log_in(system, asker));
+        details.root_ssh = can_log_in(system, asker);
     }
     if !inquiry.domus.is_empty() {
         details.domus = cpuid_of_domus(system, inquiry);
@@ -101,8 +101,9 @@ pub(crate) fn answer(system: &dyn System, inquiry: &Inquiry, asker: &HostName) -
     details
 }
 
-/// Whether root's own ssh gets to that host, as `xl migrate` would use it.
-pub(super) fn can_log_in(system: &dyn System, host: &HostName) -> bool {
+/// Whether root's own ssh gets to that host, as `xl migrate` would use it. `None`: one of the hosts
+/// was too busy to tell.
+pub(super) fn can_log_in(system: &dyn System, host: &HostName) -> Option<bool> {
     let words = [
         "-o",
         "BatchMode=yes",
@@ -112,11 +113,12 @@ pub(super) fn can_log_in(system: &dyn System, host: &HostName) -> bool {
         host.as_str(),
         "true",
     ];
-    output(
-        system,
-        &Call::new("ssh", words).within(Duration::from_secs(20)),
-    )
-    .is_some()
+    match system.run(&Call::new("ssh", words).within(Duration::from_secs(20))) {
+        Ok(output) if output.ok() => Some(true),
+        Ok(output) if ssh::may_be_overload(&output.stderr) => None,
+        Ok(_) | Err(CallError::NotFound(_)) => Some(false),
+        Err(_) => None,
+    }
 }
 
 fn pools(system: &dyn System) -> Option<Vec<String>> {
@@ -192,7 +194,7 @@ impl Inquiries {
             let details = if inquiry.is_empty() {
                 continue;
             } else if host == *us {
-                answer(system, &inquiry, us)
+                answer(system, &inquiry, &peer)
             } else if let Some(connected) = connected.filter(|it| it.host == peer) {
                 connected.details(&inquiry)
             } else {

@@ -83,7 +83,8 @@ pub(super) fn look(
 fn no_way_back(system: &dyn System, host_state: &HostState, asker: &HostName) -> Option<String> {
     let us = &host_state.host;
     if !ssh::has_key(system, us)
-        && (host_state.toolstack == Toolstack::Xm || details::can_log_in(system, asker))
+        && (host_state.toolstack == Toolstack::Xm
+            || details::can_log_in(system, asker) == Some(true))
     {
         return None;
     }
