@@ -7,7 +7,7 @@ use crate::core::drbd::Role;
 use crate::core::message::Message;
 use crate::core::migration::cleanup;
 use crate::core::names::HostName;
-use crate::core::snapshot::{CopyName, DomuSnapshot};
+use crate::core::snapshot::{CopyName, DomuSnapshot, resources_of};
 use crate::core::status_file::MigrationState;
 use crate::core::xen::{BlockDevice, ShutdownReason};
 use crate::msg;
@@ -77,9 +77,12 @@ pub(crate) fn doubts(there: &DomuSnapshot) -> Vec<Message> {
             ));
         }
     }
-    let replicas = there.replicas.iter().map(|seen| &seen.replica);
-    for r in replicas.filter(|r| r.role != Role::Primary) {
-        doubts.push(msg!("{} is {} on {}", r.resource, r.role, host));
+    // The config on that host may name resources that the running domU does not have.
+    let used = resources_of(&there.disks);
+    for r in there.replicas.iter().map(|seen| &seen.replica) {
+        if r.role != Role::Primary && (there.disks.is_empty() || used.contains(&&r.resource)) {
+            doubts.push(msg!("{} is {} on {}", r.resource, r.role, host));
+        }
     }
     doubts
 }

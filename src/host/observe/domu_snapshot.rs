@@ -1,7 +1,7 @@
 //! Looks at one domU on this host: a [`DomuSnapshot`].
 
 use crate::core::domu_config;
-use crate::core::drbd::DrbdVersion;
+use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::migrate_options;
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::needs::Needs;
@@ -237,6 +237,10 @@ impl HostState {
 
     /// Adds what the toolstack has stored of each copy.
     fn look_at_copies(&self, system: &dyn System, purpose: Purpose, seen: &mut DomuSnapshot) {
+        let is_primary = seen
+            .replicas
+            .iter()
+            .all(|r| r.replica.role == Role::Primary);
         for copy in &mut seen.copies {
             let (ts, id) = (self.toolstack, copy.domain.id);
             let is_plain = copy.called == CopyName::Plain;
@@ -251,9 +255,10 @@ impl HostState {
                 copy.blocks = blocks.ok();
             }
             copy.unwatched = ts == Toolstack::Xl && xen::is_unwatched(system, &copy.domain);
-            // It is only to tell an HVM guest, which need not connect its block devices.
+            // It is only to tell an HVM guest, which need not connect its block devices, and a
+            // resource that the domU does not use.
             let mut blocks = copy.blocks.iter().flatten();
-            if purpose == Purpose::Arrival && blocks.all(|block| block.state == 4) {
+            if purpose == Purpose::Arrival && is_primary && blocks.all(|block| block.state == 4) {
                 continue;
             }
             match self.long(system, id) {
