@@ -1,6 +1,6 @@
 //! Reads the command line: the applet and its arguments.
 
-use crate::applets::{NAMES, install};
+use crate::applets::install;
 use crate::cli::block_drbd::BlockDrbdCli;
 use crate::cli::common::Everywhere;
 use crate::cli::drbd_handler::DrbdHandlerCli;
@@ -29,6 +29,50 @@ pub(super) enum Applet {
 /// The text of `--help` or `--version`, or an error in the command line, and the exit code.
 pub(super) type HelpOrError = (To, String, i32);
 
+/// A name under which the executable can be called.
+pub(super) struct Entry {
+    pub name: &'static str,
+    about: &'static str,
+    read: fn(&str, &[String], &Language) -> Result<Applet, HelpOrError>,
+}
+
+/// The first three have links in `bin`.
+pub(super) const APPLETS: [Entry; 5] = [
+    Entry {
+        name: "xen-migrate",
+        about: "migrate a domU to its peer, and bring it back",
+        read: |name, args, language| parse(name, args, language).map(Applet::XenMigrate),
+    },
+    Entry {
+        name: "xen-drbd-auto",
+        about: "start domUs at boot",
+        read: |name, args, language| parse(name, args, language).map(Applet::XenDrbdAuto),
+    },
+    Entry {
+        name: "migrate2",
+        about: "answer another host (what the migration key may run)",
+        // This is the verb of xen-migrate, whose options may follow.
+        read: |verb, args, language| {
+            let args = [&[verb.to_string()], args].concat();
+            parse("xen-migrate", &args, language).map(Applet::XenMigrate)
+        },
+    },
+    Entry {
+        name: "block-drbd",
+        about: "attach drbd: disks (Xen's hotplug script)",
+        read: |name, args, language| parse(name, args, language).map(Applet::BlockDrbd),
+    },
+    Entry {
+        name: "domu",
+        about: "run domUs under Pacemaker (resource agent)",
+        read: |name, args, language| parse(name, args, language).map(Applet::ResourceAgent),
+    },
+];
+
+pub(super) fn entry(name: &str) -> Option<&'static Entry> {
+    APPLETS.iter().find(|entry| entry.name == name)
+}
+
 impl Applet {
     /// Reads a command line, with the name of the executable in `argv[0]`.
     pub(super) fn read(argv: &[String], language: &Language) -> Result<Applet, HelpOrError> {
@@ -39,38 +83,28 @@ impl Applet {
         {
             return parse(verb, args, language).map(Applet::SendStream);
         }
-        match name.as_str() {
-            "xen-migrate" => parse(&name, args, language).map(Applet::XenMigrate),
-            // This is the verb of xen-migrate, whose options may follow.
-            "migrate2" => {
-                let args = [&["migrate2".to_string()], args].concat();
-                parse("xen-migrate", &args, language).map(Applet::XenMigrate)
+        if let Some(entry) = entry(&name) {
+            return (entry.read)(&name, args, language);
+        }
+        match args.first().map(String::as_str) {
+            Some(word) if entry(word).is_some() => Applet::read(args, language),
+            Some("fence-peer" | "after-resync-target") => {
+                parse(&name, args, language).map(Applet::DrbdHandler)
             }
-            "xen-drbd-auto" => parse(&name, args, language).map(Applet::XenDrbdAuto),
-            "block-drbd" => parse(&name, args, language).map(Applet::BlockDrbd),
-            "domu" => parse(&name, args, language).map(Applet::ResourceAgent),
-            _ => match args.first().map(String::as_str) {
-                Some(name) if NAMES.contains(&name) || matches!(name, "domu" | "block-drbd") => {
-                    Applet::read(args, language)
-                }
-                Some("fence-peer" | "after-resync-target") => {
-                    parse(&name, args, language).map(Applet::DrbdHandler)
-                }
-                None | Some("help" | "-h" | "--help") => Err((To::Out, listing(&name), 0)),
-                Some("-V" | "--version") => {
-                    let text = concat!("xen-drbd ", env!("CARGO_PKG_VERSION"));
-                    Err((To::Out, text.to_string(), 0))
-                }
-                Some("unit") => Err(match install::unit(args.get(1).map(String::as_str)) {
-                    Some(text) => (To::Out, text.trim_end().to_string(), 0),
-                    None => (To::Err, format!("{name}: no such unit"), 2),
-                }),
-                Some(other) => {
-                    let (other, list) = (format!("{other:?}"), listing(&name));
-                    let text = msg!("{}: there is no applet {}\n{}", name, other, list);
-                    Err((To::Err, language.text(&text), 2))
-                }
-            },
+            None | Some("help" | "-h" | "--help") => Err((To::Out, listing(&name), 0)),
+            Some("-V" | "--version") => {
+                let text = concat!("xen-drbd ", env!("CARGO_PKG_VERSION"));
+                Err((To::Out, text.to_string(), 0))
+            }
+            Some("unit") => Err(match install::unit(args.get(1).map(String::as_str)) {
+                Some(text) => (To::Out, text.trim_end().to_string(), 0),
+                None => (To::Err, format!("{name}: no such unit"), 2),
+            }),
+            Some(other) => {
+                let (other, list) = (format!("{other:?}"), listing(&name));
+                let text = msg!("{}: there is no applet {}\n{}", name, other, list);
+                Err((To::Err, language.text(&text), 2))
+            }
         }
     }
 
@@ -201,19 +235,17 @@ pub(super) fn applet_name(argv0: &str) -> String {
     let name = name.to_string_lossy();
     let linked = name.strip_prefix(['S', 'K']);
     let linked = linked.map(|name| name.trim_start_matches(|c: char| c.is_ascii_digit()));
-    let linked = linked.filter(|name| NAMES.contains(name));
+    let linked = linked.filter(|name| entry(name).is_some());
     linked.unwrap_or(&name).to_string()
 }
 
 fn listing(name: &str) -> String {
+    let applets = APPLETS.map(|entry| format!("  {:<16}{}", entry.name, entry.about));
+    let applets = applets.join("\n");
     format!(
         "xen-drbd {}: live-migrates Xen domUs on DRBD between hosts,\n\
-         and starts them at boot unless another host may be running them.\n\n  \
-         xen-migrate     migrate a domU to its peer, and bring it back\n  \
-         xen-drbd-auto   start domUs at boot\n  \
-         block-drbd      attach drbd: disks (Xen's hotplug script)\n  \
-         domu            run domUs under Pacemaker (resource agent)\n  \
-         migrate2        answer another host (what the migration key may run)\n\n\
+         and starts them at boot unless another host may be running them.\n\n\
+         {applets}\n\n\
          Usage: {name} COMMAND [ARGUMENTS]...\n\
          To install these commands: {name} install; to remove them: {name} uninstall",
         env!("CARGO_PKG_VERSION")

@@ -15,7 +15,7 @@ pub(crate) mod setup;
 pub(crate) mod xen_drbd_auto;
 pub(crate) mod xen_migrate;
 
-use crate::applets::arguments::{Applet, HelpOrError, applet_name};
+use crate::applets::arguments::{APPLETS, Applet, HelpOrError, applet_name, entry};
 use crate::core::exit::Failure;
 use crate::host::context::{Context, Environment};
 use crate::hotplug;
@@ -28,8 +28,8 @@ use std::ffi::{CString, OsStr, OsString};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// The names of the executable. `symlinks.sh` makes the links; a test compares the two lists.
-pub const NAMES: [&str; 3] = ["xen-migrate", "xen-drbd-auto", "migrate2"];
+/// The names that `symlinks.sh` links in `bin`; a test compares the two lists.
+pub const NAMES: [&str; 3] = [APPLETS[0].name, APPLETS[1].name, APPLETS[2].name];
 
 /// Runs a command line on the real system.
 pub fn main(argv: Vec<OsString>) -> ExitCode {
@@ -39,7 +39,7 @@ pub fn main(argv: Vec<OsString>) -> ExitCode {
         .map(|a| a.to_string_lossy().into_owned())
         .collect();
     let name = argv.first().map_or(String::new(), |word| applet_name(word));
-    let is_applet = NAMES.contains(&name.as_str());
+    let is_applet = entry(&name).is_some();
     // Our child processes are started as `/proc/self/exe`. Without this, `ps` shows them as `exe`,
     // and `pgrep -x xen-migrate` does not find them.
     if is_applet && let Ok(name) = CString::new(name.as_str()) {
