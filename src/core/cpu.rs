@@ -35,6 +35,8 @@ pub(crate) enum Mismatch {
         host: String,
     },
     Features(Vec<&'static str>),
+    /// Controls of speculative execution.
+    Controls(Vec<&'static str>),
     /// Xen refuses the domU, though all features that are known here exist.
     HighestLeaf,
 }
@@ -48,6 +50,14 @@ const EXTENDED: u32 = 0x8000_0000;
 
 /// The leaves whose eax is the highest basic leaf, subleaf of 7, and extended leaf.
 const LIMITS: [u32; 3] = [0, 7, EXTENDED];
+
+/// The register `IA32_ARCH_CAPABILITIES`. It is kept like a leaf, of which none has this number: the
+/// low half in eax, the high half in edx.
+pub(crate) const ARCH_CAPS: u32 = 0x10a;
+
+/// Leaves and subleaves that older versions do not send. They are kept even if they are all zeros,
+/// so that a missing one means unknown.
+const OPTIONAL: [(u32, u32); 3] = [(7, 2), (EXTENDED + 0x21, 0), (ARCH_CAPS, 0)];
 
 /// Some bits of one register, with their names.
 struct Features {
@@ -96,23 +106,54 @@ const INSTRUCTIONS: &[Features] = &[
     Features { leaf: EXTENDED + 8, subleaf: 0, register: EBX, bits: &[(0, "clzero")] },
 ];
 
-/// Defences against speculative execution, which mostly depend on the microcode.
+/// Defences against speculative execution that a guest turns on in a register. They mostly depend on
+/// the microcode. Without one, Xen refuses the saved register during the pause
+/// (`hvm_load_cpu_msrs`), or the guest's next write to it faults (`guest_wrmsr`).
 #[rustfmt::skip]
-const MITIGATIONS: &[Features] = &[
+const CONTROLS: &[Features] = &[
     Features { leaf: 7, subleaf: 0, register: EDX, bits: &[
-        (10, "md-clear"), (26, "ibrsb"), (27, "stibp"), (28, "l1d-flush"), (31, "ssbd"),
+        (26, "ibrsb"), (28, "l1d-flush"), (31, "ssbd"),
+    ] },
+    Features { leaf: 7, subleaf: 2, register: EDX, bits: &[
+        (0, "intel-psfd"), (1, "ipred-ctrl"), (2, "rrsba-ctrl"), (4, "bhi-ctrl"),
     ] },
     Features { leaf: EXTENDED + 8, subleaf: 0, register: EBX, bits: &[
-        (12, "ibpb"), (14, "ibrs"), (15, "amd-stibp"), (24, "amd-ssbd"), (25, "virt-ssbd"),
+        (12, "ibpb"), (14, "ibrs"), (24, "amd-ssbd"), (25, "virt-ssbd"), (28, "psfd"),
     ] },
+    Features { leaf: EXTENDED + 0x21, subleaf: 0, register: EAX, bits: &[
+        (8, "auto-ibrs"), (27, "sbpb"),
+    ] },
+];
+
+/// Defences and immunities without which a guest runs on, but is less safe than it believes.
+#[rustfmt::skip]
+const MITIGATIONS: &[Features] = &[
+    Features { leaf: 7, subleaf: 0, register: EDX, bits: &[(10, "md-clear"), (27, "stibp")] },
+    Features { leaf: EXTENDED + 8, subleaf: 0, register: EBX, bits: &[(15, "amd-stibp")] },
+    Features { leaf: ARCH_CAPS, subleaf: 0, register: EAX, bits: &[
+        (0, "rdcl-no"), (1, "eibrs"), (4, "ssb-no"), (5, "mds-no"), (8, "taa-no"),
+        (13, "sbdr-ssdp-no"), (14, "fbsdp-no"), (15, "psdp-no"), (17, "fb-clear"), (20, "bhi-no"),
+        (24, "pbrsb-no"), (26, "gds-no"), (27, "rfds-no"), (28, "rfds-clear"),
+    ] },
+    Features { leaf: ARCH_CAPS, subleaf: 0, register: EDX, bits: &[(30, "its-no")] },
 ];
 
 impl Cpuid {
     /// Keeps the leaves that are compared. `None` without the first, which every CPU has.
     pub fn new(mut leaves: Vec<Leaf>) -> Option<Cpuid> {
         leaves.retain(is_compared);
-        let has_first = leaves.iter().any(|leaf| leaf.leaf == 0);
-        has_first.then_some(Cpuid(leaves))
+        let mut cpuid = Cpuid(leaves);
+        cpuid.leaf(0, 0)?;
+        for (leaf, subleaf) in OPTIONAL {
+            if cpuid.leaf(leaf, subleaf).is_none() {
+                cpuid.0.push(Leaf {
+                    leaf,
+                    subleaf,
+                    registers: [0; 4],
+                });
+            }
+        }
+        Some(cpuid)
     }
 
     /// Why a domU with this CPUID cannot run on `host`.
@@ -126,6 +167,10 @@ impl Cpuid {
         let missing = self.missing(host, INSTRUCTIONS);
         if !missing.is_empty() {
             return Some(Mismatch::Features(missing));
+        }
+        let missing = self.missing(host, CONTROLS);
+        if !missing.is_empty() {
+            return Some(Mismatch::Controls(missing));
         }
         for leaf in LIMITS {
             if self.registers(leaf, 0)[EAX] > host.registers(leaf, 0)[EAX] {
@@ -143,6 +188,9 @@ impl Cpuid {
     fn missing(&self, host: &Cpuid, table: &[Features]) -> Vec<&'static str> {
         let mut names = Vec::new();
         for features in table {
+            if !host.tells_of(features) {
+                continue;
+            }
             let ours = self.registers(features.leaf, features.subleaf)[features.register];
             let theirs = host.registers(features.leaf, features.subleaf)[features.register];
             for (bit, name) in features.bits {
@@ -165,12 +213,20 @@ impl Cpuid {
             .collect()
     }
 
+    fn tells_of(&self, features: &Features) -> bool {
+        let (leaf, subleaf) = (features.leaf, features.subleaf);
+        !OPTIONAL.contains(&(leaf, subleaf)) || self.leaf(leaf, subleaf).is_some()
+    }
+
     /// Xen leaves out a leaf that is all zeros.
     fn registers(&self, leaf: u32, subleaf: u32) -> [u32; 4] {
+        self.leaf(leaf, subleaf).map_or([0; 4], |it| it.registers)
+    }
+
+    fn leaf(&self, leaf: u32, subleaf: u32) -> Option<&Leaf> {
         self.0
             .iter()
             .find(|it| it.leaf == leaf && it.subleaf == subleaf)
-            .map_or([0; 4], |it| it.registers)
     }
 }
 
@@ -178,6 +234,7 @@ fn is_compared(leaf: &Leaf) -> bool {
     LIMITS.contains(&leaf.leaf)
         || INSTRUCTIONS
             .iter()
+            .chain(CONTROLS)
             .chain(MITIGATIONS)
             .any(|features| features.leaf == leaf.leaf && features.subleaf == leaf.subleaf)
 }
@@ -235,6 +292,23 @@ mod tests {
         assert_eq!(intel.mismatch(&lower), Some(Mismatch::HighestLeaf));
         let more_subleaves = cpu(INTEL, 0xd, [2, 0, 0, 0]);
         assert_eq!(more_subleaves.mismatch(&intel), Some(Mismatch::HighestLeaf));
+    }
+
+    #[test]
+    fn a_control_is_missing_only_if_the_host_has_told_of_its_leaf() {
+        let plain = cpu(INTEL, 0xd, [2, 0, 0, 0]);
+        let bhi_ctrl = Leaf {
+            leaf: 7,
+            subleaf: 2,
+            registers: [0, 0, 0, 1 << 4],
+        };
+        let domu = Cpuid::new([&plain.0[..2], &[bhi_ctrl]].concat()).unwrap();
+        assert_eq!(
+            domu.mismatch(&plain),
+            Some(Mismatch::Controls(vec!["bhi-ctrl"]))
+        );
+        let of_an_older_version = Cpuid(plain.0[..2].to_vec());
+        assert_eq!(domu.mismatch(&of_an_older_version), None);
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! refuses nothing.
 
 use crate::core::cpu::{Cpuid, HostCpuid};
+use crate::core::migration::is_older_xen;
 use crate::core::names::DomuName;
 use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::core::xen::Toolstack;
@@ -20,6 +21,9 @@ const LEAST_OVERHEAD: u64 = 8;
 pub struct Needs {
     /// Page tables and a stub domain, in MiB.
     pub overhead: u64,
+    /// The same with the larger page tables of Xen up to 4.16.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub overhead_up_to_4_16: Option<u64>,
     /// Disk images, devices and programs without which it cannot arrive.
     pub files: Vec<String>,
     /// Kernel, ramdisk, boot loader and firmware. Only its next reboot needs them.
@@ -46,6 +50,9 @@ pub struct Offers {
     /// The same on two hosts with the same CPU and microcode.
     pub cpu_digest: Option<String>,
     pub highest_cpu: Option<u32>,
+    /// Xen on ARM cannot save a domU, so its `xl` has no `migrate`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_arm: bool,
     /// qemu is in one of its usual places.
     pub qemu: bool,
     /// Only after an inquiry.
@@ -167,7 +174,12 @@ impl DomuSnapshot {
     pub(crate) fn memory_needed(&self) -> u64 {
         let copy = self.copy(CopyName::Plain);
         let memory = copy.map_or(0, |copy| copy.domain.memory);
-        memory.saturating_add(self.needs.overhead.max(LEAST_OVERHEAD))
+        // The other host has this version of Xen or a newer one, which needs no more.
+        let overhead = match self.needs.overhead_up_to_4_16 {
+            Some(larger) if is_older_xen(&self.xen, "4.17") => larger,
+            _ => self.needs.overhead,
+        };
+        memory.saturating_add(overhead.max(LEAST_OVERHEAD))
     }
 
     /// The memory that this host can give a domU, in MiB.

@@ -104,6 +104,13 @@ pub fn version(system: &dyn System) -> Option<String> {
     Some(numbers + &part("extra")?)
 }
 
+/// Whether this is Xen on ARM, by `xen_caps` as the kernel shows it, which takes no program.
+pub(crate) fn is_arm(system: &dyn System) -> bool {
+    let caps = system.read(Path::new("/sys/hypervisor/properties/capabilities"));
+    let caps = String::from_utf8_lossy(&caps.unwrap_or_default()).into_owned();
+    caps.contains("-aarch64") || caps.contains("-armv7l")
+}
+
 /// All domains of this host, with Domain-0, and without managed `xm` domains that are halted.
 pub fn domains(system: &dyn System, ts: Toolstack) -> Result<Vec<Domain>, XenError> {
     domains_told(ts, system.run(&argv::list(ts)))

@@ -35,6 +35,7 @@ const AT_ONCE: usize = 8;
 pub(super) fn offers(system: &dyn System) -> Offers {
     Offers {
         cpu_digest: cpu_digest(system),
+        is_arm: xen::is_arm(system),
         qemu: QEMU.iter().any(|path| exists(system, path) == Some(true)),
         ..Offers::default()
     }

@@ -5,7 +5,7 @@
 //!   00000007:00000000 -> 00000002:01880189:00000004:00000000
 //! ```
 
-use crate::core::cpu::{Cpuid, Leaf};
+use crate::core::cpu::{ARCH_CAPS, Cpuid, Leaf};
 
 /// Xen prints this for a leaf that has no subleaves.
 const NO_SUBLEAF: u32 = u32::MAX;
@@ -18,7 +18,7 @@ pub(crate) fn policy(text: &str, name: &str) -> Option<Cpuid> {
         .skip_while(|line| !line.starts_with(&heading))
         .skip(1)
         .take_while(|line| line.starts_with(' '))
-        .filter_map(leaf);
+        .filter_map(|line| leaf(line).or_else(|| arch_caps(line)));
     Cpuid::new(leaves.collect())
 }
 
@@ -29,6 +29,18 @@ fn leaf(line: &str) -> Option<Leaf> {
         leaf,
         subleaf: if subleaf == NO_SUBLEAF { 0 } else { subleaf },
         registers: numbers(registers)?,
+    })
+}
+
+/// A line of the policy's registers: `0000010a -> 400000000c000000`.
+fn arch_caps(line: &str) -> Option<Leaf> {
+    let (index, value) = line.split_once("->")?;
+    let (high, low) = value.trim().split_at_checked(8)?;
+    let ([index], [high], [low]) = (numbers(index)?, numbers(high)?, numbers(low)?);
+    (index == ARCH_CAPS).then_some(Leaf {
+        leaf: ARCH_CAPS,
+        subleaf: 0,
+        registers: [low, 0, 0, high],
     })
 }
 
@@ -46,6 +58,21 @@ mod tests {
     use super::*;
     use crate::core::cpu::Mismatch;
     use crate::xen::testing::recorded;
+
+    #[test]
+    fn both_halves_of_arch_caps_are_read() {
+        let with = |value: &str| {
+            let text = format!(
+                "HVM Max policy: 1 leaves, 2 MSRs\n CPUID:\n  \
+                 00000000:ffffffff -> 0000000d:756e6547:6c65746e:49656e69\n MSRs:\n  \
+                 000000ce -> 0000000080000002\n  0000010a -> {value}\n"
+            );
+            policy(&text, "HVM Max").unwrap()
+        };
+        let (immune, plain) = (with("4000000000000021"), with("0000000000000001"));
+        assert_eq!(immune.mismatch(&plain), None);
+        assert_eq!(immune.missing_mitigations(&plain), ["mds-no", "its-no"]);
+    }
 
     #[test]
     fn each_policy_of_a_real_host_is_read_on_its_own() {

@@ -5,6 +5,7 @@ use crate::core::xen::DomainDisk;
 use serde_json::Value;
 
 const KIB_IN_MIB: u64 = 1024;
+const KIB_IN_PAGE: u64 = 4;
 
 /// The scripts that come with Xen or with this program.
 const USUAL_SCRIPTS: [&str; 6] = [
@@ -25,8 +26,12 @@ pub(super) fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) ->
     files.extend(scripts(config));
     files.extend(own_qemu.clone());
     let pool = config["c_info"]["pool_name"].as_str();
+    // A PV guest has no P2M map, and one with HAP no shadow. Up to Xen 4.16 both are always counted.
+    let has_both = kind != Some("pv") && config["c_info"]["hap"] == "False";
+    let pages_per_mib = if has_both { 2 } else { 1 };
     Needs {
-        overhead: overhead(build, has_stub_domain).div_ceil(KIB_IN_MIB),
+        overhead: overhead(build, has_stub_domain, pages_per_mib),
+        overhead_up_to_4_16: Some(overhead(build, has_stub_domain, 2)),
         files,
         boot_files: boot_files(build),
         qemu: kind == Some("hvm") && !has_stub_domain && own_qemu.is_none(),
@@ -50,19 +55,21 @@ pub(crate) fn disk_files(disks: &[DomainDisk]) -> Vec<String> {
         .collect()
 }
 
-/// In KiB, as `libxl__domain_need_memory_calculate` has it. Defaults are not stored.
-fn overhead(build: &Value, has_stub_domain: bool) -> u64 {
+/// In MiB, as `libxl__domain_need_memory_calculate` has it. Defaults are not stored.
+/// `pages_per_mib`: of page tables, for each MiB of the guest.
+fn overhead(build: &Value, has_stub_domain: bool, pages_per_mib: u64) -> u64 {
     let kib = |key: &str| build[key].as_u64().filter(|kib| *kib < u64::from(u32::MAX));
     let vcpus = kib("max_vcpus").unwrap_or(1).max(1);
     let most_memory = build["max_memkb"].as_u64().unwrap_or(0) / KIB_IN_MIB;
     let page_tables = kib("shadow_memkb").filter(|kib| *kib > 0);
-    let page_tables = page_tables.unwrap_or(vcpus * KIB_IN_MIB + 4 * most_memory);
+    let page_tables =
+        page_tables.unwrap_or(vcpus * KIB_IN_MIB + KIB_IN_PAGE * pages_per_mib * most_memory);
     let mut overhead = 2 * KIB_IN_MIB + page_tables + kib("iommu_memkb").unwrap_or(0);
     if has_stub_domain {
         overhead += kib("stubdomain_memkb").unwrap_or(128 * KIB_IN_MIB);
         overhead += kib("video_memkb").unwrap_or(0);
     }
-    overhead
+    overhead.div_ceil(KIB_IN_MIB)
 }
 
 fn boot_files(build: &Value) -> Vec<String> {
@@ -163,6 +170,18 @@ mod tests {
             "max_memkb": 1 << 20, "video_memkb": 8192, "device_model_stubdomain": "True"
         }));
         assert_eq!((stub.overhead, stub.qemu), (2 + 5 + 128 + 8, false));
+    }
+
+    #[test]
+    fn page_tables_are_twice_as_large_without_hap_and_on_older_xen() {
+        let overheads = |hap: &str, kind: &str| {
+            let config = json!({ "c_info": { "hap": hap }, "b_info": { "max_memkb": 64 << 20 } });
+            let needs = needs(&config, Some(kind), &[]);
+            (needs.overhead, needs.overhead_up_to_4_16)
+        };
+        assert_eq!(overheads("True", "hvm"), (3 + 256, Some(3 + 512)));
+        assert_eq!(overheads("False", "hvm"), (3 + 512, Some(3 + 512)));
+        assert_eq!(overheads("False", "pv"), (3 + 256, Some(3 + 512)));
     }
 
     #[test]

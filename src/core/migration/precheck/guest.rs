@@ -18,6 +18,12 @@ impl Checks<'_> {
     /// What keeps the domU from migrating to any host.
     pub(super) fn can_migrate(&mut self) {
         let (here, domu) = (self.here, &self.here.domu);
+        if here.offers.as_ref().is_some_and(|offers| offers.is_arm) {
+            let seen = msg!("Xen on ARM cannot migrate a running domU");
+            let cold = Advice::Do(msg!("Move it with --cold."));
+            self.found
+                .push(Objection::new(Check::Versions, seen, cold).certain());
+        }
         if kind(here) == Some("pv") && here.pv_live == Some(false) {
             let seen = msg!("this Xen cannot migrate PV domUs (no shadow paging)");
             let set = msg!(
@@ -47,6 +53,7 @@ impl Checks<'_> {
         self.xen(there);
         self.cpu(there);
         self.pool(there);
+        self.pinning(there);
         self.bridges(there);
         self.files(there);
     }
@@ -82,11 +89,21 @@ impl Checks<'_> {
         else {
             return;
         };
+        let advice = match mismatch {
+            Mismatch::Controls(_) => {
+                msg!("Update the microcode of {}, or boot {} there.", to, domu)
+            }
+            _ => msg!(
+                "Boot {} on {}, or limit its CPU with cpuid= in its config.",
+                domu,
+                to
+            ),
+        };
         let seen = match mismatch {
             Mismatch::Vendor { domu: ours, host } => {
                 msg!("{} booted on a CPU of {}, {} has {}", domu, ours, to, host)
             }
-            Mismatch::Features(names) => {
+            Mismatch::Features(names) | Mismatch::Controls(names) => {
                 let names = some_of(&names);
                 msg!(
                     "the CPU of {} lacks what {} booted with: {}",
@@ -103,11 +120,6 @@ impl Checks<'_> {
                 )
             }
         };
-        let advice = msg!(
-            "Boot {} on {}, or limit its CPU with cpuid= in its config.",
-            domu,
-            to
-        );
         self.object(Check::Cpu, seen, Advice::Do(advice));
     }
 
@@ -120,6 +132,18 @@ impl Checks<'_> {
             let seen = msg!("{} has no CPU pool {}", to, pool);
             let create = Advice::Do(msg!("Create {} on {}.", pool, to));
             self.object(Check::Devices, seen, create);
+        }
+    }
+
+    /// Xen cannot build a domain with a vCPU that has no CPU to run on (`libxl__build_pre`).
+    fn pinning(&mut self, there: &DomuSnapshot) {
+        let (domu, to) = (&self.here.domu, &there.host);
+        let first = self.here.needs.pinned_from;
+        let highest = there.offers.as_ref().and_then(|offers| offers.highest_cpu);
+        if highest.is_some_and(|highest| highest < first) {
+            let seen = msg!("{} is pinned to CPU {}, which {} lacks", domu, first, to);
+            let change = msg!("Change cpus= in the config of {}, and restart it.", domu);
+            self.object(Check::Devices, seen, Advice::Do(change));
         }
     }
 
@@ -183,16 +207,6 @@ pub(crate) fn cautions(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Message
             "without its config {} cannot start {} in an emergency",
             to,
             domu
-        ));
-    }
-    let first = here.needs.pinned_from;
-    let highest = there.offers.as_ref().and_then(|offers| offers.highest_cpu);
-    if highest.is_some_and(|highest| highest < first) {
-        found.push(msg!(
-            "{} is pinned to CPU {}, which {} lacks",
-            domu,
-            first,
-            to
         ));
     }
     if here.needs.usb {
