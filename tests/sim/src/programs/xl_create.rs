@@ -90,11 +90,10 @@ pub fn create(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
 /// Creates a domain and attaches its disks. The error is xl's exit code and text.
 pub fn build(ctx: &Ctx<'_>, config: &DomuConfig, paused: bool) -> Result<u32, (i32, String)> {
     let lab = ctx.lab;
-    let dom0_memory = || lab.with(|f| f.host(ctx.host).dom0_memory);
-    let before = dom0_memory();
+    if !wait_for_dom0_to_shrink(ctx, config.memory) {
+        return Err((143, String::new()));
+    }
     let made = lab.with(|f| f.make_domain(ctx.host, config, &config.name, None));
-    // With autoballoon xl waits while Dom0 shrinks, here by one MiB in a millisecond.
-    let shrinking = before - dom0_memory();
     let next = lab.with(|f| f.host(ctx.host).next_domid);
     let id = match made {
         Ok(id) => id,
@@ -123,7 +122,7 @@ pub fn build(ctx: &Ctx<'_>, config: &DomuConfig, paused: bool) -> Result<u32, (i
             ));
         }
     };
-    lab.pass(700 + shrinking);
+    lab.pass(700);
     if let Err(failed) = lab.boot_domain(ctx.host, id) {
         let text = not_attached(&failed, id, 1000 + id * 7);
         lab.with(|f| f.remove_domain(ctx.host, id));
@@ -156,6 +155,26 @@ pub fn build(ctx: &Ctx<'_>, config: &DomuConfig, paused: bool) -> Result<u32, (i
     // The guest writes at once, so that the invariants notice a disk with old data.
     lab.pass(200);
     Ok(id)
+}
+
+/// With autoballoon, Dom0 gives up one GiB in a second. False if xl is ended meanwhile.
+fn wait_for_dom0_to_shrink(ctx: &Ctx<'_>, needed: u64) -> bool {
+    let host = ctx
+        .lab
+        .with(|f| (f.host(ctx.host).autoballoon, f.host(ctx.host).free_memory()));
+    let (true, free) = host else {
+        return true;
+    };
+    for _ in 0..needed.saturating_sub(free) / 1024 {
+        ctx.lab.pass(1000);
+        if let Some(watch) = ctx.watch {
+            watch.tick();
+            if watch.is_stopped() {
+                return false;
+            }
+        }
+    }
+    true
 }
 
 /// libxl's messages for a disk that could not be attached.
