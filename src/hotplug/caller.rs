@@ -2,7 +2,7 @@
 
 use crate::system::System;
 use crate::system::transport::Process;
-use crate::xen::{self, Activity};
+use crate::xen::{self, MonitorState};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
@@ -28,13 +28,13 @@ impl XlProcess {
     }
 
     pub(super) fn is_restarting(self, system: &dyn System) -> bool {
-        xen::monitor_activity(system, self.pid) == Some(Activity::Restarting)
+        xen::monitor_state(system, self.pid) == Some(MonitorState::Restarting)
     }
 
     /// Whether it may still attach a disk. After a reboot it lives on, and waits for the new domain.
     pub(super) fn is_at_work(self, system: &dyn System) -> bool {
         XlProcess::with_pid(system, self.pid) == Some(self)
-            && xen::monitor_activity(system, self.pid) != Some(Activity::Waiting)
+            && xen::monitor_state(system, self.pid) != Some(MonitorState::Waiting)
     }
 }
 

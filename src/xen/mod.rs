@@ -22,7 +22,7 @@ pub(crate) use crate::xen::error::{ConfigError, XenError};
 pub use crate::xen::migrate_log::why;
 pub(crate) use crate::xen::migrate_log::{hands_over, is_success, was_turned_away};
 pub(crate) use crate::xen::monitor::{
-    Activity, crash_after_arrival, is_restarting, is_unwatched, monitor_activity, monitor_pids,
+    MonitorState, crash_after_arrival, is_restarting, is_unwatched, monitor_pids, monitor_state,
 };
 pub use crate::xen::parse::Long;
 pub(crate) use crate::xen::parse::info::Info;

@@ -50,7 +50,7 @@ pub(crate) fn crash_after_arrival(system: &dyn System, name: &str) -> Option<Cra
 
 /// What a monitor is doing, by the end of its log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Activity {
+pub(crate) enum MonitorState {
     /// Its domain is complete, and has not shut down.
     Waiting,
     /// It has decided on a restart, and does not wait for the new domain yet. Nothing else tells of
@@ -65,30 +65,30 @@ pub(crate) enum Activity {
 pub(crate) fn is_restarting(system: &dyn System, name: &str) -> bool {
     logs(system, name)
         .iter()
-        .filter_map(|log| last_activity(log))
-        .any(|(pid, activity)| activity == Activity::Restarting && is_xl(system, pid))
+        .filter_map(|log| last_state(log))
+        .any(|(pid, state)| state == MonitorState::Restarting && is_xl(system, pid))
 }
 
 /// `None`: this `xl` is no monitor, or its log cannot be read. The log is its standard error, so it
 /// is found without the domU's name, and after it has been rotated.
-pub(crate) fn monitor_activity(system: &dyn System, pid: u32) -> Option<Activity> {
-    let (writer, activity) = last_activity(&text(system, &format!("/proc/{pid}/fd/2")))?;
-    (writer == pid).then_some(activity)
+pub(crate) fn monitor_state(system: &dyn System, pid: u32) -> Option<MonitorState> {
+    let (writer, state) = last_state(&text(system, &format!("/proc/{pid}/fd/2")))?;
+    (writer == pid).then_some(state)
 }
 
 /// The pid of the monitor that has written a log, and what it is doing.
-fn last_activity(log: &str) -> Option<(u32, Activity)> {
+fn last_state(log: &str) -> Option<(u32, MonitorState)> {
     let (_, last_wait) = log.rsplit_once(" to die [pid ")?;
     let (pid, since) = last_wait.split_once(']')?;
     let action = since
         .lines()
         .find(|line| line.starts_with("Action for shutdown reason"));
-    let activity = match action {
-        None => Activity::Waiting,
-        Some(line) if line.ends_with("restart") => Activity::Restarting,
-        Some(_) => Activity::Other,
+    let state = match action {
+        None => MonitorState::Waiting,
+        Some(line) if line.ends_with("restart") => MonitorState::Restarting,
+        Some(_) => MonitorState::Other,
     };
-    Some((pid.parse().ok()?, activity))
+    Some((pid.parse().ok()?, state))
 }
 
 /// When a domU arrived by a migration, `xl` opened the log while it was called `web--incoming`.
@@ -117,16 +117,16 @@ mod tests {
         let restarts = format!("{waits}Action for shutdown reason code 0 is restart\n");
         let waits_again = format!("{restarts}{waits}");
         let ends = format!("{waits_again}Action for shutdown reason code 3 is destroy\n");
-        for (log, pid, activity) in [
-            (waits, 12, Some(Activity::Waiting)),
-            (&restarts, 12, Some(Activity::Restarting)),
+        for (log, pid, state) in [
+            (waits, 12, Some(MonitorState::Waiting)),
+            (&restarts, 12, Some(MonitorState::Restarting)),
             (&restarts, 1, None),
-            (&waits_again, 12, Some(Activity::Waiting)),
-            (&ends, 12, Some(Activity::Other)),
+            (&waits_again, 12, Some(MonitorState::Waiting)),
+            (&ends, 12, Some(MonitorState::Other)),
             ("", 12, None),
         ] {
             let system = FakeSystem::new().file(&format!("/proc/{pid}/fd/2"), log);
-            assert_eq!(monitor_activity(&system, pid), activity, "{log}");
+            assert_eq!(monitor_state(&system, pid), state, "{log}");
         }
     }
 
