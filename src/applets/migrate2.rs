@@ -5,8 +5,6 @@
 //! peer is identified by `--peer` in the `command=` line of its key, as `setup` writes it, or else
 //! by its address.
 
-use crate::batch;
-use crate::cli::migrate::Reverse;
 use crate::cli::xen_migrate::Migrate2;
 use crate::core::action::Action;
 use crate::core::exit::CommandResult;
@@ -29,7 +27,9 @@ use crate::host::store::domu_lock::{lock_name, receive_lock_name};
 use crate::host::store::history::Recording;
 use crate::host::store::{config_copies, maintenance, migrate_tab, status_file};
 use crate::lifecycle;
-use crate::migration::{self, receive, recover};
+use crate::migration::reverse;
+use crate::migration::send;
+use crate::migration::{receive, recover};
 use crate::msg;
 use crate::peer::{Answer, Pong};
 use crate::system::console::Redirected;
@@ -135,7 +135,7 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
             Answer::Ended(0)
         }
         (RequestKind::Reverse { domu }, Some(_)) => {
-            ended_as(context, batch::reverse(context, &Reverse::one(&domu)))
+            ended_as(context, reverse::without_options(context, &domu))
         }
     })
 }
@@ -474,7 +474,7 @@ fn send(
     }
     let (wire, words) = WireOptions::among(words);
     let context = Context { wire, ..context };
-    let ended = migration::send_on_request(context, &us, domu, peer, &words)?;
+    let ended = send::send_on_request(context, &us, domu, peer, &words)?;
     Ok(ended_as(context, ended))
 }
 

@@ -8,6 +8,7 @@ mod install;
 pub(crate) mod lock_keeper;
 pub mod lsb_header;
 pub(crate) mod maintenance;
+mod migrate;
 pub(crate) mod migrate2;
 pub(crate) mod ping;
 mod send_stream;

@@ -1,6 +1,7 @@
 //! xen-migrate: a function for each verb.
 
 use crate::applets::history;
+use crate::applets::migrate;
 use crate::applets::{init, maintenance, migrate2, ping, setup};
 use crate::cli::migrate::DomuWord;
 use crate::cli::xen_migrate::XenMigrateVerb;
@@ -20,8 +21,8 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         }
         XenMigrateVerb::Check(args) => check::run(context, args),
         XenMigrateVerb::Where(args) => where_is::run(context, args),
-        XenMigrateVerb::Migrate(asked) => batch::migrate(context, asked),
-        XenMigrateVerb::Reverse(asked) => batch::reverse(context, asked),
+        XenMigrateVerb::Migrate(asked) => migrate::migrate(context, asked),
+        XenMigrateVerb::Reverse(asked) => migrate::reverse(context, asked),
         XenMigrateVerb::Stop(args) => lifecycle::stop::run(context, args),
         XenMigrateVerb::Start(args) => lifecycle::start::run(context, args),
         XenMigrateVerb::Forget(args) => lifecycle::forget::run(context, args),

@@ -2,8 +2,8 @@
 //! hosts that each may migrate to, and why the others do not migrate.
 
 use crate::core::batch::{Choice, Left, PlacementRequest, Plan, Target};
-use crate::core::lifecycle::cold;
 use crate::core::message::Message;
+use crate::core::migration::Transfer;
 use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::migration::{Migration, plan};
 use crate::core::names::{DomuName, HostName};
@@ -51,6 +51,7 @@ impl Candidates {
 /// `ignored`: the checks that the domU's entry ignores.
 pub(super) fn request(
     source: &DomuSnapshot,
+    memory: u64,
     hosts: Vec<Choice>,
     ignored: &[Check],
 ) -> PlacementRequest {
@@ -58,7 +59,7 @@ pub(super) fn request(
     PlacementRequest {
         domu: source.domu.clone(),
         from: source.host.clone(),
-        memory: if is_exempt { 0 } else { source.memory_needed() },
+        memory: if is_exempt { 0 } else { memory },
         hosts,
     }
 }
@@ -81,11 +82,11 @@ pub(super) fn choice(
 ) -> Choice {
     let mut objections = precheck::objections(source, Some(there), migration, ignored);
     objections.retain(|objection| objection.check != Check::Memory);
-    cold::note_if_possible(&mut objections, source, there, migration, ignored);
+    precheck::note_if_cold_works(&mut objections, source, there, migration, ignored);
     Choice {
         host: migration.to.clone(),
         target,
-        steps: if objections.is_empty() {
+        steps: if objections.is_empty() && migration.transfer == Transfer::Live {
             plan::plan(source, Some(there), migration)
         } else {
             vec![]

@@ -25,7 +25,7 @@ use std::collections::BTreeSet;
 const ROUNDS: usize = 3;
 
 /// Migrates the domUs of `request`, or refuses to.
-pub(super) fn run(context: Context<'_>, request: &BatchRequest<'_>) -> CommandResult<BatchEnd> {
+pub(crate) fn run(context: Context<'_>, request: &BatchRequest<'_>) -> CommandResult<BatchEnd> {
     let _lock = lock::take(context, request)?;
     let mut run = Run::new(context, request, session::host_state(context)?);
     // However many errors there are in one line.
@@ -205,7 +205,8 @@ impl Run<'_> {
     fn migrate(&mut self, plan: &Plan, progress: &mut BatchProgress<'_>) -> Result<(), Failure> {
         self.run_plan(plan, progress);
         for _ in 1..ROUNDS {
-            if self.context.stopping() || progress.result.again.is_empty() {
+            let result = &progress.result;
+            if self.context.stopping() || result.is_given_up || result.again.is_empty() {
                 break;
             }
             self.look_here_again()?;

@@ -5,10 +5,8 @@
 //! `xen-migrate reverse DOMU` that a person could type.
 
 mod candidates;
-mod cold;
 mod command;
 mod evacuation;
-pub(crate) mod json;
 mod lock;
 pub(crate) mod outgoing;
 mod peer_snapshots;
@@ -25,131 +23,7 @@ mod run;
 mod selection;
 mod workers;
 
-use crate::batch::cold::ColdCommand;
-use crate::batch::request::BatchRequest;
-use crate::batch::result::BatchEnd;
-use crate::cli::migrate::{DomuSelection, DomuWord, Migrate, Reverse};
-use crate::core::advice::Advice;
-use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::names::HostName;
-use crate::core::similar::nearest;
-use crate::host::context::Context;
-use crate::host::observe::hostname;
-use crate::host::store::{maintenance, shutdown_mark, status_file};
-use crate::migration::{reverse as reverse_one, verbosity};
-use crate::msg;
-
-/// `xen-migrate migrate`.
-pub(crate) fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
-    let args = &with_target(context, args);
-    args.which.makes_sense()?;
-    let at_shutdown = args.shutdown.then_some("the host shuts down");
-    let context = Context {
-        reason: args.how.reason.as_deref().or(at_shutdown),
-        ..context
-    };
-    with_options(context, &args.which, &|context| match args.which.one() {
-        _ if args.how.cold => cold::run(
-            context,
-            ColdCommand::Migrate(args.to.as_ref()),
-            &args.which,
-            &args.how,
-        ),
-        Some(domu) if !args.shutdown => outgoing::one(context, domu, args),
-        _ => command::run(context, &BatchRequest::Migrate(args)).map(|end| end.exit),
-    })
-}
-
-/// Reads `migrate web dom0-beta` as `migrate web --to dom0-beta`, as `xl migrate` does: if the last
-/// word is no domU of the table, and is the name of a host or close to one.
-fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
-    let mut args = args.clone();
-    let Ok(table) = crate::host::store::migrate_tab::read(context.system) else {
-        return args;
-    };
-    if let [others @ .., DomuWord::Domu(last)] = args.which.words.as_slice()
-        && !others.is_empty()
-        && args.to.is_none()
-        && table.entry(last).is_none()
-        && let Ok(host) = last.as_str().parse::<HostName>()
-    {
-        let entries = table.entries.iter();
-        let mut hosts: Vec<&HostName> = entries.flat_map(|entry| &entry.hosts).collect();
-        let us = hostname::host(context.system).ok();
-        hosts.extend(&us);
-        // A visiting domU has no entry here, and may migrate to the hosts in its row.
-        let status = us.as_ref().map(|us| status_file::read(context.system, us));
-        let status = status.and_then(Result::ok).unwrap_or_default();
-        hosts.extend(status.rows.iter().map(|row| &row.host));
-        let listed = hosts.iter().any(|listed| listed.same_host(&host));
-        if listed || nearest(host.as_str(), &hosts).is_some() {
-            args.to = Some(host);
-            args.which.words.pop();
-        }
-    }
-    args
-}
-
-/// `xen-migrate reverse`.
-pub(crate) fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
-    if args.evacuated && !args.how.dry_run {
-        shutdown_mark::stays_up(context.system, context.console);
-    }
-    let after_boot = args.evacuated.then_some("the host has booted");
-    let context = Context {
-        reason: args.how.reason.as_deref().or(after_boot),
-        ..context
-    };
-    let attempt = |context: Context<'_>| {
-        if !args.how.dry_run {
-            refuse_while_closed(context)?;
-        }
-        match args.which.one() {
-            _ if args.how.cold => cold::run(context, ColdCommand::Reverse, &args.which, &args.how)
-                .map(BatchEnd::of_one),
-            Some(domu) if !args.evacuated => {
-                reverse_one::run(context, domu, &args.how).map(BatchEnd::of_one)
-            }
-            _ => command::run(context, &BatchRequest::Reverse(args)),
-        }
-    };
-    with_options(context, &args.which, &|context| match args.wait {
-        Some(time) => retry::retry_for(context, time, &attempt),
-        None => attempt(context).map(|end| end.exit),
-    })
-}
-
-/// Refuses if this host shuts down or is in maintenance.
-fn refuse_while_closed(context: Context<'_>) -> Result<(), Failure> {
-    let Some(why) = maintenance::closed(context.system) else {
-        return Ok(());
-    };
-    let (condition, command) = match maintenance::mark(context.system) {
-        Some(_) => (msg!("it is over"), "xen-migrate maintenance --end"),
-        None => (
-            msg!("this host stays up"),
-            "xen-migrate reverse ALL --evacuated",
-        ),
-    };
-    let advice = Advice::If(condition, command.to_string());
-    Err(Failure::new(Exit::Refused, msg!("No changes made: {}", why)).advise(advice))
-}
-
-/// Runs `body` with the options that `migrate` and `reverse` share: `--deadline`, `--bwlimit`,
-/// `--compress`, `--json` and how much is printed.
-fn with_options(
-    context: Context<'_>,
-    which: &DomuSelection,
-    body: &dyn Fn(Context<'_>) -> CommandResult,
-) -> CommandResult {
-    let context = Context {
-        until: which.deadline.map(|time| context.system.clock() + time),
-        wire: which.wire.into(),
-        ..context
-    };
-    if which.json {
-        json::run(context, which, body)
-    } else {
-        verbosity::with(context, which.verbosity, body)
-    }
-}
+pub(crate) use command::run;
+pub(crate) use request::BatchRequest;
+pub(crate) use result::BatchEnd;
+pub(crate) use retry::retry_for;

@@ -2,6 +2,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::batch::{Choice, Target, obstacle};
+use crate::core::migration::precheck;
 use crate::core::migration::precheck::Objection;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
@@ -57,8 +58,8 @@ impl PeerSnapshots {
             let answer = answers.next();
             let may_answer_later = matches!(&answer, Some(Err(error)) if is_temporary(error));
             let answer = match answer {
-                Some(answer) => answer.map_err(|error| no_answer(&host, &error)),
-                None => Err(no_key(&host)),
+                Some(answer) => answer.map_err(|error| error.objection()),
+                None => Err(precheck::no_key(&host)),
             };
             let snapshots = answer.as_deref().unwrap_or_default();
             let name = snapshots.first().map_or(&host, |first| &first.host);
@@ -126,14 +127,4 @@ fn is_temporary(error: &PeerError) -> bool {
 
 fn ping(host: &HostName) -> Advice {
     Advice::See(format!("xen-migrate ping {host}"))
-}
-
-fn no_key(host: &HostName) -> Objection {
-    let setup = Advice::Fix(format!("xen-migrate setup {host}"));
-    Objection::unreachable(msg!("there is no migration key for {}", host), setup)
-}
-
-fn no_answer(host: &HostName, error: &PeerError) -> Objection {
-    let advice = error.advice.clone();
-    Objection::unreachable(error.message(), advice.unwrap_or_else(|| ping(host)))
 }

@@ -1,6 +1,5 @@
 //! The progress bars, or the events, while the migrations of a plan run, and how they have ended.
 
-use crate::batch::json;
 use crate::batch::result::BatchResult;
 use crate::core::advice::Advice;
 use crate::core::batch::{Left, Move};
@@ -8,6 +7,7 @@ use crate::core::event::Event;
 use crate::core::exit::Exit;
 use crate::core::names::DomuName;
 use crate::host::context::Context;
+use crate::migration::json;
 use crate::msg;
 use crate::system::{To, progress_bar};
 use indicatif::{MultiProgress, ProgressBar};

@@ -1,7 +1,5 @@
 //! `xen-migrate rebalance`: migrates every domU to its home, from whichever host it is run on.
 
-use crate::batch;
-use crate::cli::migrate::Reverse;
 use crate::cli::xen_migrate::RebalanceArgs;
 use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
@@ -16,6 +14,7 @@ use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
 use crate::host::observe::inspect::Purpose;
 use crate::lifecycle::marks;
+use crate::migration::reverse;
 use crate::migration::{recover, session, verbosity};
 use crate::msg;
 use crate::peer::RemoteHost;
@@ -177,7 +176,7 @@ fn bring_home(
     home: &HostName,
 ) -> CommandResult {
     if home.same_host(us) {
-        return batch::reverse(context, &Reverse::one(domu));
+        return reverse::without_options(context, domu);
     }
     let said: RefCell<Vec<String>> = RefCell::default();
     let say = |to, line: &str| match to {

@@ -4,15 +4,15 @@ use crate::batch::candidates::Candidates;
 use crate::batch::progress::BatchProgress;
 use crate::batch::remaining::Here;
 use crate::batch::request::BatchRequest;
-use crate::batch::result::exit_of_refusal;
 use crate::batch::run::Run;
 use crate::core::advice::Advice;
 use crate::core::batch::{Left, Plan};
 use crate::core::event::{Apart, Event, PlannedMove, Stays};
 use crate::core::exit::{Exit, Failure};
 use crate::core::message::Message;
-use crate::core::migration::precheck::{self, Objection};
-use crate::core::names::{DomuName, HostName, join, unique};
+use crate::core::names::{HostName, join};
+use crate::migration::checks;
+use crate::migration::checks::exit_of_refusal;
 use crate::migration::events::refused;
 use crate::migration::{progress, session};
 use crate::msg;
@@ -30,7 +30,7 @@ impl Run<'_> {
     /// Prints the plan in a few lines; each domU only with `--verbose` and `--dry-run`.
     pub(crate) fn tell_plan(&self, candidates: &Candidates, plan: &Plan) {
         let (context, request) = (self.context, self.request);
-        let queues = plan.queues(request.selection().jobs);
+        let queues = plan.queues(request.jobs());
         let jobs = queues.jobs().min(plan.moves.len().max(1));
         if let Some(events) = context.events {
             events(&as_event(candidates, plan, jobs));
@@ -195,39 +195,8 @@ impl Run<'_> {
         Failure::new(exit, text)
     }
 
-    /// Each objection once, with all domUs that it concerns.
     fn objections(&self, left: &[Left]) -> Message {
-        let us = &self.here.host;
-        let mut told: Vec<(Vec<&DomuName>, &Objection)> = Vec::new();
-        for one in left {
-            for o in one.objections.iter().flat_map(|(_, list)| list) {
-                match told.iter_mut().find(|(_, other)| *other == o) {
-                    Some((domus, _)) if domus.contains(&&one.domu) => {}
-                    Some((domus, _)) => domus.push(&one.domu),
-                    None => told.push((vec![&one.domu], o)),
-                }
-            }
-        }
-        let mut text = Message::default();
-        for (domus, o) in &told {
-            let advice = self.context.advice(&o.advice, us);
-            text += msg!("\n  {}: {}\n    {}", join(domus, ", "), o.seen, advice);
-        }
-        let cold = told.iter().filter(|(_, o)| o.can_move_cold);
-        let cold = join(unique(cold.flat_map(|(domus, _)| domus)), " ");
-        let all: Vec<Objection> = told.into_iter().map(|(_, o)| o.clone()).collect();
-        if !all.is_empty() {
-            text += precheck::ignoring(&all);
-        }
-        if !cold.is_empty() {
-            let verb = match self.request {
-                BatchRequest::Migrate(_) => "migrate",
-                BatchRequest::Reverse(_) => "reverse",
-            };
-            let command = format!("xen-migrate {verb} {cold} --cold");
-            text += msg!("\n{}", Advice::If(msg!("a restart is acceptable"), command));
-        }
-        text
+        checks::of_several(self.context, &self.here.host, self.request.verb(), left)
     }
 }
 

@@ -3,8 +3,10 @@
 use crate::batch::remaining::Here;
 use crate::cli::migrate::{DomuSelection, Migrate, Reverse};
 use crate::cli::xen_migrate::MigrateFlags;
+use crate::core::names::ResourceName;
+use crate::core::snapshot::DomuSnapshot;
 
-pub(super) enum BatchRequest<'a> {
+pub(crate) enum BatchRequest<'a> {
     Migrate(&'a Migrate),
     Reverse(&'a Reverse),
 }
@@ -35,6 +37,24 @@ impl BatchRequest<'_> {
         }
     }
 
+    /// How many migrations may run at once. Only one guest at a time is down for a cold move.
+    pub(super) fn jobs(&self) -> Option<u16> {
+        if self.flags().cold {
+            Some(1)
+        } else {
+            self.selection().jobs
+        }
+    }
+
+    /// The resources of a domU that the target has to show.
+    pub(super) fn resources_of(&self, source: &DomuSnapshot) -> Vec<ResourceName> {
+        if self.flags().cold {
+            source.resources_with_those_of_config()
+        } else {
+            source.resources().cloned().collect()
+        }
+    }
+
     /// `migrate --shutdown`: a domU that does not migrate is stopped with this host.
     pub(crate) fn is_shutdown(&self) -> bool {
         matches!(self, BatchRequest::Migrate(args) if args.shutdown)
@@ -52,7 +72,7 @@ impl BatchRequest<'_> {
 
     /// Whether a domU that is still here makes the exit code [`crate::core::exit::Exit::Partly`].
     /// At a shutdown, one that was not selected does not: `xendomains` stops it.
-    pub(crate) fn is_failure(&self, here: &Here) -> bool {
+    pub(super) fn is_failure(&self, here: &Here) -> bool {
         here.is_selected || !self.is_shutdown()
     }
 }

@@ -4,12 +4,12 @@ use crate::batch::remaining::Here;
 use crate::core::batch::Left;
 use crate::core::event::{Done, Event};
 use crate::core::exit::Exit;
-use crate::core::migration::precheck::Objection;
 use crate::core::names::{DomuName, HostName};
+use crate::migration::checks::exit_of_refusal;
 use crate::migration::recover;
 
 /// How a run has ended.
-pub(super) struct BatchEnd {
+pub(crate) struct BatchEnd {
     pub exit: Exit,
     /// Some domUs have failed for a reason that can pass without a person.
     pub may_succeed_later: bool,
@@ -38,6 +38,8 @@ pub(super) struct BatchResult {
     pub again: Vec<DomuName>,
     /// The domUs that crashed when they arrived, with their targets.
     pub crashes: Vec<(HostName, DomuName)>,
+    /// A cold move may have left its guest down, so no other is begun.
+    pub is_given_up: bool,
 }
 
 impl BatchResult {
@@ -118,17 +120,6 @@ impl BatchResult {
             not_begun: self.not_begun.clone(),
             still_here: still_here.iter().map(|here| here.name.clone()).collect(),
         })
-    }
-}
-
-/// The exit code of `migrate` for this domU alone.
-pub(super) fn exit_of_refusal(left: &Left) -> Exit {
-    let is_unreachable =
-        |(_, objections): &(HostName, Vec<Objection>)| objections.iter().any(|o| o.unreachable);
-    if !left.objections.is_empty() && left.objections.iter().all(is_unreachable) {
-        Exit::Unreachable
-    } else {
-        Exit::Refused
     }
 }
 

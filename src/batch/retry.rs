@@ -47,7 +47,7 @@ impl Console for PrintOnce<'_> {
 
 /// Calls `attempt` until it succeeds, a retry is pointless, or `time` has passed. No lock is held
 /// during the pauses. A line that was printed once is not printed again.
-pub(super) fn retry_for(
+pub(crate) fn retry_for(
     context: Context<'_>,
     time: Duration,
     attempt: &dyn Fn(Context<'_>) -> CommandResult<BatchEnd>,

@@ -138,7 +138,7 @@ impl Run<'_> {
         let mut inquiries = Inquiries::default();
         let mut migrations = Vec::new();
         for (peer, source) in sources {
-            let resources: Vec<_> = source.resources().cloned().collect();
+            let resources = self.request.resources_of(&source);
             let here = self
                 .here
                 .snapshot(system, &source.domu, &resources, Purpose::General)?;
@@ -146,19 +146,18 @@ impl Run<'_> {
             migrations.push((source, here));
         }
         let answers = inquiries.ask(system, us, None);
-        let migration = Migration {
-            home: Some(us.clone()),
-            ..Migration::to(us, Moment::from(system.now()))
-        };
+        let (transfer, now) = (self.request.flags().transfer(), Moment::from(system.now()));
         let mut requests = Vec::new();
         for (mut source, mut here) in migrations {
             answers.fill(&mut source, &mut here);
+            let migration = Migration::planned(&source, us, true, transfer, now);
             let mut choice = choice(&source, &here, &migration, 0, &self.request.flags().ignore);
             choice
                 .objections
                 .extend(precheck::would_not_send(&source, us));
             let listed = precheck::ignored_checks(&source, Some(&here), &[]);
-            requests.push(request(&source, vec![choice], &listed));
+            let memory = precheck::memory_needed(&source, &here, transfer);
+            requests.push(request(&source, memory, vec![choice], &listed));
         }
         Ok(requests)
     }

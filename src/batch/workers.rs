@@ -26,7 +26,7 @@ impl Run<'_> {
             self.tried
                 .insert((planned.domu.clone(), planned.to.clone()));
         }
-        let mut queues = plan.queues(request.selection().jobs);
+        let mut queues = plan.queues(request.jobs());
         let wire = self.wire_options(plan);
         // The indices in `plan.moves`, in the order of the workers.
         let mut begun: Vec<usize> = Vec::new();
@@ -69,6 +69,11 @@ impl Run<'_> {
                     queues.give_up(planned.target);
                 }
                 let result = &mut progress.result;
+                // This guest may be down, and what has kept it down may keep the next one down, too.
+                if request.flags().cold && exit == Exit::Undecided {
+                    queues.give_up_all();
+                    result.is_given_up = true;
+                }
                 result.ends.push((planned.domu.clone(), exit));
                 if matches!(exit, Exit::Unreachable | Exit::Refused) {
                     result.again.push(planned.domu.clone());
@@ -102,7 +107,7 @@ impl Run<'_> {
     /// at the same time gets a part of it.
     fn wire_options(&self, plan: &Plan) -> WireOptions {
         let sources: BTreeSet<_> = plan.moves.iter().map(|planned| &planned.from).collect();
-        let jobs = self.request.selection().jobs.unwrap_or(u16::MAX);
+        let jobs = self.request.jobs().unwrap_or(u16::MAX);
         let at_once = sources.len().min(jobs.into());
         let wire = self.context.wire;
         WireOptions {
@@ -134,6 +139,12 @@ impl Run<'_> {
         }
         for check in &request.flags().ignore {
             option("--ignore", check.to_string());
+        }
+        if let Some(timeout) = request.flags().timeout {
+            option("--timeout", format!("{}s", timeout.as_secs().max(1)));
+        }
+        if request.flags().cold {
+            words.push("--cold".to_string());
         }
         words.extend(context.reason.map(|reason| format!("--reason={reason}")));
         words.extend(context.common_options());

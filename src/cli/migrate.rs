@@ -54,15 +54,6 @@ pub struct Reverse {
     pub how: MigrateFlags,
 }
 
-impl Reverse {
-    /// `reverse DOMU` without options.
-    pub(crate) fn one(domu: &DomuName) -> Reverse {
-        let mut reverse = Reverse::default();
-        reverse.which.words = vec![DomuWord::Domu(domu.clone())];
-        reverse
-    }
-}
-
 /// The arguments that `migrate` and `reverse` have in common.
 #[derive(Debug, Clone, Default, Args)]
 pub struct DomuSelection {

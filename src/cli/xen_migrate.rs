@@ -7,6 +7,7 @@ use crate::cli::lifecycle::{
 use crate::cli::migrate::{self, DomuWord};
 use crate::cli::status::{CHECK_HELP, CheckArgs, STATUS_HELP, StatusArgs, WHERE_HELP, WhereArgs};
 use crate::core::exit::Failure;
+use crate::core::migration::Transfer;
 use crate::core::migration::precheck::Check as Ignored;
 use crate::core::names::{DomuName, HostName};
 use clap::{Args, Parser, Subcommand};
@@ -259,6 +260,16 @@ pub struct MigrateFlags {
     /// Why, for the history
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     pub reason: Option<String>,
+}
+
+impl MigrateFlags {
+    pub(crate) fn transfer(&self) -> Transfer {
+        if self.cold {
+            Transfer::Cold
+        } else {
+            Transfer::Live
+        }
+    }
 }
 
 /// The arguments of the forced command in authorized_keys.

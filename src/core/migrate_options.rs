@@ -14,7 +14,7 @@ const IGNORE: &str = "--ignore";
 
 /// Options that the toolstack understands.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Checked {
+pub(crate) struct Checked {
     pub words: Vec<String>,
     /// `xl -p`: the domU is left paused at the target.
     pub leave_paused: bool,

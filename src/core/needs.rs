@@ -88,7 +88,7 @@ impl Needs {
         *self == Needs::default()
     }
 
-    fn all_files(&self) -> impl Iterator<Item = &String> {
+    pub(crate) fn all_files(&self) -> impl Iterator<Item = &String> {
         self.files.iter().chain(&self.boot_files)
     }
 }
@@ -114,8 +114,13 @@ impl Inquiry {
         // For the way back.
         self.root_ssh |= needs_root_ssh(target);
         self.cpuid |= may_differ_in_cpu(source, target);
-        self.pools |= source.needs.pool.is_some();
+        let of_configs = [source, target].into_iter().filter_map(DomuSnapshot::boot);
+        let mut all = of_configs.map(|boot| &boot.needs).chain([&source.needs]);
+        self.pools |= all.any(|needs| needs.pool.is_some());
         self.files.extend(source.needs.all_files().cloned());
+        if source.copies_config_to(target) {
+            self.files.extend(source.files_of_config().cloned());
+        }
     }
 }
 
@@ -135,6 +140,7 @@ impl Details {
         let files = source
             .needs
             .all_files()
+            .chain(source.files_of_config())
             .filter_map(|path| Some((path.clone(), *self.files.get(path)?)));
         Details {
             cpuid: self.cpuid.clone(),
@@ -161,6 +167,13 @@ pub(crate) fn may_differ_in_cpu(one: &DomuSnapshot, other: &DomuSnapshot) -> boo
 }
 
 impl DomuSnapshot {
+    /// What a cold move needs on a host to which it copies this config.
+    fn files_of_config(&self) -> impl Iterator<Item = &String> {
+        self.boot()
+            .into_iter()
+            .flat_map(|boot| boot.needs.all_files())
+    }
+
     fn cpu_digest(&self) -> Option<&str> {
         self.offers.as_ref()?.cpu_digest.as_deref()
     }

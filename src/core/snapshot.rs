@@ -217,6 +217,22 @@ pub struct ConfigSeen {
     /// `None`: it could not be read, or the host has an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings: Option<Settings>,
+    /// `None`: it could not be read, or the host has an older version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub boot: Option<BootSeen>,
+}
+
+/// What a start from a config would use, whatever a running copy of the domU has.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BootSeen {
+    pub disks: Vec<DiskSeen>,
+    /// The resources of these disks that the snapshot does not have anyway.
+    pub other_replicas: Vec<ReplicaSeen>,
+    pub bridges: Vec<String>,
+    pub needs: Needs,
+    /// Why the config cannot be started on its host.
+    pub obstacle: Option<String>,
 }
 
 impl ConfigSeen {
@@ -291,6 +307,17 @@ impl DomuSnapshot {
         let hosts: Vec<&String> = files().flat_map(Configured::hosts).collect();
         let is_one = files().any(|file| file.has_host(name));
         did_you_mean(name.as_str(), &hosts).filter(|_| !is_one)
+    }
+
+    pub(crate) fn boot(&self) -> Option<&BootSeen> {
+        self.config.as_ref()?.boot.as_ref()
+    }
+
+    /// The resources that it uses, and those that only its config has.
+    pub(crate) fn resources_with_those_of_config(&self) -> Vec<ResourceName> {
+        let of_config = self.boot().map(|boot| resources_of(&boot.disks));
+        let all = self.resources().chain(of_config.unwrap_or_default());
+        unique(all.cloned())
     }
 
     /// The copy under the domU's own name, if it is running.

@@ -1,14 +1,10 @@
-//! Everyday changes of a domU other than a live migration: `stop`, `start`, `forget`, a cold move,
-//! and a new config. [`crate::core::lifecycle`] decides.
+//! Everyday changes of a domU other than a migration: `stop`, `start`, `forget` and a new
+//! config. [`crate::core::lifecycle`] decides.
 
-pub(crate) mod cold;
-mod cold_steps;
 pub(crate) mod forget;
 pub(crate) mod marks;
-mod other_hosts;
 pub(crate) mod replace_config;
 pub(crate) mod serve;
-mod shutdown;
 pub(crate) mod start;
 pub(crate) mod stop;
 

@@ -8,11 +8,12 @@ use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
+use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
 use crate::host::store::history::Recording;
 use crate::host::store::{config_copies, domu_notes};
-use crate::lifecycle::shutdown::{OnSignal, shut_down};
-use crate::lifecycle::{LockedDomu, cold_steps, forget, look};
+use crate::lifecycle::{LockedDomu, forget, look};
+use crate::migration::cold_steps;
 use crate::peer::Answer;
 
 /// An error is a refusal: nothing was changed.
@@ -85,10 +86,7 @@ fn act(
             forget::forget_here(system, here),
         ),
         LifecycleRequest::HideConfig => config_copies::hide(system, &here.domu),
-        LifecycleRequest::Halt(timeout) => {
-            let migration = cold_steps::way_home(context, here, peer);
-            cold_steps::halt(context, here, &migration, *timeout)
-        }
+        LifecycleRequest::Halt(timeout) => cold_steps::halt(context, here, peer, *timeout),
         LifecycleRequest::Boot => {
             let recording = if here.row.as_ref().is_some_and(|row| row.state.comes()) {
                 recording(Operation::Receive).source(peer)

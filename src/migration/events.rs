@@ -9,22 +9,38 @@ use crate::host::context::Context;
 
 /// Reports the plan for one domU.
 pub(crate) fn plan(context: Context<'_>, source: &DomuSnapshot, to: &HostName, o: &[Objection]) {
-    let Some(events) = context.events else { return };
-    let planned = o.is_empty().then(|| PlannedMove {
+    if !o.is_empty() {
+        return refusal(context, &source.domu, &[(to.clone(), o.to_vec())]);
+    }
+    let planned = PlannedMove {
         domu: source.domu.clone(),
         from: source.host.clone(),
         to: to.clone(),
         memory_mib: source.memory_needed(),
         passed_over: vec![],
-    });
-    let refused = || refused(&source.domu, &[(to.clone(), o.to_vec())]);
-    events(&Event::Plan {
-        left: planned.is_none().then(refused).into_iter().collect(),
-        moves: planned.into_iter().collect(),
-        apart: vec![],
-        stays: vec![],
-        jobs: 1,
-    });
+    };
+    report_plan(context, vec![planned], vec![]);
+}
+
+/// Reports that one domU can go to none of these hosts.
+pub(crate) fn refusal(
+    context: Context<'_>,
+    domu: &DomuName,
+    objections: &[(HostName, Vec<Objection>)],
+) {
+    report_plan(context, vec![], vec![refused(domu, objections)]);
+}
+
+fn report_plan(context: Context<'_>, moves: Vec<PlannedMove>, left: Vec<Refused>) {
+    if let Some(events) = context.events {
+        events(&Event::Plan {
+            moves,
+            left,
+            apart: vec![],
+            stays: vec![],
+            jobs: 1,
+        });
+    }
 }
 
 /// Reports that the migration of one domU begins.

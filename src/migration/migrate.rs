@@ -1,51 +1,77 @@
-//! `xen-migrate migrate DOMU`: to the host that the table lists.
+//! `xen-migrate migrate DOMU`: to a host of its route, live or cold.
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::advice::Advice;
+use crate::core::batch::Left;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::file_error::Fault;
 use crate::core::fleet::twice_warning;
-use crate::core::migrate_options;
+use crate::core::migrate_options::{BadOption, Checked};
 use crate::core::migrate_tab::{self, Table};
+use crate::core::migration::precheck::{self, Objection};
+use crate::core::migration::route::Route;
 use crate::core::names::DomuName;
+use crate::core::names::HostName;
 use crate::core::status_file::MigrationState;
+use crate::core::status_file::StatusRow;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect;
 use crate::host::observe::inspect::Purpose;
+use crate::host::observe::{conflicts, hostname};
 use crate::host::store::{domu_lock, status_file};
-use crate::migration::{self, session};
+use crate::migration::session;
+use crate::migration::session::{SeenHosts, Session};
+use crate::migration::{checks, events, route, send};
 use crate::msg;
 use crate::system::{System, To};
 
-pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> CommandResult {
+/// To `to`, or else to the first host of its route that accepts it.
+pub(crate) fn run(
+    context: Context<'_>,
+    domu: &DomuName,
+    to: Option<&HostName>,
+    how: &MigrateFlags,
+) -> CommandResult {
     let system = context.system;
+    conflicts::refuse_where_clustered(system, domu)?;
     let table = crate::host::store::migrate_tab::read(system)?;
     tell_faults(context, &table, domu);
-    let Some(entry) = table.entry(domu) else {
+    let us = hostname::host(system)?;
+    let status_file = status_file::read(system, &us)?;
+    // The same live `migrate` on both hosts must not send a domU there and back.
+    let is_meant = table.entry(domu).is_some() || to.is_some() || how.cold;
+    let route = Route::of(&us, table.entry(domu), status_file.row(domu));
+    let Some(mut route) = route.filter(|_| is_meant) else {
         return Err(not_in_table(context, &session::host_state(context)?, domu));
     };
-    let us = crate::host::observe::hostname::host(system)?;
-    let status_file = status_file::read(system, &us)?;
-    // If the domU was migrated before, that host is asked about it, even if it is not the first in
-    // the table.
-    let row = status_file.row(domu);
-    let row = row.filter(|row| row.state == MigrationState::Away);
-    let away = row.and_then(|row| entry.hosts.iter().find(|host| host.same_host(&row.host)));
-    let to = away.unwrap_or(&entry.hosts[0]).clone();
-    let send = || {
-        let mut session = migration::session_to(context, &us, domu, &to)?;
-        let seen = session.look_at_both()?;
-        let options = migrate_options::check(seen.0.toolstack, &entry.options).map_err(|bad| {
-            let column = entry.columns.get(bad.place).copied().unwrap_or(1);
-            let fault = Fault::new(entry.line, column, bad.to_string(), "");
-            Failure::new(Exit::Usage, fault.render(migrate_tab::PATH, &table.text))
-        })?;
-        migration::send_seen(session, seen, &to, &options, how)
-    };
-    send().map_err(|failure| {
+    if let Some(to) = to {
+        let Some(only) = route.only_to(to) else {
+            let here = session::host_state(context)?;
+            let objection = route::not_in_entry(system, &here, domu, &route.hosts, to);
+            let text = msg!("{}.", objection.seen);
+            return Err(Failure::new(Exit::Usage, text).advise(objection.advice));
+        };
+        route = only;
+    }
+
+    let mut others = route.hosts.iter().filter(|host| !host.same_host(&us));
+    let first = others.next().unwrap_or(&route.hosts[0]);
+    let mut session = send::session_to(context, &us, domu, first)?;
+    let seen = send::look(&mut session, how.transfer())?;
+    let options = route.options(seen.0.toolstack, how.transfer());
+    let options = options.map_err(|bad| bad_option(&table, &route, &bad))?;
+    // Whatever is wrong on this host is said of the first target, as is all without a key.
+    let (here, there) = &seen;
+    let is_ready =
+        here.running().is_some() && !here.row.as_ref().is_some_and(StatusRow::is_unfinished);
+    if route.hosts.len() > 1 && is_ready && there.is_some() {
+        let (to, seen) = choose(&mut session, &route, seen, &options, how)?;
+        return send::send_seen(session, seen, to, &options, how);
+    }
+    send::send_seen(session, seen, first, &options, how).map_err(|failure| {
         let refused = matches!(failure.exit, Exit::Refused | Exit::Unreachable);
-        match entry.hosts.iter().find(|next| **next != to) {
+        match others.next() {
             Some(next) if refused => failure.advise(Advice::Do(msg!(
                 "Another host in its entry: xen-migrate migrate {} {}",
                 domu,
@@ -54,6 +80,68 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
             _ => failure,
         }
     })
+}
+
+/// The first host that nothing speaks against, and the look at it. `first` is the look at the first.
+fn choose<'r>(
+    session: &mut Session<'_>,
+    route: &'r Route<'_>,
+    first: SeenHosts,
+    options: &Checked,
+    how: &MigrateFlags,
+) -> CommandResult<(&'r HostName, SeenHosts)> {
+    let context = session.context;
+    let ignored = [&how.ignore[..], &options.ignored].concat();
+    let mut first = Some(first);
+    let mut refusals: Vec<(HostName, Vec<Objection>)> = Vec::new();
+    for to in &route.hosts {
+        if to.same_host(&session.us) {
+            refusals.push((to.clone(), vec![precheck::this_very_host(to)]));
+            continue;
+        }
+        session.connect_peer(to);
+        let (here, there) = match first.take() {
+            Some(seen) => seen,
+            None => send::look(session, how.transfer())?,
+        };
+        let found = match &there {
+            Some(Ok(there)) => {
+                let migration = send::planned(context, &here, Some(there), to, how.transfer())
+                    .with_options(options);
+                let mut found = precheck::objections(&here, Some(there), &migration, &ignored);
+                precheck::note_if_cold_works(&mut found, &here, there, &migration, &ignored);
+                found
+            }
+            Some(Err(error)) => vec![error.objection()],
+            None => vec![precheck::no_key(to)],
+        };
+        if found.is_empty() {
+            for (host, objections) in &refusals {
+                let why = msg!("{}: {}", objections[0].check, objections[0].seen);
+                context.warn(msg!("Warning: not to {}: {}", host, why));
+            }
+            return Ok((to, (here, there)));
+        }
+        refusals.push((to.clone(), found));
+    }
+    let domu = &session.domu;
+    events::refusal(context, domu, &refusals);
+    let left = Left {
+        domu: domu.clone(),
+        objections: refusals,
+    };
+    let mut text = msg!("Cannot migrate {} ({}):", domu, msg!("no changes made"));
+    text += checks::of_several(context, &session.us, "migrate", std::slice::from_ref(&left));
+    Err(Failure::new(checks::exit_of_refusal(&left), text))
+}
+
+fn bad_option(table: &Table, route: &Route<'_>, bad: &BadOption) -> Failure {
+    let Some(entry) = route.entry else {
+        return Failure::new(Exit::Usage, bad.to_string());
+    };
+    let column = entry.columns.get(bad.place).copied().unwrap_or(1);
+    let fault = Fault::new(entry.line, column, bad.to_string(), "");
+    Failure::new(Exit::Usage, fault.render(migrate_tab::PATH, &table.text))
 }
 
 /// Prints the errors in the domU's own entry, and the number of other entries with errors.

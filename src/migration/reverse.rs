@@ -1,5 +1,6 @@
 //! `xen-migrate reverse DOMU`: asks the host that has the domU to send it back.
 
+use crate::cli::common::Verbosity;
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
@@ -7,6 +8,7 @@ use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::{Domu, Problem, third_primary, twice_warning};
 use crate::core::history::Operation;
 use crate::core::message::Message;
+use crate::core::migration::Transfer;
 use crate::core::migration::by_hand::go_on;
 use crate::core::migration::precheck::{self, Check};
 use crate::core::migration::{Migration, arrival, plan};
@@ -20,11 +22,14 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, Purpose};
 use crate::host::observe::{conflicts, details, hostname, inventory};
 use crate::host::store::history::Recording;
+use crate::host::store::maintenance;
 use crate::host::store::{domu_lock, domu_notes, status_file};
 use crate::migration::progress::Progress;
 use crate::migration::search::{Depth, Found, PeerLook, find};
 use crate::migration::session::{self, Session};
+use crate::migration::verbosity;
 use crate::migration::{self, crash, events, migrate, wire};
+use crate::migration::{checks, cold};
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost, ssh};
 use crate::system::console::Redirected;
@@ -32,11 +37,13 @@ use crate::system::{LockSignal, To};
 use std::cell::RefCell;
 
 pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> CommandResult {
+    refuse_while_closed(context, how)?;
     conflicts::refuse_where_clustered(context.system, domu)?;
     let us = &hostname::host(context.system)?;
     let mut session = Session::start(context, us, domu, &format!("xen-migrate reverse {domu}"))?;
-    // The peer makes the checks. Only a dry run and the plan of `--json` need their facts here.
-    let depth = if how.dry_run || context.events.is_some() {
+    // The peer makes the checks. Only a dry run, a cold move and the plan of `--json` need their
+    // facts here.
+    let depth = if how.dry_run || how.cold || context.events.is_some() {
         Depth::Everything
     } else {
         Depth::Glance
@@ -62,26 +69,36 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
         return Err(Failure::new(Exit::Refused, objection.seen).advise(objection.advice));
     }
     let ignored = precheck::ignored_checks(&here, Some(there), &how.ignore);
-    let options = options(context, &host_state, there, &ignored);
-    // Without a migration key the peer cannot look at this host, so both are checked from here.
-    if how.dry_run || there.has_no_key {
-        let options = migrate_options::check_from_peer(there.toolstack, &options)
-            .map_err(|bad| Failure::new(Exit::Usage, bad.to_string()))?;
+    let exit = if how.cold {
         let (source, target) = both_hosts(context, &host_state, &found)?;
-        let migration = migration::planned(context, &source, Some(&target), us, &options);
-        let (target, ignored) = (Some(&target), &options.ignored);
+        let migration = way_here(context, &source, us, Transfer::Cold);
         if how.dry_run {
-            return migration::dry_run(context, &source, target, &migration, ignored);
+            return checks::dry_run(context, &source, Some(&target), &migration, &ignored);
         }
-        migration::check(context, &source, target, &migration, ignored)?;
+        checks::check(context, &source, Some(&target), &migration, &ignored)?;
+        cold::fetch(&session, &found.peer, &source, &target, &migration, how)?
     } else {
-        events::plan(context, there, us, &[]);
-    }
-    migration::not_cancelled(context)?;
-    let recording = Recording::begin(context, Operation::Reverse, domu)
-        .source(&there.host)
-        .target(us);
-    let exit = recording.end_with(fetch(&mut session, &here, &found, &options))?;
+        let options = options(context, &host_state, there, &ignored);
+        // Without a migration key the peer cannot look at this host, so both are checked from here.
+        if how.dry_run || there.has_no_key {
+            let options = migrate_options::check_from_peer(there.toolstack, &options)
+                .map_err(|bad| Failure::new(Exit::Usage, bad.to_string()))?;
+            let (source, target) = both_hosts(context, &host_state, &found)?;
+            let migration = way_here(context, &source, us, Transfer::Live).with_options(&options);
+            let (target, ignored) = (Some(&target), &options.ignored);
+            if how.dry_run {
+                return checks::dry_run(context, &source, target, &migration, ignored);
+            }
+            checks::check(context, &source, target, &migration, ignored)?;
+        } else {
+            events::plan(context, there, us, &[]);
+        }
+        migration::not_cancelled(context)?;
+        let recording = Recording::begin(context, Operation::Reverse, domu)
+            .source(&there.host)
+            .target(us);
+        recording.end_with(fetch(&mut session, &here, &found, &options))?
+    };
     if exit != Exit::Done {
         return Ok(exit);
     }
@@ -93,6 +110,29 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
     }
     clear_trail(&mut session, &here, &found);
     Ok(exit)
+}
+
+/// `reverse DOMU` without options, as a part of another command.
+pub(crate) fn without_options(context: Context<'_>, domu: &DomuName) -> CommandResult {
+    verbosity::with(context, Verbosity::default(), &|context| {
+        run(context, domu, &MigrateFlags::default())
+    })
+}
+
+/// Refuses if this host shuts down or is in maintenance.
+pub(crate) fn refuse_while_closed(context: Context<'_>, how: &MigrateFlags) -> Result<(), Failure> {
+    let Some(why) = maintenance::closed(context.system).filter(|_| !how.dry_run) else {
+        return Ok(());
+    };
+    let (condition, command) = match maintenance::mark(context.system) {
+        Some(_) => (msg!("it is over"), "xen-migrate maintenance --end"),
+        None => (
+            msg!("this host stays up"),
+            "xen-migrate reverse ALL --evacuated",
+        ),
+    };
+    let advice = Advice::If(condition, command.to_string());
+    Err(Failure::new(Exit::Refused, msg!("No changes made: {}", why)).advise(advice))
 }
 
 /// The hosts that had forwarded the domU still have that in their state files. After a recovery,
@@ -164,6 +204,21 @@ fn look_here(session: &mut Session<'_>, depth: Depth) -> CommandResult<(HostStat
         here = session.look_in(&host_state)?;
     }
     Ok((host_state, here))
+}
+
+fn way_here(
+    context: Context<'_>,
+    source: &DomuSnapshot,
+    us: &HostName,
+    transfer: Transfer,
+) -> Migration {
+    Migration::planned(
+        source,
+        us,
+        true,
+        transfer,
+        Moment::from(context.system.now()),
+    )
 }
 
 /// The source and the target of the migration to this host.

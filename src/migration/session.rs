@@ -7,6 +7,7 @@ use crate::core::advice::Note;
 use crate::core::exit::{Exit, Failure, failed};
 use crate::core::fleet::{Domu, Problem};
 use crate::core::message::Message;
+use crate::core::migration::Transfer;
 use crate::core::migration::by_hand::recover;
 use crate::core::migration::outcome::{Outcome, PeerView, Settlement, settle};
 use crate::core::migration::precheck::does_not_end;
@@ -158,11 +159,7 @@ impl<'a> Session<'a> {
         self.drbd = Some(host_state.drbd.clone());
         let here = here.map_err(|error| self.look_error(error))?;
         self.replicas.replace(here.replicas.clone());
-        for resource in here.resources() {
-            if !self.resources.contains(resource) {
-                self.resources.push(resource.clone());
-            }
-        }
+        self.include(here.resources());
         Ok(here)
     }
 
@@ -173,6 +170,15 @@ impl<'a> Session<'a> {
         Failure::new(Exit::Undecided, error.after_a_change())
             .advise(Advice::Do(msg!("Fix that first.")))
             .advise(recover(&self.domu))
+    }
+
+    /// From now on, both hosts show these resources as well.
+    pub(crate) fn include<'r>(&mut self, resources: impl IntoIterator<Item = &'r ResourceName>) {
+        for resource in resources {
+            if !self.resources.contains(resource) {
+                self.resources.push(resource.clone());
+            }
+        }
     }
 
     /// Looks at the domU on the peer. `None` without a migration key.
@@ -243,7 +249,11 @@ impl<'a> Session<'a> {
     /// up its own side. That saves a look at both hosts and a round of steps. Returns what both
     /// hosts look like; `None`: they have to be looked at first.
     fn finish_there(&mut self, migration: &Migration) -> Result<Option<SeenHosts>, Failure> {
-        let Some(peer) = &self.peer else {
+        let Some(peer) = self
+            .peer
+            .as_ref()
+            .filter(|_| migration.transfer == Transfer::Live)
+        else {
             return Ok(None);
         };
         if let Some(row) = migration.row_when_reported(&self.domu) {

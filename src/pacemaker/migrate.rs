@@ -33,7 +33,7 @@ pub(super) fn migrate_to(context: Context<'_>, resource: &Resource) -> CommandRe
         .map_err(|why| failed(why.to_string()))?;
     let attempt = || {
         let how = MigrateFlags::default();
-        send(
+        send::send(
             context,
             host_state.known_with_drbd(),
             domu,

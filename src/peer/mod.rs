@@ -16,6 +16,7 @@ use crate::core::fencing::{DataState, data_state};
 use crate::core::inventory::{Inventory, Reachability, Scope};
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::{Message, ToMessage};
+use crate::core::migration::precheck::Objection;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::needs::{Details, Inquiry};
 use crate::core::protocol;
@@ -141,6 +142,12 @@ impl PeerError {
             ),
             PeerFault::Lost => msg!("{} stopped answering: {}", host, said),
         }
+    }
+
+    /// As a reason not to migrate to this host.
+    pub(crate) fn objection(&self) -> Objection {
+        let ping = Advice::See(format!("xen-migrate ping {}", self.host));
+        Objection::unreachable(self.message(), self.advice.clone().unwrap_or(ping))
     }
 
     /// The peer did not react at all, so it may be dead. Any other error comes from a host that is

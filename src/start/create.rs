@@ -216,6 +216,8 @@ mod tests {
                 name: "web".to_string(),
                 disks: vec![],
                 settings: Default::default(),
+                bridges: vec![],
+                needs: Default::default(),
             },
             bytes: vec![],
         };

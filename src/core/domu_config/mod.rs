@@ -7,6 +7,7 @@ pub(crate) mod settings;
 
 pub use crate::core::domu_config::disks::{DrbdUse, resolve, resources};
 pub(crate) use crate::core::domu_config::disks::{is_directory, is_drbd_device, left_out};
+use crate::core::needs::Needs;
 
 use crate::core::domu_config::settings::Settings;
 use crate::core::xen::DomainDisk;
@@ -21,6 +22,9 @@ pub struct DomuConfig {
     /// In the order of the file.
     pub disks: Vec<DomainDisk>,
     pub settings: Settings,
+    /// Only `xl` tells these two.
+    pub bridges: Vec<String>,
+    pub needs: Needs,
 }
 
 /// Whether a file in a directory of configs is a config, by its name.

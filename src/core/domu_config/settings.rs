@@ -57,6 +57,12 @@ impl Settings {
         self.0.get("memory")?.parse().ok()
     }
 
+    /// Whether a disk of an `xl` config has this target.
+    pub(crate) fn has_disk(&self, target: &str) -> bool {
+        let mut disks = self.0.iter().filter(|(key, _)| key.starts_with("disk "));
+        disks.any(|(_, value)| value.split(',').next() == Some(target))
+    }
+
     /// Whether a network card is on this bridge, or may be because it names none.
     pub(crate) fn may_use_bridge(&self, bridge: &str) -> bool {
         let cards: BTreeSet<&str> = self

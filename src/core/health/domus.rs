@@ -7,7 +7,7 @@ use crate::core::advice::Advice;
 use crate::core::batch::{Choice, PlacementRequest, Plan, Target};
 use crate::core::fleet::{Domu, Location, Problem, twice_warning};
 use crate::core::health::{Finding, HostFacts, KeyState, Wanted};
-use crate::core::lifecycle::{cold, configs};
+use crate::core::lifecycle::configs;
 use crate::core::migrate_tab;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Check, Objection};
@@ -266,7 +266,7 @@ fn objections(
     });
     let mut found = precheck::objections(source, target.as_ref(), migration, &[]);
     if let Some(target) = &target {
-        cold::note_if_possible(&mut found, source, target, migration, &[]);
+        precheck::note_if_cold_works(&mut found, source, target, migration, &[]);
     }
     found
 }

@@ -179,6 +179,7 @@ mod tests {
             digest: digest.to_string(),
             trouble: None,
             settings: Some(settings_of(&[("memory", memory)])),
+            boot: None,
         })
     }
 

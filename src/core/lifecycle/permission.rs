@@ -1,12 +1,16 @@
 //! Which [`LifecycleRequest`] a peer may make here. It is judged by what this host shows, and not by
 //! what the peer says.
 
+use crate::core::advice::Advice;
 use crate::core::fleet::DomuOnHost;
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
+use crate::core::migration::Migration;
+use crate::core::migration::precheck::{Check, Objection};
 use crate::core::names::HostName;
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::MigrationState;
+use crate::core::status_file::StatusRow;
 use crate::msg;
 
 pub(crate) fn permit(
@@ -74,13 +78,62 @@ fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
     }
 }
 
-/// The peer has the domU's disks, and could have run it: the table here does not send it elsewhere.
+/// The peer has the domU's disks, and could have run it. If the domU comes to its home, the table
+/// must not send it elsewhere; the entry of a visitor only forwards it.
 fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
-    let returns = here.row.as_ref().map(|row| row.state) == Some(MigrationState::Returning);
-    let is_listed = here.listed.iter().flatten().any(|h| h.same_host(peer));
+    let row = here.row.as_ref();
+    let returns = row.map(|row| row.state) == Some(MigrationState::Returning);
+    let home = row.and_then(|row| row.home.as_ref());
+    let is_visitor = home.is_some_and(|home| !home.same_host(&here.host));
     !here.is_kept_off()
         && has_disks(here, peer)
-        && (returns || !DomuOnHost::of(here).lists_as_own() || is_listed)
+        && (returns || is_visitor || !lists_for_others(here, peer))
+}
+
+/// Why the peer would refuse its part of a cold move that `source` sends to `target`.
+pub(crate) fn refusal_to_boot(
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    migration: &Migration,
+) -> Option<Objection> {
+    let (domu, from, to) = (&source.domu, &source.host, &target.host);
+    let mut announced = target.clone();
+    announced.row = Some(StatusRow {
+        home: Some(migration.home.clone().unwrap_or_else(|| from.clone())),
+        ..StatusRow::new(domu, MigrationState::Arriving, from, migration.now)
+    });
+    // Version 0.2.0 does not tell what its config needs, and takes every entry for that of a home.
+    let is_too_old = target.boot().is_none() && lists_for_others(target, from);
+    if may_come_from(&announced, from) && !is_too_old {
+        return None;
+    }
+    let seen = msg!("{} would not start {} for {}", to, domu, from);
+    let advice = if has_disks(target, from) {
+        msg!("Add {} to its entry on {}.", from, to)
+    } else {
+        msg!("Run the domU only on hosts that have its disks.")
+    };
+    Some(Objection::new(Check::Host, seen, Advice::Do(advice)))
+}
+
+/// The same for a cold move that `target` asks for.
+pub(crate) fn refusal_to_halt(source: &DomuSnapshot, target: &HostName) -> Option<Objection> {
+    if belongs_to(source, target) {
+        return None;
+    }
+    let seen = msg!("{} has {} as its own", source.host, source.domu);
+    let command = format!("xen-migrate migrate {} {target} --cold", source.domu);
+    Some(Objection::new(
+        Check::Host,
+        seen,
+        Advice::Fix(command).on(&source.host),
+    ))
+}
+
+/// The table here has the domU as its own, and does not send it to the peer.
+fn lists_for_others(here: &DomuSnapshot, peer: &HostName) -> bool {
+    let is_listed = here.listed.iter().flatten().any(|h| h.same_host(peer));
+    DomuOnHost::of(here).lists_as_own() && !is_listed
 }
 
 fn has_disks(here: &DomuSnapshot, peer: &HostName) -> bool {

@@ -1,5 +1,6 @@
 //! Decisions about a migration, from snapshots of both hosts.
 //!
+//! * [`route`]: the hosts to which it may go.
 //! * [`precheck`]: whether it may begin.
 //! * [`plan`]: the steps up to the migration itself.
 //! * [`receive_checks`]: what the target checks while it receives the domU.
@@ -19,6 +20,7 @@ pub(crate) mod outcome;
 pub(crate) mod plan;
 pub(crate) mod precheck;
 pub(crate) mod receive_checks;
+pub(crate) mod route;
 pub(crate) mod split_brain;
 pub mod stream;
 #[cfg(test)]
@@ -31,11 +33,23 @@ use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::core::xen::Toolstack;
 use crate::msg;
 
+/// How the domU gets to the target.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Transfer {
+    /// Its memory is copied.
+    Live,
+    /// It is shut down, and started from the target's config.
+    Cold,
+}
+
 /// A migration, as its source sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Migration {
     /// The target.
     pub to: HostName,
+    pub transfer: Transfer,
+    /// The target has asked for it, with `reverse`.
+    pub is_fetched: bool,
     /// Option `-p` of the domU's entry leaves it paused on the target.
     pub leave_paused: bool,
     /// Option `-s` of the domU's entry replaces ssh and migrate2.
@@ -45,9 +59,9 @@ pub struct Migration {
     /// The host that the domU came from, if it is a visitor on the source.
     pub from: Option<HostName>,
     pub now: Moment,
-    /// The resources for which this migration allowed two Primaries. They stay in the state file
-    /// until their options are restored and DRBD is connected: only then a split brain is ruled
-    /// out.
+    /// The resources for which this migration allowed two Primaries, or all that a cold move hands
+    /// over. They stay in the state file until their options are restored and DRBD is connected:
+    /// only then a split brain is ruled out.
     pub opened: Vec<ResourceName>,
     /// The resources that were connected again. If one is StandAlone afterwards, it is a split
     /// brain.
@@ -66,6 +80,8 @@ impl Migration {
     pub fn to(host: &HostName, now: Moment) -> Migration {
         Migration {
             to: host.clone(),
+            transfer: Transfer::Live,
+            is_fetched: false,
             leave_paused: false,
             own_transport: false,
             home: None,
@@ -106,9 +122,12 @@ impl Migration {
         }
     }
 
-    /// The row on the source before a cold move, which changes no options.
+    /// The row on the source while the migration lasts.
     pub(crate) fn row_when_leaving(&self, domu: &DomuName) -> StatusRow {
-        self.row(domu, MigrationState::Leaving, &self.to)
+        StatusRow {
+            open: self.opened.clone(),
+            ..self.row(domu, MigrationState::Leaving, &self.to)
+        }
     }
 
     /// The row on the source when the domU is on the target. `None`: the target is its home.

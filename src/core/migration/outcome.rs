@@ -21,6 +21,7 @@ use crate::core::drbd::Role;
 use crate::core::failover;
 use crate::core::fleet::{links, third_primary};
 use crate::core::message::Message;
+use crate::core::migration::Transfer;
 use crate::core::migration::by_hand::{
     choose_copy, choose_disk, copy_id, pause_all, recover, resume_command, resume_or_restart,
     start_again,
@@ -456,6 +457,10 @@ impl BothHosts<'_> {
     /// The domU executes on the target, or is paused there because of option `-p`.
     fn arrived(&self) -> Settlement {
         let (here, there) = (self.here, self.there);
+        // Its start has checked the disks, and a guest that boots may take minutes to connect them.
+        if self.migration.transfer == Transfer::Cold {
+            return Settlement::new(Outcome::Arrived(None), vec![]);
+        }
         let mut doubts = arrival::doubts(there);
         let mut commands = Vec::new();
         if !doubts.is_empty() {

@@ -161,6 +161,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
             digest: "d".into(),
             trouble: None,
             settings: None,
+            boot: None,
         }),
         shared: vec![],
         bridges_used: vec![],

@@ -4,3 +4,4 @@ pub(crate) mod actions;
 pub(crate) mod add_lines;
 pub(crate) mod login_scope;
 pub(crate) mod outdate;
+pub(crate) mod shutdown;

@@ -18,7 +18,7 @@ type FoundConfig = (ConfigSeen, Vec<DiskSeen>);
 impl HostState {
     /// The config file of a domU, and the disks in it. A file that the toolstack does not accept
     /// counts only if it is named like the domU.
-    pub fn config(
+    pub(crate) fn config(
         &self,
         system: &dyn System,
         domu: &DomuName,
@@ -36,6 +36,7 @@ impl HostState {
                         digest: String::new(),
                         trouble: Some(why),
                         settings: None,
+                        boot: None,
                     });
                 }
                 Ok(None) | Err(_) => {}
@@ -118,6 +119,7 @@ impl HostState {
             path: file.path.clone(),
             digest: file.digest(),
             trouble: None,
+            boot: Some(self.boot_seen(system, &config)),
             settings: Some(config.settings),
         };
         Ok(Some((seen, self.standby_disks(&config.disks))))

@@ -20,13 +20,13 @@ pub(crate) const FOLDERS: [&str; 4] = ["/etc/xen/drbd-auto", "/etc/xen/auto", "/
 const AT_ONCE: usize = 8;
 
 #[derive(Debug, Clone)]
-pub struct ConfigText {
+pub(crate) struct ConfigText {
     pub path: String,
     pub bytes: Vec<u8>,
 }
 
 impl ConfigText {
-    pub fn open(system: &dyn System, path: &str) -> Result<ConfigText, String> {
+    pub(crate) fn open(system: &dyn System, path: &str) -> Result<ConfigText, String> {
         if path.contains('=') {
             return Err("a file name with = in it is an assignment to the toolstack".to_string());
         }
@@ -51,14 +51,14 @@ impl ConfigText {
 /// What the files define that were read so far, by their digests. A file is read again only if it has
 /// changed, or was not understood.
 #[derive(Debug, Clone, Default)]
-pub struct ConfigReader(Rc<RefCell<HashMap<String, Result<DomuConfig, ConfigError>>>>);
+pub(crate) struct ConfigReader(Rc<RefCell<HashMap<String, Result<DomuConfig, ConfigError>>>>);
 
 impl ConfigReader {
     /// What each of these files defines.
     ///
     /// With `xm`, a config is a Python program, which should not run only to be looked at. So the
     /// plain text is read; [`xen::config`] runs it when the domU is started.
-    pub fn read(
+    pub(crate) fn read(
         &self,
         system: &dyn System,
         toolstack: Toolstack,

@@ -1,13 +1,16 @@
 //! The disks of a domU, and the DRBD resource behind each.
 
+use crate::core::domu_config::DomuConfig;
 use crate::core::domu_config::{self, DrbdUse};
 use crate::core::drbd::DrbdVersion;
 use crate::core::names::ResourceName;
+use crate::core::snapshot::BootSeen;
 use crate::core::snapshot::{DiskSeen, Promoter};
 use crate::core::xen::DomainDisk;
 use crate::host::observe::hotplug_script;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
+use std::io::ErrorKind;
 use std::path::Path;
 
 impl HostState {
@@ -46,6 +49,31 @@ impl HostState {
             Some(self.disk(disk, resource.unwrap_or_default()))
         };
         disks.iter().filter_map(seen).collect()
+    }
+
+    /// What a start from this config would use here, without the state of its resources.
+    pub(super) fn boot_seen(&self, system: &dyn System, config: &DomuConfig) -> BootSeen {
+        let mut obstacles = Vec::new();
+        for disk in &config.disks {
+            if let Err(why) = self.planned_disk(system, disk) {
+                obstacles.push(format!("disk {} ({}): {why}", disk.vdev, disk.target));
+            }
+        }
+        for path in config.needs.all_files() {
+            if system
+                .access(Path::new(path))
+                .is_err_and(|why| why.kind() == ErrorKind::NotFound)
+            {
+                obstacles.push(format!("there is no {path}"));
+            }
+        }
+        BootSeen {
+            disks: self.standby_disks(&config.disks),
+            other_replicas: Vec::new(),
+            bridges: config.bridges.clone(),
+            needs: config.needs.clone(),
+            obstacle: obstacles.into_iter().next(),
+        }
     }
 
     /// A disk of a domU that is to be started. The error says why it would not start.

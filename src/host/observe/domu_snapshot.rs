@@ -5,6 +5,7 @@ use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::migrate_options;
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::needs::Needs;
+use crate::core::snapshot::resources_of;
 use crate::core::snapshot::{
     CopyName, CopySeen, Crash, DomuSnapshot, PROTOCOL, ReplicaSeen, copy_name,
 };
@@ -24,7 +25,7 @@ use std::path::Path;
 
 /// What a snapshot is for. Programs that this does not need are not run.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
+pub(crate) enum Purpose {
     General,
     /// This process holds the lock of the domU, and migrates it to another host. Then the free
     /// memory of this host does not matter, nor do the block devices, which only a peer needs.
@@ -35,7 +36,7 @@ pub enum Purpose {
 
 impl HostState {
     /// Everything about one domU. `known`: resources that it has by what another host says.
-    pub fn snapshot(
+    pub(crate) fn snapshot(
         &self,
         system: &dyn System,
         domu: &DomuName,
@@ -72,6 +73,14 @@ impl HostState {
         let replicas =
             names.filter_map(|name| self.drbd.replica_by(system, name, self.options.get()));
         seen.replicas = replicas.collect();
+        if let Some(boot) = seen.config.as_mut().and_then(|config| config.boot.as_mut()) {
+            for name in resources_of(&boot.disks) {
+                if !seen.replicas.iter().any(|it| it.replica.resource == *name) {
+                    boot.other_replicas
+                        .extend(self.drbd.replica_without_options(name));
+                }
+            }
+        }
         if seen.row.is_none() && seen.is_at_home() && seen.is_stopped_everywhere() {
             let diary = autostart_files::try_diary(system);
             seen.was_shut_down = diary.is_ok_and(|diary| diary.has_run_here(domu));

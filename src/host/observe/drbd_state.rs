@@ -8,7 +8,7 @@ use crate::system::{CallError, Output, System};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Clone, Default)]
-pub struct DrbdState {
+pub(crate) struct DrbdState {
     /// `None` if the kernel module is not loaded.
     pub generation: Option<DrbdVersion>,
     /// drbd.conf.
@@ -88,7 +88,7 @@ impl DrbdState {
     }
 
     /// A resource with the options in force; `None` if drbd.conf does not have it.
-    pub fn replica(&self, system: &dyn System, name: &ResourceName) -> Option<ReplicaSeen> {
+    pub(crate) fn replica(&self, system: &dyn System, name: &ResourceName) -> Option<ReplicaSeen> {
         self.replica_by(system, name, None)
     }
 
@@ -143,12 +143,12 @@ impl DrbdState {
     }
 
     /// A resource in drbd.conf.
-    pub fn file(&self, name: &ResourceName) -> Option<&Configured> {
+    pub(crate) fn file(&self, name: &ResourceName) -> Option<&Configured> {
         self.files.resources.iter().find(|c| &c.resource == name)
     }
 
     /// A resource in the kernel.
-    pub fn shown(&self, name: &ResourceName) -> Option<&Replica> {
+    pub(crate) fn shown(&self, name: &ResourceName) -> Option<&Replica> {
         self.replicas.iter().find(|r| r.resource == *name)
     }
 }

@@ -85,7 +85,7 @@ impl From<LookError> for Failure {
 
 /// What is the same for all domUs of this host.
 #[derive(Debug, Clone)]
-pub struct HostState {
+pub(crate) struct HostState {
     pub host: HostName,
     pub toolstack: Toolstack,
     pub domains: Vec<Domain>,
@@ -112,7 +112,7 @@ pub struct HostState {
 
 /// What hardly ever changes of a [`HostState`], so that the next look need not ask for it again.
 #[derive(Debug, Clone)]
-pub struct KnownHost {
+pub(crate) struct KnownHost {
     pub host: HostName,
     pub toolstack: Toolstack,
     /// With drbd.conf, which a command reads only once.
@@ -156,7 +156,7 @@ impl KnownHost {
 
     /// Looks at everything else. Fails if the toolstack has been replaced meanwhile: it lists no
     /// domains then.
-    pub fn look(self, system: &dyn System) -> Result<HostState, LookError> {
+    pub(crate) fn look(self, system: &dyn System) -> Result<HostState, LookError> {
         let ts = self.toolstack;
         let Some(drbd) = self.drbd.clone() else {
             let (domains, drbd) = self.domains_and_drbd(system)?;
@@ -225,7 +225,7 @@ impl KnownHost {
 }
 
 impl HostState {
-    pub fn known(&self) -> KnownHost {
+    pub(crate) fn known(&self) -> KnownHost {
         KnownHost {
             host: self.host.clone(),
             toolstack: self.toolstack,
@@ -244,7 +244,7 @@ impl HostState {
     }
 
     /// `xl info`.
-    pub fn info(&self, system: &dyn System) -> Result<&xen::Info, LookError> {
+    pub(crate) fn info(&self, system: &dyn System) -> Result<&xen::Info, LookError> {
         if let Some(info) = self.info.get() {
             return Ok(info);
         }
@@ -298,7 +298,7 @@ impl HostState {
     }
 
     /// Whether the table, the state file, a domain or a config file has this name.
-    pub fn knows(&self, system: &dyn System, domu: &DomuName) -> bool {
+    pub(crate) fn knows(&self, system: &dyn System, domu: &DomuName) -> bool {
         let mut domains = self.domains.iter();
         self.table.entry(domu).is_some()
             || self.table.faulty_line(domu).is_some()

@@ -25,14 +25,14 @@ pub fn config(text: &str) -> Result<DomuConfig, Misread> {
     let value = read(text)?;
     // Older versions put it into an object with the id, as in `xl list -l`.
     let config = value.get("config").unwrap_or(&value);
-    match (name(config), disks(config)) {
-        (Some(name), Some(disks)) => Ok(DomuConfig {
-            settings: settings::of_xl(config, &disks),
-            name,
-            disks,
-        }),
-        _ => Err(misread(&config.to_string())),
-    }
+    let long = described(config, None).ok_or_else(|| misread(&config.to_string()))?;
+    Ok(DomuConfig {
+        settings: settings::of_xl(config, &long.disks),
+        name: long.name,
+        disks: long.disks,
+        bridges: long.bridges,
+        needs: long.needs,
+    })
 }
 
 fn read(text: &str) -> Result<Value, Misread> {
@@ -50,7 +50,10 @@ fn domain(value: &Value) -> Option<Long> {
         Value::Null => None,
         id => Some(u32::try_from(id.as_u64()?).ok()?),
     };
-    let config = &value["config"];
+    described(&value["config"], id)
+}
+
+fn described(config: &Value, id: Option<u32>) -> Option<Long> {
     let (create, build) = (&config["c_info"], &config["b_info"]);
     let mut bridges = Vec::new();
     for nic in entries(&config["nics"])? {

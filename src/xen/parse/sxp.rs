@@ -29,6 +29,8 @@ pub fn config(text: &str) -> Result<DomuConfig, Misread> {
         Some(DomuConfig {
             // They are read from the text, which does not have to be run for that.
             settings: Settings::default(),
+            bridges: Vec::new(),
+            needs: Default::default(),
             name: value(vm, "name")?.to_string(),
             disks: devices(vm).filter_map(disk).collect::<Option<_>>()?,
         })

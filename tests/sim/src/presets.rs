@@ -253,6 +253,7 @@ impl Lab {
         );
         for host in hosts {
             self.put(host, &format!("/etc/xen/{name}.cfg"), &text);
+            self.put(host, "/root/domu/vmlinuz", "");
         }
         if let Some(home) = hosts.first() {
             self.put(home, &format!("/etc/xen/drbd-auto/{name}.cfg"), &text);

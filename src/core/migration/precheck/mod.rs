@@ -1,17 +1,20 @@
 //! The checks before a migration. All of them are made, so that all failed ones are printed at
 //! once.
 
+mod cold;
 mod guest;
 mod replicas;
 mod source;
 mod target;
 
+pub(crate) use cold::note_if_cold_works;
 pub(crate) use guest::cautions;
 
 use crate::core::advice::Advice;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migrate_tab;
 use crate::core::migration::Migration;
+use crate::core::migration::Transfer;
 use crate::core::names::{DomuName, HostName, join, unique};
 use crate::core::snapshot::{ConfigSeen, DomuSnapshot, Promoter};
 use crate::msg;
@@ -220,22 +223,20 @@ pub(crate) fn all_objections(
     there: Option<&DomuSnapshot>,
     migration: &Migration,
 ) -> Vec<Objection> {
-    let mut checks = Checks {
-        here,
-        there,
-        migration,
-        found: vec![],
+    let mut found = match (migration.transfer, there) {
+        (Transfer::Live, _) => {
+            let mut checks = Checks::of_every_migration(here, there, migration);
+            if let Some(there) = there {
+                checks.differences(there);
+            }
+            if there.is_none() || here.has_no_key {
+                checks.without_the_key();
+            }
+            checks.found
+        }
+        (Transfer::Cold, Some(there)) => cold::objections(here, there, migration),
+        (Transfer::Cold, None) => vec![no_key(&migration.to)],
     };
-    checks.source();
-    checks.replicas();
-    checks.can_migrate();
-    if let Some(there) = there {
-        checks.target(there);
-    }
-    if there.is_none() || here.has_no_key {
-        checks.without_the_key();
-    }
-    let mut found = checks.found;
     // One failed check can be the cause of the others. Then only that one is printed.
     if found.iter().any(|o| o.check == Check::Busy) {
         found.retain(|o| o.check == Check::Busy);
@@ -255,7 +256,27 @@ struct Checks<'a> {
     found: Vec<Objection>,
 }
 
-impl Checks<'_> {
+impl<'a> Checks<'a> {
+    fn of_every_migration(
+        here: &'a DomuSnapshot,
+        there: Option<&'a DomuSnapshot>,
+        migration: &'a Migration,
+    ) -> Checks<'a> {
+        let mut checks = Checks {
+            here,
+            there,
+            migration,
+            found: vec![],
+        };
+        checks.source();
+        checks.replicas();
+        checks.can_migrate();
+        if let Some(there) = there {
+            checks.target(there);
+        }
+        checks
+    }
+
     fn object(&mut self, check: Check, seen: Message, advice: Advice) {
         self.found.push(Objection::new(check, seen, advice));
     }
@@ -286,6 +307,19 @@ pub(crate) fn this_very_host(to: &HostName) -> Objection {
         msg!("{} is this host", to),
         Advice::Do(msg!("Name another host in {}.", migrate_tab::PATH)),
     )
+}
+
+pub(crate) fn no_key(host: &HostName) -> Objection {
+    let setup = Advice::Fix(format!("xen-migrate setup {host}"));
+    Objection::unreachable(msg!("there is no migration key for {}", host), setup)
+}
+
+/// What the domU needs on `there`, in MiB.
+pub(crate) fn memory_needed(here: &DomuSnapshot, there: &DomuSnapshot, transfer: Transfer) -> u64 {
+    match transfer {
+        Transfer::Live => here.memory_needed(),
+        Transfer::Cold => cold::as_it_will_boot(here, there).memory_needed(),
+    }
 }
 
 pub(crate) fn no_config(here: &DomuSnapshot, ours: &ConfigSeen, to: &HostName) -> Objection {

@@ -7,6 +7,7 @@ use crate::core::migration::precheck::{
     Check, Checks, does_not_end, fix_that, no_config, try_later,
 };
 use crate::core::names::join;
+use crate::core::snapshot::ConfigSeen;
 use crate::core::snapshot::{CopyName, DomuSnapshot, PROTOCOL, Promoter};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::Toolstack;
@@ -156,16 +157,23 @@ impl Checks<'_> {
             // xend needs none to receive or to reboot a domU, see [`super::cautions`].
             None if here.toolstack == Toolstack::Xm => {}
             None => self.found.push(no_config(here, ours, &there.host)),
-            // A copy that xen-migrate has made may be old; it is replaced.
-            Some(theirs) if ours.is_copy() || theirs.is_copy() => {}
-            Some(_) => self.differences(there),
+            Some(_) => {}
         }
     }
 
     /// A running domU takes its configuration along, so the file on the target counts only for its
     /// next start. The file at its home is the one that is meant, unless it lacks a disk.
-    fn differences(&mut self, there: &DomuSnapshot) {
+    pub(super) fn differences(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &there.host);
+        // A copy that xen-migrate has made may be old; it is replaced.
+        if here
+            .config
+            .iter()
+            .chain(&there.config)
+            .any(ConfigSeen::is_copy)
+        {
+            return;
+        }
         let Some(how) = configs::difference(here, there) else {
             return;
         };

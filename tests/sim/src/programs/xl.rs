@@ -452,7 +452,7 @@ pub fn config_json(config: &DomuConfig) -> String {
     let kib = config.memory * 1024;
     let mut json = json!({
         "c_info": { "type": config.kind, "name": config.name, "uuid": "00000000-0000-4000-8000-000000000000", "run_hotplug_scripts": "True" },
-        "b_info": { "max_memkb": kib, "target_memkb": kib, "claim_mode": "True", "kernel": "/root/domu/vmlinuz" },
+        "b_info": { "max_memkb": kib, "target_memkb": kib, "claim_mode": "True" },
         "disks": disks_json(&config.disks, false),
         "nics": nics_json(&config.bridges),
         "on_reboot": "restart",

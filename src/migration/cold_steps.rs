@@ -5,17 +5,19 @@ use crate::core::action::Action;
 use crate::core::autostart::diary::LookResult;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migration::Migration;
+use crate::core::migration::Transfer;
+use crate::core::names::unique;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::host::act::actions::{self, Cause};
+use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
-use crate::host::observe::inspect::{self, HostState};
+use crate::host::observe::inspect::{self};
 use crate::host::store::autostart_files::{self};
 use crate::host::store::{domu_lock, shutdown_list, status_file};
-use crate::lifecycle::shutdown::{OnSignal, shut_down};
 use crate::msg;
 use crate::start::claim::Claim;
 use crate::start::facts::WantedStart;
@@ -24,28 +26,11 @@ use crate::start::peers::Peers;
 use crate::start::single;
 use std::time::Duration;
 
-pub(super) fn way_to(context: Context<'_>, source: &DomuSnapshot, to: &HostName) -> Migration {
-    let mut migration = Migration::to(to, Moment::from(context.system.now()));
-    if let Some(row) = source.row.as_ref().filter(|_| source.is_visited()) {
-        migration.home = Some(row.home_seen_from(&source.host).clone());
-        migration.from = Some(row.host.clone());
-    }
-    migration
-}
-
-/// The move to a host that has asked for the domU. That is its home, unless the state file knows
-/// another one.
-pub(super) fn way_home(context: Context<'_>, source: &DomuSnapshot, to: &HostName) -> Migration {
-    let mut migration = way_to(context, source, to);
-    migration.home.get_or_insert_with(|| to.clone());
-    migration
-}
-
-/// On the source: saves that the domU leaves, and shuts it down.
-pub(super) fn halt(
+/// On the source, for a peer that asks for the domU: saves that it leaves, and shuts it down.
+pub(crate) fn halt(
     context: Context<'_>,
     here: &DomuSnapshot,
-    migration: &Migration,
+    to: &HostName,
     timeout: Duration,
 ) -> Result<(), Message> {
     let domu = &here.domu;
@@ -53,21 +38,18 @@ pub(super) fn halt(
         return Err(msg!("{} is not running on {}", domu, here.host));
     }
     shutdown_list::went_for_another_reason(context, domu);
+    let now = Moment::from(context.system.now());
+    let migration = Migration::planned(here, to, true, Transfer::Cold, now);
     write_row(context, domu, Some(migration.row_when_leaving(domu)))?;
     shut_down(context, here, timeout, OnSignal::KeepWaiting)
 }
 
 /// Starts the domU unless it is running here, and saves that it has arrived or stayed.
-pub(super) fn boot(context: Context<'_>, domu: &DomuName) -> Result<(), Message> {
+pub(crate) fn boot(context: Context<'_>, domu: &DomuName) -> Result<(), Message> {
     let system = context.system;
     // By this lock `recover` on the other host knows that it has to wait.
     let _receiving = system.lock(&domu_lock::receive_lock_name(domu), "xen-migrate --cold")?;
-    let host_state = inspect::host_state(system, context.toolstack)?;
-    let row = host_state.status_file.row(domu).cloned();
-    let row = row.ok_or_else(|| msg!("{} is not in the state file here", domu))?;
-    if !host_state.has_domain(domu) {
-        start(context, host_state, &row)?;
-    }
+    let row = start(context, domu)?;
     if row.state == MigrationState::Leaving {
         let migration = Migration::of_row(&row, Moment::from(system.now()));
         write_row(context, domu, migration.row_when_stayed(domu))
@@ -77,7 +59,7 @@ pub(super) fn boot(context: Context<'_>, domu: &DomuName) -> Result<(), Message>
 }
 
 /// On the source: saves that the domU runs on the target.
-pub(super) fn left(context: Context<'_>, domu: &DomuName) -> Result<(), Message> {
+pub(crate) fn left(context: Context<'_>, domu: &DomuName) -> Result<(), Message> {
     let system = context.system;
     let file = status_file::read(system, &hostname::host(system)?)?;
     let Some(row) = file.row(domu) else {
@@ -87,7 +69,7 @@ pub(super) fn left(context: Context<'_>, domu: &DomuName) -> Result<(), Message>
     write_row(context, domu, migration.row_when_arrived(domu))
 }
 
-pub(super) fn act(
+fn act(
     context: Context<'_>,
     domu: &DomuName,
     peer: &HostName,
@@ -103,7 +85,7 @@ pub(super) fn act(
     actions::act(context.system, &cause, action)
 }
 
-pub(super) fn write_row(
+pub(crate) fn write_row(
     context: Context<'_>,
     domu: &DomuName,
     row: Option<StatusRow>,
@@ -114,10 +96,17 @@ pub(super) fn write_row(
     })?)
 }
 
-/// As at boot, DRBD has to confirm that no other host uses the disks. So it is safe to try this on
-/// the source without knowing what became of the start on the target.
-fn start(context: Context<'_>, host_state: HostState, row: &StatusRow) -> Result<(), Message> {
-    let (system, domu) = (context.system, &row.domu);
+/// Starts the domU unless it is here, and returns the row of the move. As at boot, DRBD has to confirm
+/// that no other host uses the disks. So it is safe to try this on the source without knowing what
+/// became of the start on the target.
+pub(super) fn start(context: Context<'_>, domu: &DomuName) -> Result<StatusRow, Message> {
+    let system = context.system;
+    let host_state = inspect::host_state(system, context.toolstack)?;
+    let row = host_state.status_file.row(domu).cloned();
+    let row = row.ok_or_else(|| msg!("{} is not in the state file here", domu))?;
+    if host_state.has_domain(domu) {
+        return Ok(row);
+    }
     let planned =
         single::find_config(context, &host_state, domu).map_err(|failure| failure.text)?;
     let _round = lock_round(context, "xen-migrate --cold").map_err(|failure| failure.text)?;
@@ -136,7 +125,7 @@ fn start(context: Context<'_>, host_state: HostState, row: &StatusRow) -> Result
     let claim = Claim::decide(system, &host_state, wanted, &diary, &mut Peers::default());
     let claim = claim.map_err(|ended| ended.evidence().to_message())?;
     // The start changes options of DRBD for a moment, which `recover` has to know after a crash.
-    let open = claim.resources().cloned().collect();
+    let open = unique(row.open.iter().chain(claim.resources()).cloned());
     write_row(
         context,
         domu,
@@ -153,7 +142,7 @@ fn start(context: Context<'_>, host_state: HostState, row: &StatusRow) -> Result
         system.log(&why.english());
     }
     match result {
-        LookResult::Started(_) => Ok(()),
+        LookResult::Started(_) => Ok(row),
         other => Err(other.evidence().to_message()),
     }
 }

@@ -15,19 +15,32 @@ const LINGERING: Duration = Duration::from_secs(10);
 
 /// What SIGINT or SIGTERM does while the guest shuts down, which cannot be called off.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum OnSignal {
+pub(crate) enum OnSignal {
     GiveUp,
     /// The domU is to be started again, so its end must be seen.
     KeepWaiting,
 }
 
 /// The caller holds the domU's lock. A guest that does not shut down is left running.
-pub(super) fn shut_down(
+pub(crate) fn shut_down(
     context: Context<'_>,
     here: &DomuSnapshot,
     timeout: Duration,
     on_signal: OnSignal,
 ) -> Result<(), Message> {
+    if end_guest(context, here, timeout, on_signal)? {
+        release_disks(context, here)?;
+    }
+    Ok(())
+}
+
+/// Asks the guest to shut down, and waits until its domain is gone. False: there was none.
+pub(crate) fn end_guest(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    timeout: Duration,
+    on_signal: OnSignal,
+) -> Result<bool, Message> {
     let (system, domu, toolstack) = (context.system, &here.domu, here.toolstack);
     let until = system.clock() + timeout;
     let mut asked_id = None;
@@ -61,15 +74,16 @@ pub(super) fn shut_down(
         }
         system.sleep_uninterrupted(Duration::from_secs(1));
     }
+    Ok(asked_id.is_some() || !here.copies.is_empty())
+}
 
-    if asked_id.is_none() && here.copies.is_empty() {
-        return Ok(());
-    }
+/// Demotes the resources that no other domU here uses.
+pub(crate) fn release_disks(context: Context<'_>, here: &DomuSnapshot) -> Result<(), Message> {
     for seen in &here.replicas {
         let name = &seen.replica.resource;
         let is_shared = here.shared.iter().any(|(shared, _)| shared == name);
         if seen.replica.role == Role::Primary && !is_shared {
-            actions::demote(system, name)?;
+            actions::demote(context.system, name)?;
         }
     }
     Ok(())

@@ -11,7 +11,7 @@ use crate::system::console::Redirected;
 use std::cell::RefCell;
 
 /// Runs `body` with a console and an event handler that print JSON.
-pub(super) fn run(
+pub(crate) fn run(
     context: Context<'_>,
     which: &DomuSelection,
     body: &dyn Fn(Context<'_>) -> CommandResult,
@@ -51,7 +51,7 @@ pub(super) fn run(
     Ok(exit)
 }
 
-pub(super) fn line_event(domu: Option<&DomuName>, to: To, line: &str) -> Event {
+pub(crate) fn line_event(domu: Option<&DomuName>, to: To, line: &str) -> Event {
     Event::Said {
         domu: domu.cloned(),
         to: if to == To::Out { "out" } else { "err" }.to_string(),
@@ -62,7 +62,7 @@ pub(super) fn line_event(domu: Option<&DomuName>, to: To, line: &str) -> Event {
 }
 
 /// The line of such an event, and where it goes.
-pub(super) fn said(event: Event) -> Option<(To, String)> {
+pub(crate) fn said(event: Event) -> Option<(To, String)> {
     let Event::Said {
         to,
         text,

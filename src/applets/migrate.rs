@@ -1,0 +1,103 @@
+//! `xen-migrate migrate` and `reverse`: for one domU, or for several as a batch.
+
+use crate::batch::{self, BatchEnd, BatchRequest};
+use crate::cli::migrate::{DomuSelection, DomuWord, Migrate, Reverse};
+use crate::core::exit::CommandResult;
+use crate::core::names::HostName;
+use crate::core::similar::nearest;
+use crate::host::context::Context;
+use crate::host::observe::hostname;
+use crate::host::store::{shutdown_mark, status_file};
+use crate::migration::{json, migrate as migrate_one};
+use crate::migration::{reverse as reverse_one, verbosity};
+
+/// `xen-migrate migrate`.
+pub(crate) fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
+    let args = &with_target(context, args);
+    args.which.makes_sense()?;
+    let at_shutdown = args.shutdown.then_some("the host shuts down");
+    let context = Context {
+        reason: args.how.reason.as_deref().or(at_shutdown),
+        ..context
+    };
+    with_options(context, &args.which, &|context| match args.which.one() {
+        Some(domu) if !args.shutdown => {
+            migrate_one::run(context, domu, args.to.as_ref(), &args.how)
+        }
+        _ => batch::run(context, &BatchRequest::Migrate(args)).map(|end| end.exit),
+    })
+}
+
+/// Reads `migrate web dom0-beta` as `migrate web --to dom0-beta`, as `xl migrate` does: if the last
+/// word is no domU of the table, and is the name of a host or close to one.
+fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
+    let mut args = args.clone();
+    let Ok(table) = crate::host::store::migrate_tab::read(context.system) else {
+        return args;
+    };
+    if let [others @ .., DomuWord::Domu(last)] = args.which.words.as_slice()
+        && !others.is_empty()
+        && args.to.is_none()
+        && table.entry(last).is_none()
+        && let Ok(host) = last.as_str().parse::<HostName>()
+    {
+        let entries = table.entries.iter();
+        let mut hosts: Vec<&HostName> = entries.flat_map(|entry| &entry.hosts).collect();
+        let us = hostname::host(context.system).ok();
+        hosts.extend(&us);
+        // A visiting domU has no entry here, and may migrate to the hosts in its row.
+        let status = us.as_ref().map(|us| status_file::read(context.system, us));
+        let status = status.and_then(Result::ok).unwrap_or_default();
+        hosts.extend(status.rows.iter().map(|row| &row.host));
+        let listed = hosts.iter().any(|listed| listed.same_host(&host));
+        if listed || nearest(host.as_str(), &hosts).is_some() {
+            args.to = Some(host);
+            args.which.words.pop();
+        }
+    }
+    args
+}
+
+/// `xen-migrate reverse`.
+pub(crate) fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
+    if args.evacuated && !args.how.dry_run {
+        shutdown_mark::stays_up(context.system, context.console);
+    }
+    let after_boot = args.evacuated.then_some("the host has booted");
+    let context = Context {
+        reason: args.how.reason.as_deref().or(after_boot),
+        ..context
+    };
+    let attempt = |context: Context<'_>| match args.which.one() {
+        Some(domu) if !args.evacuated => {
+            reverse_one::run(context, domu, &args.how).map(BatchEnd::of_one)
+        }
+        _ => {
+            reverse_one::refuse_while_closed(context, &args.how)?;
+            batch::run(context, &BatchRequest::Reverse(args))
+        }
+    };
+    with_options(context, &args.which, &|context| match args.wait {
+        Some(time) => batch::retry_for(context, time, &attempt),
+        None => attempt(context).map(|end| end.exit),
+    })
+}
+
+/// Runs `body` with the options that `migrate` and `reverse` share: `--deadline`, `--bwlimit`,
+/// `--compress`, `--json` and how much is printed.
+fn with_options(
+    context: Context<'_>,
+    which: &DomuSelection,
+    body: &dyn Fn(Context<'_>) -> CommandResult,
+) -> CommandResult {
+    let context = Context {
+        until: which.deadline.map(|time| context.system.clock() + time),
+        wire: which.wire.into(),
+        ..context
+    };
+    if which.json {
+        json::run(context, which, body)
+    } else {
+        verbosity::with(context, which.verbosity, body)
+    }
+}

@@ -1,0 +1,439 @@
+//! The checks before a cold move. Whatever could refuse the start on the target, or the start on the
+//! source after a failure, must refuse the move while the guest still runs.
+
+use crate::core::advice::Advice;
+use crate::core::drbd::{Disk, Role};
+use crate::core::fleet::DrbdLink;
+use crate::core::lifecycle::configs;
+use crate::core::lifecycle::permission;
+use crate::core::migration::precheck::{self, Check, Checks, Objection, fix_that};
+use crate::core::migration::{Migration, Transfer};
+use crate::core::names::join;
+use crate::core::snapshot::{BootSeen, DiskSeen, DomuSnapshot, resources_of};
+use crate::core::start::claim::with_data_of_peers;
+use crate::core::start::{PeerAnswers, Residence, StartCause, StartFacts, may_start};
+use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::xen::Toolstack;
+use crate::msg;
+
+/// These are about copying the memory of a running domU.
+const ONLY_LIVE: [Check; 4] = [
+    Check::Versions,
+    Check::Cpu,
+    Check::Toolstack,
+    Check::DualPrimary,
+];
+
+pub(super) fn objections(
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    migration: &Migration,
+) -> Vec<Objection> {
+    if source.running().is_some()
+        && source.unseen.is_empty()
+        && resources_of(&source.disks).is_empty()
+    {
+        let seen = msg!(
+            "{} has no disk on DRBD, so nothing would keep it from starting twice",
+            source.domu
+        );
+        let advice = Advice::Do(msg!(
+            "If both hosts share its disks, migrate it live with --ignore disks."
+        ));
+        return vec![Objection::new(Check::Disks, seen, advice).certain()];
+    }
+    let (booted, healthy_target) =
+        without_failed_source_disks(&as_it_will_boot(source, target), target);
+    let mut checks = Checks::of_every_migration(&booted, Some(&healthy_target), migration);
+    checks
+        .found
+        .retain(|objection| !ONLY_LIVE.contains(&objection.check));
+    // A live migration takes the running configuration along. Here the files are all there is.
+    for objection in &mut checks.found {
+        objection.is_certain |= objection.check == Check::Config;
+    }
+    checks.knows_cold_moves(source, target);
+    if source.running().is_none() {
+        return checks.found;
+    }
+    checks.configs_can_boot(source, target);
+    // What is wrong with the disks in use would be said a second time.
+    if checks.found.iter().all(Objection::can_be_ignored) {
+        checks.starts_are_permitted(source, target);
+    }
+    if checks.found.iter().all(|it| it.check != Check::Config) {
+        checks.differences(target);
+    }
+    checks.found
+}
+
+/// Notes in the failed checks of a live migration whether a cold move would work.
+pub(crate) fn note_if_cold_works(
+    found: &mut [Objection],
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    migration: &Migration,
+    ignored: &[Check],
+) {
+    // A drbd.conf that rules out dual-primary mode is better corrected than worked around.
+    if migration.transfer == Transfer::Cold || found.iter().all(|it| it.check == Check::DualPrimary)
+    {
+        return;
+    }
+    let cold = Migration::planned(
+        source,
+        &migration.to,
+        migration.is_fetched,
+        Transfer::Cold,
+        migration.now,
+    );
+    let works = precheck::objections(source, Some(target), &cold, ignored).is_empty();
+    for objection in found {
+        objection.can_move_cold = works;
+    }
+}
+
+/// The source as if its domU ran with the config that the target will start.
+pub(super) fn as_it_will_boot(source: &DomuSnapshot, target: &DomuSnapshot) -> DomuSnapshot {
+    let owner = config_owner(source, target);
+    let mut booted = source.clone();
+    if let Some(boot) = owner.boot() {
+        if owner.toolstack == Toolstack::Xl {
+            booted.needs = boot.needs.clone();
+            booted.bridges_used = boot.bridges.clone();
+        }
+        let is_new = |disk: &&DiskSeen| source.disks.iter().all(|it| it.target != disk.target);
+        let local = boot.disks.iter().filter(|disk| disk.is_local());
+        booted.disks.extend(local.filter(is_new).cloned());
+    }
+    let settings = owner.config.as_ref().and_then(|it| it.settings.as_ref());
+    if let Some(memory) = settings.and_then(|settings| settings.memory()) {
+        for copy in &mut booted.copies {
+            copy.domain.memory = memory;
+        }
+    }
+    // The host may also show resources that only the config has.
+    if source.running().is_some() {
+        let in_use = resources_of(&source.disks);
+        booted
+            .replicas
+            .retain(|seen| in_use.contains(&&seen.replica.resource));
+    }
+    // These matter only for a memory stream.
+    booted.needs.vnuma = false;
+    if let Some(offers) = &mut booted.offers {
+        offers.details.root_ssh = None;
+    }
+    booted
+}
+
+/// The host whose config the target will start.
+fn config_owner<'a>(source: &'a DomuSnapshot, target: &'a DomuSnapshot) -> &'a DomuSnapshot {
+    if source.copies_config_to(target) {
+        source
+    } else {
+        target
+    }
+}
+
+/// The disks in a host's config. An older version shows them only while it has no domain.
+fn config_disks(host: &DomuSnapshot) -> Option<&[DiskSeen]> {
+    match host.boot() {
+        Some(boot) => Some(&boot.disks),
+        None => host.copies.is_empty().then_some(&host.disks),
+    }
+}
+
+impl Checks<'_> {
+    /// Both hosts will do what the other one asks of them.
+    fn knows_cold_moves(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+        let domu = &source.domu;
+        for host in [source, target] {
+            if host.is_older_version() {
+                let seen = msg!("xen-migrate on {} is too old for --cold", host.host);
+                let advice = Advice::Do(msg!("Install the same version on both hosts."));
+                self.object(Check::Protocol, seen, advice);
+            }
+        }
+        if source.is_kept_off() || target.is_kept_off() {
+            let seen = msg!("{} is marked as stopped", domu);
+            let start = Advice::Fix(format!("xen-migrate start {domu}")).on(&source.host);
+            self.object(Check::Domu, seen, start);
+        }
+    }
+
+    /// Only DRBD keeps the two hosts from both starting the domU, so each config needs all disks in
+    /// use. Without one it would also boot on old data. That cannot be ignored.
+    fn configs_can_boot(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+        if source.config.is_none() {
+            let seen = msg!("{} has no config file for {}", source.host, source.domu);
+            let advice = Advice::Do(msg!(
+                "It is needed to start the domU again after a failure."
+            ));
+            return self.object(Check::Domu, seen, advice);
+        }
+        let mut hosts = vec![source];
+        if !source.copies_config_to(target) {
+            hosts.push(target);
+        }
+        for host in hosts {
+            let Some(config) = &host.config else {
+                if self.found.iter().all(|it| it.check != Check::Config) {
+                    let ours = source.config.iter();
+                    self.found.extend(
+                        ours.map(|it| precheck::no_config(source, it, &host.host).certain()),
+                    );
+                }
+                continue;
+            };
+            if config.trouble.is_some() {
+                continue;
+            }
+            let missing = disks_missing_in_config(source, target, host);
+            let obstacle = host.boot().and_then(|boot| boot.obstacle.as_ref());
+            let (seen, advice) = if !missing.is_empty() {
+                let seen = msg!("the config on {} lacks {}", host.host, join(missing, ", "));
+                let add = msg!(
+                    "Give {} on {} the disks that {} is using.",
+                    config.path,
+                    host.host,
+                    host.domu
+                );
+                (seen, Advice::Do(add))
+            } else if let Some(why) = obstacle {
+                let seen = msg!(
+                    "{} cannot be started on {}: {}",
+                    config.path,
+                    host.host,
+                    why
+                );
+                (seen, Advice::Do(msg!("Correct it on {}.", host.host)))
+            } else {
+                continue;
+            };
+            self.found
+                .push(Objection::new(Check::Config, seen, advice).certain());
+        }
+    }
+
+    /// Asks the gate of every start, for both hosts as they will be after the shutdown.
+    fn starts_are_permitted(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+        let leaving = self.migration.row_when_leaving(&source.domu);
+        let arriving = StatusRow {
+            state: MigrationState::Arriving,
+            host: source.host.clone(),
+            home: Some(leaving.home.clone().unwrap_or_else(|| source.host.clone())),
+            ..leaving.clone()
+        };
+        let mut released = target.clone();
+        for seen in &mut released.replicas {
+            for peer in &mut seen.replica.peers {
+                let is_source =
+                    DrbdLink::of(peer, Some(&seen.configured)).is_to_partner(&source.host);
+                if is_source && leaving.open.contains(&seen.replica.resource) {
+                    peer.role = Role::Secondary;
+                }
+            }
+        }
+        self.found.extend(if self.migration.is_fetched {
+            permission::refusal_to_halt(source, &target.host)
+        } else {
+            permission::refusal_to_boot(source, target, self.migration)
+        });
+        let disks = config_disks(config_owner(source, target)).unwrap_or(&source.disks);
+        if self.is_permitted(&released, disks, &arriving, StartCause::ColdArrival) {
+            let disks = config_disks(source).unwrap_or(&source.disks);
+            self.is_permitted(source, disks, &leaving, StartCause::ColdRollback);
+        }
+    }
+
+    fn is_permitted(
+        &mut self,
+        host: &DomuSnapshot,
+        disks: &[DiskSeen],
+        row: &StatusRow,
+        cause: StartCause,
+    ) -> bool {
+        let others = host
+            .boot()
+            .into_iter()
+            .flat_map(|boot: &BootSeen| &boot.other_replicas);
+        let (replicas, configured): (Vec<_>, Vec<_>) = host
+            .replicas
+            .iter()
+            .chain(others)
+            .map(|seen| (seen.replica.clone(), seen.configured.clone()))
+            .unzip();
+        let permit = may_start(&StartFacts {
+            cause,
+            domu: &host.domu,
+            disks,
+            residence: Residence::Unknown,
+            copies: vec![],
+            row: Some(row),
+            mark: Ok(None),
+            replicas: &replicas,
+            ours: &[],
+            configured: &configured,
+            trust_quorum: false,
+            busy: None,
+            unseen: &host.unseen,
+            answers: &PeerAnswers::default(),
+        });
+        let Err(decision) = permit else {
+            return true;
+        };
+        let evidence = decision.evidence();
+        let seen = msg!(
+            "{} could not start on {}: {}",
+            host.domu,
+            host.host,
+            evidence.reason
+        );
+        let advice = evidence.advice.into_iter().next();
+        self.object(
+            Check::Drbd,
+            seen,
+            advice.map_or_else(fix_that, |it| it.on(&host.host)),
+        );
+        false
+    }
+}
+
+/// The DRBD disks that the domU uses on `source`, and that the config on `host` does not have.
+fn disks_missing_in_config(
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    host: &DomuSnapshot,
+) -> Vec<String> {
+    let are_configs_equal =
+        target.config.is_some() && configs::difference(source, target).is_none();
+    let disks = config_disks(host).or_else(|| config_disks(target).filter(|_| are_configs_equal));
+    let settings = host.config.as_ref().and_then(|it| it.settings.as_ref());
+    let mut missing = Vec::new();
+    for used in &source.disks {
+        let Some(resource) = &used.resource else {
+            continue;
+        };
+        let is_there = match disks {
+            Some(disks) => resources_of(disks).contains(&resource),
+            None => settings.is_some_and(|settings| settings.has_disk(&used.target)),
+        };
+        if !is_there && !missing.contains(&resource.to_string()) {
+            missing.push(resource.to_string());
+        }
+    }
+    missing
+}
+
+/// Both hosts as they would be if the disks of the source had not failed. The target has the data,
+/// and the checks of its own disks prove that.
+fn without_failed_source_disks(
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+) -> (DomuSnapshot, DomuSnapshot) {
+    let (mut source, mut target) = (source.clone(), target.clone());
+    for seen in &mut source.replicas {
+        seen.replica = with_data_of_peers(&seen.replica);
+    }
+    for seen in &mut target.replicas {
+        for peer in &mut seen.replica.peers {
+            if DrbdLink::of(peer, Some(&seen.configured)).is_to_partner(&source.host) {
+                for volume in peer.volumes.iter_mut().filter(|v| v.disk.is_lost()) {
+                    volume.disk = Disk::UpToDate;
+                }
+            }
+        }
+    }
+    (source, target)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::drbd::Connection;
+    use crate::core::migration::testing::{disk, migration, pair};
+
+    fn hosts() -> (DomuSnapshot, DomuSnapshot) {
+        let (mut here, mut there) = pair();
+        there.disks = here.disks.clone();
+        here.config.as_mut().unwrap().boot = Some(BootSeen {
+            disks: here.disks.clone(),
+            ..BootSeen::default()
+        });
+        (here, there)
+    }
+
+    fn failed_checks((here, there): &(DomuSnapshot, DomuSnapshot)) -> Vec<Check> {
+        let cold = Migration {
+            transfer: Transfer::Cold,
+            ..migration()
+        };
+        let found = precheck::objections(here, Some(there), &cold, &[Check::Config]);
+        found.iter().map(|objection| objection.check).collect()
+    }
+
+    fn boot(host: &mut DomuSnapshot) -> &mut BootSeen {
+        host.config.as_mut().unwrap().boot.as_mut().unwrap()
+    }
+
+    type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
+
+    #[test]
+    fn what_only_a_live_migration_needs_is_not_checked() {
+        let cases: [Spoil; 3] = [
+            |here, _| here.copies[0].kind = Some("pv".to_string()),
+            |_, there| there.xen = "4.14.0".to_string(),
+            |here, there| {
+                here.replicas[0].replica.volumes[0].disk = Disk::Diskless;
+                there.replicas[0].replica.peers[0].volumes[0].disk = Disk::Diskless;
+            },
+        ];
+        for spoil in cases {
+            let mut both = hosts();
+            spoil(&mut both.0, &mut both.1);
+            assert_ne!(
+                precheck::objections(&both.0, Some(&both.1), &migration(), &[]),
+                []
+            );
+            assert_eq!(failed_checks(&both), []);
+        }
+    }
+
+    #[test]
+    fn both_hosts_must_be_able_to_start_it() {
+        let cases: [(Spoil, Check); 8] = [
+            (
+                |here, there| {
+                    there.replicas[0].replica.volumes[0].disk = Disk::Diskless;
+                    here.replicas[0].replica.peers[0].volumes[0].disk = Disk::Diskless;
+                },
+                Check::Drbd,
+            ),
+            (
+                |here, _| here.replicas[0].replica.peers[0].connection = Connection::Connecting,
+                Check::Drbd,
+            ),
+            (
+                |_, there| there.disks = vec![disk(Some("r1"))],
+                Check::Config,
+            ),
+            (|_, there| there.notes = None, Check::Protocol),
+            (|here, _| here.config = None, Check::Domu),
+            (
+                |here, _| boot(here).disks = vec![disk(Some("r1"))],
+                Check::Config,
+            ),
+            (
+                |here, _| boot(here).obstacle = Some("no kernel".into()),
+                Check::Config,
+            ),
+            (|_, there| there.disks.push(disk(Some("down"))), Check::Drbd),
+        ];
+        for (spoil, check) in cases {
+            let mut both = hosts();
+            spoil(&mut both.0, &mut both.1);
+            assert!(failed_checks(&both).contains(&check), "{check}");
+        }
+    }
+}

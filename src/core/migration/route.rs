@@ -1,0 +1,181 @@
+//! To which hosts a domU may migrate from here, with which options, and where its home is then.
+
+use crate::core::migrate_options::{self, BadOption, Checked};
+use crate::core::migrate_tab::TableEntry;
+use crate::core::migration::{Migration, Transfer, plan};
+use crate::core::names::{HostName, add_host};
+use crate::core::snapshot::{DomuSnapshot, resources_of};
+use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::core::xen::Toolstack;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Route<'a> {
+    /// In the order of preference, and never empty.
+    pub hosts: Vec<HostName>,
+    /// `None` for a visitor that can only go back.
+    pub entry: Option<&'a TableEntry>,
+    /// A visitor's home, and the host that it came from.
+    way_back: Vec<HostName>,
+}
+
+impl<'a> Route<'a> {
+    /// By the domU's entry in the table; a visitor without one goes back. `None`: it has nowhere to
+    /// go.
+    pub(crate) fn of(
+        us: &HostName,
+        entry: Option<&'a TableEntry>,
+        row: Option<&StatusRow>,
+    ) -> Option<Route<'a>> {
+        let mut way_back = Vec::new();
+        if let Some(visit) = row.filter(|row| row.state == MigrationState::Visiting) {
+            way_back.push(visit.home_seen_from(us).clone());
+            add_host(&mut way_back, &visit.host);
+        }
+        // A visitor can have an entry that was copied from its home, and that names this host.
+        let names_us = |entry: &TableEntry| entry.hosts.iter().any(|host| host.same_host(us));
+        let entry = entry.filter(|entry| way_back.is_empty() || !names_us(entry));
+        let mut hosts = entry.map_or(&way_back, |entry| &entry.hosts).clone();
+        // The host that has the domU already is asked first.
+        if let Some(away) = row.filter(|row| row.state == MigrationState::Away) {
+            hosts.sort_by_key(|host| !host.same_host(&away.host));
+        }
+        (!hosts.is_empty()).then_some(Route {
+            hosts,
+            entry,
+            way_back,
+        })
+    }
+
+    /// Only to the host that was asked for. `None`: the domU may not go there.
+    pub(crate) fn only_to(&self, to: &HostName) -> Option<Route<'a>> {
+        let host = self
+            .hosts
+            .iter()
+            .chain(&self.way_back)
+            .find(|host| host.same_host(to))?;
+        Some(Route {
+            hosts: vec![host.clone()],
+            ..self.clone()
+        })
+    }
+
+    /// The options of `xl migrate`. A cold move does not run that, so a wrong one does not matter.
+    pub(crate) fn options(
+        &self,
+        toolstack: Toolstack,
+        transfer: Transfer,
+    ) -> Result<Checked, BadOption> {
+        let usual = || migrate_options::check(toolstack, &migrate_options::live(toolstack));
+        let Some(entry) = self.entry else {
+            return usual();
+        };
+        match migrate_options::check(toolstack, &entry.options) {
+            Err(_) if transfer == Transfer::Cold => usual(),
+            checked => checked,
+        }
+    }
+}
+
+impl Migration {
+    /// The migration of the domU from `source` to `to`. `is_fetched`: that host wants it back.
+    pub(crate) fn planned(
+        source: &DomuSnapshot,
+        to: &HostName,
+        is_fetched: bool,
+        transfer: Transfer,
+        now: Moment,
+    ) -> Migration {
+        let visit = source.row.as_ref().filter(|_| source.is_visited());
+        // A host that asks for the domU is its home, even if this host's state file has no row that
+        // says so: the domU may have been started here at boot or by hand.
+        let home = visit.map(|row| row.home_seen_from(&source.host));
+        Migration {
+            transfer,
+            is_fetched,
+            home: home.or(is_fetched.then_some(to)).cloned(),
+            from: visit.map(|row| row.host.clone()),
+            opened: match transfer {
+                Transfer::Live => plan::opening(source),
+                Transfer::Cold => resources_of(&source.disks).into_iter().cloned().collect(),
+            },
+            ..Migration::to(to, now)
+        }
+    }
+
+    /// With the options of the domU's entry, which only a live migration follows.
+    pub(crate) fn with_options(mut self, options: &Checked) -> Migration {
+        if self.transfer == Transfer::Live {
+            self.leave_paused = options.leave_paused;
+            self.own_transport = options.own_transport;
+        }
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::migration::testing::row;
+    use crate::core::names::join;
+
+    fn host(name: &str) -> HostName {
+        name.parse().unwrap()
+    }
+
+    fn entry(hosts: &[&str]) -> TableEntry {
+        TableEntry {
+            domu: "web".parse().unwrap(),
+            hosts: hosts.iter().map(|name| host(name)).collect(),
+            options: vec![],
+            columns: vec![],
+            host_columns: vec![],
+            line: 1,
+        }
+    }
+
+    fn visit() -> StatusRow {
+        StatusRow {
+            host: host("from"),
+            home: Some(host("home")),
+            ..row(MigrationState::Visiting)
+        }
+    }
+
+    fn hosts(entry: Option<&TableEntry>, row: Option<&StatusRow>) -> Option<String> {
+        Route::of(&host("us"), entry, row).map(|route| join(route.hosts, " "))
+    }
+
+    #[test]
+    fn the_entry_counts_unless_it_is_a_copy_of_the_home() {
+        assert_eq!(hosts(None, None), None);
+        assert_eq!(hosts(None, Some(&visit())).unwrap(), "home from");
+        assert_eq!(
+            hosts(Some(&entry(&["a", "b"])), Some(&visit())).unwrap(),
+            "a b"
+        );
+        assert_eq!(
+            hosts(Some(&entry(&["us"])), Some(&visit())).unwrap(),
+            "home from"
+        );
+    }
+
+    #[test]
+    fn the_host_that_has_it_comes_first() {
+        let away = StatusRow {
+            host: host("b"),
+            ..row(MigrationState::Away)
+        };
+        assert_eq!(
+            hosts(Some(&entry(&["a", "b"])), Some(&away)).unwrap(),
+            "b a"
+        );
+    }
+
+    #[test]
+    fn a_visitor_may_be_sent_back_although_its_entry_forwards_it() {
+        let entry = entry(&["a"]);
+        let route = Route::of(&host("us"), Some(&entry), Some(&visit())).unwrap();
+        assert_eq!(route.only_to(&host("home")).unwrap().hosts, [host("home")]);
+        assert_eq!(route.only_to(&host("other")), None);
+    }
+}

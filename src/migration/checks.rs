@@ -1,0 +1,201 @@
+//! What a person is told of the checks before a migration: refusals, warnings and the dry run.
+
+use crate::core::advice::Advice;
+use crate::core::batch::Left;
+use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::message::Message;
+use crate::core::migration::Transfer;
+use crate::core::migration::precheck::{self, Check, Objection};
+use crate::core::migration::{Migration, plan};
+use crate::core::names::unique;
+use crate::core::names::{DomuName, HostName, join};
+use crate::core::snapshot::DomuSnapshot;
+use crate::host::context::Context;
+use crate::host::observe::hostname;
+use crate::migration::{events, session};
+use crate::msg;
+
+/// Prints ignored checks and reports the plan to `--json`. Fails if any other check fails.
+pub(crate) fn check(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+    migration: &Migration,
+    ignored: &[Check],
+) -> Result<(), Failure> {
+    let to = &migration.to;
+    let ignored = precheck::ignored_checks(here, there, ignored);
+    let mut found = precheck::all_objections(here, there, migration);
+    for o in found.extract_if(.., |o| o.is_ignored(&ignored)) {
+        context.warn(msg!("Warning: ignoring {}: {}", o.check, o.seen));
+    }
+    events::plan(context, here, to, &found);
+    if !found.is_empty() {
+        let mut failure = refusal(context, &here.domu, to, &found);
+        // `reverse` of an older version has no `--ignore`.
+        let is_older_home =
+            context.asked_by.is_some() && there.is_some_and(|there| there.offers.is_none());
+        if !is_older_home {
+            failure.text += precheck::ignoring(&found);
+        }
+        if let Some(there) = there {
+            precheck::note_if_cold_works(&mut found, here, there, migration, &ignored);
+        }
+        if found.iter().any(|objection| objection.can_move_cold) {
+            failure.text += msg!("\nTo shut it down and start it on {}, add: --cold", to);
+        }
+        return Err(failure);
+    }
+    if migration.transfer == Transfer::Cold {
+        return Ok(());
+    }
+    for warning in warnings(context, here, there, to) {
+        context.warn(warning);
+    }
+    Ok(())
+}
+
+/// What a person should know of a migration that is not refused.
+fn warnings(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+    to: &HostName,
+) -> Vec<Message> {
+    let (us, is_asked) = (&here.host, context.asked_by.is_some());
+    let Some(there) = there else {
+        // The host that asks for the domU has checked both.
+        if is_asked {
+            return vec![];
+        }
+        let setup = Advice::Fix(format!("xen-migrate setup {to}"));
+        return vec![msg!(
+            "Warning: no migration key; {} was not checked.\n  {}",
+            to,
+            setup
+        )];
+    };
+    let mut warnings: Vec<Message> = precheck::cautions(here, there)
+        .into_iter()
+        .map(|what| msg!("Warning: {}", what))
+        .collect();
+    if !is_asked && precheck::has_no_way_back(here, there) {
+        let setup = Advice::Fix(format!("xen-migrate setup {us}")).on(to);
+        warnings.push(msg!(
+            "Warning: {} has no migration key, so {} cannot come back.\n  {}",
+            to,
+            here.domu,
+            setup
+        ));
+    }
+    warnings
+}
+
+/// `--dry-run`: prints the steps. `here` is the source, also when `reverse` calls this on the
+/// target.
+pub(crate) fn dry_run(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+    migration: &Migration,
+    ignored: &[Check],
+) -> CommandResult {
+    check(context, here, there, migration, ignored)?;
+    let (us, to) = (&here.host, &migration.to);
+    if migration.transfer == Transfer::Cold {
+        context.out(msg!(
+            "{} would be shut down on {} and started on {}. No changes made (dry run).",
+            here.domu,
+            us,
+            to
+        ));
+        return Ok(Exit::Done);
+    }
+    context.out(msg!("{}: {} -> {}", here.domu, us, to));
+    for step in plan::plan(here, there, migration) {
+        context.out(session::line(&step, us, to));
+    }
+    if !migration.opened.is_empty() {
+        let resources = join(&migration.opened, ", ");
+        context.out(msg!(
+            "  both hosts: disabling dual-primary mode on {}",
+            resources
+        ));
+    }
+    let passed = precheck::passed(there, &precheck::ignored_checks(here, there, ignored));
+    let count = passed.len();
+    context.step(msg!("Passed: {}", join(passed, ", ")));
+    context.out(msg!("{} checks passed. No changes made (dry run).", count));
+    Ok(Exit::Done)
+}
+
+/// The failure that lists the failed checks.
+pub(crate) fn refusal(
+    context: Context<'_>,
+    domu: &DomuName,
+    to: &HostName,
+    found: &[Objection],
+) -> Failure {
+    let us = hostname::host(context.system).ok();
+    let reader = context.asked_by.or(us.as_ref()).unwrap_or(to);
+    let mut text = msg!("Cannot migrate {} to {} (no changes made):", domu, to);
+    for o in found {
+        let advice = o.advice.read_on(reader);
+        text += msg!("\n  {}: {}\n    {}", o.check.title(), o.seen, advice);
+    }
+    let is_unreachable = found.iter().all(|objection| objection.unreachable);
+    Failure::new(
+        if is_unreachable {
+            Exit::Unreachable
+        } else {
+            Exit::Refused
+        },
+        text,
+    )
+}
+
+/// Each objection once, with all domUs that it concerns. `verb`: `migrate` or `reverse`.
+pub(crate) fn of_several(
+    context: Context<'_>,
+    us: &HostName,
+    verb: &str,
+    left: &[Left],
+) -> Message {
+    let mut told: Vec<(Vec<&DomuName>, &Objection)> = Vec::new();
+    for one in left {
+        for o in one.objections.iter().flat_map(|(_, list)| list) {
+            match told.iter_mut().find(|(_, other)| *other == o) {
+                Some((domus, _)) if domus.contains(&&one.domu) => {}
+                Some((domus, _)) => domus.push(&one.domu),
+                None => told.push((vec![&one.domu], o)),
+            }
+        }
+    }
+    let mut text = Message::default();
+    for (domus, o) in &told {
+        let advice = context.advice(&o.advice, us);
+        text += msg!("\n  {}: {}\n    {}", join(domus, ", "), o.seen, advice);
+    }
+    let cold = told.iter().filter(|(_, o)| o.can_move_cold);
+    let cold = join(unique(cold.flat_map(|(domus, _)| domus)), " ");
+    let all: Vec<Objection> = told.into_iter().map(|(_, o)| o.clone()).collect();
+    if !all.is_empty() {
+        text += precheck::ignoring(&all);
+    }
+    if !cold.is_empty() {
+        let command = format!("xen-migrate {verb} {cold} --cold");
+        text += msg!("\n{}", Advice::If(msg!("a restart is acceptable"), command));
+    }
+    text
+}
+
+/// The exit code of `migrate` for this domU alone.
+pub(crate) fn exit_of_refusal(left: &Left) -> Exit {
+    let is_unreachable =
+        |(_, objections): &(HostName, Vec<Objection>)| objections.iter().any(|o| o.unreachable);
+    if !left.objections.is_empty() && left.objections.iter().all(is_unreachable) {
+        Exit::Unreachable
+    } else {
+        Exit::Refused
+    }
+}

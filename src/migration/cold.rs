@@ -1,0 +1,313 @@
+//! The transfer of a cold move: shuts the domU down on one host and starts it on the other. All checks
+//! have passed, and the session holds the domU's lock.
+//!
+//! The host on which it is typed does its own steps and asks the other one for the rest, so one
+//! migration key is enough for both directions.
+
+use crate::cli::xen_migrate::MigrateFlags;
+use crate::core::action::{Action, Step};
+use crate::core::advice::Advice;
+use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::history::Operation;
+use crate::core::lifecycle::request::{DEFAULT_TIMEOUT, LifecycleRequest};
+use crate::core::message::Message;
+use crate::core::migration::outcome::Outcome;
+use crate::core::migration::{Migration, Transfer, precheck};
+use crate::core::names::{DomuName, HostName};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::{MigrationState, StatusRow};
+use crate::host::act::shutdown::{OnSignal, end_guest, release_disks};
+use crate::host::context::Context;
+use crate::host::store::history::Recording;
+use crate::host::store::{config_copies, shutdown_list};
+use crate::migration::session::Session;
+use crate::migration::{checks, cold_steps, events, not_cancelled, send};
+use crate::msg;
+use crate::peer::{PeerError, PeerFault, RemoteHost};
+use crate::system::To;
+use std::time::Duration;
+
+/// The step at which a cold move has failed, and why.
+enum ColdFailure {
+    /// The guest may still be running, and may shut down later.
+    Shutdown(Message),
+    /// The guest is down.
+    Handover(Message),
+}
+
+/// `migrate --cold`: this host is the source.
+pub(super) fn send(
+    session: &mut Session<'_>,
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    migration: &Migration,
+    how: &MigrateFlags,
+) -> CommandResult {
+    let (context, domu, to) = (session.context, &source.domu, &migration.to);
+    not_cancelled(context)?;
+    if source.copies_config_to(target) {
+        copy_config(session, source, target, migration, how)?;
+    }
+    announce(session, source, migration)?;
+    shutdown_list::went_for_another_reason(context, domu);
+    events::begin(context, source, to);
+    let recording = Recording::begin(context, Operation::MigrateCold, domu)
+        .source(&source.host)
+        .target(to);
+
+    let peer = RemoteHost::new(context.system, &session.us, to);
+    let began = context.system.clock();
+    let halt = || {
+        end_guest(context, source, timeout(how), OnSignal::KeepWaiting)
+            .map_err(ColdFailure::Shutdown)?;
+        release_disks(context, source).map_err(ColdFailure::Handover)
+    };
+    let boot = || match peer.lifecycle(domu, &LifecycleRequest::Boot) {
+        Err(error) if is_open(&error) && runs_on(&peer, source) => Ok(()),
+        answer => answer.map_err(|error| error.message()),
+    };
+    let moved = transfer(context, source, migration, &halt, &boot);
+    let arrived = now_running(context, migration, source, began);
+    if let Err(failure) = &moved {
+        failure.report(context);
+        // DRBD lets only one host start it, also if the target is still at work.
+        if let Err(why) = cold_steps::start(context, domu) {
+            context.err(not_started_again(source, why));
+        }
+    }
+    recording.end_with(settle(session, migration, moved, arrived))
+}
+
+/// `reverse --cold`: this host is the target.
+pub(super) fn fetch(
+    session: &Session<'_>,
+    peer: &RemoteHost<'_>,
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    migration: &Migration,
+    how: &MigrateFlags,
+) -> CommandResult {
+    let (context, domu, us) = (session.context, &source.domu, &target.host);
+    not_cancelled(context)?;
+    let returning = StatusRow {
+        open: migration.opened.clone(),
+        ..StatusRow::new(domu, MigrationState::Returning, &peer.host, migration.now)
+    };
+    cold_steps::write_row(context, domu, Some(returning)).map_err(failed)?;
+    events::begin(context, source, us);
+    let recording = Recording::begin(context, Operation::ReverseCold, domu)
+        .source(&source.host)
+        .target(us);
+
+    let began = context.system.clock();
+    let halt =
+        || ask(peer, source, &LifecycleRequest::Halt(timeout(how))).map_err(ColdFailure::Shutdown);
+    let boot = || cold_steps::boot(context, domu);
+    if let Err(failure) = transfer(context, source, migration, &halt, &boot) {
+        failure.report(context);
+        return recording.end_with(Err(roll_back_on_peer(
+            context, peer, source, target, &failure,
+        )));
+    }
+    context.out(now_running(context, migration, source, began));
+    // This host had forwarded the domU. Now it is a visitor here again.
+    let passed = target
+        .row
+        .as_ref()
+        .filter(|row| row.state == MigrationState::Passed);
+    let saved = passed.map_or(Ok(()), |row| {
+        cold_steps::write_row(context, domu, Some(row.here_again()))
+    });
+    let cleaned = saved.and_then(|()| ask(peer, source, &LifecycleRequest::Left));
+    recording.end_with(
+        cleaned
+            .map(|()| Exit::Done)
+            .map_err(|why| cleanup_pending(source, why)),
+    )
+}
+
+fn transfer(
+    context: Context<'_>,
+    source: &DomuSnapshot,
+    migration: &Migration,
+    halt: &dyn Fn() -> Result<(), ColdFailure>,
+    boot: &dyn Fn() -> Result<(), Message>,
+) -> Result<(), ColdFailure> {
+    let (domu, to) = (&source.domu, &migration.to);
+    // In a batch, warnings are printed when the migration is over.
+    let stream = if context.events.is_some() {
+        To::Step
+    } else {
+        To::Warning
+    };
+    context.console.tell(
+        stream,
+        &msg!("Shutting down {} on {} ...", domu, source.host),
+    );
+    halt()?;
+    if context.stopping() {
+        return Err(ColdFailure::Handover(msg!("cancelled")));
+    }
+    context.step(msg!("  {}: starting {}", to, domu));
+    boot().map_err(|why| ColdFailure::Handover(msg!("{} did not start on {}: {}", domu, to, why)))
+}
+
+/// The target may read the config otherwise than this host, so it is checked again there.
+fn copy_config(
+    session: &mut Session<'_>,
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    migration: &Migration,
+    how: &MigrateFlags,
+) -> CommandResult<()> {
+    let (context, to) = (session.context, &migration.to);
+    config_copies::send_to(context.system, source, &mut target.clone(), to)?;
+    let (here, there) = send::look(session, Transfer::Cold)?;
+    let there = there.transpose()?;
+    let mut found = precheck::objections(&here, there.as_ref(), migration, &how.ignore);
+    if there.is_some_and(|there| here.copies_config_to(&there)) {
+        found.extend(
+            here.config
+                .iter()
+                .map(|ours| precheck::no_config(&here, ours, to)),
+        );
+    }
+    if found.is_empty() {
+        return Ok(());
+    }
+    Err(checks::refusal(context, &here.domu, to, &found))
+}
+
+/// Saves the migration on both hosts. The source comes first: it is the one that recovers.
+fn announce(
+    session: &Session<'_>,
+    source: &DomuSnapshot,
+    migration: &Migration,
+) -> CommandResult<()> {
+    let (context, domu, to) = (session.context, &source.domu, &migration.to);
+    let leaving = Step::here(Action::WriteStatus(migration.row_when_leaving(domu)));
+    session.execute(to, &[leaving]).map_err(failed)?;
+    let expect = Action::ExpectIncoming {
+        open: migration.opened.clone(),
+        home: Some(migration.home.as_ref().unwrap_or(&source.host).clone()),
+    };
+    match RemoteHost::new(context.system, &session.us, to).act(domu, &[expect]) {
+        Ok(()) => Ok(()),
+        Err(error) if error.untouched() => {
+            cold_steps::write_row(context, domu, source.row.clone()).map_err(failed)?;
+            Err(error.into())
+        }
+        Err(error) => Err(failed(error.message()).advise(Advice::recover(domu))),
+    }
+}
+
+/// Looks where the domU is and cleans up, as after every migration. [`Exit::Undecided`] unless it is
+/// known to run.
+fn settle(
+    session: &mut Session<'_>,
+    migration: &Migration,
+    moved: Result<(), ColdFailure>,
+    arrived: Message,
+) -> CommandResult {
+    let outcome = session.settle(migration, moved.is_ok())?;
+    let (domu, us) = (&session.domu, &session.us);
+    let (place, at_least) = match outcome.0.ending {
+        Outcome::Arrived(None) => (Some(arrived), Exit::Done),
+        Outcome::Stayed(None) => (Some(stayed(domu, us, moved.as_ref().err())), Exit::Failed),
+        _ => (None, Exit::Undecided),
+    };
+    Ok(session.report(migration, &outcome, place).max(at_least))
+}
+
+fn roll_back_on_peer(
+    context: Context<'_>,
+    peer: &RemoteHost<'_>,
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    cause: &ColdFailure,
+) -> Failure {
+    let domu = &source.domu;
+    // A peer that has refused to shut it down has no migration to end.
+    if !runs_on(peer, source)
+        && let Err(why) = ask(peer, source, &LifecycleRequest::Boot)
+    {
+        let text = msg!(
+            "MANUAL ACTION NEEDED: {} may not be running. {}",
+            domu,
+            not_started_again(source, why)
+        );
+        return Failure::new(Exit::Undecided, text).advise(Advice::recover(domu));
+    }
+    let mut failure = failed(stayed(domu, &source.host, Some(cause)));
+    if let Err(why) = cold_steps::write_row(context, domu, target.row.clone()) {
+        failure.text += msg!("\n{}", cleanup_pending(source, why).text);
+    }
+    failure
+}
+
+impl ColdFailure {
+    fn report(&self, context: Context<'_>) {
+        let (ColdFailure::Shutdown(why) | ColdFailure::Handover(why)) = self;
+        context.err(msg!("Migration failed: {}", why));
+    }
+}
+
+fn timeout(how: &MigrateFlags) -> Duration {
+    how.timeout.unwrap_or(DEFAULT_TIMEOUT)
+}
+
+fn ask(
+    peer: &RemoteHost<'_>,
+    source: &DomuSnapshot,
+    request: &LifecycleRequest,
+) -> Result<(), Message> {
+    peer.lifecycle(&source.domu, request)
+        .map_err(|error| error.message())
+}
+
+/// The answer was lost, so the step may be done, or still going on.
+fn is_open(error: &PeerError) -> bool {
+    matches!(error.fault, PeerFault::Lost | PeerFault::Invalid)
+}
+
+/// The domU runs there, and the state file there has no unfinished migration.
+fn runs_on(peer: &RemoteHost<'_>, source: &DomuSnapshot) -> bool {
+    let there = peer.look(&source.domu, &[]);
+    there.is_ok_and(|there| there.running().is_some() && !there.in_flight())
+}
+
+fn now_running(
+    context: Context<'_>,
+    migration: &Migration,
+    source: &DomuSnapshot,
+    began: Duration,
+) -> Message {
+    let seconds = context.system.clock().saturating_sub(began).as_secs();
+    let took = msg!("{} s, restarted", seconds);
+    msg!(
+        "{} is now running on {} ({}).",
+        source.domu,
+        migration.to,
+        took
+    )
+}
+
+fn stayed(domu: &DomuName, host: &HostName, cause: Option<&ColdFailure>) -> Message {
+    let mut text = msg!("{} is running on {}.", domu, host);
+    if let Some(ColdFailure::Shutdown(_)) = cause {
+        let start = Advice::If(
+            msg!("it shuts down later"),
+            format!("xen-migrate start {domu}"),
+        );
+        text += msg!("\n  {}", start);
+    }
+    text
+}
+
+fn not_started_again(source: &DomuSnapshot, why: Message) -> Message {
+    msg!("It was not started on {} again: {}", source.host, why)
+}
+
+fn cleanup_pending(source: &DomuSnapshot, why: Message) -> Failure {
+    failed(msg!("Cleanup pending: {}", why)).advise(Advice::recover(&source.domu))
+}

@@ -1,0 +1,84 @@
+//! The [`Route`] of a domU of this host, and what to do if it has none.
+
+use crate::cli::migrate::Migrate;
+use crate::core::advice::Advice;
+use crate::core::migrate_options::Checked;
+use crate::core::migrate_tab;
+use crate::core::migration::precheck::{Check, Objection};
+use crate::core::migration::route::Route;
+use crate::core::names::{DomuName, HostName, join};
+use crate::core::snapshot::resources_of;
+use crate::host::observe::inspect::HostState;
+use crate::migration::migrate;
+use crate::msg;
+use crate::system::System;
+
+/// The hosts that the domU may migrate to by this command, and the options of `xl migrate`.
+pub(crate) fn of(
+    system: &dyn System,
+    here: &HostState,
+    domu: &DomuName,
+    args: &Migrate,
+) -> Result<(Vec<HostName>, Checked), Objection> {
+    let route = Route::of(
+        &here.host,
+        here.table.entry(domu),
+        here.status_file.row(domu),
+    );
+    let mut route = route.ok_or_else(|| no_entry(system, here, domu))?;
+    let options = route
+        .options(here.toolstack, args.how.transfer())
+        .map_err(|bad| {
+            let advice = Advice::Do(msg!("Correct its entry in {}.", migrate_tab::PATH));
+            Objection::new(Check::Domu, bad.to_string(), advice)
+        })?;
+    if let Some(to) = &args.to {
+        let only = route.only_to(to);
+        route = only.ok_or_else(|| not_in_entry(system, here, domu, &route.hosts, to))?;
+    }
+    Ok((route.hosts, options))
+}
+
+fn no_entry(system: &dyn System, here: &HostState, domu: &DomuName) -> Objection {
+    let path = migrate_tab::PATH;
+    let (seen, advice) = match here.table.faulty_line(domu) {
+        Some(line) => (
+            msg!("the entry of {} has an error ({}:{})", domu, path, line),
+            Advice::See("xen-migrate check".to_string()),
+        ),
+        None => (
+            msg!("{} has no entry in {}", domu, path),
+            migrate::add_entry(system, here, domu),
+        ),
+    };
+    Objection::new(Check::Domu, seen, advice)
+}
+
+pub(super) fn not_in_entry(
+    system: &dyn System,
+    here: &HostState,
+    domu: &DomuName,
+    hosts: &[HostName],
+    to: &HostName,
+) -> Objection {
+    let advice = here.table.meant_host(to).unwrap_or_else(|| {
+        if to.same_host(&here.host) {
+            return Advice::Do(msg!("{} is this host.", to));
+        }
+        let (_, disks) = here.config(system, domu);
+        let resources = resources_of(&disks).into_iter();
+        let files = resources.filter_map(|name| here.drbd.file(name));
+        let mut files = files
+            .filter(|file| file.hosts().next().is_some())
+            .peekable();
+        let has_no_disk = files.peek().is_some() && !files.any(|file| file.has_host(to));
+        Advice::Do(if has_no_disk {
+            msg!("By drbd.conf, {} has no disk of {}.", to, domu)
+        } else {
+            msg!("Add {} to its entry in {}.", to, migrate_tab::PATH)
+        })
+    });
+    let hosts = join(hosts, ", ");
+    let seen = msg!("{} can migrate to {}, not to {}", domu, hosts, to);
+    Objection::new(Check::Host, seen, advice)
+}

@@ -1,0 +1,305 @@
+//! The way of every migration on its source: lock, look, check, transfer, look again.
+
+use crate::cli::xen_migrate::MigrateFlags;
+use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::fleet::twice_warning;
+use crate::core::history::Operation;
+use crate::core::migrate_options::{self, BadOption, Checked};
+use crate::core::migration::Transfer;
+use crate::core::migration::outcome::Outcome;
+use crate::core::migration::precheck::{self, Check};
+use crate::core::migration::{Migration, plan};
+use crate::core::names::{DomuName, HostName};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::{MigrationState, Moment};
+use crate::host::context::Context;
+use crate::host::observe::details;
+use crate::host::observe::inspect::KnownHost;
+use crate::host::store::history::Recording;
+use crate::host::store::{config_copies, last_migration, shutdown_list};
+use crate::migration::progress::Progress;
+use crate::migration::session::{SeenHosts, Session, Settled};
+use crate::migration::transfer::TransferFailure;
+use crate::migration::{
+    checks, cold, crash, events, not_cancelled, reverse, search, session, transfer,
+};
+use crate::msg;
+use crate::peer::PeerError;
+use crate::system::SleepEnd;
+use std::time::Duration;
+
+/// Migrates the domU from this host, of which much is known already.
+pub(crate) fn send(
+    context: Context<'_>,
+    known: KnownHost,
+    domu: &DomuName,
+    to: &HostName,
+    options: &Checked,
+    how: &MigrateFlags,
+) -> CommandResult {
+    let mut session = session_to(context, &known.host, domu, to)?;
+    session.known = Some(known);
+    let seen = look(&mut session, how.transfer())?;
+    send_seen(session, seen, to, options, how)
+}
+
+/// Migrates the domU to the peer that has asked for it with these options. Fails if a peer may not
+/// give them.
+pub(crate) fn send_on_request(
+    context: Context<'_>,
+    us: &HostName,
+    domu: &DomuName,
+    peer: &HostName,
+    words: &[String],
+) -> Result<CommandResult, BadOption> {
+    let looked = session_to(context, us, domu, peer)
+        .and_then(|mut session| Ok((look(&mut session, Transfer::Live)?, session)));
+    let (seen, session) = match looked {
+        Ok(looked) => looked,
+        Err(failure) => return Ok(Err(failure)),
+    };
+    let options = migrate_options::check_from_peer(seen.0.toolstack, words)?;
+    Ok(send_seen(
+        session,
+        seen,
+        peer,
+        &options,
+        &MigrateFlags::default(),
+    ))
+}
+
+/// The session of a migration from this host, `us`.
+pub(super) fn session_to<'a>(
+    context: Context<'a>,
+    us: &HostName,
+    domu: &DomuName,
+    to: &HostName,
+) -> CommandResult<Session<'a>> {
+    if to.same_host(us) {
+        let this_host = precheck::this_very_host(to);
+        return Err(checks::refusal(context, domu, to, &[this_host]));
+    }
+    let purpose = format!("xen-migrate migrate {domu} to {to}");
+    let mut session = Session::start(context, us, domu, &purpose)?;
+    session.connect_peer(to);
+    Ok(session)
+}
+
+/// Looks at both hosts, with all that the checks need.
+pub(super) fn look(session: &mut Session<'_>, transfer: Transfer) -> CommandResult<SeenHosts> {
+    let (mut here, mut there) = session.look_at_both()?;
+    let of_config = here.resources_with_those_of_config();
+    if transfer == Transfer::Cold
+        && let Some(Ok(seen)) = &there
+        && of_config.iter().any(|name| seen.replica(name).is_none())
+    {
+        session.include(&of_config);
+        there = session.look_there();
+    }
+    if let (Some(peer), Some(Ok(there))) = (&session.peer, &mut there) {
+        details::complete(session.context.system, &session.us, peer, &mut here, there);
+    }
+    Ok((here, there))
+}
+
+/// Migrates the domU after a [`look`].
+pub(super) fn send_seen(
+    mut session: Session<'_>,
+    (here, there): SeenHosts,
+    to: &HostName,
+    options: &Checked,
+    how: &MigrateFlags,
+) -> CommandResult {
+    let context = session.context;
+    let ignored = &[&how.ignore[..], &options.ignored].concat();
+    let domu = &here.domu;
+    let mut there = there
+        .transpose()
+        .map_err(|error| unseen_target(&session, &here, to, error))?;
+    if let Some(there) = &there {
+        let is_there = there.running().is_some() && !there.in_flight();
+        if is_there && here.copies.is_empty() && !here.in_flight() {
+            context.out(msg!("{} is already running on {}.", domu, to));
+            return Ok(Exit::Done);
+        }
+        if reverse::has_ended_away(&here, there) {
+            return Err(Failure {
+                exit: Exit::Refused,
+                ..reverse::not_running(&here, there)
+            });
+        }
+    }
+
+    let migration =
+        planned(context, &here, there.as_ref(), to, how.transfer()).with_options(options);
+    if how.dry_run {
+        return checks::dry_run(context, &here, there.as_ref(), &migration, ignored);
+    }
+    checks::check(context, &here, there.as_ref(), &migration, ignored)?;
+    if let (Transfer::Cold, Some(there)) = (migration.transfer, &there) {
+        return cold::send(&mut session, &here, there, &migration, how);
+    }
+    events::begin(context, &here, to);
+    // Older versions do not take a copy of the domU's config.
+    if let Some(there) = &mut there
+        && config_copies::send(context.system, &here, there).is_err()
+        && let (None, Some(ours)) = (&there.config, &here.config)
+        && !precheck::ignored_checks(&here, Some(there), ignored).contains(&Check::Config)
+    {
+        let missing = precheck::no_config(&here, ours, to);
+        let missing = [missing];
+        let mut failure = checks::refusal(context, domu, to, &missing);
+        failure.text += precheck::ignoring(&missing);
+        return Err(failure);
+    }
+    send_live(&mut session, &here, there.as_ref(), &migration, options)
+}
+
+fn send_live(
+    session: &mut Session<'_>,
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+    migration: &Migration,
+    options: &Checked,
+) -> CommandResult {
+    let (context, us, domu, to) = (session.context, &here.host, &here.domu, &migration.to);
+    let plan = plan::plan(here, there, migration);
+    not_cancelled(context)?;
+
+    shutdown_list::went_for_another_reason(context, domu);
+    context.step(msg!("{}: {} -> {}", domu, us, to));
+    let began = context.system.clock();
+    let recording = Recording::begin(context, Operation::Migrate, domu)
+        .source(us)
+        .target(to);
+    let mut progress = Progress::new(context, domu);
+    let abilities = there.and_then(|there| there.wire);
+    let sent = transfer::run(
+        session,
+        here,
+        abilities,
+        migration,
+        options,
+        &plan,
+        &mut progress,
+    );
+    let outcome = match settle(session, migration, &sent) {
+        Ok(outcome) => outcome,
+        Err(failure) => return recording.end_with(Err(failure)),
+    };
+    let took = progress.took();
+    if let (Some(before), Some(after)) = (there, &session.last_there) {
+        let look = || session.look_there()?.ok();
+        if crash::watch(context, here, before, after, look) {
+            return recording.end_with(after_crash(session, migration, here, before));
+        }
+    }
+    let arrived = matches!(outcome.0.ending, Outcome::Arrived(_));
+    match &sent {
+        // The domU has arrived, and only the end of the connection was lost.
+        Err(failure) if arrived => context.step(failure.why.clone()),
+        Err(failure) if failure.cancelled => {
+            context.err(msg!("Migration cancelled: {}", failure.why));
+        }
+        Err(failure) => context.err(msg!("Migration failed: {}", failure.why)),
+        Ok(_) => {}
+    }
+    let place = if arrived {
+        msg!("{} is now running on {} ({}).", domu, to, took)
+    } else {
+        msg!("{} is still running on {}.", domu, us)
+    };
+    let exit = session.report(migration, &outcome, Some(place));
+    if arrived {
+        last_migration::note(context.system, domu, to, began);
+    } else if sent.is_err_and(|failure| failure.has_log) {
+        context.err(msg!("Log on {}: /run/xen-migrate/{}.log", us, domu));
+        session::tell_unwatched(context, &session.look_here()?);
+    }
+    recording.end_with(Ok(match outcome.0.ending {
+        Outcome::Stayed(_) => exit.max(Exit::Failed),
+        _ => exit,
+    }))
+}
+
+/// Reports a crash on the target, and what `on_crash` has made of the domU.
+fn after_crash(
+    session: &mut Session<'_>,
+    migration: &Migration,
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+) -> CommandResult {
+    let context = session.context;
+    crash::announce(context, target);
+    crash::report(context, target, source);
+    context.system.sleep_uninterrupted(crash::RESTART_TIME);
+    let outcome = session.settle(migration, false)?;
+    let place = msg!("{} has booted again on {}.", source.domu, migration.to);
+    let exit = session.report(migration, &outcome, Some(place));
+    Ok(exit.max(Exit::Failed))
+}
+
+/// The failure when the target cannot be looked at.
+fn unseen_target(
+    session: &Session<'_>,
+    here: &DomuSnapshot,
+    to: &HostName,
+    error: PeerError,
+) -> Failure {
+    if let Some(note) = twice_warning(here) {
+        session::tell_note(session.context, &here.domu, &note);
+    }
+    // The person is on the target, and has to be told which host has the problem.
+    if session.context.asked_by.is_some() {
+        let why = search::unreachable(session.context, &here.host, &error).text;
+        return Failure {
+            text: msg!("{}: {}", here.host, why),
+            ..error.into()
+        };
+    }
+    // The table may have a typing error in the host's name.
+    let meant = here.host_of_disks_meant_by(to);
+    meant.into_iter().fold(error.into(), Failure::advise)
+}
+
+/// Finds out where the domU is, and cleans up.
+fn settle(
+    session: &mut Session<'_>,
+    migration: &Migration,
+    sent: &Result<bool, TransferFailure>,
+) -> CommandResult<Settled> {
+    let outcome = session.settle(migration, matches!(sent, Ok(true)))?;
+    let is_in_order = matches!(outcome.0.ending, Outcome::Stayed(_)) && outcome.0.is_over();
+    // It may have failed because the link was cut, which DRBD notices within ten seconds.
+    if is_in_order
+        && sent.as_ref().is_err_and(|failure| !failure.cancelled)
+        && session.context.sleep(Duration::from_secs(11)) == SleepEnd::Over
+        && !session.is_replicating()
+    {
+        return session.settle(migration, false);
+    }
+    Ok(outcome)
+}
+
+/// The migration from `here`, as the target's state file shows it too.
+pub(crate) fn planned(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+    to: &HostName,
+    transfer: Transfer,
+) -> Migration {
+    let is_fetched = match there {
+        Some(there) => there.row.as_ref().is_some_and(|row| {
+            row.state == MigrationState::Returning && row.host.same_host(&here.host)
+        }),
+        None => context.asked_by.is_some_and(|asker| asker.same_host(to)),
+    };
+    Migration::planned(
+        here,
+        to,
+        is_fetched,
+        transfer,
+        Moment::from(context.system.now()),
+    )
+}
