@@ -31,6 +31,7 @@ use crate::migration::reverse;
 use crate::migration::send;
 use crate::migration::{receive, recover};
 use crate::msg;
+use crate::peer::lines;
 use crate::peer::{Answer, Pong};
 use crate::system::console::Redirected;
 use crate::system::{Call, Console, To};
@@ -51,7 +52,14 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2) -> i32 {
     };
     // All messages go to standard error, because standard output has only the answer.
     let answer_to = context.console;
-    let say = |_, line: &str| answer_to.say(To::Err, line);
+    let wants_tags = request.wants_tags;
+    let say = |to, line: &str| {
+        if wants_tags {
+            answer_to.say(To::Err, &lines::tagged(to, line));
+        } else {
+            answer_to.say(To::Err, line);
+        }
+    };
     let context = Context {
         console: &Redirected::new(answer_to, &say),
         ..context
@@ -232,7 +240,7 @@ fn glance_at(
     let here = host_state.snapshot_of_domains(system, domu);
     let is_visitor = here.row.as_ref().is_some_and(|row| row.visits_from(peer));
     // For a host without a key, the peer makes the checks, and needs everything for them.
-    if is_visitor && here.running().is_some() && !here.has_no_key {
+    if is_visitor && here.running().is_some() && !here.contact().is_keyless() {
         return Ok(here);
     }
     look_at(context, domu, &[])

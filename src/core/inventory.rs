@@ -2,6 +2,7 @@
 //!
 //! It is sent as one answer, so that one ssh connection to each peer is enough for all domUs.
 
+use crate::core::contact::Release;
 use crate::core::drbd::{Configured, DrbdVersion, Replica};
 use crate::core::fleet::hosts_to_follow;
 use crate::core::lifecycle::notes::StopMark;
@@ -207,9 +208,8 @@ impl Inventory {
         self.replicas.iter().find(|r| &r.resource == name)
     }
 
-    /// The host has a version without `stop` and `forget`.
-    pub(crate) fn is_older_version(&self) -> bool {
-        self.version.starts_with("0.1.")
+    pub(crate) fn release(&self) -> Release {
+        Release::of(&self.version)
     }
 
     /// This host, and all that its table, its state file and DRBD name.

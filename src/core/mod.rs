@@ -18,6 +18,7 @@ pub(crate) mod advice;
 pub mod autostart;
 pub mod batch;
 pub(crate) mod command;
+pub(crate) mod contact;
 pub(crate) mod cpu;
 pub mod domu_config;
 pub mod drbd;

@@ -4,6 +4,7 @@
 //! [`Inquiry`], answered by [`Details`]. Older versions send none of this, and what is not known
 //! refuses nothing.
 
+use crate::core::contact::Ability;
 use crate::core::cpu::{Cpuid, HostCpuid};
 use crate::core::migration::is_older_xen;
 use crate::core::names::DomuName;
@@ -108,7 +109,7 @@ impl Inquiry {
 
     /// Adds what the target of a migration has to tell.
     pub(crate) fn add_for_target(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
-        if source.running().is_none() || target.offers.is_none() {
+        if source.running().is_none() || !target.contact().has(Ability::Inquiry) {
             return;
         }
         // For the way back.
@@ -154,7 +155,8 @@ impl Details {
 
 /// xend sends a domU without ssh, and an older version does not answer an inquiry.
 fn needs_root_ssh(sender: &DomuSnapshot) -> bool {
-    sender.has_no_key && sender.toolstack == Toolstack::Xl && sender.offers.is_some()
+    let contact = sender.contact();
+    contact.is_keyless() && contact.has(Ability::Inquiry) && sender.toolstack == Toolstack::Xl
 }
 
 /// The two hosts are known to have different CPUs, or different versions of Xen, which decides what

@@ -18,8 +18,13 @@ pub struct Request {
     /// The host that asks, as it says itself; `migrate2` checks it against the key or the address.
     /// `None`: a plain `xl migrate`.
     pub from: Option<HostName>,
+    /// It wants to be told what each line is that the answering host prints.
+    pub wants_tags: bool,
     pub kind: RequestKind,
 }
+
+/// Stands before the verb.
+const TAGS: &str = "lines=tagged";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RequestKind {
@@ -204,6 +209,11 @@ impl fmt::Display for Request {
                 }
             },
         };
+        let request = if self.wants_tags {
+            format!("{TAGS} {request}")
+        } else {
+            request
+        };
         write!(f, "xen-migrate/{PROTOCOL} ")?;
         if let Some(from) = &self.from {
             write!(f, "from={from} ")?;
@@ -276,6 +286,7 @@ pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
         let words = receive_words(&words[1..]).ok_or_else(shown)?;
         return Ok(Request {
             from: None,
+            wants_tags: false,
             kind: RequestKind::Receive { what: None, words },
         });
     }
@@ -292,9 +303,15 @@ pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
         from = Some(name.parse::<HostName>().map_err(|_| shown())?);
         rest = &rest[1..];
     }
+    let wants_tags = rest.first() == Some(&TAGS);
+    let rest = &rest[usize::from(wants_tags)..];
     let (verb, rest) = rest.split_first().ok_or_else(shown)?;
     let kind = kind(verb, rest).ok_or_else(shown)?;
-    Ok(Request { from, kind })
+    Ok(Request {
+        from,
+        wants_tags,
+        kind,
+    })
 }
 
 fn kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
@@ -583,6 +600,7 @@ mod tests {
         for part in parts_of(&whole) {
             let from = Some("dom0-alpha".parse().unwrap());
             let sent = Request {
+                wants_tags: false,
                 from,
                 kind: RequestKind::Details(part),
             }

@@ -3,6 +3,7 @@
 use crate::cli::lifecycle::ForgetArgs;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
+use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::{Domu, Location};
 use crate::core::history::Operation;
@@ -59,7 +60,7 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
         .filter(|it| has_something_to_forget(it))
     {
         let host = &there.host;
-        let advice = if there.is_older_version() {
+        let advice = if !there.contact().has(Ability::Lifecycle) {
             context.err(msg!(
                 "{} has an older xen-migrate, and still knows {}.",
                 host,

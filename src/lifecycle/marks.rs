@@ -3,6 +3,7 @@
 use crate::cli::common::Verbosity;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
+use crate::core::contact::Ability;
 use crate::core::fleet::{Domu, DomuOnHost, Fleet};
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::lifecycle::request::LifecycleRequest;
@@ -53,7 +54,7 @@ pub(super) fn tell_all(
     }
     for on in &domu.hosts[1..] {
         let host = on.host;
-        if on.is_older_version {
+        if !on.release.has(Ability::Lifecycle) {
             warnings.extend(older_version(on).filter(|_| mark.off));
         } else if (on.has_any_part() || on.mark.is_some())
             && mark.replaces(on.mark)

@@ -87,14 +87,14 @@ fn act(
         ),
         LifecycleRequest::HideConfig => config_copies::hide(system, &here.domu),
         LifecycleRequest::Halt(timeout) => cold_steps::halt(context, here, peer, *timeout),
-        LifecycleRequest::Boot => {
+        LifecycleRequest::Boot(used) => {
             let recording = if here.row.as_ref().is_some_and(|row| row.state.comes()) {
                 recording(Operation::Receive).source(peer)
             } else {
                 recording(Operation::Start)
             };
             let recording = recording.target(&here.host);
-            recorded(recording, cold_steps::boot(context, &here.domu))
+            recorded(recording, cold_steps::boot(context, &here.domu, used))
         }
         LifecycleRequest::Left => {
             let recording = recording(Operation::MigrateCold).source(&here.host);

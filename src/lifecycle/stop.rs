@@ -5,6 +5,7 @@
 use crate::cli::lifecycle::StopArgs;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
+use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location};
 use crate::core::history::Operation;
@@ -124,7 +125,7 @@ fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure>
     }
     if host == domu.here().host {
         Ok(())
-    } else if runner.is_older_version {
+    } else if !runner.release.has(Ability::Lifecycle) {
         let why = msg!("it is running on {}, which has an older xen-migrate", host);
         let shut_down = Advice::Fix(format!("{} shutdown -w {name}", runner.toolstack));
         let again = Advice::Then(OwnCommand::Stop(name).to_string());
@@ -208,7 +209,7 @@ fn end_visits(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>, mark: &StopM
     }
     for on in &domu.hosts[1..] {
         if on.row.is_some()
-            && !on.is_older_version
+            && on.release.has(Ability::Lifecycle)
             && let Err(error) = marks::send(context, fleet, on.host, &domu.name, mark)
         {
             context.step(error.message());

@@ -2,6 +2,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::batch::Left;
+use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::message::Message;
 use crate::core::migration::Transfer;
@@ -33,8 +34,8 @@ pub(crate) fn check(
     if !found.is_empty() {
         let mut failure = refusal(context, &here.domu, to, &found);
         // `reverse` of an older version has no `--ignore`.
-        let is_older_home =
-            context.asked_by.is_some() && there.is_some_and(|there| there.offers.is_none());
+        let is_older_home = context.asked_by.is_some()
+            && there.is_some_and(|there| !there.contact().has(Ability::IgnoreOnReverse));
         if !is_older_home {
             failure.text += precheck::ignoring(&found);
         }

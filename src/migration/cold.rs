@@ -7,6 +7,7 @@
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
+use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::history::Operation;
 use crate::core::lifecycle::request::{DEFAULT_TIMEOUT, LifecycleRequest};
@@ -62,7 +63,7 @@ pub(super) fn send(
             .map_err(ColdFailure::Shutdown)?;
         release_disks(context, source).map_err(ColdFailure::Handover)
     };
-    let boot = || match peer.lifecycle(domu, &LifecycleRequest::Boot) {
+    let boot = || match peer.lifecycle(domu, &boot_request(target, migration)) {
         Err(error) if is_open(&error) && runs_on(&peer, source) => Ok(()),
         answer => answer.map_err(|error| error.message()),
     };
@@ -71,7 +72,7 @@ pub(super) fn send(
     if let Err(failure) = &moved {
         failure.report(context);
         // DRBD lets only one host start it, also if the target is still at work.
-        if let Err(why) = cold_steps::start(context, domu) {
+        if let Err(why) = cold_steps::start(context, domu, &migration.opened) {
             context.err(not_started_again(source, why));
         }
     }
@@ -89,10 +90,7 @@ pub(super) fn fetch(
 ) -> CommandResult {
     let (context, domu, us) = (session.context, &source.domu, &target.host);
     not_cancelled(context)?;
-    let returning = StatusRow {
-        open: migration.opened.clone(),
-        ..StatusRow::new(domu, MigrationState::Returning, &peer.host, migration.now)
-    };
+    let returning = StatusRow::new(domu, MigrationState::Returning, &peer.host, migration.now);
     cold_steps::write_row(context, domu, Some(returning)).map_err(failed)?;
     events::begin(context, source, us);
     let recording = Recording::begin(context, Operation::ReverseCold, domu)
@@ -102,11 +100,11 @@ pub(super) fn fetch(
     let began = context.system.clock();
     let halt =
         || ask(peer, source, &LifecycleRequest::Halt(timeout(how))).map_err(ColdFailure::Shutdown);
-    let boot = || cold_steps::boot(context, domu);
+    let boot = || cold_steps::boot(context, domu, &migration.opened);
     if let Err(failure) = transfer(context, source, migration, &halt, &boot) {
         failure.report(context);
         return recording.end_with(Err(roll_back_on_peer(
-            context, peer, source, target, &failure,
+            context, peer, source, target, migration, &failure,
         )));
     }
     context.out(now_running(context, migration, source, began));
@@ -188,7 +186,7 @@ fn announce(
     let leaving = Step::here(Action::WriteStatus(migration.row_when_leaving(domu)));
     session.execute(to, &[leaving]).map_err(failed)?;
     let expect = Action::ExpectIncoming {
-        open: migration.opened.clone(),
+        open: vec![],
         home: Some(migration.home.as_ref().unwrap_or(&source.host).clone()),
     };
     match RemoteHost::new(context.system, &session.us, to).act(domu, &[expect]) {
@@ -224,12 +222,13 @@ fn roll_back_on_peer(
     peer: &RemoteHost<'_>,
     source: &DomuSnapshot,
     target: &DomuSnapshot,
+    migration: &Migration,
     cause: &ColdFailure,
 ) -> Failure {
     let domu = &source.domu;
     // A peer that has refused to shut it down has no migration to end.
     if !runs_on(peer, source)
-        && let Err(why) = ask(peer, source, &LifecycleRequest::Boot)
+        && let Err(why) = ask(peer, source, &boot_request(source, migration))
     {
         let text = msg!(
             "MANUAL ACTION NEEDED: {} may not be running. {}",
@@ -249,6 +248,14 @@ impl ColdFailure {
     fn report(&self, context: Context<'_>) {
         let (ColdFailure::Shutdown(why) | ColdFailure::Handover(why)) = self;
         context.err(msg!("Migration failed: {}", why));
+    }
+}
+
+fn boot_request(peer: &DomuSnapshot, migration: &Migration) -> LifecycleRequest {
+    if peer.contact().has(Ability::BootWithDisks) {
+        LifecycleRequest::Boot(migration.opened.clone())
+    } else {
+        LifecycleRequest::Boot(Vec::new())
     }
 }
 

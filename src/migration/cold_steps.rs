@@ -6,6 +6,7 @@ use crate::core::autostart::diary::LookResult;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migration::Migration;
 use crate::core::migration::Transfer;
+use crate::core::names::ResourceName;
 use crate::core::names::unique;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
@@ -45,11 +46,15 @@ pub(crate) fn halt(
 }
 
 /// Starts the domU unless it is running here, and saves that it has arrived or stayed.
-pub(crate) fn boot(context: Context<'_>, domu: &DomuName) -> Result<(), Message> {
+pub(crate) fn boot(
+    context: Context<'_>,
+    domu: &DomuName,
+    used: &[ResourceName],
+) -> Result<(), Message> {
     let system = context.system;
     // By this lock `recover` on the other host knows that it has to wait.
     let _receiving = system.lock(&domu_lock::receive_lock_name(domu), "xen-migrate --cold")?;
-    let row = start(context, domu)?;
+    let row = start(context, domu, used)?;
     if row.state == MigrationState::Leaving {
         let migration = Migration::of_row(&row, Moment::from(system.now()));
         write_row(context, domu, migration.row_when_stayed(domu))
@@ -98,8 +103,12 @@ pub(crate) fn write_row(
 
 /// Starts the domU unless it is here, and returns the row of the move. As at boot, DRBD has to confirm
 /// that no other host uses the disks. So it is safe to try this on the source without knowing what
-/// became of the start on the target.
-pub(super) fn start(context: Context<'_>, domu: &DomuName) -> Result<StatusRow, Message> {
+/// became of the start on the target. `used`: the resources that the guest had before its shutdown.
+pub(super) fn start(
+    context: Context<'_>,
+    domu: &DomuName,
+    used: &[ResourceName],
+) -> Result<StatusRow, Message> {
     let system = context.system;
     let host_state = inspect::host_state(system, context.toolstack)?;
     let row = host_state.status_file.row(domu).cloned();
@@ -122,18 +131,17 @@ pub(super) fn start(context: Context<'_>, domu: &DomuName) -> Result<StatusRow, 
         cause,
         trust_quorum: false,
     };
+    // The gate reads the disks in use from the row.
+    let mut claiming = StatusRow {
+        open: used.to_vec(),
+        ..row.clone()
+    };
+    write_row(context, domu, Some(claiming.clone()))?;
     let claim = Claim::decide(system, &host_state, wanted, &diary, &mut Peers::default());
     let claim = claim.map_err(|ended| ended.evidence().to_message())?;
     // The start changes options of DRBD for a moment, which `recover` has to know after a crash.
-    let open = unique(row.open.iter().chain(claim.resources()).cloned());
-    write_row(
-        context,
-        domu,
-        Some(StatusRow {
-            open,
-            ..row.clone()
-        }),
-    )?;
+    claiming.open = unique(used.iter().chain(claim.resources()).cloned());
+    write_row(context, domu, Some(claiming))?;
     let result = match claim.promote(&mut diary) {
         Ok(claim) => claim.finish(&mut diary),
         Err(ended) => ended,

@@ -57,7 +57,7 @@ pub(crate) fn line_event(domu: Option<&DomuName>, to: To, line: &str) -> Event {
         to: if to == To::Out { "out" } else { "err" }.to_string(),
         text: line.to_string(),
         warning: to == To::Warning,
-        step: to == To::Step,
+        step: matches!(to, To::Step | To::Copied { .. }),
     }
 }
 

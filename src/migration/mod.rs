@@ -5,6 +5,7 @@ mod cold;
 pub(crate) mod cold_steps;
 mod crash;
 pub(crate) mod events;
+mod fetch;
 pub(crate) mod json;
 pub(crate) mod migrate;
 pub(crate) mod progress;

@@ -4,37 +4,32 @@ use crate::cli::common::Verbosity;
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::fleet::{Domu, Problem, third_primary, twice_warning};
+use crate::core::contact::Ability;
+use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::fleet::{third_primary, twice_warning};
 use crate::core::history::Operation;
-use crate::core::message::Message;
+use crate::core::migration::Migration;
 use crate::core::migration::Transfer;
 use crate::core::migration::by_hand::go_on;
 use crate::core::migration::precheck::{self, Check};
-use crate::core::migration::{Migration, arrival, plan};
 use crate::core::names::{DomuName, HostName, unique};
 use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::core::{migrate_options, migrate_tab};
 use crate::fleet;
-use crate::host::act::login_scope;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, Purpose};
 use crate::host::observe::{conflicts, details, hostname, inventory};
 use crate::host::store::history::Recording;
 use crate::host::store::maintenance;
-use crate::host::store::{domu_lock, domu_notes, status_file};
-use crate::migration::progress::Progress;
+use crate::host::store::{domu_notes, status_file};
+use crate::migration::fetch;
 use crate::migration::search::{Depth, Found, PeerLook, find};
 use crate::migration::session::{self, Session};
 use crate::migration::verbosity;
-use crate::migration::{self, crash, events, migrate, wire};
+use crate::migration::{self, events, migrate};
 use crate::migration::{checks, cold};
 use crate::msg;
-use crate::peer::{PeerError, PeerFault, RemoteHost, ssh};
-use crate::system::console::Redirected;
-use crate::system::{LockSignal, To};
-use std::cell::RefCell;
 
 pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> CommandResult {
     refuse_while_closed(context, how)?;
@@ -57,7 +52,9 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
     let found = find(context, &here, &hosts, early)?;
     let there = &found.there;
     // The first look may have left out the disks, which matter only in these cases.
-    if there.running().is_none() || there.has_no_key {
+    // Without a migration key the peer cannot look at this host, so both are checked from here.
+    let is_checked_here = how.dry_run || there.contact().is_keyless();
+    if there.running().is_none() || is_checked_here {
         here = session.look_in(&host_state)?;
     }
     if there.running().is_none() {
@@ -79,8 +76,7 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
         cold::fetch(&session, &found.peer, &source, &target, &migration, how)?
     } else {
         let options = options(context, &host_state, there, &ignored);
-        // Without a migration key the peer cannot look at this host, so both are checked from here.
-        if how.dry_run || there.has_no_key {
+        if is_checked_here {
             let options = migrate_options::check_from_peer(there.toolstack, &options)
                 .map_err(|bad| Failure::new(Exit::Usage, bad.to_string()))?;
             let (source, target) = both_hosts(context, &host_state, &found)?;
@@ -97,7 +93,7 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
         let recording = Recording::begin(context, Operation::Reverse, domu)
             .source(&there.host)
             .target(us);
-        recording.end_with(fetch(&mut session, &here, &found, &options))?
+        recording.end_with(fetch::live(&mut session, &here, &found, &options))?
     };
     if exit != Exit::Done {
         return Ok(exit);
@@ -179,10 +175,11 @@ fn look_while_asking<'a>(
     Option<PeerLook<'a>>,
 ) {
     let (context, us, domu) = (session.context, session.us.clone(), session.domu.clone());
+    let has_key = session.has_key();
     let away_on = status_file::read(context.system, &us)
         .ok()
         .and_then(|file| file.row(&domu).cloned())
-        .filter(|row| row.state == MigrationState::Away && ssh::has_key(context.system, &us))
+        .filter(|row| row.state == MigrationState::Away && has_key)
         .map(|row| row.host);
     let mut looked = None;
     let early = away_on.map(|host| {
@@ -261,7 +258,7 @@ fn options(
         }
         None => migrate_options::live(toolstack),
     };
-    if !there.is_older_version() {
+    if there.contact().has(Ability::IgnoreOnReverse) {
         words.extend(ignored.iter().copied().map(migrate_options::ignore_word));
         return words;
     }
@@ -304,239 +301,13 @@ fn hosts_to_ask(
         return Err(Failure::new(Exit::Usage, text)
             .advise(Advice::Do(msg!("Name its peer in {}.", migrate_tab::PATH))));
     }
-    if !ssh::has_key(context.system, us) {
+    if here.contact().is_keyless() {
         let text = msg!("There is no migration key for {}.", first);
         let setup = Advice::Fix(format!("xen-migrate setup {first}")).on(us);
         let setup = setup.read_on(context.asked_by.unwrap_or(us));
         return Err(Failure::new(Exit::Unreachable, text).advise(setup));
     }
     Ok(hosts)
-}
-
-/// Asks the host that has the domU to send it, and prints what came of it.
-fn fetch(
-    session: &mut Session<'_>,
-    here: &DomuSnapshot,
-    found: &Found<'_>,
-    options: &[String],
-) -> CommandResult {
-    let (context, host) = (session.context, &found.peer.host);
-    let (us, domu, before) = (&here.host, &here.domu, here.row.as_ref());
-    context.step(msg!("{}: {} -> {}", domu, host, us));
-    events::begin(context, &found.there, us);
-    if let Err(why) = session.execute(host, &preparations(context, here, found)) {
-        return Err(if found.there.has_no_key {
-            failed(why).advise(Advice::recover(domu))
-        } else {
-            failed(msg!("{}\nNo changes made.", why))
-        });
-    }
-
-    let mut options = options.to_vec();
-    options.extend(wire::options_for(context, &found.there).arguments());
-    let reply = ask_to_send(session, &found.peer, &options);
-    let after = if found.there.has_no_key {
-        finish_alone(session, &found.peer)?;
-        let after = session.look_here()?;
-        check_disks(&after)?;
-        after
-    } else {
-        session.look_at_domains()?
-    };
-    if has_crashed(session, &found.there, here, &after) {
-        crash::announce(context, here);
-        // A peer that has seen the crash has reported it.
-        if matches!(reply.answer, Ok(0)) {
-            crash::report(context, here, here);
-            return Err(failed(msg!("{}: {}", us, after.copies_in_words())));
-        }
-    }
-    let is_over = match &reply.answer {
-        Ok(code) => *code == 0,
-        Err(error) => error.fault == PeerFault::Lost,
-    };
-    if is_over && after.running().is_some() && !after.in_flight() {
-        // This host had forwarded the domU. Now it is a visitor here again.
-        if let Some(row) = before.filter(|row| row.state == MigrationState::Passed) {
-            let step = Step::here(Action::WriteStatus(row.here_again()));
-            session.execute(host, &[step]).map_err(failed)?;
-        }
-        context.out(msg!("{} is now running on {} ({}).", domu, us, reply.took));
-        return Ok(Exit::Done);
-    }
-
-    for line in &reply.said {
-        context.console.say(To::Err, line);
-    }
-    let untouched = match &reply.answer {
-        Ok(code) => matches!(Exit::of_code(*code), Exit::Refused | Exit::Unreachable),
-        Err(error) => error.untouched(),
-    };
-    // A peer without a migration key could not say here that the domU has stayed there.
-    let has_stayed = || {
-        let there = found.peer.look(domu, &[]);
-        there.is_ok_and(|there| {
-            there.running().is_some() && !there.is_in_migration() && there.worker().is_none()
-        })
-    };
-    // For a peer without a migration key, this host has enabled dual-primary mode itself.
-    let can_be_undone = |row: &&StatusRow| {
-        row.state == MigrationState::Returning
-            && (row.open.is_empty() || untouched && session.is_replicating())
-    };
-    if after.copies.is_empty()
-        && after.receiving.is_none()
-        && let Some(row) = after.row.as_ref().filter(can_be_undone)
-        && (untouched || has_stayed())
-    {
-        let restore = row.open.iter().cloned().map(Action::RestoreOptions);
-        let former = before
-            .cloned()
-            .map_or(Action::ClearStatus, Action::WriteStatus);
-        let steps: Vec<Step> = restore.chain([former]).map(Step::here).collect();
-        session.execute(host, &steps).map_err(failed)?;
-    }
-    let (exit, text) = match reply.answer {
-        Ok(0) => (Exit::Undecided, msg!("{}: {}", us, after.copies_in_words())),
-        Ok(code) if !reply.said.is_empty() => return Ok(Exit::of_code(code)),
-        Ok(code) => {
-            let why = msg!(
-                "{} did not migrate {}, and gave no reason (exit {}).",
-                host,
-                domu,
-                code
-            );
-            (Exit::of_code(code), why)
-        }
-        Err(error) if untouched => return Err(error.into()),
-        Err(error) => (
-            Exit::Undecided,
-            msg!("{}\n{} may still be migrating.", error, domu),
-        ),
-    };
-    Err(Failure::new(exit, text).advise(if untouched {
-        Advice::See(format!("xen-migrate reverse {domu} --dry-run"))
-    } else {
-        Advice::recover(domu)
-    }))
-}
-
-/// The steps on this host before the peer is asked. A peer without a migration key cannot set DRBD's
-/// options here, and without fencing this host could be promoted after the link was cut.
-fn preparations(context: Context<'_>, here: &DomuSnapshot, found: &Found<'_>) -> Vec<Step> {
-    let now = Moment::from(context.system.now());
-    let mut row = StatusRow::new(&here.domu, MigrationState::Returning, &found.peer.host, now);
-    if found.there.has_no_key {
-        row.open = plan::opening(here);
-        row.home = here.row.as_ref().and_then(|before| before.home.clone());
-    }
-    let allow = row.open.clone().into_iter().map(Action::AllowTwoPrimaries);
-    let actions = [Action::WriteStatus(row)].into_iter().chain(allow);
-    actions.map(Step::here).collect()
-}
-
-/// Does what a peer without a migration key could not do here at the end of the migration. If the
-/// peer has not finished its own side, that is left to `recover`.
-fn finish_alone(session: &mut Session<'_>, peer: &RemoteHost<'_>) -> Result<(), Failure> {
-    let (system, here) = (session.context.system, session.look_here()?);
-    if let Some(copy) = here.running() {
-        login_scope::take_out(system, &here.domu, &copy.domain);
-    }
-    let there = peer.look(&here.domu, &[]);
-    let has_finished = there.is_ok_and(|there| !there.in_flight() && there.worker().is_none());
-    if let Some(row) = &here.row
-        && has_finished
-    {
-        let migration = Migration::of_row(row, Moment::from(system.now()));
-        session.connect_peer(&peer.host);
-        session.settle(&migration, false)?;
-    }
-    Ok(())
-}
-
-/// Without a migration key, nothing has checked at the handover that the disks are Primary here.
-fn check_disks(here: &DomuSnapshot) -> Result<(), Failure> {
-    let domu = Domu::of(here);
-    let Some(disk) = domu.here().disks.iter().find(|it| domu.here().lacks(it)) else {
-        return Ok(());
-    };
-    let problem = Problem::WithoutDisk(disk.name().clone());
-    let note = domu.seen_on(domu.here(), problem).note(&here.host);
-    Err(session::note_as_failure(Exit::Undecided, &here.domu, note))
-}
-
-/// Whether the domU has crashed here. A peer that can tell has watched it already.
-fn has_crashed(
-    session: &mut Session<'_>,
-    source: &DomuSnapshot,
-    before: &DomuSnapshot,
-    after: &DomuSnapshot,
-) -> bool {
-    if !source.has_no_key {
-        return arrival::has_crashed(before, after);
-    }
-    crash::watch(session.context, source, before, after, || {
-        session.look_here().ok()
-    })
-}
-
-/// How the peer has ended a migration to this host.
-struct Reply {
-    answer: Result<i32, PeerError>,
-    /// What it has printed about the result. That is printed here only if the domU has not arrived.
-    said: Vec<String>,
-    took: Message,
-}
-
-fn ask_to_send(session: &Session<'_>, peer: &RemoteHost<'_>, options: &[String]) -> Reply {
-    let (console, domu) = (session.context.console, &session.domu);
-    let progress = RefCell::new(Progress::new(session.context, domu));
-    let said = RefCell::new(Vec::new());
-    let say = |to, line: &str| match to {
-        To::Progress {
-            sent_bytes,
-            memory_bytes,
-        } => {
-            let mut progress = progress.borrow_mut();
-            progress.sent(sent_bytes, memory_bytes);
-            if progress.needs_lines() {
-                console.say(to, line);
-            }
-        }
-        To::Step => {
-            console.say(to, line);
-            wire::tell_totals_of_peer(session.context, domu, line);
-        }
-        _ => said.borrow_mut().push(line.to_string()),
-    };
-    let redirected = Redirected::new(console, &say);
-    let mut is_cancelled = false;
-    let answer = peer.send(&redirected, domu, options, &mut || {
-        if session.context.stopping() && !is_cancelled {
-            is_cancelled = stop_receiver(session.context, domu);
-        }
-    });
-    let progress = progress.borrow();
-    progress.end();
-    Reply {
-        answer,
-        took: progress.took(),
-        said: said.take(),
-    }
-}
-
-/// Tells the process that receives the memory here to refuse the domU, which it does unless the
-/// source has given it away. False: there is none yet, or none at all, as with `xm`.
-fn stop_receiver(context: Context<'_>, domu: &DomuName) -> bool {
-    let lock = domu_lock::receive_lock_name(domu);
-    let is_told = matches!(
-        context.system.signal_lock_holder(&lock, LockSignal::Stop),
-        Ok(true)
-    );
-    if is_told {
-        context.warn(msg!("Cancelling the migration of {} ...", domu));
-    }
-    is_told
 }
 
 /// `Some` if the domU runs here already. Fails if it is here in another state.

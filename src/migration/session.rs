@@ -63,6 +63,7 @@ pub(crate) struct Session<'a> {
     pub us: HostName,
     /// `None` without a migration key.
     pub peer: Option<RemoteHost<'a>>,
+    has_key: bool,
     resources: Vec<ResourceName>,
     /// What an earlier look found out about this host; the next one need not ask again.
     pub known: Option<KnownHost>,
@@ -100,6 +101,7 @@ impl<'a> Session<'a> {
             domu: domu.clone(),
             us: us.clone(),
             peer: None,
+            has_key: ssh::has_key(context.system, us),
             resources: vec![],
             known: None,
             drbd: None,
@@ -112,12 +114,17 @@ impl<'a> Session<'a> {
         })
     }
 
+    pub(crate) fn has_key(&self) -> bool {
+        self.has_key
+    }
+
     /// Sets the peer. Without a migration key there is none, and only this host can be looked at.
     pub(crate) fn connect_peer(&mut self, host: &HostName) {
         if self.peer.as_ref().is_some_and(|peer| peer.host == *host) {
             return;
         }
-        self.peer = ssh::has_key(self.context.system, &self.us)
+        self.peer = self
+            .has_key
             .then(|| RemoteHost::connected(self.context.system, &self.us, host));
     }
 

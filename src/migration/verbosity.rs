@@ -38,7 +38,7 @@ impl Console for Chosen<'_> {
         let chosen = match to {
             To::Err | To::Machine => true,
             To::Out | To::Warning => !self.verbosity.quiet,
-            To::Step | To::Progress { .. } => self.verbosity.verbose,
+            To::Step | To::Progress { .. } | To::Copied { .. } => self.verbosity.verbose,
         };
         if chosen {
             self.console.say(to, text);

@@ -2,6 +2,7 @@
 
 use crate::cli::send_stream;
 use crate::core::action::ReceiveChecks;
+use crate::core::contact::Ability;
 use crate::core::event::Event;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
@@ -93,7 +94,7 @@ pub(super) fn warn_if_bypassed(context: Context<'_>, options: WireOptions) {
 
 /// The options of `reverse` for the host that sends the domU, if it understands them.
 pub(super) fn options_for(context: Context<'_>, source: &DomuSnapshot) -> WireOptions {
-    if source.wire.is_some_and(|source| source.frames) {
+    if source.contact().has(Ability::Frames) {
         return context.wire;
     }
     for name in demands(context.wire) {
@@ -125,27 +126,21 @@ pub(super) fn tell_totals(
     totals: WireTotals,
 ) {
     let [sent, wire] = [totals.memory, totals.wire].map(|bytes| bytes.div_ceil(1 << 20));
-    context.step(msg!(
+    let text = msg!(
         "  {}: {} MiB of memory sent, {} MiB on the wire",
         us,
         sent,
         wire
-    ));
+    );
+    let to = To::Copied {
+        sent_mib: sent,
+        wire_mib: wire,
+    };
+    context.console.tell(to, &text);
     tell_event(context, domu, sent, wire);
 }
 
-/// Tells `--json` the same for `reverse`, if this line of the peer is that of [`tell_totals`].
-pub(super) fn tell_totals_of_peer(context: Context<'_>, domu: &DomuName, line: &str) {
-    if let Some((_, figures)) = line.split_once(": ")
-        && let Some(figures) = figures.strip_suffix(" MiB on the wire")
-        && let Some((sent, wire)) = figures.split_once(" MiB of memory sent, ")
-        && let (Ok(sent), Ok(wire)) = (sent.parse(), wire.parse())
-    {
-        tell_event(context, domu, sent, wire);
-    }
-}
-
-fn tell_event(context: Context<'_>, domu: &DomuName, sent_mib: u64, wire_mib: u64) {
+pub(super) fn tell_event(context: Context<'_>, domu: &DomuName, sent_mib: u64, wire_mib: u64) {
     if let Some(events) = context.events {
         events(&Event::Copied {
             domu: domu.clone(),

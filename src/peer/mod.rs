@@ -4,13 +4,15 @@
 //! comes on standard error. Any other text on standard output (from a `.bashrc`, say) is an error,
 //! because it would get into the memory stream of a migration.
 
-mod older_lines;
+mod follow;
+pub(crate) mod lines;
 mod release;
 pub(crate) mod retry;
 pub(crate) mod ssh;
 
 use crate::core::action::Action;
 use crate::core::advice::Advice;
+use crate::core::contact::{Ability, Release};
 use crate::core::exit::{Exit, Failure};
 use crate::core::fencing::{DataState, data_state};
 use crate::core::inventory::{Inventory, Reachability, Scope};
@@ -20,15 +22,14 @@ use crate::core::migration::precheck::Objection;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::needs::{Details, Inquiry};
 use crate::core::protocol;
-use crate::core::protocol::{LONGEST, REFUSAL, Request, RequestKind, without_place};
+use crate::core::protocol::{LONGEST, Request, RequestKind, without_place};
 use crate::core::snapshot::{DomuSnapshot, PROTOCOL};
 use crate::msg;
 use crate::peer::ssh::Trouble;
-use crate::system::{
-    Call, CallError, Console, ExitStatus, Flow, Output, ProgramEvent, SleepEnd, System, shortened,
-};
+use crate::system::{Call, CallError, Console, ExitStatus, Output, SleepEnd, System, shortened};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::cell::Cell;
 use std::fmt;
 use std::path::Path;
 use std::time::Duration;
@@ -196,6 +197,8 @@ pub struct RemoteHost<'a> {
     pub host: HostName,
     /// ssh's control socket, if the requests share a connection.
     socket: Option<String>,
+    /// Known from its first snapshot on.
+    release: Cell<Option<Release>>,
 }
 
 impl Drop for RemoteHost<'_> {
@@ -216,6 +219,7 @@ impl<'a> RemoteHost<'a> {
             us: us.clone(),
             host: host.clone(),
             socket: None,
+            release: Cell::new(None),
         }
     }
 
@@ -227,15 +231,30 @@ impl<'a> RemoteHost<'a> {
         peer
     }
 
-    fn request(&self, kind: RequestKind) -> String {
-        let from = Some(self.us.clone());
-        Request { from, kind }.to_string()
+    fn request(&self, kind: RequestKind) -> Request {
+        Request {
+            from: Some(self.us.clone()),
+            wants_tags: false,
+            kind,
+        }
     }
 
     fn call(&self, kind: RequestKind, seconds: u64) -> Call {
+        self.ssh_call(&self.request(kind))
+            .within(Duration::from_secs(seconds))
+    }
+
+    fn ssh_call(&self, request: &Request) -> Call {
         let mut args = ssh::words(self.system, &self.us, &self.host, self.socket.as_deref());
-        args.push(self.request(kind));
-        Call::new("ssh", args).within(Duration::from_secs(seconds))
+        args.push(request.to_string());
+        Call::new("ssh", args)
+    }
+
+    /// A peer whose release is not known yet is tried.
+    fn may_have(&self, ability: Ability) -> bool {
+        self.release
+            .get()
+            .is_none_or(|release| release.has(ability))
     }
 
     pub fn ping(&self) -> Result<Pong, PeerError> {
@@ -329,7 +348,10 @@ impl<'a> RemoteHost<'a> {
         work: &mut dyn FnMut(),
     ) -> Result<DomuSnapshot, PeerError> {
         match self.ask_beside(kind, 90, work)? {
-            Answer::Look(snapshot) if &snapshot.domu == domu => Ok(*snapshot),
+            Answer::Look(snapshot) if &snapshot.domu == domu => {
+                self.release.set(Some(snapshot.contact().release));
+                Ok(*snapshot)
+            }
             other => Err(self.unexpected(&other)),
         }
     }
@@ -343,7 +365,7 @@ impl<'a> RemoteHost<'a> {
             let looks = |count: usize| RequestKind::Looks {
                 domus: rest[..count].to_vec(),
             };
-            let fits = |count: &usize| self.request(looks(*count)).len() <= LONGEST;
+            let fits = |count: &usize| self.request(looks(*count)).to_string().len() <= LONGEST;
             let count = (1..=rest.len()).rev().find(fits).unwrap_or(1);
             let (now, later) = rest.split_at(count);
             calls.push((self.call(looks(count), 90), now));
@@ -526,45 +548,6 @@ impl<'a> RemoteHost<'a> {
                 (answer, _) => return answer,
             }
             answer = retry::run(self.system, &call);
-        }
-    }
-
-    /// Runs a long command on the peer and prints its messages. Returns its exit code.
-    fn follow(
-        &self,
-        console: &dyn Console,
-        domu: &DomuName,
-        kind: RequestKind,
-        meanwhile: &mut dyn FnMut(),
-    ) -> Result<i32, PeerError> {
-        let mut call = self.call(kind, 0);
-        call.limit = None;
-        let mut is_refusal = false;
-        let mut on_event = |event: ProgramEvent<'_>| {
-            if let ProgramEvent::Line(line) = event {
-                let is_answer = protocol_of(line).is_some();
-                // The answer repeats the refusal, and the error has ssh's messages.
-                is_refusal = !is_answer && (is_refusal || line.starts_with(REFUSAL));
-                if !is_answer && !is_refusal && without_place(line) == line {
-                    let line = printable(line);
-                    console.say(older_lines::to(&line, domu, &[&self.host, &self.us]), &line);
-                }
-            }
-            meanwhile();
-            // A signal does not end ssh: the migration would go on there, unseen.
-            Flow::On
-        };
-        let mut pauses = retry::PAUSES.iter();
-        let output = loop {
-            let output = self.system.watch(&call, &mut on_event);
-            match pauses.next().filter(|_| retry::is_turned_away(&output)) {
-                Some(pause) => drop(self.system.sleep(Duration::from_secs(*pause))),
-                None => break output,
-            }
-        };
-        match self.read(output)? {
-            Answer::Ended(code) => Ok(code),
-            other => Err(self.unexpected(&other)),
         }
     }
 

@@ -212,7 +212,7 @@ impl<'a> InventoryIndex<'a> {
             is_awaited,
             mark: inventory.marks.get(domu),
             damaged_mark,
-            is_older_version: inventory.is_older_version(),
+            release: inventory.release(),
             unseen: &inventory.unseen,
             snapshot: None,
         }

@@ -3,6 +3,7 @@
 use super::hosts::{Fleet, NoAnswer, Reach};
 use super::links::DrbdLink;
 use super::on_host::{Activity, DiskOnHost, DomuOnHost};
+use crate::core::contact::Ability;
 use crate::core::lifecycle::notes::{self, StopMark};
 use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::snapshot::DomuSnapshot;
@@ -114,7 +115,7 @@ impl<'a> Domu<'a> {
     pub(crate) fn misinformed(&self) -> impl Iterator<Item = &DomuOnHost<'a>> {
         let is_kept_off = self.is_kept_off();
         self.hosts.iter().filter(move |on| {
-            let can_know = !on.is_older_version && on.damaged_mark.is_none();
+            let can_know = on.release.has(Ability::Lifecycle) && on.damaged_mark.is_none();
             on.has_config && can_know && on.is_kept_off() != is_kept_off
         })
     }

@@ -1,6 +1,7 @@
 //! What one host has of one domU, whether that was read from an inventory or from a snapshot.
 
 use super::links::{DrbdLink, links};
+use crate::core::contact::Release;
 use crate::core::drbd::{Configured, Replica, Role};
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::lock_holder::Holder;
@@ -27,8 +28,7 @@ pub struct DomuOnHost<'a> {
     pub mark: Option<&'a StopMark>,
     /// Why the file with that mark cannot be read.
     pub damaged_mark: Option<&'a str>,
-    /// The host has a version without `stop` and `forget`.
-    pub is_older_version: bool,
+    pub release: Release,
     /// What the host could not find out about itself.
     pub unseen: &'a [String],
     /// The details. A host sends them only where its inventory does not tell everything.
@@ -92,7 +92,7 @@ impl<'a> DomuOnHost<'a> {
             is_awaited: false,
             mark: snapshot.mark(),
             damaged_mark: None,
-            is_older_version: snapshot.is_older_version(),
+            release: snapshot.contact().release,
             unseen: &[],
             snapshot: Some(snapshot),
         }

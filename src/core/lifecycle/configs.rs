@@ -1,6 +1,7 @@
 //! Compares the configs of a domU on two hosts, and decides what brings a peer up to date.
 
 use crate::core::advice::Advice;
+use crate::core::contact::Ability;
 use crate::core::domu_config::settings::differences_in_words;
 use crate::core::message::Message;
 use crate::core::names::{ResourceName, join};
@@ -93,7 +94,7 @@ pub(crate) fn update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Config
     if here.copies_config_to(there) {
         return Some(ConfigUpdate::Copy);
     }
-    if !here.is_at_home() || there.is_older_version() {
+    if !here.is_at_home() || !there.contact().has(Ability::Lifecycle) {
         return None;
     }
     let theirs = there.config.as_ref()?;
@@ -155,7 +156,7 @@ pub(crate) fn missed_changes(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<M
         Some(ConfigUpdate::Offer) | None => {}
     }
     if there.config.is_some()
-        && !there.is_older_version()
+        && there.contact().has(Ability::Lifecycle)
         && here.is_kept_off() != there.is_kept_off()
     {
         let keeper = if here.is_kept_off() { here } else { there };
@@ -234,7 +235,7 @@ mod tests {
             advice_for_difference(&there, &here).command(),
             Some("xen-migrate check web --replace-config")
         );
-        there.notes = None;
+        there.version = "0.1.0".into();
         assert_eq!(update(&here, &there), None, "an older version");
     }
 

@@ -102,11 +102,6 @@ impl DomuSnapshot {
         self.mark().is_some_and(|mark| mark.off)
     }
 
-    /// The host has a version without `stop`, `forget` and `--cold`.
-    pub(crate) fn is_older_version(&self) -> bool {
-        self.notes.is_none()
-    }
-
     /// The state file has the domU as away or visiting, but it was stopped and runs nowhere. Without
     /// that entry it is at home, and is started there next.
     pub(crate) fn has_entry_of_stopped_domu(&self) -> bool {

@@ -2,6 +2,7 @@
 //! what the peer says.
 
 use crate::core::advice::Advice;
+use crate::core::contact::Ability;
 use crate::core::fleet::DomuOnHost;
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
@@ -36,7 +37,7 @@ pub(crate) fn permit(
             is_gone && here.unseen.is_empty() || belongs_to(here, peer)
         }
         // Any peer can announce a migration, so that alone is not enough.
-        LifecycleRequest::Boot => {
+        LifecycleRequest::Boot(_) => {
             is_leaving || moves_with_peer(MigrationState::comes) && may_come_from(here, peer)
         }
         LifecycleRequest::Left => is_leaving && here.copies.is_empty() && is_used_by(here, peer),
@@ -102,8 +103,8 @@ pub(crate) fn refusal_to_boot(
         home: Some(migration.home.clone().unwrap_or_else(|| from.clone())),
         ..StatusRow::new(domu, MigrationState::Arriving, from, migration.now)
     });
-    // Version 0.2.0 does not tell what its config needs, and takes every entry for that of a home.
-    let is_too_old = target.boot().is_none() && lists_for_others(target, from);
+    let is_too_old =
+        !target.contact().has(Ability::ColdVisitWithEntry) && lists_for_others(target, from);
     if may_come_from(&announced, from) && !is_too_old {
         return None;
     }
@@ -177,7 +178,7 @@ mod tests {
             LifecycleRequest::Halt(DEFAULT_TIMEOUT),
             LifecycleRequest::Forget,
             LifecycleRequest::HideConfig,
-            LifecycleRequest::Boot,
+            LifecycleRequest::Boot(vec![]),
             LifecycleRequest::Left,
         ];
         let mut words = Vec::new();

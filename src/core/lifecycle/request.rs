@@ -2,6 +2,7 @@
 //! versions refuse them as unknown.
 
 use crate::core::lifecycle::notes::StopMark;
+use crate::core::names::{ResourceName, join};
 use crate::core::protocol::{bytes, hex};
 use std::time::Duration;
 
@@ -24,8 +25,9 @@ pub enum LifecycleRequest {
     HideConfig,
     /// On the source of a cold move: save that the domU leaves, and shut it down within this time.
     Halt(Duration),
-    /// On the target of a cold move, or on its source after a failure: start the domU.
-    Boot,
+    /// On the target of a cold move, or on its source after a failure: start the domU, from a config
+    /// that has these resources. An older release names none.
+    Boot(Vec<ResourceName>),
     /// On the source of a cold move: save that the domU runs on the target.
     Left,
 }
@@ -43,7 +45,8 @@ impl LifecycleRequest {
             LifecycleRequest::Forget => "forget".to_string(),
             LifecycleRequest::HideConfig => "hide-config".to_string(),
             LifecycleRequest::Halt(time) => format!("halt {}", seconds(time)),
-            LifecycleRequest::Boot => "boot".to_string(),
+            LifecycleRequest::Boot(used) if used.is_empty() => "boot".to_string(),
+            LifecycleRequest::Boot(used) => format!("boot-with {}", join(used, " ")),
             LifecycleRequest::Left => "left".to_string(),
         }
     }
@@ -63,7 +66,11 @@ impl LifecycleRequest {
             ["forget"] => LifecycleRequest::Forget,
             ["hide-config"] => LifecycleRequest::HideConfig,
             ["halt", seconds] => LifecycleRequest::Halt(time(seconds)?),
-            ["boot"] => LifecycleRequest::Boot,
+            ["boot"] => LifecycleRequest::Boot(Vec::new()),
+            ["boot-with", used @ ..] if !used.is_empty() => {
+                let used = used.iter().map(|word| word.parse().ok());
+                LifecycleRequest::Boot(used.collect::<Option<_>>()?)
+            }
             ["left"] => LifecycleRequest::Left,
             _ => return None,
         })
@@ -77,7 +84,7 @@ impl LifecycleRequest {
                 time.as_secs().min(LONGEST_TIMEOUT) + 300
             }
             // It may wait five minutes for other starts, and `xl create` may take as long.
-            LifecycleRequest::Boot => 900,
+            LifecycleRequest::Boot(_) => 900,
             _ => 90,
         }
     }
@@ -103,7 +110,8 @@ mod tests {
             LifecycleRequest::Forget,
             LifecycleRequest::HideConfig,
             LifecycleRequest::Halt(Duration::ZERO),
-            LifecycleRequest::Boot,
+            LifecycleRequest::Boot(vec![]),
+            LifecycleRequest::Boot(vec!["r0".parse().unwrap(), "r1".parse().unwrap()]),
             LifecycleRequest::Left,
         ] {
             assert!(request.words().len() < LONGEST - 600);

@@ -122,12 +122,9 @@ impl Migration {
         }
     }
 
-    /// The row on the source while the migration lasts.
+    /// The row on the source before a cold move, which changes no options.
     pub(crate) fn row_when_leaving(&self, domu: &DomuName) -> StatusRow {
-        StatusRow {
-            open: self.opened.clone(),
-            ..self.row(domu, MigrationState::Leaving, &self.to)
-        }
+        self.row(domu, MigrationState::Leaving, &self.to)
     }
 
     /// The row on the source when the domU is on the target. `None`: the target is its home.

@@ -4,6 +4,7 @@
 //! precedence. Beside such a file, a config that arrives is no copy: it waits under another name
 //! for `check --replace-config`.
 
+use crate::core::contact::Ability;
 use crate::core::domu_config::COPIES;
 use crate::core::lifecycle::configs::{self, ConfigUpdate};
 use crate::core::lifecycle::notes::ReceivedConfig;
@@ -189,7 +190,7 @@ pub(crate) fn sync(
         here.notes.get_or_insert_default().mark = Some(mark.clone());
         domu_notes::end_visit(system, here)?;
     } else if let Some(mark) = here.mark().filter(|mark| mark.replaces(there.mark()))
-        && !there.is_older_version()
+        && there.contact().has(Ability::Lifecycle)
     {
         peer.lifecycle(&domu, &LifecycleRequest::Mark(mark.clone()))
             .map_err(told)?;

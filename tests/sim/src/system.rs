@@ -609,7 +609,7 @@ impl Console for SimSystem<'_> {
                 self.out.borrow_mut().push_str(line);
                 self.out.borrow_mut().push('\n');
             }
-            To::Err | To::Warning | To::Step | To::Progress { .. } => {
+            To::Err | To::Warning | To::Step | To::Progress { .. } | To::Copied { .. } => {
                 if let Some(reader) = self.reader {
                     line.lines().for_each(|l| reader.line(l));
                 }

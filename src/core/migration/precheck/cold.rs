@@ -2,6 +2,7 @@
 //! source after a failure, must refuse the move while the guest still runs.
 
 use crate::core::advice::Advice;
+use crate::core::contact::Ability;
 use crate::core::drbd::{Disk, Role};
 use crate::core::fleet::DrbdLink;
 use crate::core::lifecycle::configs;
@@ -149,7 +150,7 @@ impl Checks<'_> {
     fn knows_cold_moves(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         let domu = &source.domu;
         for host in [source, target] {
-            if host.is_older_version() {
+            if !host.contact().has(Ability::ColdMove) {
                 let seen = msg!("xen-migrate on {} is too old for --cold", host.host);
                 let advice = Advice::Do(msg!("Install the same version on both hosts."));
                 self.object(Check::Protocol, seen, advice);
@@ -218,7 +219,10 @@ impl Checks<'_> {
 
     /// Asks the gate of every start, for both hosts as they will be after the shutdown.
     fn starts_are_permitted(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
-        let leaving = self.migration.row_when_leaving(&source.domu);
+        let leaving = StatusRow {
+            open: self.migration.opened.clone(),
+            ..self.migration.row_when_leaving(&source.domu)
+        };
         let arriving = StatusRow {
             state: MigrationState::Arriving,
             host: source.host.clone(),
@@ -351,12 +355,17 @@ fn without_failed_source_disks(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::Connection;
+    use crate::core::drbd::{ConfiguredPeer, Connection};
     use crate::core::migration::testing::{disk, migration, pair};
 
     fn hosts() -> (DomuSnapshot, DomuSnapshot) {
         let (mut here, mut there) = pair();
         there.disks = here.disks.clone();
+        there.replicas[0].configured.peers = vec![ConfiguredPeer {
+            hosts: vec![here.host.to_string()],
+            connected: true,
+            ..ConfiguredPeer::default()
+        }];
         here.config.as_mut().unwrap().boot = Some(BootSeen {
             disks: here.disks.clone(),
             ..BootSeen::default()
@@ -365,10 +374,7 @@ mod tests {
     }
 
     fn failed_checks((here, there): &(DomuSnapshot, DomuSnapshot)) -> Vec<Check> {
-        let cold = Migration {
-            transfer: Transfer::Cold,
-            ..migration()
-        };
+        let cold = Migration::planned(here, &there.host, false, Transfer::Cold, migration().now);
         let found = precheck::objections(here, Some(there), &cold, &[Check::Config]);
         found.iter().map(|objection| objection.check).collect()
     }
@@ -418,7 +424,7 @@ mod tests {
                 |_, there| there.disks = vec![disk(Some("r1"))],
                 Check::Config,
             ),
-            (|_, there| there.notes = None, Check::Protocol),
+            (|_, there| there.version = "0.1.0".into(), Check::Protocol),
             (|here, _| here.config = None, Check::Domu),
             (
                 |here, _| boot(here).disks = vec![disk(Some("r1"))],

@@ -229,7 +229,7 @@ pub(crate) fn all_objections(
             if let Some(there) = there {
                 checks.differences(there);
             }
-            if there.is_none() || here.has_no_key {
+            if there.is_none() || here.contact().is_keyless() {
                 checks.without_the_key();
             }
             checks.found
@@ -354,7 +354,7 @@ pub(crate) fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool
         .iter()
         .any(|disk| disk.resource.is_some() && disk.promoter == Promoter::Nobody);
     let has_no_root_ssh = there.details().is_some_and(|it| it.root_ssh == Some(false));
-    there.has_no_key && (needs_migrate2 || has_no_root_ssh)
+    there.contact().is_keyless() && (needs_migrate2 || has_no_root_ssh)
 }
 
 /// After a cut link the receiver may wait for ever, until `recover` ends it.

@@ -1,0 +1,113 @@
+//! How this host can work with another one: what its release understands, and whether it has a key.
+//!
+//! Only this file knows which release has brought what. Everything else asks for an [`Ability`].
+
+use crate::core::snapshot::DomuSnapshot;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Release {
+    V0_1,
+    V0_2,
+    /// This one, or a later one.
+    Current,
+}
+
+/// What not every release understands.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ability {
+    /// Stop marks, `forget`, and configs that wait for `check --replace-config`.
+    Lifecycle,
+    ColdMove,
+    /// The request `details`.
+    Inquiry,
+    /// `--ignore` with `reverse`.
+    IgnoreOnReverse,
+    /// The memory stream in frames, and with it `--bwlimit` and `--compress`.
+    Frames,
+    /// It is told the disks in use with the request to start a domU that moves cold.
+    BootWithDisks,
+    /// It starts a domU that moves cold although its own table forwards it.
+    ColdVisitWithEntry,
+    /// It says of each line that it prints what it is, and gives its figures as numbers.
+    TaggedLines,
+}
+
+/// How a host sends a domU.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Sending {
+    /// With its migration key: it checks and prepares the target, and guards the handover.
+    WithKey,
+    /// With plain `xl migrate` over root's ssh, or with xend. The target has to do its own part.
+    Keyless,
+}
+
+/// A host, by its answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Contact {
+    pub release: Release,
+    pub sending: Sending,
+}
+
+impl Release {
+    pub(crate) fn of(version: &str) -> Release {
+        if version.starts_with("0.1.") {
+            Release::V0_1
+        } else if version.starts_with("0.2.") {
+            Release::V0_2
+        } else {
+            Release::Current
+        }
+    }
+
+    pub(crate) fn has(self, ability: Ability) -> bool {
+        let since = match ability {
+            Ability::Lifecycle
+            | Ability::ColdMove
+            | Ability::Inquiry
+            | Ability::IgnoreOnReverse
+            | Ability::Frames => Release::V0_2,
+            Ability::BootWithDisks | Ability::ColdVisitWithEntry | Ability::TaggedLines => {
+                Release::Current
+            }
+        };
+        self >= since
+    }
+}
+
+impl Contact {
+    pub(crate) fn has(self, ability: Ability) -> bool {
+        self.release.has(ability)
+    }
+
+    pub(crate) fn is_keyless(self) -> bool {
+        self.sending == Sending::Keyless
+    }
+}
+
+impl DomuSnapshot {
+    pub(crate) fn contact(&self) -> Contact {
+        Contact {
+            release: Release::of(&self.version),
+            sending: if self.has_no_key {
+                Sending::Keyless
+            } else {
+                Sending::WithKey
+            },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_release_has_what_it_has_brought_and_nothing_later() {
+        assert!(!Release::of("0.1.0").has(Ability::ColdMove));
+        assert!(Release::of("0.2.0").has(Ability::ColdMove));
+        assert!(!Release::of("0.2.0").has(Ability::TaggedLines));
+        for version in [env!("CARGO_PKG_VERSION"), "0.10.0", "0.21.0", "1.0.0"] {
+            assert_eq!(Release::of(version), Release::Current);
+        }
+    }
+}

@@ -1,0 +1,253 @@
+//! The transfer of a live `reverse`: asks the host that has the domU to send it.
+
+use crate::core::action::{Action, Step};
+use crate::core::advice::Advice;
+use crate::core::contact::Sending;
+use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::fleet::{Domu, Problem};
+use crate::core::message::Message;
+use crate::core::migration::{Migration, arrival, plan};
+use crate::core::names::{DomuName, HostName};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::host::act::login_scope;
+use crate::host::context::Context;
+use crate::host::store::domu_lock;
+use crate::migration::progress::Progress;
+use crate::migration::search::Found;
+use crate::migration::session::{self, Session};
+use crate::migration::{crash, events, wire};
+use crate::msg;
+use crate::peer::{PeerError, PeerFault, RemoteHost};
+use crate::system::console::Redirected;
+use crate::system::{LockSignal, To};
+use std::cell::RefCell;
+
+/// Asks the host that has the domU to send it, and prints what came of it.
+pub(super) fn live(
+    session: &mut Session<'_>,
+    here: &DomuSnapshot,
+    found: &Found<'_>,
+    options: &[String],
+) -> CommandResult {
+    let (context, host) = (session.context, &found.peer.host);
+    let (us, domu, before) = (&here.host, &here.domu, here.row.as_ref());
+    context.step(msg!("{}: {} -> {}", domu, host, us));
+    events::begin(context, &found.there, us);
+    let sending = found.there.contact().sending;
+    prepare(session, sending, here, host)?;
+
+    let mut options = options.to_vec();
+    options.extend(wire::options_for(context, &found.there).arguments());
+    let reply = ask_to_send(session, &found.peer, &options);
+    let (after, has_crashed) = match sending {
+        // The peer has cleaned up here, and has watched for a crash.
+        Sending::WithKey => {
+            let after = session.look_at_domains()?;
+            let has_crashed = arrival::has_crashed(here, &after);
+            (after, has_crashed)
+        }
+        Sending::Keyless => {
+            finish_alone(session, &found.peer)?;
+            let after = session.look_here()?;
+            check_disks(&after)?;
+            let has_crashed = crash::watch(context, &found.there, here, &after, || {
+                session.look_here().ok()
+            });
+            (after, has_crashed)
+        }
+    };
+    if has_crashed {
+        crash::announce(context, here);
+        // A peer that has seen the crash has reported it.
+        if matches!(reply.answer, Ok(0)) {
+            crash::report(context, here, here);
+            return Err(failed(msg!("{}: {}", us, after.copies_in_words())));
+        }
+    }
+    let is_over = match &reply.answer {
+        Ok(code) => *code == 0,
+        Err(error) => error.fault == PeerFault::Lost,
+    };
+    if is_over && after.running().is_some() && !after.in_flight() {
+        // This host had forwarded the domU. Now it is a visitor here again.
+        if let Some(row) = before.filter(|row| row.state == MigrationState::Passed) {
+            let step = Step::here(Action::WriteStatus(row.here_again()));
+            session.execute(host, &[step]).map_err(failed)?;
+        }
+        context.out(msg!("{} is now running on {} ({}).", domu, us, reply.took));
+        return Ok(Exit::Done);
+    }
+
+    for line in &reply.said {
+        context.console.say(To::Err, line);
+    }
+    let untouched = match &reply.answer {
+        Ok(code) => matches!(Exit::of_code(*code), Exit::Refused | Exit::Unreachable),
+        Err(error) => error.untouched(),
+    };
+    // A peer without a migration key could not say here that the domU has stayed there.
+    let has_stayed = || {
+        let there = found.peer.look(domu, &[]);
+        there.is_ok_and(|there| {
+            there.running().is_some() && !there.is_in_migration() && there.worker().is_none()
+        })
+    };
+    // For a peer without a migration key, this host has enabled dual-primary mode itself.
+    let can_be_undone = |row: &&StatusRow| {
+        row.state == MigrationState::Returning
+            && (row.open.is_empty() || untouched && session.is_replicating())
+    };
+    if after.copies.is_empty()
+        && after.receiving.is_none()
+        && let Some(row) = after.row.as_ref().filter(can_be_undone)
+        && (untouched || has_stayed())
+    {
+        let restore = row.open.iter().cloned().map(Action::RestoreOptions);
+        let former = before
+            .cloned()
+            .map_or(Action::ClearStatus, Action::WriteStatus);
+        let steps: Vec<Step> = restore.chain([former]).map(Step::here).collect();
+        session.execute(host, &steps).map_err(failed)?;
+    }
+    let (exit, text) = match reply.answer {
+        Ok(0) => (Exit::Undecided, msg!("{}: {}", us, after.copies_in_words())),
+        Ok(code) if !reply.said.is_empty() => return Ok(Exit::of_code(code)),
+        Ok(code) => {
+            let why = msg!(
+                "{} did not migrate {}, and gave no reason (exit {}).",
+                host,
+                domu,
+                code
+            );
+            (Exit::of_code(code), why)
+        }
+        Err(error) if untouched => return Err(error.into()),
+        Err(error) => (
+            Exit::Undecided,
+            msg!("{}\n{} may still be migrating.", error, domu),
+        ),
+    };
+    Err(Failure::new(exit, text).advise(if untouched {
+        Advice::See(format!("xen-migrate reverse {domu} --dry-run"))
+    } else {
+        Advice::recover(domu)
+    }))
+}
+
+/// The steps on this host before the peer is asked. A peer without a migration key cannot set DRBD's
+/// options here, and without fencing this host could be promoted after the link was cut.
+fn prepare(
+    session: &Session<'_>,
+    sending: Sending,
+    here: &DomuSnapshot,
+    host: &HostName,
+) -> CommandResult<()> {
+    let now = Moment::from(session.context.system.now());
+    let mut row = StatusRow::new(&here.domu, MigrationState::Returning, host, now);
+    match sending {
+        Sending::WithKey => session
+            .execute(host, &[Step::here(Action::WriteStatus(row))])
+            .map_err(|why| failed(msg!("{}\nNo changes made.", why))),
+        Sending::Keyless => {
+            row.open = plan::opening(here);
+            row.home = here.row.as_ref().and_then(|before| before.home.clone());
+            let allow = row.open.clone().into_iter().map(Action::AllowTwoPrimaries);
+            let actions = [Action::WriteStatus(row)].into_iter().chain(allow);
+            let steps: Vec<Step> = actions.map(Step::here).collect();
+            session
+                .execute(host, &steps)
+                .map_err(|why| failed(why).advise(Advice::recover(&here.domu)))
+        }
+    }
+}
+
+/// Does what a peer without a migration key could not do here at the end of the migration. If the
+/// peer has not finished its own side, that is left to `recover`.
+fn finish_alone(session: &mut Session<'_>, peer: &RemoteHost<'_>) -> Result<(), Failure> {
+    let (system, here) = (session.context.system, session.look_here()?);
+    if let Some(copy) = here.running() {
+        login_scope::take_out(system, &here.domu, &copy.domain);
+    }
+    let there = peer.look(&here.domu, &[]);
+    let has_finished = there.is_ok_and(|there| !there.in_flight() && there.worker().is_none());
+    if let Some(row) = &here.row
+        && has_finished
+    {
+        let migration = Migration::of_row(row, Moment::from(system.now()));
+        session.connect_peer(&peer.host);
+        session.settle(&migration, false)?;
+    }
+    Ok(())
+}
+
+/// Without a migration key, nothing has checked at the handover that the disks are Primary here.
+fn check_disks(here: &DomuSnapshot) -> Result<(), Failure> {
+    let domu = Domu::of(here);
+    let Some(disk) = domu.here().disks.iter().find(|it| domu.here().lacks(it)) else {
+        return Ok(());
+    };
+    let problem = Problem::WithoutDisk(disk.name().clone());
+    let note = domu.seen_on(domu.here(), problem).note(&here.host);
+    Err(session::note_as_failure(Exit::Undecided, &here.domu, note))
+}
+
+/// How the peer has ended a migration to this host.
+struct Reply {
+    answer: Result<i32, PeerError>,
+    /// What it has printed about the result. That is printed here only if the domU has not arrived.
+    said: Vec<String>,
+    took: Message,
+}
+
+fn ask_to_send(session: &Session<'_>, peer: &RemoteHost<'_>, options: &[String]) -> Reply {
+    let (console, domu) = (session.context.console, &session.domu);
+    let progress = RefCell::new(Progress::new(session.context, domu));
+    let said = RefCell::new(Vec::new());
+    let say = |to, line: &str| match to {
+        To::Progress {
+            sent_bytes,
+            memory_bytes,
+        } => {
+            let mut progress = progress.borrow_mut();
+            progress.sent(sent_bytes, memory_bytes);
+            if progress.needs_lines() {
+                console.say(to, line);
+            }
+        }
+        To::Step => console.say(to, line),
+        To::Copied { sent_mib, wire_mib } => {
+            console.say(to, line);
+            wire::tell_event(session.context, domu, sent_mib, wire_mib);
+        }
+        _ => said.borrow_mut().push(line.to_string()),
+    };
+    let redirected = Redirected::new(console, &say);
+    let mut is_cancelled = false;
+    let answer = peer.send(&redirected, domu, options, &mut || {
+        if session.context.stopping() && !is_cancelled {
+            is_cancelled = stop_receiver(session.context, domu);
+        }
+    });
+    let progress = progress.borrow();
+    progress.end();
+    Reply {
+        answer,
+        took: progress.took(),
+        said: said.take(),
+    }
+}
+
+/// Tells the process that receives the memory here to refuse the domU, which it does unless the
+/// source has given it away. False: there is none yet, or none at all, as with `xm`.
+fn stop_receiver(context: Context<'_>, domu: &DomuName) -> bool {
+    let lock = domu_lock::receive_lock_name(domu);
+    let is_told = matches!(
+        context.system.signal_lock_holder(&lock, LockSignal::Stop),
+        Ok(true)
+    );
+    if is_told {
+        context.warn(msg!("Cancelling the migration of {} ...", domu));
+    }
+    is_told
+}

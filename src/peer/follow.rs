@@ -1,0 +1,76 @@
+//! Runs a long command on a peer, and prints its messages while it runs.
+
+use super::{Answer, PeerError, RemoteHost, lines, protocol_of, retry};
+use crate::core::contact::Ability;
+use crate::core::names::DomuName;
+use crate::core::protocol::{REFUSAL, Request, RequestKind, without_place};
+use crate::peer::printable;
+use crate::system::{Console, Flow, ProgramEvent};
+use std::time::Duration;
+
+impl RemoteHost<'_> {
+    /// Returns the exit code of the command.
+    pub(super) fn follow(
+        &self,
+        console: &dyn Console,
+        domu: &DomuName,
+        kind: RequestKind,
+        meanwhile: &mut dyn FnMut(),
+    ) -> Result<i32, PeerError> {
+        let mut request = self.request(kind);
+        request.wants_tags = self.may_have(Ability::TaggedLines);
+        match self.follow_request(console, domu, &request, meanwhile) {
+            Err(error) if request.wants_tags && error.is_unknown_request() => {
+                request.wants_tags = false;
+                self.follow_request(console, domu, &request, meanwhile)
+            }
+            ended => ended,
+        }
+    }
+
+    fn follow_request(
+        &self,
+        console: &dyn Console,
+        domu: &DomuName,
+        request: &Request,
+        meanwhile: &mut dyn FnMut(),
+    ) -> Result<i32, PeerError> {
+        let mut call = self.ssh_call(request);
+        call.limit = None;
+        let mut is_refusal = false;
+        let mut on_event = |event: ProgramEvent<'_>| {
+            if let ProgramEvent::Line(line) = event {
+                let is_answer = protocol_of(line).is_some();
+                // The answer repeats the refusal, and the error has ssh's messages.
+                is_refusal = !is_answer && (is_refusal || line.starts_with(REFUSAL));
+                if !is_answer && !is_refusal && without_place(line) == line {
+                    let line = printable(line);
+                    let (to, text) = if request.wants_tags {
+                        lines::untagged(&line)
+                    } else {
+                        (
+                            lines::of_older_peer(&line, domu, &[&self.host, &self.us]),
+                            line.as_str(),
+                        )
+                    };
+                    console.say(to, text);
+                }
+            }
+            meanwhile();
+            // A signal does not end ssh: the migration would go on there, unseen.
+            Flow::On
+        };
+        let mut pauses = retry::PAUSES.iter();
+        let output = loop {
+            let output = self.system.watch(&call, &mut on_event);
+            match pauses.next().filter(|_| retry::is_turned_away(&output)) {
+                Some(pause) => drop(self.system.sleep(Duration::from_secs(*pause))),
+                None => break output,
+            }
+        };
+        match self.read(output)? {
+            Answer::Ended(code) => Ok(code),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+}

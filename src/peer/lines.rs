@@ -1,0 +1,164 @@
+//! What the lines are that a peer prints during a long command. A peer tags them if it is asked to;
+//! those of an older release are told apart by their English.
+
+use crate::core::names::join;
+use crate::core::names::{DomuName, HostName};
+use crate::system::To;
+
+/// The text as it is sent to a peer that has asked for tags.
+pub(crate) fn tagged(to: To, text: &str) -> String {
+    let tag = match to {
+        To::Step => "@step".to_string(),
+        To::Progress {
+            sent_bytes,
+            memory_bytes,
+        } => format!("@progress,{sent_bytes},{memory_bytes}"),
+        To::Copied { sent_mib, wire_mib } => format!("@copied,{sent_mib},{wire_mib}"),
+        To::Out | To::Machine | To::Err | To::Warning => return text.to_string(),
+    };
+    join(text.lines().map(|line| format!("{tag} {line}")), "\n")
+}
+
+/// What a line of a peer with tags is, and its text.
+pub(super) fn untagged(line: &str) -> (To, &str) {
+    let read = line
+        .split_once(' ')
+        .and_then(|(tag, text)| Some((of_tag(tag)?, text)));
+    read.unwrap_or((To::Err, line))
+}
+
+fn of_tag(tag: &str) -> Option<To> {
+    // Far above any memory, and small enough to calculate with.
+    let number = |word: &str| word.parse::<u64>().ok().filter(|n| *n < 1 << 56);
+    Some(match tag.split(',').collect::<Vec<_>>()[..] {
+        ["@step"] => To::Step,
+        ["@progress", sent, memory] => To::Progress {
+            sent_bytes: number(sent)?,
+            memory_bytes: number(memory)?,
+        },
+        ["@copied", sent, wire] => To::Copied {
+            sent_mib: number(sent)?,
+            wire_mib: number(wire)?,
+        },
+        _ => return None,
+    })
+}
+
+/// What a line of an older peer is. `hosts`: source and target.
+pub(super) fn of_older_peer(line: &str, domu: &DomuName, hosts: &[&HostName]) -> To {
+    if let Some((sent_mib, wire_mib)) = totals(line) {
+        return To::Copied { sent_mib, wire_mib };
+    }
+    if let Some((sent_bytes, memory_bytes)) = progress(line, domu) {
+        return To::Progress {
+            sent_bytes,
+            memory_bytes,
+        };
+    }
+    let is_host = |word: &str| {
+        word.parse()
+            .is_ok_and(|named: HostName| hosts.iter().any(|host| host.same_host(&named)))
+    };
+    // `web: dom0-beta -> dom0-alpha`, `  dom0-beta: copying memory`
+    let is_step = match line.split_once(": ") {
+        Some((word, rest)) if word == domu.as_str() => rest
+            .split_once(" -> ")
+            .is_some_and(|(from, _)| is_host(from)),
+        Some((place, _)) => place.strip_prefix("  ").is_some_and(is_host),
+        None => false,
+    };
+    if is_step { To::Step } else { To::Err }
+}
+
+/// Reads `  dom0-beta: 512 MiB of memory sent, 171 MiB on the wire`.
+fn totals(line: &str) -> Option<(u64, u64)> {
+    let figures = line.split_once(": ")?.1.strip_suffix(" MiB on the wire")?;
+    let (sent, wire) = figures.split_once(" MiB of memory sent, ")?;
+    Some((sent.parse().ok()?, wire.parse().ok()?))
+}
+
+/// Reads `  web: 30 % of 512 MiB, …`: the bytes so far and in all.
+fn progress(text: &str, domu: &DomuName) -> Option<(u64, u64)> {
+    let rest = text
+        .trim_start()
+        .strip_prefix(domu.as_str())?
+        .strip_prefix(": ")?;
+    let (percent, rest) = rest.split_once(" % of ")?;
+    let (mib, _) = rest.split_once(" MiB")?;
+    let (percent, mib) = (
+        percent.parse::<u64>().ok().filter(|p| *p <= 100)?,
+        mib.parse::<u64>().ok().filter(|m| *m < 1 << 40)?,
+    );
+    Some(((mib << 20) / 100 * percent, mib << 20))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_step_begins_with_its_host() {
+        let (web, alpha, beta) = (
+            "web".parse().unwrap(),
+            "alpha".parse().unwrap(),
+            "beta".parse().unwrap(),
+        );
+        for (line, step) in [
+            ("web: beta -> alpha", true),
+            (
+                "  beta: record: web leaving alpha open=web  (a crash from now on is known of)",
+                true,
+            ),
+            ("  alpha: copying memory", true),
+            ("web is now running on alpha (14 s).", false),
+            ("  gamma: copying memory", false),
+            ("  drbd: web is not connected", false),
+            ("beta: no route", false),
+        ] {
+            assert_eq!(
+                of_older_peer(line, &web, &[&alpha, &beta]) == To::Step,
+                step,
+                "{line}"
+            );
+        }
+    }
+
+    #[test]
+    fn released_versions_say_how_far_they_are_in_a_line() {
+        let web = "web".parse().unwrap();
+        assert_eq!(
+            progress("  web: 50 % of 512 MiB, 9.8 MiB/s, about 27 s left", &web),
+            Some(((512 << 20) / 100 * 50, 512 << 20))
+        );
+        for other in [
+            "  mail: 50 % of 512 MiB, x",
+            "  web: it is 50 % of 512 MiB",
+            "  web: 200 % of 1 MiB",
+            "web runs on dom0-beta.",
+            "",
+        ] {
+            assert_eq!(progress(other, &web), None, "{other}");
+        }
+    }
+
+    #[test]
+    fn a_tag_carries_the_figures_whatever_the_text_says() {
+        let kinds = [
+            To::Step,
+            To::Err,
+            To::Progress {
+                sent_bytes: 3,
+                memory_bytes: 7,
+            },
+            To::Copied {
+                sent_mib: 5,
+                wire_mib: 2,
+            },
+        ];
+        for to in kinds {
+            let text = "  web: 30 % of 512 MiB";
+            assert_eq!(untagged(&tagged(to, text)), (to, text));
+        }
+        assert_eq!(untagged("@progress,x,1 text").0, To::Err);
+    }
+}
