@@ -268,9 +268,11 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
                 replication: Replication::Established,
                 client: false,
                 unsent: None,
+                done: None,
             }],
         }],
         may_promote: Some(false),
+        suspended: vec![],
         strange: None,
     };
     let config = |domu: &str| Config {

@@ -358,13 +358,14 @@ impl ChangeFilter<'_> {
 
 /// Returns the watched resources, sorted by name. `watched` must be sorted.
 ///
-/// The amount of unsent data is left out: it changes with every write, and events do not have it.
+/// The unsent data and the progress of a resync are left out: they change without an event.
 fn select(mut replicas: Vec<Replica>, watched: &[ResourceName]) -> Vec<Replica> {
     replicas.retain(|r| watched.binary_search(&r.resource).is_ok());
     replicas.sort_unstable_by(|a, b| a.resource.cmp(&b.resource));
     for peer in replicas.iter_mut().flat_map(|replica| &mut replica.peers) {
         for volume in &mut peer.volumes {
             volume.unsent = None;
+            volume.done = None;
         }
     }
     replicas

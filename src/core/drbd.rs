@@ -94,6 +94,11 @@ words!(
     Protocol { A = "A", B = "B", C = "C" }
 );
 
+words!(
+    /// Why DRBD holds back all reads and writes. `/proc/drbd` gives no reason.
+    Suspension { User = "user", NoData = "no-data", Fencing = "fencing", Quorum = "quorum", Unexplained = "yes" }
+);
+
 impl Replication {
     /// Every write goes to the peer, and no resync is running. An online verify only reads.
     pub(crate) fn is_established(&self) -> bool {
@@ -171,9 +176,12 @@ pub struct PeerVolume {
     #[serde(default)]
     pub client: bool,
     /// How much is out of sync with the peer, in KiB: written here without it, or found different
-    /// by an online verify. `None`: not shown, as by DRBD 9 when there is nothing.
+    /// by an online verify. During a resync it is what is left to copy. `None`: not shown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unsent: Option<u64>,
+    /// The progress of a resync or an online verify, in hundredths of a percent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub done: Option<u16>,
 }
 
 impl PeerVolume {
@@ -242,6 +250,9 @@ pub struct Replica {
     pub peers: Vec<Peer>,
     /// DRBD 9; `None`: not shown. Without quorum it proves nothing.
     pub may_promote: Option<bool>,
+    /// Empty while reads and writes go on. A Secondary without a quorum has a reason, too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub suspended: Vec<Suspension>,
     /// A line of DRBD's output that this version does not understand. It may mean that another host
     /// uses the resource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -257,6 +268,7 @@ impl Replica {
             volumes: vec![],
             peers: vec![],
             may_promote: None,
+            suspended: vec![],
             strange: None,
         }
     }

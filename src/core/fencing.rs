@@ -362,9 +362,11 @@ mod tests {
                         replication: Replication::Off,
                         client: false,
                         unsent: None,
+                        done: None,
                     }],
                 }],
                 may_promote: None,
+                suspended: vec![],
                 strange: None,
             };
             data_state(&replica, None, &"dom0-alpha".parse().unwrap())

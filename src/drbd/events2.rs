@@ -10,8 +10,9 @@
 //! When a line about a known object lacks its volume or its peer, something about a disk or a peer
 //! was not understood, and the state never becomes complete.
 
-use crate::core::drbd::{Peer, PeerVolume, Replica, Role, UNNAMED, Volume};
+use crate::core::drbd::{Peer, PeerVolume, Replica, Role, Suspension, UNNAMED, Volume};
 use crate::core::names::ResourceName;
+use crate::drbd::hundredths;
 use crate::system::shortened;
 use std::collections::BTreeMap;
 
@@ -164,6 +165,7 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
             (None, None) => {
                 replica.role = role;
                 replica.may_promote = is("may_promote");
+                replica.suspended = get("suspended").map(suspensions).unwrap_or_default();
                 replica.strange = get(STRANGE).map(String::from);
             }
             (None, Some(number)) => replica.volumes.push(Volume {
@@ -181,14 +183,23 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
                 disk: word("peer-disk").into(),
                 replication: word("replication").into(),
                 client: is("peer-client") == Some(true),
-                unsent: get("out-of-sync")
-                    .and_then(|kib| kib.parse().ok())
-                    .filter(|kib| *kib > 0),
+                unsent: match get("out-of-sync") {
+                    Some(kib) => kib.parse().ok(),
+                    // Among the statistics, a zero is left out.
+                    None => get("sent").map(|_| 0),
+                },
+                done: get("done").and_then(hundredths),
             }),
         }
     }
     replica.peers = peers.into_values().collect();
     replica
+}
+
+/// `no`, or reasons such as `user,quorum`.
+fn suspensions(word: &str) -> Vec<Suspension> {
+    let reasons = word.split(',').filter(|reason| *reason != "no");
+    reasons.map(Suspension::from).collect()
 }
 
 #[cfg(test)]

@@ -408,3 +408,31 @@ fn a_late_destroy_brings_nothing_back_and_a_rename_takes_all_along() {
         .collect();
     assert_eq!(names, ["new"]);
 }
+
+#[test]
+fn the_reasons_of_a_suspension_are_kept() {
+    let mut state = Events2State::default();
+    for (word, expected) in [
+        ("user,quorum", vec![Suspension::User, Suspension::Quorum]),
+        ("lunch", vec![Suspension::Other("lunch".into())]),
+        ("no", vec![]),
+    ] {
+        state.apply(&format!("change resource name:web suspended:{word}"));
+        assert_eq!(state.replicas()[0].suspended, expected);
+    }
+}
+
+#[test]
+fn statistics_without_out_of_sync_mean_zero() {
+    for (words, unsent, done) in [
+        ("", None, None),
+        ("received:0 sent:8", Some(0), None),
+        ("received:0 sent:8 out-of-sync:much", None, None),
+        ("done:14.07 sent:8 out-of-sync:24", Some(24), Some(1407)),
+    ] {
+        let line = format!("exists peer-device name:web peer-node-id:1 volume:0 {words}");
+        let replicas = Events2State::of(&line).replicas();
+        let volume = &replicas[0].peers[0].volumes[0];
+        assert_eq!((volume.unsent, volume.done), (unsent, done), "{words}");
+    }
+}

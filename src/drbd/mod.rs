@@ -79,6 +79,14 @@ pub(crate) fn resync_done(system: &dyn System, resource: &ResourceName) -> Optio
     done.map(|percent| percent as u8).min()
 }
 
+/// Reads a percentage such as `14.07`.
+fn hundredths(percent: &str) -> Option<u16> {
+    let percent: f32 = percent.parse().ok()?;
+    (0.0..=100.0)
+        .contains(&percent)
+        .then(|| (percent * 100.0).round() as u16)
+}
+
 /// Every resource that is up.
 ///
 /// On 8.x they come from `/proc/drbd`, which costs no process. It has only minors; `configured` tells

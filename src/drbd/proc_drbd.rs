@@ -17,8 +17,9 @@
 
 use crate::core::drbd::{
     Configured, ConfiguredVolume, Connection, Disk, DrbdVersion, Peer, PeerVolume, Replica,
-    Replication, Role, UNNAMED, Volume,
+    Replication, Role, Suspension, UNNAMED, Volume,
 };
+use crate::drbd::hundredths;
 use crate::system::shortened;
 use std::collections::BTreeMap;
 
@@ -79,6 +80,9 @@ pub(crate) struct Minor {
     pub disks: (Disk, Disk),
     /// `oos`: see [`PeerVolume::unsent`].
     pub unsent: Option<u64>,
+    /// See [`PeerVolume::done`].
+    pub done: Option<u16>,
+    pub is_suspended: bool,
 }
 
 impl Minor {
@@ -91,21 +95,26 @@ impl Minor {
             roles: (Role::Secondary, Role::Unknown),
             disks: (Disk::Diskless, Disk::Unknown),
             unsent: None,
+            done: None,
+            is_suspended: false,
         }
     }
 }
 
 /// `Err` has a line that begins like a minor and was not understood.
 pub(crate) fn minors(text: &str) -> Result<Vec<Minor>, String> {
-    // The numbers of a minor are in the line below it.
-    let lines = text.lines().zip(text.lines().skip(1).chain([""]));
-    lines
-        .filter(|(line, _)| is_minor(line))
-        .map(|(line, numbers)| {
-            let minor = minor(line, numbers);
-            minor.ok_or_else(|| shortened(line.trim(), 200))
-        })
-        .collect()
+    let lines: Vec<&str> = text.lines().collect();
+    // The numbers of a minor are in the lines below it.
+    let sections = lines.chunk_by(|_, next| !is_minor(next));
+    let mut minors = Vec::new();
+    for section in sections {
+        if let [line, below @ ..] = section
+            && is_minor(line)
+        {
+            minors.push(minor(line, below).ok_or_else(|| shortened(line.trim(), 200))?);
+        }
+    }
+    Ok(minors)
 }
 
 /// The resources that are up: those of drbd.conf that have a minor in `/proc/drbd`.
@@ -150,12 +159,15 @@ fn replica(minors: &[Minor], configured: &Configured) -> Option<Replica> {
             replication: minor.replication.clone(),
             client: false,
             unsent: minor.unsent,
+            done: minor.done,
         });
     }
+    let is_suspended = up.iter().any(|minor| minor.is_suspended);
     Some(Replica {
         role: most_dangerous(up.iter().map(|m| &m.roles.0)),
         volumes,
         peers: vec![peer],
+        suspended: Vec::from_iter(is_suspended.then_some(Suspension::Unexplained)),
         ..Replica::unseen(&configured.resource)
     })
 }
@@ -181,7 +193,7 @@ fn is_minor(line: &&str) -> bool {
     number.is_some_and(|number| !number.is_empty() && number.chars().all(|c| c.is_ascii_digit()))
 }
 
-fn minor(line: &str, numbers: &str) -> Option<Minor> {
+fn minor(line: &str, below: &[&str]) -> Option<Minor> {
     let (minor, rest) = line.trim_start().split_once(':')?;
     let minor = minor.parse().ok()?;
     let words = rest.split_whitespace();
@@ -200,10 +212,24 @@ fn minor(line: &str, numbers: &str) -> Option<Minor> {
         replication,
         roles: (role.into(), peer_role.into()),
         disks: (disk.into(), peer_disk.into()),
-        unsent: numbers
-            .split_whitespace()
+        unsent: below
+            .iter()
+            .flat_map(|line| line.split_whitespace())
             .find_map(|word| word.strip_prefix("oos:")?.parse().ok()),
+        done: below.iter().find_map(|line| progress(line)),
+        // The last word has the flags, and begins with `r` while I/O is running.
+        is_suspended: rest
+            .split_whitespace()
+            .next_back()
+            .is_some_and(|flags| flags.starts_with('s') && !flags.contains(':')),
     })
+}
+
+/// `[====>...............] sync'ed: 25.1% (3072/4096)M`, or `verified:`.
+fn progress(line: &str) -> Option<u16> {
+    let (before, _) = line.split_once('%')?;
+    let (_, percent) = before.rsplit_once(':')?;
+    hundredths(percent.trim())
 }
 
 /// 8.x has one word for both: `SyncSource` means connected, and a resync from here.
@@ -311,6 +337,28 @@ mod tests {
         let minors = shown("proc-drbd-8.4.11-split-brain.txt");
         let unsent: Vec<Option<u64>> = minors.iter().map(|minor| minor.unsent).collect();
         assert_eq!(unsent, [Some(0), Some(192)]);
+    }
+
+    #[test]
+    fn the_progress_of_a_resync_belongs_to_the_minor_above_it() {
+        let minors = shown("proc-drbd-8.4.11-syncsource.txt");
+        let done: Vec<Option<u16>> = minors.iter().map(|minor| minor.done).collect();
+        assert_eq!(done, [Some(630), None]);
+    }
+
+    #[test]
+    fn only_the_first_flag_means_suspended() {
+        for (flags, expected) in [
+            ("r-----", vec![]),
+            ("r----s", vec![]),
+            ("s-----", vec![Suspension::Unexplained]),
+            ("s---", vec![Suspension::Unexplained]),
+        ] {
+            let line =
+                format!("0: cs:Connected ro:Primary/Secondary ds:UpToDate/UpToDate C {flags}");
+            let replicas = replicas(&minors(&line).unwrap(), &[configured("r0", &[0])]);
+            assert_eq!(replicas[0].suspended, expected, "{flags}");
+        }
     }
 
     #[test]

@@ -196,9 +196,11 @@ mod tests {
                     replication,
                     client: false,
                     unsent: None,
+                    done: None,
                 }],
             }],
             may_promote: None,
+            suspended: vec![],
             strange: None,
         }
     }

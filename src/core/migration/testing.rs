@@ -85,6 +85,7 @@ pub(crate) fn replica(role: Role, peer_role: Role) -> ReplicaSeen {
         replication: Replication::Established,
         client: false,
         unsent: None,
+        done: None,
     }];
     let peer = Peer {
         name: "peer".into(),

@@ -273,6 +273,7 @@ mod tests {
             replication: Replication::Established,
             client: false,
             unsent: None,
+            done: None,
         }];
         Replica {
             resource: "r0".parse().unwrap(),
@@ -290,6 +291,7 @@ mod tests {
                 volumes: peer_volumes,
             }],
             may_promote: None,
+            suspended: vec![],
             strange: None,
         }
     }

@@ -29,6 +29,7 @@ fn healthy(resource: &str) -> Replica {
         replication: Replication::Established,
         client: false,
         unsent: None,
+        done: None,
     }];
     Replica {
         resource: name(resource),
@@ -46,6 +47,7 @@ fn healthy(resource: &str) -> Replica {
             volumes: peer_volumes,
         }],
         may_promote: None,
+        suspended: vec![],
         strange: None,
     }
 }

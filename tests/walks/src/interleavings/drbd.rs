@@ -206,9 +206,11 @@ impl Pair {
                     replication,
                     client: false,
                     unsent: None,
+                    done: None,
                 }],
             }],
             may_promote: None,
+            suspended: vec![],
             strange: None,
         }
     }
