@@ -55,6 +55,12 @@ pub enum Action {
     Boot(String),
     /// A new machine with blank disks takes the place of a host.
     Replace(String),
+    /// The disk below a resource breaks: host, resource.
+    FailDisk(String, String),
+    /// A blank disk takes its place.
+    ReplaceDisk(String, String),
+    /// A program of the host, such as udev, reads from the resource.
+    ReadDisk(String, String),
     /// Writes a file: host, path, text.
     Write(String, String, String),
     /// Drops all packets between two hosts, for a time or until [`Action::Mend`].

@@ -571,6 +571,11 @@ impl Lab {
             Action::PowerOff(host) => self.with(|f| f.power_off(host)),
             Action::Boot(host) => self.with(|f| f.boot(host)),
             Action::Replace(host) => self.replace_host(host),
+            Action::FailDisk(host, resource) => self.with(|f| f.fail_disk(host, resource)),
+            Action::ReplaceDisk(host, resource) => self.with(|f| f.replace_disk(host, resource)),
+            Action::ReadDisk(host, resource) => {
+                self.with(|f| f.request(host, resource));
+            }
             Action::Write(host, path, text) => self.put(host, path, text),
             Action::Cut(a, b, time) => self.with(|f| f.cut(a, b, true, true, until(time))),
             Action::CutDrbd(a, b, time) => self.with(|f| f.cut(a, b, true, false, until(time))),

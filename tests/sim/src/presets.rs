@@ -58,6 +58,32 @@ impl Lab {
         lab
     }
 
+    /// Like the pair, on DRBD 9 and with a third replica on `dom0-gamma`.
+    pub fn three(toolstack: Toolstack, form: DiskForm) -> Lab {
+        let lab = Lab::new(1);
+        let hosts = ["dom0-alpha", "dom0-beta", "dom0-gamma"];
+        let heading = "# <domu_name>  <host_name>  <options>\n";
+        for host in hosts {
+            lab.host(host, DrbdVersion::V9, toolstack);
+            lab.put(host, "/etc/xen/migrate-tab.txt", heading);
+        }
+        lab.resource("web", 1, &hosts);
+        lab.domu("web", 512, &[&form.line("web", 1, "xvda")], &hosts);
+        let table = format!("{heading}web  dom0-beta,dom0-gamma  --live\n");
+        lab.put("dom0-alpha", "/etc/xen/migrate-tab.txt", &table);
+        lab.exchange_keys();
+        lab.start("dom0-alpha", "web");
+        lab
+    }
+
+    /// Gives a host `disk none` for a resource, as a tiebreaker has.
+    pub fn make_diskless(&self, host: &str, resource: &str) {
+        self.with(|f| {
+            f.replica_mut(host, resource).expect("a replica").client = true;
+            f.detach(host, resource);
+        });
+    }
+
     /// Three hosts on DRBD 8.4. Each domU runs on alpha, its home, and has a replica on the host
     /// named with it. `memory` is in MiB.
     pub fn home_of(seed: u64, memory: u64, domus: &[(&str, &str)]) -> Lab {
@@ -240,6 +266,7 @@ impl Lab {
                     replica.options = replica.configured.clone();
                 }
             }
+            f.count_votes();
         });
     }
 

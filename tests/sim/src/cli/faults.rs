@@ -27,6 +27,7 @@ Actions:
   mend A B             the network is restored
   power-off HOST       pull the plug
   power-on HOST        boot it
+  fail-disk HOST RES   the disk below that DRBD resource breaks
 
 Examples:
   lab plan --at my-domu-1:memory50 cut dom0-alpha dom0-beta 60
@@ -137,6 +138,7 @@ fn typed(action: &Action) -> String {
         Action::GuestEnds(domu, 'c') => format!("crash {domu}"),
         Action::PowerOff(host) => format!("power-off {host}"),
         Action::Boot(host) => format!("power-on {host}"),
+        Action::FailDisk(host, resource) => format!("fail-disk {host} {resource}"),
         Action::Cut(a, b, Some(time)) => format!("cut {a} {b} {}", time / 1000),
         Action::Cut(a, b, None) => format!("cut {a} {b}"),
         Action::Mend(a, b) => format!("mend {a} {b}"),
@@ -171,6 +173,19 @@ fn when(lab: &Lab, plan: &Plan) -> Result<When, Fault> {
     }
 }
 
+/// `way` is `fail` or `replace`.
+pub fn disk(lab: &Lab, way: &str, host: &str, resource: &str) -> Result<Action, Fault> {
+    let host = host_of(lab, host)?;
+    if lab.with(|f| f.replica(&host, resource).is_none_or(|it| it.client)) {
+        return Err(format!("{host} has no disk for a resource {resource}"));
+    }
+    Ok(if way == "fail" {
+        Action::FailDisk(host, resource.to_string())
+    } else {
+        Action::ReplaceDisk(host, resource.to_string())
+    })
+}
+
 fn action(lab: &Lab, words: &[&str]) -> Result<Action, Fault> {
     let host = |word: &str| host_of(lab, word);
     let domu = |word: &str| word.to_string();
@@ -185,6 +200,7 @@ fn action(lab: &Lab, words: &[&str]) -> Result<Action, Fault> {
         ["crash", d] => Action::GuestEnds(domu(d), 'c'),
         ["power-off", h] => Action::PowerOff(host(h)?),
         ["power-on", h] => Action::Boot(host(h)?),
+        ["fail-disk", h, resource] => disk(lab, "fail", h, resource)?,
         ["mend", a, b] => Action::Mend(host(a)?, host(b)?),
         ["cut", a, b] => Action::Cut(host(a)?, host(b)?, None),
         ["cut", a, b, seconds] => {

@@ -41,6 +41,8 @@ Examples (in a clone, lab stands for: cargo run --example lab --):
   lab status                       everything from above, as no host sees it
   lab cut dom0-alpha dom0-beta 30  no packet passes for 30 simulated seconds
   lab power off dom0-beta          and power on boots it again
+  lab disk fail dom0-alpha my-domu-1
+                                   the disk below that resource breaks
   lab pass 60                      a minute passes
   lab plan --at my-domu-1:suspended kill-tools dom0-alpha
   lab new /tmp/pair --preset pair --drbd 9 --disks phy
@@ -104,6 +106,16 @@ enum Verb {
     Replace {
         /// The host
         host: String,
+    },
+    /// Break the disk below a DRBD resource, or replace it
+    Disk {
+        /// fail: DRBD detaches it; replace: a blank one is put in
+        #[arg(value_parser = ["fail", "replace"])]
+        way: String,
+        /// The host
+        host: String,
+        /// The DRBD resource
+        resource: String,
     },
     /// Let time pass
     Pass {
@@ -198,6 +210,15 @@ fn perform(cli: &Cli) -> Result<ExitCode, Fault> {
             let host = named(&folder, host)?;
             changed(&folder, Action::Replace(host.clone()))?;
             println!("{host} is a new machine: blank disks, no keys, no table, no domU configs");
+        }
+        Verb::Disk {
+            way,
+            host,
+            resource,
+        } => {
+            let folder = folder()?;
+            let action = as_fault(folder.with(|lab| faults::disk(lab, way, host, resource)))??;
+            changed(&folder, action)?;
         }
         Verb::Pass { seconds } => {
             let folder = folder()?;

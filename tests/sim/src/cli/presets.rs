@@ -42,6 +42,8 @@ enum Preset {
     Article,
     /// Two hosts, one domU
     Pair,
+    /// Three hosts, one domU with three replicas and a quorum; always DRBD 9
+    Three,
     /// The pair before its first migration: no keys, no table, the domU is stopped
     Fresh,
 }
@@ -64,6 +66,7 @@ impl New {
 
 pub fn make(new: &New, tool: Option<&Path>) -> Result<Folder, Fault> {
     let generation = match new.drbd.as_str() {
+        _ if matches!(new.preset, Preset::Three) => DrbdVersion::V9,
         "8.3" => DrbdVersion::V83,
         "8.4" => DrbdVersion::V84,
         _ => DrbdVersion::V9,
@@ -81,6 +84,11 @@ pub fn make(new: &New, tool: Option<&Path>) -> Result<Folder, Fault> {
     let lab = match new.preset {
         Preset::Article => Lab::article_of(generation, toolstack, form),
         Preset::Pair => Lab::pair(generation, toolstack, form),
+        Preset::Three => {
+            let lab = Lab::three(toolstack, form);
+            lab.configure("web", |conf| conf.quorum = true);
+            lab
+        }
         Preset::Fresh => before_setup(Lab::pair(generation, toolstack, form)),
     };
     write_drbd_conf(&lab, generation);

@@ -13,6 +13,9 @@ use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Protocol, Rep
 /// The data generation of new meta data (`UUID_JUST_CREATED`). It is older than any other.
 pub const JUST_CREATED: u64 = 4;
 
+/// In KiB.
+const ACTIVITY_LOG_EXTENT: u64 = 4096;
+
 /// One resource on all its hosts.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Resource {
@@ -47,6 +50,9 @@ pub struct Conf {
     pub auto_promote: bool,
     /// DRBD 9: `quorum majority`.
     pub quorum: bool,
+    /// DRBD 9: `on-no-quorum io-error` instead of `suspend-io`.
+    #[serde(default)]
+    pub fails_without_quorum: bool,
     /// `after-sb-0pri`, `-1pri` and `-2pri`, if the file sets them.
     #[serde(default)]
     pub after_sb: [Option<String>; 3],
@@ -68,6 +74,7 @@ impl Default for Conf {
             fencing: Fencing::DontCare,
             auto_promote: true,
             quorum: false,
+            fails_without_quorum: false,
             after_sb: [None, None, None],
             protocol: None,
             towards: BTreeMap::new(),
@@ -96,6 +103,18 @@ pub struct Replica {
     /// The disk has no meta data yet.
     #[serde(default)]
     pub blank: bool,
+    /// The disk is broken, and cannot be attached.
+    #[serde(default)]
+    pub broken: bool,
+    /// DRBD 9: it has a quorum. Only kept up to date if the options ask for one.
+    #[serde(default)]
+    pub quorate: bool,
+    /// `drbdadm suspend-io`.
+    #[serde(default)]
+    pub suspended_by_user: bool,
+    /// It lost its power while it was Primary, and has not compared its data with a peer since.
+    #[serde(default)]
+    pub crashed: bool,
     /// How many KiB of the disk have changed without DRBD's knowledge.
     #[serde(default)]
     pub corrupt: u64,
@@ -130,6 +149,9 @@ pub struct PeerLink {
     pub silent_since: Option<Millis>,
     /// When the running resync ends.
     pub sync_until: Option<Millis>,
+    /// How much longer the resync would take, while it stands still.
+    #[serde(default)]
+    pub stalled: Option<Millis>,
     /// `connect --discard-my-data` was used.
     pub discard: bool,
     /// The generation at which this replica began to write without the peer; 0 for none.
@@ -137,6 +159,9 @@ pub struct PeerLink {
     /// How many heartbeats were written here since then.
     #[serde(default)]
     pub written: u64,
+    /// How many KiB were marked after a crash, because the activity log had them.
+    #[serde(default)]
+    pub marked: u64,
     /// How many KiB an online verify has found different.
     #[serde(default)]
     pub differing: u64,
@@ -158,6 +183,8 @@ pub enum Refusal {
     /// Two of three nodes would be Primary without a connection to each other.
     WeaklyConnected,
     NoQuorum,
+    /// A connected peer objects.
+    Declined,
 }
 
 impl Refusal {
@@ -167,6 +194,7 @@ impl Refusal {
             Refusal::TwoPrimaries => -1,
             Refusal::NoUpToDate => -2,
             Refusal::PeerNotOutdated => -7,
+            Refusal::Declined => -10,
             Refusal::HeldOpen => -12,
             Refusal::WeaklyConnected => -24,
             Refusal::NoQuorum => -25,
@@ -181,6 +209,7 @@ impl Refusal {
             Refusal::HeldOpen => "Device is held open by someone",
             Refusal::WeaklyConnected => "Primary nodes must be strongly connected among each other",
             Refusal::NoQuorum => "No quorum",
+            Refusal::Declined => "State change was refused by peer node",
         }
     }
 
@@ -203,6 +232,10 @@ impl Replica {
             disks: vec![Disk::UpToDate; volumes],
             client: false,
             blank: false,
+            broken: false,
+            quorate: false,
+            suspended_by_user: false,
+            crashed: false,
             corrupt: 0,
             current: generation,
             history: Vec::new(),
@@ -225,24 +258,51 @@ impl Replica {
             .filter(|(_, l)| l.state == Connection::Connected)
     }
 
-    /// DRBD 9: whether a majority of the nodes is connected.
+    /// DRBD 9 also shows a quorum if none is configured.
     pub fn has_quorum(&self) -> bool {
-        if !self.options.quorum {
-            return true;
-        }
-        let here = 1 + self.connected().count();
-        here * 2 > self.peers.len() + 1
+        !self.options.quorum || self.quorate
     }
 
-    /// `drbdadm create-md`: the disks are Inconsistent, and nothing is known of the peers.
+    pub fn is_diskless(&self) -> bool {
+        self.disks.iter().all(|disk| *disk == Disk::Diskless)
+    }
+
+    /// A connected peer is UpToDate.
+    pub fn has_good_peer(&self) -> bool {
+        self.connected().any(|(_, link)| link.is_up_to_date())
+    }
+
+    /// Why reads and writes wait, in DRBD's words and order.
+    pub fn suspensions(&self) -> Vec<&'static str> {
+        let mut reasons = Vec::new();
+        if self.suspended_by_user {
+            reasons.push("user");
+        }
+        if self.peers.values().any(|link| link.suspended) {
+            reasons.push("fencing");
+        }
+        if !self.has_quorum() && !self.options.fails_without_quorum {
+            reasons.push("quorum");
+        }
+        reasons
+    }
+
+    /// `drbdadm create-md`: the disks are Inconsistent, and nothing is known of the peers. A
+    /// replica that is up stays as it is until its disks are attached.
     pub(crate) fn create_meta_data(&mut self) {
         let volumes = self.disks.len();
-        let mut new = Replica::new(self.node_id, self.configured.clone(), volumes, JUST_CREATED);
-        new.disks.fill(Disk::Inconsistent);
-        for peer in self.peers.keys() {
-            new.peers.insert(peer.clone(), PeerLink::new(volumes));
+        self.current = JUST_CREATED;
+        self.history.clear();
+        self.data.fill(BTreeMap::new());
+        (self.blank, self.broken, self.crashed) = (false, false, false);
+        self.corrupt = 0;
+        self.peers.values_mut().for_each(PeerLink::clear_bitmap);
+        if !self.up {
+            self.disks.fill(Disk::Inconsistent);
+            for link in self.peers.values_mut() {
+                *link = PeerLink::new(volumes);
+            }
         }
-        *self = new;
     }
 
     /// Puts in new disks, which have neither data nor meta data.
@@ -255,6 +315,12 @@ impl Replica {
 
     /// Forgets everything but the disks and the generations in their meta data.
     pub(crate) fn lose_power(&mut self) {
+        if self.role == Role::Primary && !self.is_diskless() {
+            self.crashed = true;
+            for link in self.peers.values_mut() {
+                link.marked = ACTIVITY_LOG_EXTENT;
+            }
+        }
         self.forget_runtime();
         self.openers.clear();
         self.held_until = 0;
@@ -265,12 +331,15 @@ impl Replica {
         self.role = Role::Secondary;
         self.explicit = false;
         self.bump_on_write = false;
+        self.quorate = false;
+        self.suspended_by_user = false;
         self.options = self.configured.clone();
         for link in self.peers.values_mut() {
             link.state = Connection::StandAlone;
             link.suspended = false;
             link.forget();
-            link.seen_disks.iter_mut().for_each(|d| *d = Disk::Unknown);
+            // The meta data has one flag for both.
+            replace(&mut link.seen_disks, &Disk::Inconsistent, &Disk::Outdated);
         }
     }
 }
@@ -285,9 +354,11 @@ impl PeerLink {
             seen_disks: vec![Disk::Unknown; volumes],
             silent_since: None,
             sync_until: None,
+            stalled: None,
             discard: false,
             base: 0,
             written: 0,
+            marked: 0,
             differing: 0,
             suspended: false,
         }
@@ -295,7 +366,16 @@ impl PeerLink {
 
     /// In KiB.
     pub fn out_of_sync(&self) -> u64 {
-        4 * self.written + self.differing
+        4 * self.written + self.marked + self.differing
+    }
+
+    pub fn is_up_to_date(&self) -> bool {
+        self.seen_disks.iter().all(|disk| *disk == Disk::UpToDate)
+    }
+
+    /// The peer has all that was written here.
+    pub(crate) fn clear_bitmap(&mut self) {
+        (self.base, self.written, self.marked) = (0, 0, 0);
     }
 
     /// Forgets the peer's role, and its disks unless they were known to be outdated or
@@ -305,6 +385,7 @@ impl PeerLink {
         self.seen_role = Role::Unknown;
         self.silent_since = None;
         self.sync_until = None;
+        self.stalled = None;
         for disk in &mut self.seen_disks {
             if !matches!(disk, Disk::Inconsistent | Disk::Outdated) {
                 *disk = Disk::Unknown;
@@ -377,23 +458,18 @@ impl Fleet {
             return Err(refusal);
         }
         let v9 = self.host(host).drbd == DrbdVersion::V9;
+        let is_raised = force && self.overrule(host, resource);
+        let is_fresh = self.misses_a_peer_anew(host, resource);
         let replica = self.replica_mut(host, resource).expect("just seen");
         replica.role = Role::Primary;
         replica.explicit = explicit;
-        let alone = replica
-            .peers
-            .values()
-            .any(|l| l.state != Connection::Connected);
-        let fresh = replica
-            .peers
-            .values()
-            .any(|l| l.state != Connection::Connected && l.base == 0);
-        if force {
-            replica.disks.iter_mut().for_each(|d| *d = Disk::UpToDate);
+        for link in replica.peers.values_mut() {
+            link.discard = false;
         }
+        let is_alone = replica.connected().count() < replica.peers.len();
         if v9 && !force {
-            replica.bump_on_write = alone && fresh;
-        } else if alone && (fresh || force) {
+            replica.bump_on_write = is_fresh;
+        } else if is_fresh || (is_alone && is_raised) {
             self.begin_generation(host, resource);
         }
         self.log(format!(
@@ -401,68 +477,57 @@ impl Fleet {
             if force { ", by force" } else { "" }
         ));
         self.refresh_seen();
+        self.settle_disks();
         Ok(())
+    }
+
+    /// `--force` calls the disk UpToDate if no good one is in reach. If fencing or the quorum then
+    /// object, it notes the absent peers as Outdated, on this host only. True if the disk changed.
+    fn overrule(&mut self, host: &str, resource: &str) -> bool {
+        let replica = self.replica_mut(host, resource).expect("a replica");
+        let is_raised = !replica.is_up_to_date() && !replica.has_good_peer();
+        if is_raised {
+            replica.disks.fill(Disk::UpToDate);
+        }
+        let refusal = self.refusal(host, resource, false);
+        if matches!(refusal, Some(Refusal::NoQuorum | Refusal::PeerNotOutdated)) {
+            let replica = self.replica_mut(host, resource).expect("a replica");
+            for link in replica.peers.values_mut() {
+                replace(&mut link.seen_disks, &Disk::Unknown, &Disk::Outdated);
+            }
+        }
+        is_raised
     }
 
     pub(crate) fn refusal(&self, host: &str, resource: &str, force: bool) -> Option<Refusal> {
         let replica = self.replica(host, resource)?;
-        let good_peer = || {
-            replica
-                .connected()
-                .any(|(_, l)| l.seen_disks.iter().all(|d| *d == Disk::UpToDate))
-        };
         if replica
             .connected()
             .any(|(p, l)| l.seen_role == Role::Primary && !replica.options.net(p).two_primaries)
         {
             return Some(Refusal::TwoPrimaries);
         }
-        if force {
-            return None;
-        }
-        if !replica.is_up_to_date() && !good_peer() {
+        let has_data = replica.is_up_to_date() || replica.has_good_peer();
+        if !has_data && (!force || replica.is_diskless()) {
             return Some(Refusal::NoUpToDate);
         }
-        if !replica.has_quorum() {
+        if !force && !replica.has_quorum() {
             return Some(Refusal::NoQuorum);
         }
-        let not_asked = |l: &PeerLink| {
-            l.state != Connection::Connected
-                && l.seen_disks
-                    .iter()
-                    .any(|d| !matches!(d, Disk::Outdated | Disk::Inconsistent))
+        let is_fenced = |(peer, link): (&String, &PeerLink)| {
+            replica.options.net(peer).fencing.guards()
+                && link.state != Connection::Connected
+                && !fencing::is_old(&link.seen_disks)
         };
-        let is_fenced = |peer: &str| replica.options.net(peer).fencing.guards();
-        if replica
-            .peers
-            .iter()
-            .any(|(p, l)| is_fenced(p) && not_asked(l))
-        {
+        if !force && replica.peers.iter().any(is_fenced) {
             return Some(Refusal::PeerNotOutdated);
         }
-        // A third host is Primary, and only a connected peer sees it.
-        for (peer, _) in replica.connected() {
-            let others = self
-                .replica(peer, resource)
-                .map(|r| r.connected().collect::<Vec<_>>())
-                .unwrap_or_default();
-            let hidden = others.iter().any(|(third, l)| {
-                third.as_str() != host
-                    && l.seen_role == Role::Primary
-                    && replica
-                        .peers
-                        .get(*third)
-                        .is_some_and(|mine| mine.state != Connection::Connected)
-            });
-            if hidden {
-                return Some(if replica.options.allows_two_anywhere() {
-                    Refusal::WeaklyConnected
-                } else {
-                    Refusal::TwoPrimaries
-                });
-            }
-        }
-        None
+        self.far_primary(host, resource)?;
+        Some(if replica.options.allows_two_anywhere() {
+            Refusal::WeaklyConnected
+        } else {
+            Refusal::Declined
+        })
     }
 
     pub fn demote(&mut self, host: &str, resource: &str) -> Result<(), Refusal> {
@@ -562,14 +627,8 @@ impl Fleet {
             link.state = Connection::Connecting;
             link.forget();
         }
-        // Who begins alone cannot know whether a peer has gone on without it (`drbd_adm_attach`).
-        let are_old = replica
-            .peers
-            .values()
-            .all(|l| fencing::is_old(&l.seen_disks));
-        if replica.options.guards_anywhere() && !are_old {
-            replace(&mut replica.disks, &Disk::UpToDate, &Disk::Consistent);
-        }
+        replace(&mut replica.disks, &Disk::UpToDate, &Disk::Consistent);
+        self.trust_consistent_disk(host, resource);
         self.log(format!("{host}: {resource} is up"));
         self.settle_links();
         true
@@ -598,6 +657,28 @@ impl Fleet {
         }
     }
 
+    /// DRBD 9: a replica that is taken down while a peer is Primary outdates itself. With fencing
+    /// or a quorum all its peers note that. Fencing does not let a tiebreaker go.
+    fn leave_primaries(&mut self, host: &str, resource: &str) -> Result<(), Refusal> {
+        let v9 = self.host(host).drbd == DrbdVersion::V9;
+        let replica = self.replica_mut(host, resource).expect("a replica");
+        let primary = replica
+            .connected()
+            .find(|(_, link)| link.seen_role == Role::Primary && link.silent_since.is_none());
+        let Some((primary, _)) = primary.filter(|_| v9) else {
+            return Ok(());
+        };
+        let is_fenced = replica.options.net(primary).fencing.guards();
+        if replica.client && is_fenced {
+            return Err(Refusal::Declined);
+        }
+        replace(&mut replica.disks, &Disk::UpToDate, &Disk::Outdated);
+        if is_fenced || replica.options.quorum {
+            self.refresh_seen();
+        }
+        Ok(())
+    }
+
     pub fn drbd_down(&mut self, host: &str, resource: &str) -> Result<(), Refusal> {
         let Some(replica) = self.replica(host, resource) else {
             return Ok(());
@@ -606,6 +687,7 @@ impl Fleet {
             return Ok(());
         }
         self.demote(host, resource)?;
+        self.leave_primaries(host, resource)?;
         let peers: Vec<String> = self
             .replica(host, resource)
             .map(|r| r.peers.keys().cloned().collect())

@@ -4,12 +4,15 @@
 //! generator. The programs (`crate::programs`) print this state, and change it only through the
 //! functions here.
 
+mod disks;
 pub mod domu_config;
 pub mod drbd;
 pub mod fencing;
+mod handshake;
 pub mod hosts;
 pub mod links;
 pub mod net_options;
+mod quorum;
 pub mod sync;
 pub mod time;
 mod verify;
@@ -113,6 +116,8 @@ pub enum Quirk {
     },
     /// The destroyed domain of this guest stays listed as `(null)`, dying, with its disks open.
     Zombie(String),
+    /// The resyncs of this resource stand still.
+    StalledResync(String),
     /// DRBD's events on this host are lost (netlink's buffer overran).
     NoEvents(String),
     /// On this host, no file below this folder can be written.

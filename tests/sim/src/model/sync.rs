@@ -2,14 +2,17 @@
 //!
 //! Each replica has a current data generation and the older ones that it contains. A Primary that
 //! writes without a peer begins a new one: DRBD 8 when the peer is lost, DRBD 9 with the first
-//! write. When two replicas connect, they compare their generations.
+//! read or write. When two replicas connect, they compare their generations.
 
 use crate::model::drbd::{JUST_CREATED, replace};
-use crate::model::{Fleet, Millis};
+use crate::model::{Fleet, Millis, Quirk};
 use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Replication, Role};
 
 /// How long DRBD takes to notice that its peer is silent (measured: 4 to 11 s).
 pub const NOTICE: Millis = 10_000;
+
+/// DRBD 8 adds this to the bitmap's generation when a resync begins (`UUID_NEW_BM_OFFSET`).
+const NEW_BITMAP_OFFSET: u64 = 1 << 48;
 
 /// The result of comparing the generations of two replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,6 +57,7 @@ impl Fleet {
         link.state = Connection::Connecting;
         link.forget();
         self.log(format!("{host}: {resource} lost {peer}"));
+        self.count_votes();
         if primary && !self.suspend_for_fencing(host, resource, peer) {
             self.write_without_peer(host, resource, peer);
         }
@@ -62,8 +66,9 @@ impl Fleet {
     /// A Primary begins to write without this peer: DRBD 8 starts a new data generation at once.
     pub(crate) fn write_without_peer(&mut self, host: &str, resource: &str, peer: &str) {
         let v9 = self.host(host).drbd == DrbdVersion::V9;
+        let is_client = self.is_client(peer, resource);
         let link = self.link_mut(host, resource, peer);
-        if link.is_none_or(|link| link.base != 0) {
+        if is_client || link.is_none_or(|link| link.base != 0) {
             return;
         }
         if v9 {
@@ -72,36 +77,75 @@ impl Fleet {
                 .bump_on_write = true;
         } else {
             self.begin_generation(host, resource);
+            // DRBD 8 keeps the bit that says "Primary".
+            self.link_mut(host, resource, peer).expect("just seen").base |= 1;
         }
+    }
+
+    /// The peers with a disk that are not connected to this host.
+    fn absent_disks(&self, host: &str, resource: &str) -> Vec<String> {
+        let replica = self.replica(host, resource);
+        let links = replica.into_iter().flat_map(|replica| &replica.peers);
+        links
+            .filter(|(_, link)| link.state != Connection::Connected)
+            .map(|(peer, _)| peer.clone())
+            .filter(|peer| !self.is_client(peer, resource))
+            .collect()
+    }
+
+    /// A peer with a disk is absent, and no generation has begun without it yet.
+    pub(crate) fn misses_a_peer_anew(&self, host: &str, resource: &str) -> bool {
+        let replica = self.replica(host, resource).expect("a replica");
+        let absent = self.absent_disks(host, resource);
+        absent.iter().any(|peer| replica.peers[peer].base == 0)
+    }
+
+    /// This host and its connected peers: those that get its writes.
+    fn partition(&self, host: &str, resource: &str) -> Vec<String> {
+        let replica = self.replica(host, resource).expect("a replica");
+        let peers = replica.connected().map(|(peer, _)| peer.clone());
+        peers.chain([host.to_string()]).collect()
     }
 
     /// Starts a new data generation on a Primary and its connected peers.
     pub(crate) fn begin_generation(&mut self, host: &str, resource: &str) {
         let fresh = self.fresh_generation();
-        let Some(replica) = self.replica_mut(host, resource) else {
-            return;
-        };
-        let old = replica.current;
-        replica.current = fresh;
-        replica.history.push(old);
-        replica.bump_on_write = false;
-        let mut follow = Vec::new();
-        for (peer, link) in &mut replica.peers {
-            if link.state == Connection::Connected {
-                follow.push(peer.clone());
-            } else if link.base == 0 {
-                link.base = old;
+        let absent = self.absent_disks(host, resource);
+        for member in self.partition(host, resource) {
+            let replica = self.replica_mut(&member, resource).expect("a replica");
+            if member != host && !replica.is_up_to_date() {
+                continue;
             }
-        }
-        for peer in follow {
-            if let Some(other) = self.replica_mut(&peer, resource)
-                && other.is_up_to_date()
-            {
-                other.current = fresh;
-                other.history.push(old);
+            let old = std::mem::replace(&mut replica.current, fresh);
+            replica.history.push(old);
+            replica.bump_on_write = false;
+            for (peer, link) in &mut replica.peers {
+                if absent.contains(peer) && link.base == 0 {
+                    link.base = old;
+                }
             }
         }
         self.log(format!("{host}: {resource} new data generation"));
+    }
+
+    /// A read or a write reaches DRBD. False if it blocks or fails.
+    pub fn request(&mut self, host: &str, resource: &str) -> bool {
+        let Some(replica) = self.replica(host, resource) else {
+            return false;
+        };
+        let has_data = replica.is_up_to_date() || replica.has_good_peer();
+        let is_served = replica.has_quorum() && replica.suspensions().is_empty() && has_data;
+        if replica.role != Role::Primary || !is_served {
+            return false;
+        }
+        // It waits for the answer of a silent peer (measured with DRBD 9: 10.7 s).
+        if replica.connected().any(|(_, l)| l.silent_since.is_some()) {
+            return false;
+        }
+        if replica.bump_on_write && self.misses_a_peer_anew(host, resource) {
+            self.begin_generation(host, resource);
+        }
+        true
     }
 
     /// A guest writes its heartbeat to a volume. False if the write blocks or fails.
@@ -113,40 +157,24 @@ impl Fleet {
         guest: &str,
         beat: u64,
     ) -> bool {
-        let Some(replica) = self.replica(host, resource) else {
-            return false;
-        };
-        let is_suspended = replica.peers.values().any(|link| link.suspended);
-        if replica.role != Role::Primary || !replica.has_quorum() || is_suspended {
+        if !self.request(host, resource) {
             return false;
         }
-        // A write waits for the answer of a silent peer (measured with DRBD 9: 10.7 s).
-        if replica.connected().any(|(_, l)| l.silent_since.is_some()) {
-            return false;
-        }
-        if replica.bump_on_write
-            && replica
-                .peers
-                .values()
-                .any(|l| l.state != Connection::Connected)
-        {
-            self.begin_generation(host, resource);
-        }
-        let replica = self.replica_mut(host, resource).expect("just seen");
-        let missing = replica.peers.values_mut();
-        let missing = missing.filter(|link| link.state != Connection::Connected);
-        missing.for_each(|link| link.written += 1);
-        let mut to: Vec<String> = replica.connected().map(|(p, _)| p.clone()).collect();
-        to.push(host.to_string());
-        for holder in to {
-            if let Some(replica) = self.replica_mut(&holder, resource)
-                && replica
-                    .disks
-                    .get(volume)
-                    .is_some_and(|d| *d != Disk::Diskless)
-                && let Some(data) = replica.data.get_mut(volume)
+        let absent = self.absent_disks(host, resource);
+        for member in self.partition(host, resource) {
+            let replica = self.replica_mut(&member, resource).expect("a replica");
+            if replica
+                .disks
+                .get(volume)
+                .is_none_or(|d| *d == Disk::Diskless)
             {
-                data.insert(guest.to_string(), beat);
+                continue;
+            }
+            replica.data[volume].insert(guest.to_string(), beat);
+            for (peer, link) in &mut replica.peers {
+                if absent.contains(peer) {
+                    link.written += 1;
+                }
             }
         }
         true
@@ -176,7 +204,8 @@ impl Fleet {
             .unwrap_or_else(|| beat(host))
     }
 
-    /// `drbdadm disconnect`. If one side is Primary with fencing, the other is marked Outdated.
+    /// `drbdadm disconnect`. If one side is Primary with fencing or a quorum, the other
+    /// is marked Outdated.
     pub fn disconnect(&mut self, host: &str, resource: &str, peer: &str) {
         let Some(link) = self.replica(host, resource).and_then(|r| r.peers.get(peer)) else {
             return;
@@ -184,9 +213,10 @@ impl Fleet {
         let connected = link.state == Connection::Connected;
         let heard = connected && link.silent_since.is_none();
         let guarded_primary = |fleet: &Fleet, h: &str, other: &str| {
-            fleet
-                .replica(h, resource)
-                .is_some_and(|r| r.role == Role::Primary && r.options.net(other).fencing.guards())
+            fleet.replica(h, resource).is_some_and(|r| {
+                let is_guarded = r.options.quorum || r.options.net(other).fencing.guards();
+                r.role == Role::Primary && is_guarded && !fleet.is_client(other, resource)
+            })
         };
         let mut outdated = None;
         if heard {
@@ -233,6 +263,7 @@ impl Fleet {
             self.lose_connection(peer, resource, host);
         }
         self.log(format!("{host}: {resource} disconnected from {peer}"));
+        self.count_votes();
     }
 
     /// `drbdadm connect`. False if there is a connection already.
@@ -290,6 +321,7 @@ impl Fleet {
             }
         }
         self.refresh_seen();
+        self.settle_disks();
     }
 
     pub fn compare(&self, resource: &str, a: &str, b: &str) -> Comparison {
@@ -306,115 +338,6 @@ impl Fleet {
         } else {
             Comparison::SplitBrain
         }
-    }
-
-    fn handshake(&mut self, resource: &str, a: &str, b: &str) {
-        let of = |fleet: &Fleet, h: &str| fleet.replica(h, resource).cloned();
-        let (Some(first), Some(second)) = (of(self, a), of(self, b)) else {
-            return;
-        };
-        if first.options.net(b).two_primaries != second.options.net(a).two_primaries {
-            return self.refuse_connection(
-                resource,
-                a,
-                b,
-                "incompatible allow-two-primaries settings",
-            );
-        }
-        let primary = |r: &crate::model::Replica| r.role == Role::Primary;
-        if primary(&first) && primary(&second) && !first.options.net(b).two_primaries {
-            return self.refuse_connection(resource, a, b, "both Primary, which is not allowed");
-        }
-        let discard =
-            |r: &crate::model::Replica, p: &str| r.peers.get(p).is_some_and(|l| l.discard);
-        let has_written =
-            |r: &crate::model::Replica, p: &str| r.peers.get(p).is_some_and(|l| l.written > 0);
-        // The source and the target of a resync. A diskless replica is neither.
-        let is_diskless = [&first, &second]
-            .iter()
-            .any(|r| r.disks.iter().all(|disk| *disk == Disk::Diskless));
-        let sync = match self.compare(resource, a, b) {
-            _ if is_diskless => None,
-            // A third replica has passed the generation on, and the Primary has written since. Its
-            // bitmap has those blocks.
-            Comparison::Same if first.data != second.data => {
-                match (has_written(&first, b), has_written(&second, a)) {
-                    (true, false) => Some((a, b)),
-                    (false, true) => Some((b, a)),
-                    _ => None,
-                }
-            }
-            Comparison::Same => None,
-            Comparison::FirstNewer => Some((a, b)),
-            Comparison::SecondNewer => Some((b, a)),
-            Comparison::SplitBrain => match (discard(&first, b), discard(&second, a)) {
-                (true, false) => Some((b, a)),
-                (false, true) => Some((a, b)),
-                _ => return self.refuse_connection(resource, a, b, "split brain"),
-            },
-        };
-        if let Some((_, target)) = sync
-            && self.replica(target, resource).is_some_and(primary)
-        {
-            return self.refuse_connection(resource, a, b, "the older end is Primary");
-        }
-        for (h, p) in [(a, b), (b, a)] {
-            if let Some(link) = self.link_mut(h, resource, p) {
-                link.state = Connection::Connected;
-                link.replication = Replication::Established;
-                link.discard = false;
-                link.suspended = false;
-                link.silent_since = None;
-            }
-        }
-        // A tiebreaker cannot tell whether the data is the newest.
-        for h in [a, b] {
-            if let Some(replica) = self.replica_mut(h, resource)
-                && !first.client
-                && !second.client
-            {
-                replace(&mut replica.disks, &Disk::Consistent, &Disk::UpToDate);
-            }
-        }
-        self.log(format!("{a}–{b}: {resource} connected"));
-        // Both have the same generation, but one lacks blocks (after an interrupted resync, or with
-        // a new disk).
-        let good = |r: &crate::model::Replica| {
-            let mut disks = r.disks.iter();
-            disks.all(|disk| matches!(disk, Disk::UpToDate | Disk::Consistent))
-        };
-        let sync = sync.or(match (good(&first), good(&second)) {
-            _ if is_diskless => None,
-            (true, false) => Some((a, b)),
-            (false, true) => Some((b, a)),
-            _ => None,
-        });
-        match sync {
-            Some((source, target)) => self.begin_sync(resource, source, target),
-            None => {
-                for (h, p) in [(a, b), (b, a)] {
-                    if let Some(link) = self.link_mut(h, resource, p) {
-                        (link.base, link.written) = (0, 0);
-                    }
-                }
-                for h in [a, b] {
-                    if let Some(replica) = self.replica_mut(h, resource) {
-                        replica.bump_on_write = false;
-                    }
-                }
-            }
-        }
-    }
-
-    fn refuse_connection(&mut self, resource: &str, a: &str, b: &str, why: &str) {
-        for (h, p) in [(a, b), (b, a)] {
-            if let Some(link) = self.link_mut(h, resource, p) {
-                link.state = Connection::StandAlone;
-                link.discard = false;
-                link.forget();
-            }
-        }
-        self.log(format!("{a}–{b}: {resource} StandAlone: {why}"));
     }
 
     /// Starts a resync. The target is Inconsistent until it ends.
@@ -435,7 +358,14 @@ impl Fleet {
             if let Some(link) = self.link_mut(h, resource, p) {
                 link.replication = word;
                 link.sync_until = Some(until);
+                link.stalled = None;
             }
+        }
+        if self.host(source).drbd != DrbdVersion::V9
+            && let Some(link) = self.link_mut(source, resource, target)
+            && link.base != 0
+        {
+            link.base = link.base.wrapping_add(NEW_BITMAP_OFFSET);
         }
         self.log(format!(
             "{source}–{target}: {resource} resync to {target} begins"
@@ -443,8 +373,27 @@ impl Fleet {
         self.refresh_seen();
     }
 
+    /// Stops the clock of the resyncs that stand still, and starts it again.
+    fn stall_syncs(&mut self) {
+        let clock = self.clock;
+        for resource in &mut self.resources {
+            let is_stalled = self
+                .quirks
+                .iter()
+                .any(|quirk| matches!(quirk, Quirk::StalledResync(name) if *name == resource.name));
+            for link in resource.on.values_mut().flat_map(|r| r.peers.values_mut()) {
+                if is_stalled && let Some(until) = link.sync_until.take() {
+                    link.stalled = Some(until.saturating_sub(clock));
+                } else if !is_stalled && let Some(left) = link.stalled.take() {
+                    link.sync_until = Some(clock + left);
+                }
+            }
+        }
+    }
+
     /// Ends the resyncs whose time has come.
     pub(crate) fn finish_syncs(&mut self) {
+        self.stall_syncs();
         self.finish_verifies();
         let mut over = Vec::new();
         for resource in &self.resources {
@@ -467,17 +416,29 @@ impl Fleet {
                 to.history = from.history;
                 to.data = from.data;
                 to.corrupt = from.corrupt;
-                to.disks
-                    .iter_mut()
-                    .filter(|d| **d != Disk::Diskless)
-                    .for_each(|d| *d = Disk::UpToDate);
+                let state = if from.disks.contains(&Disk::Consistent) {
+                    Disk::Consistent
+                } else {
+                    Disk::UpToDate
+                };
+                replace(&mut to.disks, &Disk::Inconsistent, &state);
                 to.bump_on_write = false;
+                to.crashed = false;
+                // What a third host lacks of the source, it now lacks of the target.
+                for (third, link) in &mut to.peers {
+                    if let Some(theirs) = from.peers.get(third)
+                        && link.state != Connection::Connected
+                    {
+                        (link.base, link.written) = (theirs.base, theirs.written);
+                    }
+                }
             }
             for (h, p) in [(&source, &target), (&target, &source)] {
                 if let Some(link) = self.link_mut(h, &resource, p) {
                     link.replication = Replication::Established;
                     link.sync_until = None;
-                    (link.base, link.written, link.differing) = (0, 0, 0);
+                    link.differing = 0;
+                    link.clear_bitmap();
                 }
             }
             self.log(format!("{source}–{target}: {resource} resync is over"));
@@ -532,5 +493,6 @@ impl Fleet {
                 link.seen_disks = disks;
             }
         }
+        self.count_votes();
     }
 }

@@ -6,6 +6,9 @@ use crate::model::{Fleet, PeerLink, Replica, Resource};
 use serde_json::{Value, json};
 use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Replication, Role};
 
+/// Of every volume, in KiB.
+const SIZE: u64 = 65496;
+
 pub fn kernel_version(generation: DrbdVersion) -> &'static str {
     match generation {
         DrbdVersion::V83 => "8.3.16",
@@ -66,8 +69,29 @@ fn copying(link: &PeerLink) -> bool {
 
 /// The progress of a resync in percent.
 fn done(fleet: &Fleet, resource: &Resource, link: &PeerLink) -> f64 {
-    let left = link.sync_until.map_or(0, |t| t.saturating_sub(fleet.clock));
+    let running = link.sync_until.map(|t| t.saturating_sub(fleet.clock));
+    let left = running.or(link.stalled).unwrap_or(0);
     (100.0 - 100.0 * left as f64 / resource.sync_takes.max(1) as f64).clamp(0.0, 100.0)
+}
+
+/// In KiB. During a resync it is what is left to copy.
+fn out_of_sync(fleet: &Fleet, resource: &Resource, link: &PeerLink) -> u64 {
+    match link.replication {
+        Replication::SyncSource | Replication::SyncTarget => {
+            (SIZE as f64 * (1.0 - done(fleet, resource, link) / 100.0)) as u64
+        }
+        _ => link.out_of_sync(),
+    }
+}
+
+/// The value of `suspended:`.
+fn suspended(replica: &Replica) -> String {
+    let reasons = replica.suspensions();
+    if reasons.is_empty() {
+        "no".to_string()
+    } else {
+        reasons.join(",")
+    }
 }
 
 /// `drbdadm status` of one resource, with the empty line at its end.
@@ -77,7 +101,11 @@ pub fn status(fleet: &Fleet, host: &str, resource: &Resource) -> String {
     };
     let v9 = fleet.host(host).drbd == DrbdVersion::V9;
     let single = resource.volumes.len() == 1 && resource.volumes[0].number == 0;
-    let mut out = format!("{} role:{}\n", resource.name, replica.role);
+    let mut out = format!("{} role:{}", resource.name, replica.role);
+    if !replica.suspensions().is_empty() {
+        out += &format!(" suspended:{}", suspended(replica));
+    }
+    out.push('\n');
     for (at, volume) in resource.volumes.iter().enumerate() {
         let number = if single {
             String::new()
@@ -85,11 +113,16 @@ pub fn status(fleet: &Fleet, host: &str, resource: &Resource) -> String {
             format!("volume:{} ", volume.number)
         };
         let client = if v9 && replica.disks[at] == Disk::Diskless {
-            " client:no"
+            format!(" client:{}", yes(replica.client))
         } else {
-            ""
+            String::new()
         };
-        out += &format!("  {number}disk:{}{client}\n", replica.disks[at]);
+        let quorum = if replica.has_quorum() {
+            ""
+        } else {
+            " quorum:no"
+        };
+        out += &format!("  {number}disk:{}{client}{quorum}\n", replica.disks[at]);
     }
     for (peer, link) in &replica.peers {
         let name = if v9 { peer.as_str() } else { "peer" };
@@ -130,16 +163,15 @@ pub fn status(fleet: &Fleet, host: &str, resource: &Resource) -> String {
 /// DRBD 9: `may_promote` and `promotion_score`.
 fn promotion(replica: &Replica) -> (bool, u32) {
     let good = replica.is_up_to_date();
-    let peers_good = replica
-        .connected()
-        .filter(|(_, l)| l.seen_disks.iter().all(|d| *d == Disk::UpToDate))
-        .count() as u32;
+    let peers_good = replica.connected().filter(|(_, l)| l.is_up_to_date());
+    let peers_good = peers_good.count() as u32;
     let score = if good { 10_101 + peers_good } else { 0 };
     let alone = replica.role != Role::Primary
         && !replica
             .connected()
             .any(|(_, l)| l.seen_role == Role::Primary);
-    (alone && good && replica.has_quorum(), score)
+    let has_data = good || replica.has_good_peer();
+    (alone && has_data && replica.has_quorum(), score)
 }
 
 fn yes(value: bool) -> &'static str {
@@ -157,14 +189,16 @@ pub fn events2(fleet: &Fleet, host: &str, resource: &Resource, statistics: bool)
     if v9 {
         let (may, score) = promotion(replica);
         lines.push(format!(
-            "exists resource name:{name} role:{} suspended:no force-io-failures:no may_promote:{} promotion_score:{score}",
+            "exists resource name:{name} role:{} suspended:{} force-io-failures:no may_promote:{} promotion_score:{score}",
             replica.role,
-            yes(may)
+            suspended(replica),
+            yes(may && fleet.far_primary(host, name).is_none())
         ));
     } else {
         lines.push(format!(
-            "exists resource name:{name} role:{} suspended:no",
-            replica.role
+            "exists resource name:{name} role:{} suspended:{}",
+            replica.role,
+            suspended(replica)
         ));
     }
     let who = |peer: &str, link: &PeerLink| {
@@ -214,7 +248,7 @@ pub fn events2(fleet: &Fleet, host: &str, resource: &Resource, statistics: bool)
             } else {
                 String::new()
             };
-            let counters = match link.out_of_sync() {
+            let counters = match out_of_sync(fleet, resource, link) {
                 _ if !statistics => String::new(),
                 0 => " received:0 sent:0".to_string(),
                 kib => format!(" received:0 sent:0 out-of-sync:{kib}"),
@@ -282,9 +316,11 @@ pub fn status_json(fleet: &Fleet, host: &str, resource: &Resource) -> Option<Val
                 "ap-in-flight": 0, "rs-in-flight": 0, "peer_devices": peer_devices })
         })
         .collect();
+    let reasons = replica.suspensions();
     Some(
-        json!({ "name": resource.name, "node-id": replica.node_id, "role": replica.role.to_string(), "suspended": false,
-        "suspended-user": false, "suspended-no-data": false, "suspended-fencing": false, "suspended-quorum": !replica.has_quorum(),
+        json!({ "name": resource.name, "node-id": replica.node_id, "role": replica.role.to_string(), "suspended": !reasons.is_empty(),
+        "suspended-user": reasons.contains(&"user"), "suspended-no-data": false,
+        "suspended-fencing": reasons.contains(&"fencing"), "suspended-quorum": reasons.contains(&"quorum"),
         "force-io-failures": false, "write-ordering": "flush", "devices": devices, "connections": connections }),
     )
 }
@@ -320,18 +356,23 @@ pub fn proc_drbd(fleet: &Fleet, host: &str) -> String {
             } else {
                 'C'
             };
+            let io = if replica.suspensions().is_empty() {
+                'r'
+            } else {
+                's'
+            };
+            let left = out_of_sync(fleet, resource, link);
             let mut text = format!(
-                "{:2}: cs:{} ro:{} ds:{} {letter} r-----\n    ns:0 nr:0 dw:0 dr:0 al:8 bm:0 lo:0 pe:0 ua:0 ap:0 ep:1 wo:f oos:{}\n",
+                "{:2}: cs:{} ro:{} ds:{} {letter} {io}-----\n    ns:0 nr:0 dw:0 dr:0 al:8 bm:0 lo:0 pe:0 ua:0 ap:0 ep:1 wo:f oos:{left}\n",
                 volume.minor,
                 cstate8(link),
                 roles8(replica),
                 disks(replica, at),
-                link.out_of_sync()
             );
             if copying(link) {
                 let percent = done(fleet, resource, link);
                 text += &format!(
-                    "\t[>...................] sync'ed: {percent:4.1}% (64472/65496)K\n\tfinish: 0:00:03 speed: 512 (512) K/sec\n"
+                    "\t[>...................] sync'ed: {percent:4.1}% ({left}/{SIZE})K\n\tfinish: 0:00:03 speed: 512 (512) K/sec\n"
                 );
             }
             minors.push((volume.minor, text));

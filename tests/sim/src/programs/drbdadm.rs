@@ -1,6 +1,7 @@
 //! `drbdadm`: its command line, and the commands that only print.
 
 use crate::model::{Fleet, Replica, Resource, Version};
+use crate::programs::drbd_gi::MetaData;
 use crate::programs::{Ctx, Printed, drbd_text, drbdadm_change, drbdadm_conf, drbdadm_disk, misc};
 use xen_drbd::core::drbd::{Disk, DrbdVersion};
 
@@ -75,7 +76,7 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
         "dump" => drbdadm_conf::dump(ctx, &arguments, operands == ["all"]),
         "dump-xml" => drbdadm_conf::dump_xml(ctx, &arguments, operands == ["all"]),
         "sh-resource" | "sh-dev" | "sh-minor" | "sh-ll-dev" => sh(ctx, command, &arguments),
-        "role" | "state" | "cstate" | "dstate" | "status" | "get-gi" => {
+        "role" | "state" | "cstate" | "dstate" | "status" | "get-gi" | "show-gi" => {
             show(ctx, command, &arguments)
         }
         _ => drbdadm_change::run(ctx, command, &arguments),
@@ -83,7 +84,7 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
 }
 
 /// The commands that are simulated, besides `sh-resources`.
-const COMMANDS: [&str; 30] = [
+const COMMANDS: [&str; 33] = [
     "role",
     "state",
     "cstate",
@@ -114,6 +115,9 @@ const COMMANDS: [&str; 30] = [
     "verify",
     "wait-connect",
     "get-gi",
+    "show-gi",
+    "suspend-io",
+    "resume-io",
 ];
 
 fn sh_resources(ctx: &Ctx<'_>, generation: DrbdVersion, operands: &[&str]) -> Printed {
@@ -158,7 +162,7 @@ fn targets(
     Ok(targets)
 }
 
-/// Finds `RES`, `RES/VOLUME`, `RES:PEER` or `minor-N`.
+/// Finds `RES`, `RES/VOLUME`, `RES:PEER`, `RES:PEER/VOLUME` or `minor-N`.
 fn target(
     generation: DrbdVersion,
     all: &[&Resource],
@@ -189,18 +193,20 @@ fn target(
         };
         return Err(Printed::fail(20, format!("{rest} is not a valid number\n")));
     }
-    let (word, peer) = word
-        .split_once(':')
-        .map_or((word, None), |(w, p)| (w, Some(p.to_string())));
     let (name, number) = word
         .split_once('/')
         .map_or((word, None), |(n, v)| (n, Some(v)));
+    let (name, peer) = name
+        .split_once(':')
+        .map_or((name, None), |(n, p)| (n, Some(p.to_string())));
+    let word = word.split(':').next().unwrap_or(word);
+    let takes_volumes = command.starts_with("sh-") || command.ends_with("-gi");
     let resource = all.iter().find(|r| r.name == name);
     let resource = resource.ok_or_else(|| not_defined(generation, word))?;
     let volume = match number {
         None => None,
         Some(_) if generation == DrbdVersion::V83 => return Err(not_defined(generation, word)),
-        Some(_) if generation == DrbdVersion::V9 && !command.starts_with("sh-") => {
+        Some(_) if generation == DrbdVersion::V9 && !takes_volumes => {
             return Err(whole_resources_only(command));
         }
         Some(number) => {
@@ -331,7 +337,7 @@ fn show_one(
         return Printed::default();
     };
     match command {
-        "dstate" | "get-gi" if replica.blank => {
+        "dstate" | "get-gi" | "show-gi" if replica.blank && !replica.up => {
             drbdadm_disk::no_meta_data(generation, resource, command)
         }
         // drbdadm reads the meta data, which has Consistent instead of UpToDate.
@@ -343,13 +349,7 @@ fn show_one(
             });
             Printed::ok(disks.collect::<String>())
         }
-        "get-gi" => {
-            let base = replica.peers.values().next().map_or(0, |l| l.base);
-            Printed::ok(format!(
-                "{:016X}:{base:016X}:0000000000000000:0000000000000000:1:1:0:0:0:0\n",
-                replica.current
-            ))
-        }
+        "get-gi" | "show-gi" => generations(generation, command, resource, replica, target),
         _ if generation == DrbdVersion::V9 && !replica.up => not_up9(command, resource, replica),
         _ if generation == DrbdVersion::V9 => {
             let utils = f.host(host).utils;
@@ -357,6 +357,36 @@ fn show_one(
         }
         _ => show8(generation, command, resource, replica, target),
     }
+}
+
+/// For each volume and each peer that the target stands for.
+pub fn generations(
+    version: DrbdVersion,
+    command: &str,
+    resource: &Resource,
+    replica: &Replica,
+    target: &Target,
+) -> Printed {
+    let mut printed = Printed::default();
+    for volume in volumes(resource, target) {
+        for peer in replica.peers.keys() {
+            if target.peer.as_ref().is_some_and(|only| only != peer) {
+                continue;
+            }
+            let meta_data = MetaData {
+                version,
+                resource,
+                replica,
+                peer,
+                volume,
+            };
+            let one = meta_data.print(command);
+            printed.out += &one.out;
+            printed.err += &one.err;
+            printed.code = printed.code.max(one.code);
+        }
+    }
+    printed
 }
 
 fn not_up9(command: &str, resource: &Resource, replica: &Replica) -> Printed {

@@ -2,7 +2,7 @@
 //! and 9.2.16.
 
 use crate::model::Fleet;
-use crate::model::drbd::Refusal;
+use crate::model::drbd::{Refusal, replace};
 use crate::model::net_options::NetRefusal;
 use crate::programs::drbdadm::{Arguments, Target, no_minor, terminated};
 use crate::programs::{Ctx, Printed, drbdadm_disk};
@@ -67,7 +67,21 @@ fn action(
         "up" | "adjust" | "attach" if replica.blank => {
             drbdadm_disk::no_meta_data(arguments.generation, resource, "apply-al")
         }
-        "primary" | "secondary" if !up => not_up(f, arguments.generation, command, name),
+        "attach" if replica.broken => Printed::fail(
+            10,
+            format!(
+                "{name}: Failure: (104) Can not open backing device.\n{}",
+                terminated(
+                    arguments.generation,
+                    "attach",
+                    &minor(f, name).to_string(),
+                    10
+                )
+            ),
+        ),
+        "primary" | "secondary" | "suspend-io" | "resume-io" if !up => {
+            not_up(f, arguments.generation, command, name)
+        }
         "primary" => {
             let force = arguments
                 .options
@@ -87,6 +101,13 @@ fn action(
         }
         "down" => match f.drbd_down(host, name) {
             Ok(()) => Printed::ok(""),
+            Err(Refusal::Declined) => role_result(
+                f,
+                arguments.generation,
+                command,
+                name,
+                Err(Refusal::Declined),
+            ),
             Err(refusal) => Printed::fail(
                 11,
                 format!(
@@ -106,9 +127,20 @@ fn action(
             let minor = minor(f, name);
             Printed::fail(20, format!("Device '{minor}' is configured!\n"))
         }
-        "outdate" => set_disks(f, host, name, Disk::Outdated),
-        "detach" => set_disks(f, host, name, Disk::Diskless),
-        "attach" => set_disks(f, host, name, Disk::Outdated),
+        "outdate" => outdate(f, host, name),
+        "detach" => {
+            f.detach(host, name);
+            Printed::ok("")
+        }
+        "attach" => {
+            f.attach_backing_disk(host, name);
+            Printed::ok("")
+        }
+        "suspend-io" | "resume-io" => {
+            let replica = f.replica_mut(host, name).expect("just seen");
+            replica.suspended_by_user = command == "suspend-io";
+            Printed::ok("")
+        }
         "invalidate" => {
             if let Some(peer) = f
                 .replica(host, name)
@@ -134,9 +166,10 @@ fn action(
     }
 }
 
-fn set_disks(f: &mut Fleet, host: &str, name: &str, disk: Disk) -> Printed {
+fn outdate(f: &mut Fleet, host: &str, name: &str) -> Printed {
     if let Some(replica) = f.replica_mut(host, name) {
-        replica.disks.iter_mut().for_each(|d| *d = disk.clone());
+        replace(&mut replica.disks, &Disk::UpToDate, &Disk::Outdated);
+        replace(&mut replica.disks, &Disk::Consistent, &Disk::Outdated);
     }
     f.refresh_seen();
     Printed::ok("")

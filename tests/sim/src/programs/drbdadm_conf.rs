@@ -41,6 +41,9 @@ fn options(conf: &Conf, generation: DrbdVersion) -> Vec<(&'static str, &'static 
     }
     if generation == DrbdVersion::V9 && conf.quorum {
         found.push(("options", "quorum", "majority".to_string()));
+        if conf.fails_without_quorum {
+            found.push(("options", "on-no-quorum", "io-error".to_string()));
+        }
     }
     if let Some(hosts) = &conf.become_primary_on {
         found.push(("startup", "become-primary-on", hosts.clone()));

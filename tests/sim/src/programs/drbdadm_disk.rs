@@ -2,8 +2,8 @@
 //! `drbdmeta.c` in drbd-utils; they were not recorded.
 
 use crate::model::{Fleet, Resource};
-use crate::programs::Printed;
 use crate::programs::drbdadm::Arguments;
+use crate::programs::{Ctx, Printed};
 use xen_drbd::core::drbd::DrbdVersion;
 
 const CREATED: &str = "initializing activity log\nWriting meta data...\nNew drbd meta data block successfully created.\n";
@@ -22,7 +22,11 @@ pub fn create_md(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, name: &st
     if replica.client {
         return Printed::default();
     }
-    if replica.up {
+    if replica.broken {
+        let disk = &resource.volumes[0].disk;
+        return refuse(20, &format!("open({disk}) failed: Input/output error\n"));
+    }
+    if replica.up && !replica.is_diskless() {
         let minor = resource.volumes[0].minor;
         return refuse(20, &format!("Device '{minor}' is configured!\n"));
     }
@@ -35,6 +39,26 @@ pub fn create_md(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, name: &st
         .create_meta_data();
     f.log(format!("{host}: {name} has new meta data"));
     printed
+}
+
+/// `dd if=/dev/drbdN`, as a read from the device.
+pub fn dd(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
+    let device = args.iter().find_map(|arg| arg.strip_prefix("if="));
+    let device = device.unwrap_or_default();
+    ctx.lab.with(|f| {
+        let has_device = |r: &&Resource| {
+            r.on.contains_key(ctx.host) && r.volumes.iter().any(|v| v.device == device)
+        };
+        let name = f.resources.iter().find(has_device).map(|r| r.name.clone());
+        if name.is_some_and(|name| f.request(ctx.host, &name)) {
+            Printed::ok("")
+        } else {
+            Printed::fail(
+                1,
+                format!("dd: error reading '{device}': Input/output error\n"),
+            )
+        }
+    })
 }
 
 /// The error of a command of `drbdmeta` on a blank disk.

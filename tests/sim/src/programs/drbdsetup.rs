@@ -1,6 +1,7 @@
 //! `drbdsetup`.
 
 use crate::model::{Fleet, Resource};
+use crate::programs::drbdadm::{Target, generations};
 use crate::programs::drbdadm_change::{net_error, set_role};
 use crate::programs::{Ctx, Printed, drbd_text};
 use serde_json::Value;
@@ -43,6 +44,10 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
         "role" | "cstate" | "dstate" | "primary" | "secondary" => {
             on_one(ctx, generation, command, operands)
         }
+        "get-gi" | "show-gi" => ctx
+            .lab
+            .with(|f| meta_data(f, ctx.host, command, operands))
+            .unwrap_or_else(|| Printed::fail(10, "No such peer device\n")),
         "net-options" if generation == DrbdVersion::V9 => net_options(ctx, operands, &options),
         _ => Printed {
             code: 20,
@@ -51,6 +56,31 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
             signal: None,
         },
     }
+}
+
+/// `get-gi RESOURCE NODE VOLUME` on DRBD 9, `get-gi MINOR` on 8.4.
+fn meta_data(f: &Fleet, host: &str, command: &str, operands: &[&str]) -> Option<Printed> {
+    let version = f.host(host).drbd;
+    let resource = find(f, host, version, operands.first()?)?;
+    let replica = resource.on.get(host).filter(|replica| replica.up)?;
+    let mut volumes = resource.volumes.iter();
+    let (peer, volume) = match (version, operands) {
+        (DrbdVersion::V9, [_, node, number]) => {
+            let mut hosts = resource.on.iter();
+            let (peer, _) = hosts.find(|(_, other)| other.node_id.to_string() == *node)?;
+            let volume = volumes.position(|v| v.number.to_string() == *number)?;
+            replica.peers.get(peer)?;
+            (Some(peer.clone()), volume)
+        }
+        (DrbdVersion::V84, [minor]) => (None, volumes.position(|v| v.minor.to_string() == *minor)?),
+        _ => return None,
+    };
+    let target = Target {
+        resource: resource.name.clone(),
+        volume: Some(volume),
+        peer,
+    };
+    Some(generations(version, command, resource, replica, &target))
 }
 
 /// 8.3 has the minor first: `drbdsetup MINOR role`.

@@ -3,6 +3,7 @@
 //! Their output is that of the real programs of the host's versions (recordings in
 //! `tests/recorded/lab`).
 
+mod drbd_gi;
 pub mod drbd_text;
 pub mod drbdadm;
 pub mod drbdadm_change;
@@ -120,6 +121,7 @@ pub fn run(ctx: &Ctx<'_>, argv: &[String]) -> Option<Printed> {
             .with(|f| f.host(ctx.host).xm)
             .map(|version| xm::run(ctx, version, &args)),
         "drbdadm" => Some(drbdadm::run(ctx, &args)),
+        "dd" => Some(drbdadm_disk::dd(ctx, &args)),
         "drbdsetup" => Some(drbdsetup::run(ctx, &args)),
         "ssh" => Some(ssh::run(ctx, &args)),
         "xen-migrate" | "xen-drbd-auto" | "migrate2" | "xen-drbd" => {

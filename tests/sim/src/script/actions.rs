@@ -88,6 +88,9 @@ pub(super) fn action(text: &str) -> Result<Action, String> {
         ["power", "off", host] => Action::PowerOff(s(host)),
         ["boot", host] => Action::Boot(s(host)),
         ["replace", host] => Action::Replace(s(host)),
+        ["fail", "disk", host, resource] => Action::FailDisk(s(host), s(resource)),
+        ["replace", "disk", host, resource] => Action::ReplaceDisk(s(host), s(resource)),
+        ["read", "disk", host, resource] => Action::ReadDisk(s(host), s(resource)),
         ["write", host, path, ..] => {
             let written = text
                 .split_once(": ")

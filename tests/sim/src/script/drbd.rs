@@ -3,18 +3,18 @@
 use crate::Lab;
 use crate::model::net_options::Net;
 use crate::model::{Fleet, Replica};
-use xen_drbd::core::drbd::{Disk, Fencing, Protocol};
+use xen_drbd::core::drbd::{Fencing, Protocol};
 
 /// False: it is no such line.
 pub(super) fn apply(lab: &Lab, words: &[&str]) -> Result<bool, String> {
     match *words {
-        ["diskless", resource, host] => lab.with(|fleet| {
-            let replica = replica(fleet, host, resource)?;
-            replica.client = true;
-            replica.disks.fill(Disk::Diskless);
-            fleet.refresh_seen();
-            Ok::<(), String>(())
-        })?,
+        ["diskless", resource, host] => {
+            lab.with(|fleet| replica(fleet, host, resource).map(drop))?;
+            lab.make_diskless(host, resource);
+        }
+        ["on-no-quorum", resource, "io-error"] => {
+            lab.configure(resource, |conf| conf.fails_without_quorum = true);
+        }
         ["corrupt", resource, host, kib] => {
             let kib = kib.parse().map_err(|_| "KiB are expected")?;
             lab.with(|fleet| replica(fleet, host, resource).map(|replica| replica.corrupt = kib))?;

@@ -17,6 +17,7 @@ pub fn set_up(start: &str) -> Result<Lab, String> {
             [] => {}
             [comment, ..] if comment.starts_with('#') => {}
             ["pair", g, t, f] => lab = Lab::pair(drbd_version(g)?, toolstack(t)?, form(f)?),
+            ["three", t, f] => lab = Lab::three(toolstack(t)?, form(f)?),
             ["article"] => lab = Lab::article(),
             _ => apply(&lab, &words, line)
                 .map_err(|why| format!("start:{}: {why}: {line}", n + 1))?,

@@ -21,6 +21,7 @@ pub(super) fn quirk(text: &str) -> Result<Quirk, String> {
         ["no-remove", host, resource] => Quirk::NoRemove(s(host), s(resource)),
         ["held-open", host, resource, "ever"] => Quirk::HeldOpen(s(host), s(resource), 86_400_000),
         ["held-open", host, resource, time] => Quirk::HeldOpen(s(host), s(resource), millis(time)?),
+        ["stalled-resync", resource] => Quirk::StalledResync(s(resource)),
         ["zombie", guest] => Quirk::Zombie(s(guest)),
         ["disk-full", host, folder] => Quirk::DiskFull(s(host), s(folder)),
         ["no-events", host] => Quirk::NoEvents(s(host)),

@@ -1,10 +1,14 @@
 //! Compares the simulator with recordings and measurements of real hosts.
 
+mod bare;
 mod drbd_rules;
+mod drbd_troubles;
+mod lone_boot;
 mod migrations;
 mod old_versions;
 mod output;
 mod system;
+mod three_replicas;
 
 use crate::{DiskForm, Lab, Ran};
 use xen_drbd::core::drbd::DrbdVersion;

@@ -1,0 +1,170 @@
+//! The state of a disk outside a handshake: when it counts as UpToDate, and how it fails and comes
+//! back.
+
+use crate::model::Fleet;
+use crate::model::drbd::{JUST_CREATED, replace};
+use crate::model::fencing::is_old;
+use crate::model::sync::Comparison;
+use xen_drbd::core::drbd::{Connection, Disk, Replication, Role};
+
+impl Fleet {
+    /// It has `disk none`.
+    pub fn is_client(&self, host: &str, resource: &str) -> bool {
+        self.replica(host, resource).is_some_and(|r| r.client)
+    }
+
+    /// A host that is Primary, and that only a connected peer is connected to.
+    pub fn far_primary(&self, host: &str, resource: &str) -> Option<String> {
+        let replica = self.replica(host, resource)?;
+        for (peer, link) in replica.connected() {
+            if link.silent_since.is_some() {
+                continue;
+            }
+            for (third, theirs) in self.replica(peer, resource)?.connected() {
+                let ours = replica.peers.get(third);
+                if theirs.seen_role == Role::Primary
+                    && theirs.silent_since.is_none()
+                    && ours.is_some_and(|ours| ours.state != Connection::Connected)
+                {
+                    return Some(third.clone());
+                }
+            }
+        }
+        None
+    }
+
+    /// With fencing, a disk is only Consistent while a peer may have gone on without it
+    /// (`drbd_state.c`, `may_be_up_to_date`). A tiebreaker cannot have.
+    pub(crate) fn trust_consistent_disk(&mut self, host: &str, resource: &str) {
+        let Some(replica) = self.replica(host, resource) else {
+            return;
+        };
+        let is_in_doubt = replica.peers.iter().any(|(peer, link)| {
+            let is_compared =
+                link.state == Connection::Connected && !link.seen_disks.contains(&Disk::Diskless);
+            replica.options.net(peer).fencing.guards()
+                && !self.is_client(peer, resource)
+                && !is_compared
+                && !is_old(&link.seen_disks)
+        });
+        if !is_in_doubt {
+            let replica = self.replica_mut(host, resource).expect("just seen");
+            replace(&mut replica.disks, &Disk::Consistent, &Disk::UpToDate);
+        }
+    }
+
+    /// Lets each disk follow what its connected peers show.
+    pub(crate) fn settle_disks(&mut self) {
+        let mut unsettled = Vec::new();
+        for resource in &self.resources {
+            for (host, replica) in &resource.on {
+                let may_change = replica.peers.len() > 1 || !replica.is_up_to_date();
+                if replica.up && !replica.is_diskless() && may_change {
+                    unsettled.push((host.clone(), resource.name.clone()));
+                }
+            }
+        }
+        for (host, resource) in &unsettled {
+            if let Some(primary) = self.far_primary(host, resource) {
+                self.miss_writes_of(&primary, host, resource);
+            } else {
+                self.trust_consistent_disk(host, resource);
+                self.catch_up(host, resource);
+            }
+        }
+        if !unsettled.is_empty() {
+            self.refresh_seen();
+        }
+    }
+
+    /// Both hosts learn through a third that this one gets no writes.
+    fn miss_writes_of(&mut self, primary: &str, host: &str, resource: &str) {
+        let replica = self.replica_mut(host, resource).expect("a replica");
+        if replica.role == Role::Primary {
+            return;
+        }
+        replace(&mut replica.disks, &Disk::UpToDate, &Disk::Outdated);
+        if let Some(link) = self.link_mut(primary, resource, host) {
+            replace(&mut link.seen_disks, &Disk::Unknown, &Disk::Outdated);
+        }
+    }
+
+    /// An older disk gets what it lacks from a connected peer that is UpToDate.
+    fn catch_up(&mut self, host: &str, resource: &str) {
+        let replica = self.replica(host, resource).expect("a replica");
+        let is_syncing = replica
+            .connected()
+            .any(|(_, link)| link.replication == Replication::SyncTarget);
+        if replica.is_up_to_date() || is_syncing {
+            return;
+        }
+        let source = replica.connected().find_map(|(peer, link)| {
+            let other = self.replica(peer, resource)?;
+            (other.is_up_to_date() && link.silent_since.is_none()).then_some((peer.clone(), other))
+        });
+        let Some((source, other)) = source else {
+            return;
+        };
+        let is_equal = self.compare(resource, host, &source) == Comparison::Same
+            && replica.data == other.data
+            && !replica.disks.contains(&Disk::Inconsistent);
+        if is_equal {
+            let replica = self.replica_mut(host, resource).expect("a replica");
+            replica.disks.fill(Disk::UpToDate);
+        } else {
+            self.begin_sync(resource, &source, host);
+        }
+    }
+
+    /// The disk below DRBD breaks, and DRBD detaches it (`on-io-error detach`).
+    pub fn fail_disk(&mut self, host: &str, resource: &str) {
+        if let Some(replica) = self.replica_mut(host, resource).filter(|r| !r.client) {
+            replica.broken = true;
+            self.log(format!("{host}: the disk of {resource} has failed"));
+            self.detach(host, resource);
+        }
+    }
+
+    /// A blank disk takes its place. It needs `drbdadm create-md` and `drbdadm attach`.
+    pub fn replace_disk(&mut self, host: &str, resource: &str) {
+        if let Some(replica) = self.replica_mut(host, resource).filter(|r| !r.client) {
+            replica.broken = false;
+            replica.blank = true;
+            self.log(format!("{host}: {resource} has a new disk"));
+            self.detach(host, resource);
+        }
+    }
+
+    /// Its resyncs end, in both directions.
+    pub fn detach(&mut self, host: &str, resource: &str) {
+        if let Some(replica) = self.replica_mut(host, resource) {
+            replica.disks.fill(Disk::Diskless);
+        }
+        for peer in self.other_hosts(host, resource) {
+            for (here, there) in [(host, peer.as_str()), (peer.as_str(), host)] {
+                if let Some(link) = self.link_mut(here, resource, there)
+                    && link.state == Connection::Connected
+                {
+                    link.replication = Replication::Established;
+                    (link.sync_until, link.stalled) = (None, None);
+                }
+            }
+        }
+        self.refresh_seen();
+    }
+
+    /// The disk is taken for old until a peer has been compared with it.
+    pub fn attach_backing_disk(&mut self, host: &str, resource: &str) {
+        let Some(replica) = self.replica_mut(host, resource).filter(|r| !r.client) else {
+            return;
+        };
+        let state = if replica.current == JUST_CREATED {
+            Disk::Inconsistent
+        } else {
+            Disk::Outdated
+        };
+        replace(&mut replica.disks, &Disk::Diskless, &state);
+        self.refresh_seen();
+        self.settle_disks();
+    }
+}

@@ -1,0 +1,159 @@
+//! What two replicas agree on when they connect (`drbd_receiver.c`, `drbd_sync_handshake`).
+
+use crate::model::drbd::replace;
+use crate::model::sync::Comparison;
+use crate::model::{Fleet, PeerLink, Replica};
+use xen_drbd::core::drbd::{Connection, Disk, Replication, Role};
+
+/// One of the two, as it was before they met.
+struct End<'a> {
+    host: &'a str,
+    peer: &'a str,
+    replica: Replica,
+}
+
+impl End<'_> {
+    fn link(&self) -> &PeerLink {
+        &self.replica.peers[self.peer]
+    }
+
+    fn is_primary(&self) -> bool {
+        self.replica.role == Role::Primary
+    }
+
+    fn allows_two(&self) -> bool {
+        self.replica.options.net(self.peer).two_primaries
+    }
+
+    fn is_beside_a_primary(&self) -> bool {
+        let mut links = self.replica.connected();
+        links.any(|(_, link)| link.seen_role == Role::Primary)
+    }
+
+    fn is_whole(&self) -> bool {
+        let mut disks = self.replica.disks.iter();
+        disks.all(|disk| matches!(disk, Disk::UpToDate | Disk::Consistent))
+    }
+}
+
+/// The one of the two of which this is true, unless it is true of both.
+fn only<'a>(ends: &'a [End<'a>; 2], is: impl Fn(&End<'_>) -> bool) -> Option<&'a End<'a>> {
+    match ends {
+        [first, second] if is(first) == is(second) => None,
+        _ => ends.iter().find(|end| is(end)),
+    }
+}
+
+/// The end whose changes are discarded after a split brain. The quorum comes before the policies,
+/// and those before `--discard-my-data`.
+fn loser<'a>(ends: &'a [End<'a>; 2]) -> Option<&'a End<'a>> {
+    only(ends, |end| !end.replica.has_quorum())
+        .or_else(|| loser_by_policy(ends))
+        .or_else(|| only(ends, |end| end.link().discard))
+}
+
+fn loser_by_policy<'a>(ends: &'a [End<'a>; 2]) -> Option<&'a End<'a>> {
+    let policies = &ends[0].replica.options.after_sb;
+    if *policies != ends[1].replica.options.after_sb {
+        return None;
+    }
+    let unchanged = ends
+        .iter()
+        .filter(|_| policies[0].as_deref() == Some("discard-zero-changes"))
+        .find(|end| end.link().out_of_sync() == 0);
+    let primaries = ends.iter().filter(|end| end.is_primary()).count();
+    match (primaries, policies[1].as_deref()) {
+        (0, _) => unchanged,
+        (1, Some("consensus")) => unchanged.filter(|end| !end.is_primary()),
+        (1, Some("discard-secondary")) => only(ends, |end| !end.is_primary()),
+        _ => None,
+    }
+}
+
+/// Why their roles and options do not go together.
+fn conflict(ends: &[End<'_>; 2]) -> Option<&'static str> {
+    if ends[0].allows_two() != ends[1].allows_two() {
+        return Some("incompatible allow-two-primaries settings");
+    }
+    if ends[0].allows_two() {
+        return None;
+    }
+    if ends.iter().all(End::is_primary) {
+        return Some("both Primary, which is not allowed");
+    }
+    let meets_two = ends
+        .iter()
+        .any(|end| end.is_primary() && end.is_beside_a_primary());
+    meets_two.then_some("two others are Primary")
+}
+
+impl Fleet {
+    pub(crate) fn handshake(&mut self, resource: &str, a: &str, b: &str) {
+        let ends = [(a, b), (b, a)].map(|(host, peer)| End {
+            host,
+            peer,
+            replica: self.replica(host, resource).expect("a replica").clone(),
+        });
+        if let Some(why) = conflict(&ends) {
+            if ends.iter().all(End::is_primary)
+                && let Some(frozen) = only(&ends, |end| !end.replica.has_quorum())
+            {
+                let replica = self.replica_mut(frozen.host, resource).expect("a replica");
+                replace(&mut replica.disks, &Disk::UpToDate, &Disk::Outdated);
+            }
+            return self.refuse_connection(resource, a, b, why);
+        }
+        // A diskless replica is neither the source nor the target of a resync.
+        let are_compared = !ends.iter().any(|end| end.replica.is_diskless());
+        let older = match self.compare(resource, a, b) {
+            _ if !are_compared => None,
+            // A third replica has passed the generation on, and the Primary has written since. Its
+            // bitmap has those blocks.
+            Comparison::Same if ends[0].replica.data != ends[1].replica.data => {
+                only(&ends, |end| end.link().written == 0)
+            }
+            Comparison::Same => None,
+            Comparison::FirstNewer => Some(&ends[1]),
+            Comparison::SecondNewer => Some(&ends[0]),
+            Comparison::SplitBrain => match loser(&ends) {
+                None => return self.refuse_connection(resource, a, b, "split brain"),
+                loser => loser,
+            },
+        };
+        if older.is_some_and(End::is_primary) {
+            return self.refuse_connection(resource, a, b, "the older end is Primary");
+        }
+        // Both have the same generation, but one lacks blocks (after an interrupted resync, or with
+        // a new disk).
+        let target = older.or(only(&ends, |end| !end.is_whole()).filter(|_| are_compared));
+        for end in &ends {
+            let replica = self.replica_mut(end.host, resource).expect("a replica");
+            replica.crashed &= !are_compared;
+            let link = replica.peers.get_mut(end.peer).expect("a connection");
+            link.state = Connection::Connected;
+            link.replication = Replication::Established;
+            link.discard = false;
+            link.suspended = false;
+            link.silent_since = None;
+            if target.is_none() {
+                link.clear_bitmap();
+            }
+        }
+        self.log(format!("{a}–{b}: {resource} connected"));
+        match target {
+            Some(target) => self.begin_sync(resource, target.peer, target.host),
+            None => self.refresh_seen(),
+        }
+    }
+
+    fn refuse_connection(&mut self, resource: &str, a: &str, b: &str, why: &str) {
+        for (host, peer) in [(a, b), (b, a)] {
+            if let Some(link) = self.link_mut(host, resource, peer) {
+                link.state = Connection::StandAlone;
+                link.discard = false;
+                link.forget();
+            }
+        }
+        self.log(format!("{a}–{b}: {resource} StandAlone: {why}"));
+    }
+}
