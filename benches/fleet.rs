@@ -284,6 +284,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
     Inventory {
         marks: Default::default(),
         damaged_marks: Default::default(),
+        stalled: Default::default(),
         protocol: PROTOCOL,
         version: env!("CARGO_PKG_VERSION").into(),
         host: host.parse().expect("a name"),

@@ -10,6 +10,13 @@ groups:
         annotations:
           summary: "{{ $labels.domu }} is {{ $labels.state }} on {{ $labels.instance }}"
           fix: xen-migrate status --fleet
+      - alert: XenDomuHangs
+        expr: xen_drbd_domu{drbd=~"suspended|no quorum"} == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.domu }} on {{ $labels.instance }} cannot write to its disk, DRBD: {{ $labels.drbd }}"
+          fix: xen-migrate status
       - alert: XenDomuNotStarted
         expr: xen_drbd_waiting_seconds > 900
         labels: {severity: critical}
@@ -17,11 +24,25 @@ groups:
           summary: "{{ $labels.domu }} has been waiting to be started on {{ $labels.instance }} for {{ $value | humanizeDuration }}"
           fix: xen-drbd-auto status
       - alert: XenDomuNotReplicated
-        expr: xen_drbd_domu{drbd!~"ok|resync|dual-primary|-"} == 1
+        expr: xen_drbd_domu{drbd!~"ok|resync|dual-primary|-|degraded|resync stalled|suspended|no quorum"} == 1
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.domu }} on {{ $labels.instance }} is not replicated, DRBD: {{ $labels.drbd }}"
+          fix: xen-migrate status
+      - alert: XenDomuDegraded
+        expr: xen_drbd_domu{drbd="degraded"} == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.domu }} on {{ $labels.instance }} is replicated, but one of its hosts is not connected"
+          fix: xen-migrate status --fleet
+      - alert: XenResyncStalled
+        expr: xen_drbd_domu{drbd="resync stalled"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The resync of {{ $labels.domu }} on {{ $labels.instance }} makes no progress"
           fix: xen-migrate status
       - alert: XenMigrationInterrupted
         expr: xen_drbd_domu{state="interrupted"} == 1

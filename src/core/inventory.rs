@@ -86,6 +86,9 @@ pub struct Inventory {
     /// The domUs with a config whose mark cannot be read, and why.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub damaged_marks: BTreeMap<DomuName, String>,
+    /// The resources whose resync has made no progress for long, and since when.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub stalled: BTreeMap<ResourceName, Moment>,
     /// `None`: not asked for.
     #[serde(default)]
     pub health: Option<Box<Health>>,
@@ -165,6 +168,9 @@ pub struct Health {
     pub daemon_died: bool,
     /// Why the asking host cannot be reached from there with the migration key; `None`: it can.
     pub way_back: Option<String>,
+    /// That was no refusal: the asking host did not answer, or not in time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub way_back_is_silent: bool,
     /// The file system of `/etc/xen` is mounted read-only.
     #[serde(default)]
     pub read_only: bool,

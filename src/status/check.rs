@@ -375,9 +375,7 @@ fn tell(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, ve
     }
     let count = |level| groups.iter().filter(|g| g.first.level == level).count();
     let (errors, warnings) = (count(Level::Fault), count(Level::Warning));
-    // `web -> dom0-beta`, `web <- dom0-beta`.
-    let ready = found.iter().filter(|f| f.ready);
-    let ready: BTreeSet<&str> = ready.filter_map(|f| f.about.split(' ').next()).collect();
+    let ready: BTreeSet<&str> = found.iter().filter_map(Finding::ready_domu).collect();
     let domus_checked = match domus {
         1 => msg!("1 domU checked"),
         n => msg!("{} domUs checked", n),

@@ -67,3 +67,26 @@ tests:
         exp_alerts:
           - exp_labels: {domu: web, state: stopped, drbd: ok, instance: dom0-alpha, severity: critical}
             exp_annotations: {summary: web is stopped on dom0-alpha, fix: xen-migrate status --fleet}
+  - name: a guest that hangs, a stalled resync and a missing third host each have one alert of their own
+    interval: 1m
+    input_series:
+      - series: xen_drbd_domu{domu="web",state="running",drbd="suspended",instance="dom0-alpha"}
+        values: 1x120
+      - series: xen_drbd_domu{domu="db",state="running",drbd="no quorum",instance="dom0-alpha"}
+        values: 1x120
+      - series: xen_drbd_domu{domu="mail",state="running",drbd="resync stalled",instance="dom0-alpha"}
+        values: 1x120
+      - series: xen_drbd_domu{domu="ftp",state="running",drbd="degraded",instance="dom0-alpha"}
+        values: 1x120
+    promql_expr_test:
+      - expr: count by (alertname, domu) (ALERTS{alertstate="firing"})
+        eval_time: 90m
+        exp_samples:
+          - labels: '{alertname="XenDomuHangs",domu="web"}'
+            value: 1
+          - labels: '{alertname="XenDomuHangs",domu="db"}'
+            value: 1
+          - labels: '{alertname="XenResyncStalled",domu="mail"}'
+            value: 1
+          - labels: '{alertname="XenDomuDegraded",domu="ftp"}'
+            value: 1

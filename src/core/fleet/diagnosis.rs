@@ -9,7 +9,7 @@ use super::problem::{
     DomuProblem, Interruption, LinkEffect, LinkFix, PeerName, PrimaryFix, Problem, RunningCopy,
 };
 use crate::core::advice::Note;
-use crate::core::drbd::{Disk, NO_DISK, Replication, verify};
+use crate::core::drbd::{Disk, Replication, verify};
 use crate::core::lock_holder::HolderState;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::{CopyName, DomuSnapshot};
@@ -32,11 +32,15 @@ impl<'a> Domu<'a> {
         // A reboot passes through states that would be problems if they lasted.
         let is_busy = self.is_busy() || self.is_rebooting();
         for on in &self.hosts {
-            let mut problems = if is_busy {
-                Vec::from_iter(of_worker(on))
+            let mut problems = Vec::new();
+            if on.running().is_some() {
+                problems.extend(on.disks.iter().filter_map(blocked));
+            }
+            if is_busy {
+                problems.extend(of_worker(on));
             } else {
-                self.at_rest(on)
-            };
+                problems.extend(self.at_rest(on));
+            }
             problems.extend(unseen(on));
             // One `recover` looks at the other hosts, too, but not at a third replica.
             if found.iter().any(|it| it.problem.is_for_recover()) {
@@ -67,7 +71,21 @@ impl<'a> Domu<'a> {
         if !is_busy {
             found.extend(self.of_marks());
         }
+        found.extend(self.stalled_resync());
         found
+    }
+
+    /// Both ends of a resync see it, and it is reported once.
+    fn stalled_resync(&self) -> Option<DomuProblem> {
+        for on in &self.hosts {
+            for disk in &on.disks {
+                if let Some(since) = disk.stalled_since {
+                    let problem = Problem::ResyncStalled(disk.name().clone(), since);
+                    return Some(self.seen_on(on, problem));
+                }
+            }
+        }
+        None
     }
 
     /// The hosts that would go by a wrong mark at their boot, or in a failover.
@@ -391,7 +409,10 @@ impl<'a> Domu<'a> {
         let effect = if link.is_diskless {
             LinkEffect::Other
         } else if on.running().is_some() {
-            LinkEffect::NotReplicated(link.connection()?.clone())
+            match disk.second_copy() {
+                Some(other) => LinkEffect::StillReplicatedTo(other.called()),
+                None => LinkEffect::NotReplicated(link.connection()?.clone()),
+            }
         } else if is_home_without_it && on.sent_to().is_none() {
             LinkEffect::NotAtHome
         } else {
@@ -553,12 +574,19 @@ fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
         .iter()
         .filter(|link| link.is_connected())
         .filter_map(|link| Some((link, link.peer?)));
-    if has_failed(disk) {
+    if disk.file.is_some() && disk.has_failed() {
         let substitute = connected
             .into_iter()
             .find(|(_, peer)| peer.volumes.iter().any(|it| it.disk == Disk::UpToDate))
             .map(|(link, _)| peer_name(link));
-        return vec![Problem::LocalDiskFailed(name.clone(), substitute)];
+        let mut away = disk
+            .links
+            .iter()
+            .filter(|link| link.is_lost() && !link.is_diskless);
+        return match (substitute, away.next()) {
+            (None, Some(link)) => vec![Problem::OnlyDiskAway(name.clone(), peer_name(link))],
+            (substitute, _) => vec![Problem::LocalDiskFailed(name.clone(), substitute)],
+        };
     }
     let mut problems = Vec::new();
     for (link, peer) in connected {
@@ -566,24 +594,24 @@ fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
         if volumes().any(|volume| volume.replication == Replication::Ahead) {
             problems.push(Problem::Behind(peer_name(link)));
         } else if volumes().any(|volume| volume.disk.is_lost()) {
-            problems.push(Problem::PeerDiskFailed(name.clone(), peer_name(link)));
+            problems.push(Problem::PeerDiskFailed {
+                resource: name.clone(),
+                peer: peer_name(link),
+                is_replicated: disk.second_copy().is_some(),
+            });
         }
     }
     problems
 }
 
-/// With `disk none` in drbd.conf (DRBD 9), a host has no disk on purpose.
-fn has_failed(disk: &DiskOnHost<'_>) -> bool {
-    let Some(file) = disk.file else {
-        return false;
-    };
-    disk.replica.volumes.iter().any(|volume| {
-        let is_client = file
-            .volumes
-            .iter()
-            .any(|it| it.number == volume.number && it.disk == NO_DISK);
-        volume.disk.is_lost() && !is_client
-    })
+/// The domU runs on this disk, and cannot write to it.
+fn blocked(disk: &DiskOnHost<'_>) -> Option<Problem> {
+    let name = disk.name().clone();
+    if disk.lacks_quorum() {
+        let missing = disk.links.iter().filter(|link| !link.is_connected());
+        return Some(Problem::NoQuorum(name, missing.map(peer_name).collect()));
+    }
+    Some(Problem::Suspended(name, disk.suspension()?.clone()))
 }
 
 fn peer_name(link: &DrbdLink<'_>) -> PeerName {

@@ -2,7 +2,8 @@
 
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost};
-use crate::core::drbd::{Disk, Replica, Replication, Role};
+use super::resync::is_resyncing;
+use crate::core::drbd::{Configured, Disk, Role};
 use crate::core::table_cell::{Color, TableCell};
 use crate::msg;
 
@@ -15,6 +16,9 @@ pub(crate) enum DrbdHealth {
     Outdated,
     DualPrimary,
     Resync,
+    /// A host is missing, and two others have every write.
+    Degraded,
+    ResyncStalled,
     NotConnected,
     /// The domU runs on a disk that is Secondary, which it can neither read nor write.
     Secondary,
@@ -23,6 +27,9 @@ pub(crate) enum DrbdHealth {
     StandAlone,
     /// Primary on several hosts that are not connected, so each has data that the others lack.
     SplitBrain,
+    /// DRBD holds back the domU's reads and writes.
+    Suspended,
+    NoQuorum,
     Unknown,
 }
 
@@ -55,7 +62,7 @@ impl<'a> Domu<'a> {
         }
         let mut worst = DrbdHealth::NoDisks;
         for (on, disk) in shown {
-            worst = worst.max(of_replica(disk.replica));
+            worst = worst.max(of_disk(disk));
             if self.is_split(disk) {
                 worst = worst.max(DrbdHealth::SplitBrain);
             }
@@ -65,6 +72,9 @@ impl<'a> Domu<'a> {
             if self.is_dual_primary_enabled() {
                 worst = worst.max(DrbdHealth::DualPrimary);
             }
+        }
+        if self.disks().any(|disk| disk.stalled_since.is_some()) {
+            worst = worst.max(DrbdHealth::ResyncStalled);
         }
         worst
     }
@@ -98,7 +108,9 @@ impl DomuOnHost<'_> {
     }
 }
 
-fn of_replica(replica: &Replica) -> DrbdHealth {
+fn of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
+    let replica = disk.replica;
+    let is_current = replica.is_up_to_date() || disk.file.is_some_and(Configured::is_diskless);
     let theirs: Vec<&Disk> = replica
         .peers
         .iter()
@@ -106,43 +118,29 @@ fn of_replica(replica: &Replica) -> DrbdHealth {
         .filter(|volume| !volume.client)
         .map(|volume| &volume.disk)
         .collect();
-    if replica.is_standalone() {
+    if disk.lacks_quorum() {
+        DrbdHealth::NoQuorum
+    } else if disk.suspension().is_some() {
+        DrbdHealth::Suspended
+    } else if replica.is_standalone() {
         DrbdHealth::StandAlone
     } else if !replica.is_up() {
         DrbdHealth::Down
-    } else if replica.volumes.iter().any(|volume| volume.disk.is_lost())
-        || theirs.iter().any(|disk| disk.is_lost())
-    {
+    } else if disk.has_failed() || theirs.iter().any(|disk| disk.is_lost()) {
         DrbdHealth::DiskFailed
+    } else if !replica.is_connected() && disk.second_copy().is_some() {
+        DrbdHealth::Degraded
     } else if !replica.is_connected() {
         DrbdHealth::NotConnected
     } else if is_resyncing(replica) {
         DrbdHealth::Resync
     } else if replica.role == Role::Primary && replica.peer_is_primary() {
         DrbdHealth::DualPrimary
-    } else if !replica.is_up_to_date() || theirs.iter().any(|disk| **disk != Disk::UpToDate) {
+    } else if !is_current || theirs.iter().any(|disk| **disk != Disk::UpToDate) {
         DrbdHealth::Outdated
     } else {
         DrbdHealth::Ok
     }
-}
-
-pub(crate) fn is_resyncing(replica: &Replica) -> bool {
-    replica
-        .peers
-        .iter()
-        .flat_map(|peer| &peer.volumes)
-        .any(|volume| {
-            !matches!(
-                volume.replication,
-                Replication::Established
-                    | Replication::Off
-                    | Replication::Ahead
-                    | Replication::Behind
-                    | Replication::VerifySource
-                    | Replication::VerifyTarget
-            )
-        })
 }
 
 impl DrbdHealth {
@@ -153,6 +151,10 @@ impl DrbdHealth {
             DrbdHealth::Outdated => Color::Yellow.cell(msg!("outdated")),
             DrbdHealth::DualPrimary => Color::Yellow.cell(msg!("dual-primary")),
             DrbdHealth::Resync => Color::Yellow.cell(msg!("resync")),
+            DrbdHealth::Degraded => Color::Yellow.cell(msg!("degraded")),
+            DrbdHealth::ResyncStalled => Color::Red.cell(msg!("resync stalled")),
+            DrbdHealth::Suspended => Color::Red.cell(msg!("suspended")),
+            DrbdHealth::NoQuorum => Color::Red.cell(msg!("no quorum")),
             DrbdHealth::NotConnected => Color::Red.cell(msg!("not connected")),
             DrbdHealth::Secondary => Color::Red.cell("Secondary"),
             DrbdHealth::DiskFailed => Color::Red.cell(msg!("disk failed")),
@@ -171,6 +173,10 @@ impl DrbdHealth {
             DrbdHealth::Outdated => "outdated",
             DrbdHealth::DualPrimary => "dual-primary",
             DrbdHealth::Resync => "resync",
+            DrbdHealth::Degraded => "degraded",
+            DrbdHealth::ResyncStalled => "resync stalled",
+            DrbdHealth::Suspended => "suspended",
+            DrbdHealth::NoQuorum => "no quorum",
             DrbdHealth::NotConnected => "not connected",
             DrbdHealth::Secondary => "Secondary",
             DrbdHealth::DiskFailed => "disk failed",

@@ -3,7 +3,7 @@
 //! DRBD 8 does not name its only peer. DRBD 9 names each connection: after its host, unless
 //! drbd.conf gives it another name. So only drbd.conf can tell.
 
-use crate::core::drbd::{Configured, ConfiguredPeer, Connection, Peer, Replica, Role};
+use crate::core::drbd::{Configured, ConfiguredPeer, Connection, Disk, Peer, Replica, Role};
 use crate::core::inventory::Inventory;
 use crate::core::names::{HostName, ResourceName, add_host};
 use std::collections::HashMap;
@@ -187,6 +187,14 @@ impl<'a> DrbdLink<'a> {
 
     pub fn is_primary(&self) -> bool {
         self.peer.is_some_and(|peer| peer.role == Role::Primary)
+    }
+
+    /// It is connected, and its disk there has every write.
+    pub(super) fn is_up_to_date(&self) -> bool {
+        let volumes = self.peer.map_or(&[][..], |peer| &peer.volumes);
+        self.is_connected()
+            && !volumes.is_empty()
+            && volumes.iter().all(|volume| volume.disk == Disk::UpToDate)
     }
 
     /// That host is known not to use the disk.

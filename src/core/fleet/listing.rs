@@ -77,6 +77,7 @@ impl Fleet {
             }
             for disk in &mut on.disks {
                 disk.user = index.users.get(disk.name()).copied();
+                disk.stalled_since = index.inventory.stalled.get(disk.name()).copied();
             }
         }
         Domu::new(domu.clone(), hosts, Some(self))

@@ -13,6 +13,7 @@
 //! | where it is, and its home | [`Location`], [`Domu::home`] | `location.rs` |
 //! | the columns STATE and DRBD | [`DomuState`], [`DrbdHealth`] | `state_column.rs`, `drbd_column.rs` |
 //! | what is wrong | [`Problem`] | `diagnosis.rs`; its words and advice: `problem.rs` |
+//! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
 //! | with which host `recover` works | [`Domu::recovery_peer`] | `recovery.rs` |
 //! | whom to ask for a domU that has left | [`Trail`] | `trail.rs` |
 //! | what a dead host leaves behind | [`Orphans`] | `orphans.rs` |
@@ -30,6 +31,7 @@ mod on_host;
 mod orphans;
 mod problem;
 mod recovery;
+mod resync;
 mod state_column;
 mod trail;
 
@@ -39,7 +41,7 @@ pub(crate) mod testing;
 mod tests;
 
 pub(crate) use diagnosis::twice_warning;
-pub(crate) use drbd_column::{DrbdHealth, is_resyncing};
+pub(crate) use drbd_column::DrbdHealth;
 pub use hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, Testimony};
 pub(crate) use hosts::{Reach, find_mistyped, hosts_to_follow};
 pub use links::links;
@@ -52,5 +54,6 @@ pub(crate) use orphans::Orphans;
 pub(crate) use problem::DomuProblem;
 pub use problem::Problem;
 pub(crate) use recovery::EntryCorrection;
+pub(crate) use resync::{ResyncProgress, is_resyncing, resync_progress, stalled_resyncs};
 pub(crate) use state_column::DomuState;
 pub(crate) use trail::{Leads, Trail, third_primary};

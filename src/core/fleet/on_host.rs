@@ -2,12 +2,12 @@
 
 use super::links::{DrbdLink, links};
 use crate::core::contact::Release;
-use crate::core::drbd::{Configured, Replica, Role};
+use crate::core::drbd::{Configured, NO_DISK, Replica, Role, Suspension};
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::lock_holder::Holder;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{CopyName, DomuSnapshot, ReplicaSeen};
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::core::xen::{Domain, Toolstack};
 
 #[derive(Debug, Clone)]
@@ -51,6 +51,8 @@ pub struct DiskOnHost<'a> {
     pub links: Vec<DrbdLink<'a>>,
     /// A domU that has a domain on this host and the resource in its config, if that is known.
     pub user: Option<&'a DomuName>,
+    /// Its resync has made no progress for long, since then.
+    pub stalled_since: Option<Moment>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -187,6 +189,7 @@ impl<'a> DiskOnHost<'a> {
         DiskOnHost {
             replica,
             user: None,
+            stalled_since: None,
             file,
             links: links(replica, file),
         }
@@ -207,6 +210,34 @@ impl<'a> DiskOnHost<'a> {
     /// A resource of the same name can be another one: two pairs of hosts may each have an `r0`.
     pub(crate) fn may_be_on(&self, host: &HostName) -> bool {
         self.links.is_empty() || self.links.iter().any(|link| link.may_lead_to(host))
+    }
+
+    /// With `disk none` in drbd.conf (DRBD 9), a host has no disk on purpose.
+    pub(super) fn has_failed(&self) -> bool {
+        let volumes = self.file.iter().flat_map(|file| &file.volumes);
+        let without_disk = volumes.filter(|it| it.disk == NO_DISK);
+        let clients: Vec<u32> = without_disk.map(|it| it.number).collect();
+        let mut volumes = self.replica.volumes.iter();
+        volumes.any(|volume| volume.disk.is_lost() && !clients.contains(&volume.number))
+    }
+
+    /// What is written here waits or fails, because too few hosts are connected.
+    pub(super) fn lacks_quorum(&self) -> bool {
+        let mut volumes = self.replica.volumes.iter();
+        self.is_primary()
+            && (self.replica.suspended.contains(&Suspension::Quorum)
+                || volumes.any(|volume| volume.quorum == Some(false)))
+    }
+
+    /// Why DRBD holds back what is read and written here.
+    pub(super) fn suspension(&self) -> Option<&'a Suspension> {
+        self.replica.suspended.first().filter(|_| self.is_primary())
+    }
+
+    /// Another host that has every write, as this one does.
+    pub(super) fn second_copy(&self) -> Option<&DrbdLink<'a>> {
+        let mut current = self.links.iter().filter(|link| link.is_up_to_date());
+        current.nth(usize::from(!self.replica.is_up_to_date()))
     }
 
     /// DRBD's output was understood, and has every volume of drbd.conf.

@@ -2,12 +2,12 @@
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
-use crate::core::drbd::Connection;
+use crate::core::drbd::{Connection, Suspension};
 use crate::core::lock_holder::Holder;
 use crate::core::message::Message;
 use crate::core::migration::by_hand::pause_all;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
-use crate::core::status_file::StatusRow;
+use crate::core::status_file::{Moment, StatusRow};
 use crate::core::xen::{Domain, Toolstack};
 use crate::msg;
 
@@ -104,7 +104,17 @@ pub enum Problem {
     },
     /// With the peer whose disk is used instead.
     LocalDiskFailed(ResourceName, Option<PeerName>),
-    PeerDiskFailed(ResourceName, PeerName),
+    /// The disk here has failed, and this peer, which has another, is not connected.
+    OnlyDiskAway(ResourceName, PeerName),
+    PeerDiskFailed {
+        resource: ResourceName,
+        peer: PeerName,
+        is_replicated: bool,
+    },
+    /// With the hosts that are not connected.
+    NoQuorum(ResourceName, Vec<PeerName>),
+    Suspended(ResourceName, Suspension),
+    ResyncStalled(ResourceName, Moment),
     /// drbd.conf(5), `on-congestion pull-ahead`: DRBD copies the rest when the guest writes less.
     Behind(PeerName),
     /// An online verify has found blocks that differ.
@@ -161,6 +171,8 @@ pub enum PrimaryFix {
 pub enum LinkEffect {
     /// The domU runs here.
     NotReplicated(Connection),
+    /// The domU runs here, and this third host gets its writes.
+    StillReplicatedTo(String),
     /// This is its home, and it has not left by a migration.
     NotAtHome,
     Other,
@@ -213,6 +225,14 @@ impl Problem {
                 | Problem::DualPrimary(_, PrimaryFix::Recover)
                 | Problem::StandAlone
                 | Problem::StandAloneAfterMigration
+        )
+    }
+
+    /// The domU or its resync stands still, and waiting does not help.
+    pub(crate) fn is_hang(&self) -> bool {
+        matches!(
+            self,
+            Problem::NoQuorum(..) | Problem::Suspended(..) | Problem::ResyncStalled(..)
         )
     }
 
@@ -358,8 +378,34 @@ impl DomuProblem {
             Problem::LocalDiskFailed(name, None) => {
                 msg!("no disk of {} is left, neither here nor connected", name)
             }
-            Problem::PeerDiskFailed(_, peer) => {
+            Problem::OnlyDiskAway(name, peer) => msg!(
+                "local disk of {} failed, and {} is not connected",
+                name,
+                peer.called
+            ),
+            Problem::PeerDiskFailed {
+                peer,
+                is_replicated: true,
+                ..
+            } => {
+                msg!("its disk on {} failed; still replicated", peer.called)
+            }
+            Problem::PeerDiskFailed { peer, .. } => {
                 msg!("not replicated, its disk on {} failed", peer.called)
+            }
+            Problem::NoQuorum(name, _) => msg!("cannot write: DRBD {} has lost its quorum", name),
+            Problem::Suspended(name, Suspension::Unexplained) => {
+                msg!("hangs: DRBD {} has suspended I/O", name)
+            }
+            Problem::Suspended(name, why) => {
+                msg!("hangs: DRBD {} has suspended I/O ({})", name, why)
+            }
+            Problem::ResyncStalled(name, since) => {
+                msg!(
+                    "the resync of {} has made no progress since {}",
+                    name,
+                    since
+                )
             }
             Problem::Behind(peer) => msg!(
                 "replication to {} is behind (Ahead), the link is too slow",
@@ -464,7 +510,31 @@ impl DomuProblem {
                 };
                 vec![Advice::If(msg!("the disk is in order"), attach), otherwise]
             }
-            Problem::PeerDiskFailed(name, peer) => peer
+            Problem::OnlyDiskAway(_, peer) => vec![Advice::Do(msg!(
+                "Bring {} back: it may have the only good copy.",
+                peer.called
+            ))],
+            Problem::NoQuorum(_, missing) if missing.is_empty() => vec![look],
+            Problem::NoQuorum(_, missing) => {
+                let hosts = join(missing.iter().map(|peer| &peer.called), ", ");
+                vec![
+                    Advice::Do(msg!("Restore the connection to {}.", hosts)),
+                    look,
+                ]
+            }
+            Problem::Suspended(name, Suspension::User) => vec![Advice::If(
+                msg!("no snapshot is being taken"),
+                format!("drbdadm resume-io {name}"),
+            )],
+            // After a failed fencing, `resume-io` could let two hosts write.
+            Problem::Suspended(..) | Problem::ResyncStalled(..) => {
+                vec![Advice::See("dmesg | grep drbd".to_string())]
+            }
+            Problem::PeerDiskFailed {
+                resource: name,
+                peer,
+                ..
+            } => peer
                 .host
                 .iter()
                 .map(|host| Advice::replace_disk(name).on(host))
@@ -549,6 +619,13 @@ impl LinkEffect {
         match self {
             LinkEffect::NotReplicated(state) => {
                 msg!("not replicated, DRBD is {} to {}", state, peer)
+            }
+            LinkEffect::StillReplicatedTo(other) => {
+                msg!(
+                    "DRBD is not connected to {}; still replicated to {}",
+                    peer,
+                    other
+                )
             }
             LinkEffect::NotAtHome => {
                 msg!("not running here, and DRBD is not connected to {}", peer)

@@ -120,8 +120,17 @@ pub(crate) fn peer(facts: &HostFacts<'_>, one: &HostAnswer, found: &mut Vec<Find
             "cannot connect back, domUs sent there cannot return ({})",
             join(why.lines().map(str::trim), "; ")
         );
-        let setup = facts.fix(host, format!("xen-migrate setup {}", facts.here.host));
-        found.push(Finding::fault(host, "way-back", what, setup));
+        let us = &facts.here.host;
+        let advice = if health.way_back_is_silent {
+            Advice::Do(msg!(
+                "Check the network from {} to {}, and the load of both hosts.",
+                host,
+                us
+            ))
+        } else {
+            facts.fix(host, format!("xen-migrate setup {us}"))
+        };
+        found.push(Finding::fault(host, "way-back", what, advice));
     }
     clock(facts, inventory, found);
     differences(facts, inventory, health, found);

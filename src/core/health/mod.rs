@@ -4,9 +4,11 @@
 //! * `hotplug`: the script for `drbd:` disks, and xendomains.
 //! * `disks`: DRBD's options, in drbd.conf and in force.
 //! * `domus`: each domU as if it were to migrate now ([`crate::core::migration::precheck`]).
+//! * `fleet`: what [`crate::core::fleet`] finds beyond that.
 
 pub(crate) mod disks;
 pub(crate) mod domus;
+mod fleet;
 pub(crate) mod host;
 mod hotplug;
 
@@ -111,6 +113,7 @@ pub(crate) fn findings(facts: &HostFacts<'_>) -> Vec<Finding> {
     }
     disks::all(facts, &mut found);
     domus::all(facts, &mut found);
+    fleet::hangs(facts, &mut found);
     found
 }
 

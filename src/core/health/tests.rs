@@ -28,6 +28,7 @@ fn health_of(end: DomuSnapshot) -> Health {
         promoted_at_boot: vec![],
         daemon_died: false,
         way_back: None,
+        way_back_is_silent: false,
         read_only: false,
         full: false,
         drbd_disabled: false,
@@ -50,6 +51,7 @@ fn survey(end: DomuSnapshot) -> Inventory {
     Inventory {
         marks: Default::default(),
         damaged_marks: Default::default(),
+        stalled: Default::default(),
         protocol: PROTOCOL,
         version: "1".into(),
         host: end.host.clone(),

@@ -9,7 +9,7 @@ use crate::host::observe::details;
 use crate::host::observe::inspect::{HostState, LookError, Purpose};
 use crate::host::observe::{conflicts, hotplug_script};
 use crate::host::store::autostart_files;
-use crate::peer::{RemoteHost, ssh};
+use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::system::{Call, System};
 use std::path::Path;
 use std::time::Duration;
@@ -50,6 +50,7 @@ pub(super) fn look(
         vec![]
     };
     let block_drbd_is_ours = hotplug_script::is_ours(system);
+    let way_back = asker.and_then(|asker| no_way_back(system, host_state, asker));
     Ok(Health {
         read_only: is_read_only(system, "/etc/xen"),
         full: is_full(system, "/etc/xen"),
@@ -73,14 +74,15 @@ pub(super) fn look(
         daemon_died: diary.version > 0
             && diary.wants_a_daemon()
             && system.lock_holder(autostart_files::DAEMON).is_none(),
-        way_back: asker.and_then(|asker| no_way_back(system, host_state, asker)),
+        way_back: way_back.as_ref().map(PeerError::reason),
+        way_back_is_silent: way_back.is_some_and(|error| error.may_pass()),
         ends,
     })
 }
 
 /// Why this host could not send a domU back to `asker`. Without a migration key xend can, and `xl`
 /// over root's own ssh.
-fn no_way_back(system: &dyn System, host_state: &HostState, asker: &HostName) -> Option<String> {
+fn no_way_back(system: &dyn System, host_state: &HostState, asker: &HostName) -> Option<PeerError> {
     let us = &host_state.host;
     if !ssh::has_key(system, us)
         && (host_state.toolstack == Toolstack::Xm
@@ -88,8 +90,7 @@ fn no_way_back(system: &dyn System, host_state: &HostState, asker: &HostName) ->
     {
         return None;
     }
-    let error = RemoteHost::new(system, us, asker).ping().err()?;
-    Some(error.reason())
+    RemoteHost::new(system, us, asker).ping().err()
 }
 
 fn is_read_only(system: &dyn System, path: &str) -> bool {

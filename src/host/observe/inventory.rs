@@ -11,7 +11,7 @@ use crate::host::observe::health;
 use crate::host::observe::inspect::{self, HostState, LookError};
 use crate::host::store::domu_lock;
 use crate::host::store::domu_notes;
-use crate::host::store::{autostart_files, maintenance};
+use crate::host::store::{autostart_files, maintenance, resyncs};
 use crate::peer::{self, Meant, PeerError, RemoteHost};
 use crate::system::System;
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -56,6 +56,7 @@ pub(crate) fn survey_of(
             || scope.domus.iter().any(|(_, known)| known.contains(name))
     };
     let peers = peers(&host_state);
+    let stalled = resyncs::watch(system, &host_state.drbd.replicas);
     let HostState {
         mut domains,
         mut drbd,
@@ -87,6 +88,7 @@ pub(crate) fn survey_of(
     marks.retain(|domu, _| asked(domu));
     Ok(Inventory {
         marks,
+        stalled,
         damaged_marks: domu_notes::damaged(system, configs.iter().map(|config| &config.domu)),
         working,
         receiving,

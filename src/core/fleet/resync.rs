@@ -1,0 +1,142 @@
+//! Tells a resync that stands still from a slow one, by what earlier looks have seen.
+
+use crate::core::drbd::{PeerVolume, Replica, Replication};
+use crate::core::names::ResourceName;
+use crate::core::status_file::Moment;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// In seconds. Even a throttled resync copies something in this time.
+const PATIENCE: u64 = 15 * 60;
+
+/// How far the resync of one volume with one peer has come.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ResyncProgress {
+    position: Position,
+    /// When it was first seen there.
+    since: Moment,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Position {
+    resource: ResourceName,
+    peer: String,
+    volume: u32,
+    left: Option<u64>,
+    done: Option<u16>,
+}
+
+/// The resyncs that are to be watched now. `before`: what this returned at the last look.
+pub(crate) fn resync_progress(
+    replicas: &[Replica],
+    before: &[ResyncProgress],
+    now: Moment,
+) -> Vec<ResyncProgress> {
+    let peers = replicas.iter().flat_map(|replica| &replica.peers);
+    let mut volumes = peers.flat_map(|peer| &peer.volumes);
+    // With `resync-after`, one waits for the other.
+    let is_one_active = volumes.any(|volume| is_in_resync(volume) && !is_paused(volume));
+    let mut found = Vec::new();
+    for replica in replicas {
+        for peer in &replica.peers {
+            for volume in peer.volumes.iter().filter(|volume| is_in_resync(volume)) {
+                let is_shown = volume.unsent.is_some() || volume.done.is_some();
+                if !is_shown || is_paused(volume) && is_one_active {
+                    continue;
+                }
+                let position = Position {
+                    resource: replica.resource.clone(),
+                    peer: peer.name.clone(),
+                    volume: volume.number,
+                    left: volume.unsent,
+                    done: volume.done,
+                };
+                let same = before.iter().find(|it| it.position == position);
+                let since = same.map_or(now, |it| it.since);
+                found.push(ResyncProgress { position, since });
+            }
+        }
+    }
+    found
+}
+
+/// The resources whose resync stands still, and since when.
+pub(crate) fn stalled_resyncs(
+    progress: &[ResyncProgress],
+    now: Moment,
+) -> BTreeMap<ResourceName, Moment> {
+    progress
+        .iter()
+        .filter(|it| now.0.saturating_sub(it.since.0) >= PATIENCE)
+        .map(|it| (it.position.resource.clone(), it.since))
+        .collect()
+}
+
+pub(crate) fn is_resyncing(replica: &Replica) -> bool {
+    let mut volumes = replica.peers.iter().flat_map(|peer| &peer.volumes);
+    volumes.any(is_in_resync)
+}
+
+pub(super) fn is_in_resync(volume: &PeerVolume) -> bool {
+    !volume.replication.is_established()
+        && !matches!(
+            volume.replication,
+            Replication::Off | Replication::Ahead | Replication::Behind
+        )
+}
+
+fn is_paused(volume: &PeerVolume) -> bool {
+    matches!(
+        volume.replication,
+        Replication::PausedSource | Replication::PausedTarget
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::migration::testing::pair;
+
+    fn replica(name: &str, replication: Replication, left: u64) -> Replica {
+        let mut replica = pair().0.replicas.remove(0).replica;
+        replica.resource = name.parse().unwrap();
+        let volume = &mut replica.peers[0].volumes[0];
+        (volume.replication, volume.unsent) = (replication, Some(left));
+        replica
+    }
+
+    /// The resources that are stalled after these looks, which are an hour apart.
+    fn stalled_after(looks: &[&[Replica]]) -> Vec<String> {
+        let (mut progress, mut now) = (Vec::new(), Moment(0));
+        for replicas in looks {
+            now.0 += 3600;
+            progress = resync_progress(replicas, &progress, now);
+        }
+        let stalled = stalled_resyncs(&progress, now);
+        stalled.keys().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn only_a_resync_that_has_not_moved_is_stalled() {
+        let at = |left| [replica("r0", Replication::SyncSource, left)];
+        let over = [replica("r0", Replication::Established, 8)];
+        assert_eq!(stalled_after(&[&at(8), &at(8)]), ["r0"]);
+        assert!(stalled_after(&[&at(8)]).is_empty());
+        assert!(stalled_after(&[&at(8), &at(8), &at(4)]).is_empty());
+        assert!(stalled_after(&[&at(8), &over, &at(8)]).is_empty());
+        assert!(stalled_after(&[&over, &over]).is_empty());
+    }
+
+    #[test]
+    fn a_paused_resync_may_wait_for_another() {
+        let paused = [replica("r1", Replication::PausedSource, 8)];
+        let beside = |left| {
+            [
+                replica("r0", Replication::SyncSource, left),
+                paused[0].clone(),
+            ]
+        };
+        assert!(stalled_after(&[&beside(8), &beside(4)]).is_empty());
+        assert_eq!(stalled_after(&[&paused, &paused]), ["r1"]);
+    }
+}

@@ -1,0 +1,24 @@
+//! What the model of the fleet finds, and the checks of a single migration do not.
+
+use crate::core::fleet::Fleet;
+use crate::core::health::{Finding, HostFacts};
+
+/// A domU that hangs is not ready.
+pub(super) fn hangs(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
+    let fleet = Fleet::new(facts.here.clone(), facts.asked.to_vec());
+    for domu in fleet.named(facts.domus.iter().map(|wanted| &wanted.domu)) {
+        for hang in domu.problems().iter().filter(|it| it.problem.is_hang()) {
+            let note = hang.note(&facts.here.host);
+            found.retain(|it| it.ready_domu() != Some(domu.name.as_str()));
+            let advice = note.advice.into_iter().next();
+            found.push(Finding::fault(&domu.name, "drbd", note.what, advice));
+        }
+    }
+}
+
+impl Finding {
+    /// The domU of `web -> dom0-beta` or `web <- dom0-beta`, if this finds it ready.
+    pub(crate) fn ready_domu(&self) -> Option<&str> {
+        self.about.split(' ').next().filter(|_| self.ready)
+    }
+}
