@@ -284,6 +284,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
     Inventory {
         marks: Default::default(),
         damaged_marks: Default::default(),
+        may_go_down: false,
         stalled: Default::default(),
         protocol: PROTOCOL,
         version: env!("CARGO_PKG_VERSION").into(),

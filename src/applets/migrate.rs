@@ -20,11 +20,15 @@ pub(crate) fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
         reason: args.how.reason.as_deref().or(at_shutdown),
         ..context
     };
-    with_options(context, &args.which, &|context| match args.which.one() {
+    let request = BatchRequest::Migrate(args);
+    let attempt = |context: Context<'_>| match args.which.one() {
         Some(domu) if !args.shutdown => {
-            migrate_one::run(context, domu, args.to.as_ref(), &args.how)
+            migrate_one::run(context, domu, args.to.as_ref(), &args.how).map(BatchEnd::of_one)
         }
-        _ => batch::run(context, &BatchRequest::Migrate(args)).map(|end| end.exit),
+        _ => batch::run(context, &request),
+    };
+    with_options(context, &args.which, &|context| {
+        batch::retry_for(context, &request, &attempt)
     })
 }
 
@@ -60,6 +64,9 @@ fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
 
 /// `xen-migrate reverse`.
 pub(crate) fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
+    if !args.how.dry_run {
+        shutdown_mark::clear_emptied(context.system);
+    }
     if args.evacuated && !args.how.dry_run {
         shutdown_mark::stays_up(context.system, context.console);
     }
@@ -68,18 +75,18 @@ pub(crate) fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
         reason: args.how.reason.as_deref().or(after_boot),
         ..context
     };
+    let request = BatchRequest::Reverse(args);
     let attempt = |context: Context<'_>| match args.which.one() {
         Some(domu) if !args.evacuated => {
             reverse_one::run(context, domu, &args.how).map(BatchEnd::of_one)
         }
         _ => {
             reverse_one::refuse_while_closed(context, &args.how)?;
-            batch::run(context, &BatchRequest::Reverse(args))
+            batch::run(context, &request)
         }
     };
-    with_options(context, &args.which, &|context| match args.wait {
-        Some(time) => batch::retry_for(context, time, &attempt),
-        None => attempt(context).map(|end| end.exit),
+    with_options(context, &args.which, &|context| {
+        batch::retry_for(context, &request, &attempt)
     })
 }
 

@@ -1,6 +1,7 @@
 //! One run of `migrate` or `reverse` for several domUs, from the first look to the summary.
 
 use crate::batch::candidates::{Candidates, left};
+use crate::batch::going_down::Holds;
 use crate::batch::progress::BatchProgress;
 use crate::batch::recover_first::Recovery;
 use crate::batch::request::BatchRequest;
@@ -64,7 +65,7 @@ pub(crate) fn run(context: Context<'_>, request: &BatchRequest<'_>) -> CommandRe
     run.print_or_refuse(&recovery, &candidates, &plan)?;
     let not_tried = [&plan.left[..], &candidates.apart].concat();
     if request.is_dry_run() {
-        return Ok(run.end_dry_run(&candidates, &plan, &not_tried));
+        return run.end_dry_run(&candidates, &plan, &not_tried);
     }
     not_cancelled(context)?;
 
@@ -145,8 +146,15 @@ impl Run<'_> {
         Err(failure)
     }
 
-    fn end_dry_run(&self, candidates: &Candidates, plan: &Plan, not_tried: &[Left]) -> BatchEnd {
+    fn end_dry_run(
+        &self,
+        candidates: &Candidates,
+        plan: &Plan,
+        not_tried: &[Left],
+    ) -> CommandResult<BatchEnd> {
         self.not_migrated(not_tried);
+        let holds = self.foresee_holds(plan)?;
+        self.tell_holds(&holds);
         self.context.out(if plan.moves.is_empty() {
             msg!("Nothing to migrate. No changes made (dry run).")
         } else {
@@ -154,11 +162,11 @@ impl Run<'_> {
         });
         let is_complete =
             not_tried.is_empty() && (candidates.staying.is_empty() || self.request.is_shutdown());
-        BatchEnd::of_one(if is_complete {
+        Ok(BatchEnd::of_one(if is_complete && holds.is_empty() {
             Exit::Done
         } else {
             Exit::Partly
-        })
+        }))
     }
 
     /// Notes which domUs `migrate --shutdown` sends away, for `reverse --evacuated`.
@@ -228,7 +236,11 @@ impl Run<'_> {
     ) -> CommandResult<BatchEnd> {
         let (context, request) = (self.context, self.request);
         self.here = inspect::host_state(context.system, context.toolstack).map_err(failed_look)?;
+        // The list is complete now, and the host may be switched off while it waits.
+        self.end_evacuated();
+        let mut holds = Holds::default();
         if request.is_shutdown() {
+            holds = self.wait_while_needed()?;
             // The interrupted migration of such a domU to this host has been rolled back.
             for domu in recovery.domus.iter().filter(|domu| self.is_elsewhere(domu)) {
                 progress.result.forget_failure(domu);
@@ -241,13 +253,18 @@ impl Run<'_> {
             exit => exit,
         };
         self.summary(&progress, &still_here);
-        self.end_evacuated();
+        if !request.is_shutdown() {
+            holds = self.find_holds(exit == Exit::Done)?;
+        }
+        self.tell_holds(&holds);
+        let is_held = exit == Exit::Done && !holds.is_empty();
+        let exit = if is_held { Exit::Partly } else { exit };
         if let Some(events) = context.events {
-            events(&result.event(exit, &still_here));
+            events(&result.event(exit, &still_here, &holds.dependents));
         }
         Ok(BatchEnd {
             exit,
-            may_succeed_later: result.may_succeed_later(&recovery.undecided),
+            may_succeed_later: is_held || result.may_succeed_later(&recovery.undecided),
         })
     }
 

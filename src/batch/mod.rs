@@ -7,6 +7,7 @@
 mod candidates;
 mod command;
 mod evacuation;
+mod going_down;
 mod lock;
 pub(crate) mod outgoing;
 mod peer_snapshots;

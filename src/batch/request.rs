@@ -5,6 +5,7 @@ use crate::cli::migrate::{DomuSelection, Migrate, Reverse};
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::DomuSnapshot;
+use std::time::Duration;
 
 pub(crate) enum BatchRequest<'a> {
     Migrate(&'a Migrate),
@@ -58,6 +59,18 @@ impl BatchRequest<'_> {
     /// `migrate --shutdown`: a domU that does not migrate is stopped with this host.
     pub(crate) fn is_shutdown(&self) -> bool {
         matches!(self, BatchRequest::Migrate(args) if args.shutdown)
+    }
+
+    /// `migrate ALL`: after its success, a person switches this host off.
+    pub(super) fn empties_host(&self) -> bool {
+        matches!(self, BatchRequest::Migrate(args) if args.which.all())
+    }
+
+    pub(super) fn wait(&self) -> Option<Duration> {
+        match self {
+            BatchRequest::Migrate(args) => args.wait,
+            BatchRequest::Reverse(args) => args.wait,
+        }
     }
 
     /// `reverse --evacuated`: only what `migrate --shutdown` has migrated.

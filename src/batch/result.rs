@@ -4,6 +4,7 @@ use crate::batch::remaining::Here;
 use crate::core::batch::Left;
 use crate::core::event::{Done, Event};
 use crate::core::exit::Exit;
+use crate::core::fleet::Dependent;
 use crate::core::names::{DomuName, HostName};
 use crate::migration::checks::exit_of_refusal;
 use crate::migration::recover;
@@ -108,7 +109,7 @@ impl BatchResult {
     }
 
     /// The last event of `--json`.
-    pub(super) fn event(&self, exit: Exit, still_here: &[Here]) -> Event {
+    pub(super) fn event(&self, exit: Exit, still_here: &[Here], dependents: &[Dependent]) -> Event {
         let (moved, failed): (Vec<_>, Vec<_>) =
             self.ends.iter().partition(|(_, exit)| *exit == Exit::Done);
         let names =
@@ -119,6 +120,7 @@ impl BatchResult {
             failed: names(failed),
             not_begun: self.not_begun.clone(),
             still_here: still_here.iter().map(|here| here.name.clone()).collect(),
+            dependents: dependents.iter().map(|it| it.name.clone()).collect(),
         })
     }
 }

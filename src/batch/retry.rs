@@ -1,5 +1,6 @@
-//! `reverse --wait TIME`: retries every minute until all domUs are back or the time is over.
+//! `--wait TIME`: retries every minute until the command succeeds or the time is over.
 
+use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchEnd;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::host::context::Context;
@@ -45,13 +46,16 @@ impl Console for PrintOnce<'_> {
     }
 }
 
-/// Calls `attempt` until it succeeds, a retry is pointless, or `time` has passed. No lock is held
+/// Calls `attempt` until it succeeds, a retry is pointless, or the time of `--wait` has passed. No lock is held
 /// during the pauses. A line that was printed once is not printed again.
 pub(crate) fn retry_for(
     context: Context<'_>,
-    time: Duration,
+    request: &BatchRequest<'_>,
     attempt: &dyn Fn(Context<'_>) -> CommandResult<BatchEnd>,
 ) -> CommandResult {
+    let Some(time) = request.wait() else {
+        return attempt(context).map(|end| end.exit);
+    };
     let until = context.system.clock() + time;
     let console = PrintOnce::new(context.console);
     let context = Context {
@@ -72,7 +76,8 @@ pub(crate) fn retry_for(
             To::Warning,
             &format!("Retrying every minute for {time} ..."),
         );
-        if maintenance::outlasts(context.system, left) {
+        let is_reverse = matches!(request, BatchRequest::Reverse(_));
+        if is_reverse && maintenance::outlasts(context.system, left) {
             context.warn(msg!("The maintenance of this host lasts longer than that."));
         }
         if context.sleep(PAUSE.min(left)) == SleepEnd::Stopped {

@@ -16,6 +16,7 @@ Examples:
   xen-migrate migrate ALL            empty this host, or change nothing
   xen-migrate migrate ALL --except db --jobs 4
   xen-migrate migrate ALL --partial  migrate what can be migrated
+  xen-migrate migrate ALL --wait 2h && reboot
 
 Ctrl-C or kill PID cancels it. A domU that is being copied stays where it is.";
 
@@ -33,6 +34,9 @@ pub struct Migrate {
     /// Evacuate this host before it shuts down; it accepts no domUs until it has booted
     #[arg(long, conflicts_with = "cold")]
     pub shutdown: bool,
+    /// Retry every minute for TIME, while DRBD resyncs or a domU elsewhere needs this host
+    #[arg(long, value_name = "TIME", value_parser = time, conflicts_with_all = ["dry_run", "cold", "shutdown"])]
+    pub wait: Option<Duration>,
     /// Target host (must be in the entry of the domU)
     #[arg(long, value_name = "HOST", value_parser = host, display_order = 0)]
     pub to: Option<HostName>,

@@ -83,6 +83,9 @@ pub struct Done {
     pub not_begun: Vec<DomuName>,
     /// After `migrate ALL`: what still runs here or is just arriving, by its name in the toolstack.
     pub still_here: Vec<String>,
+    /// After `migrate ALL`: the domUs on other hosts that need this one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dependents: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -89,6 +89,9 @@ pub struct Inventory {
     /// The resources whose resync has made no progress for long, and since when.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub stalled: BTreeMap<ResourceName, Moment>,
+    /// The host was emptied by `migrate ALL`, or shuts down.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_go_down: bool,
     /// `None`: not asked for.
     #[serde(default)]
     pub health: Option<Box<Health>>,

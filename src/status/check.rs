@@ -70,7 +70,7 @@ pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
         .domains
         .iter()
         .filter_map(|domain| domain.name.parse().ok());
-    let found = health::findings(&HostFacts {
+    let mut found = health::findings(&HostFacts {
         names: owners.map(|(_, domu)| domu).chain(running).collect(),
         here: &here,
         key: key(context, &host_state.host),
@@ -81,6 +81,10 @@ pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
         between: (began, Moment::from(context.system.now()).0),
         domus,
     });
+    if everything && args.peer.is_none() {
+        let dependents = fleet::dependents(context, &host_state, &[])?;
+        found.extend(dependents.iter().map(Finding::of_dependent));
+    }
     if args.json {
         let report = CheckJson {
             version: 1,

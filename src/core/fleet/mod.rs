@@ -16,11 +16,13 @@
 //! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
 //! | with which host `recover` works | [`Domu::recovery_peer`] | `recovery.rs` |
 //! | whom to ask for a domU that has left | [`Trail`] | `trail.rs` |
+//! | who needs this host to stay up | [`Dependent`] | `dependents.rs` |
 //! | what a dead host leaves behind | [`Orphans`] | `orphans.rs` |
 //!
 //! The inventories are a few seconds apart, so a domU that migrates meanwhile may be seen on both
 //! hosts or on neither. The model alone never permits to start one.
 
+mod dependents;
 mod diagnosis;
 mod drbd_column;
 mod hosts;
@@ -40,6 +42,7 @@ pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use dependents::{DependencyFacts, Dependent, Need};
 pub(crate) use diagnosis::twice_warning;
 pub(crate) use drbd_column::DrbdHealth;
 pub use hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, Testimony};

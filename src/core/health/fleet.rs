@@ -1,6 +1,6 @@
 //! What the model of the fleet finds, and the checks of a single migration do not.
 
-use crate::core::fleet::Fleet;
+use crate::core::fleet::{Dependent, Fleet};
 use crate::core::health::{Finding, HostFacts};
 
 /// A domU that hangs is not ready.
@@ -17,6 +17,13 @@ pub(super) fn hangs(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
 }
 
 impl Finding {
+    /// `migrate ALL` would fail because of it.
+    pub(crate) fn of_dependent(dependent: &Dependent) -> Finding {
+        let note = dependent.note();
+        let advice = note.advice.into_iter().next();
+        Finding::fault(&dependent.name, "dependent", note.what, advice)
+    }
+
     /// The domU of `web -> dom0-beta` or `web <- dom0-beta`, if this finds it ready.
     pub(crate) fn ready_domu(&self) -> Option<&str> {
         self.about.split(' ').next().filter(|_| self.ready)

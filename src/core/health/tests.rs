@@ -51,6 +51,7 @@ fn survey(end: DomuSnapshot) -> Inventory {
     Inventory {
         marks: Default::default(),
         damaged_marks: Default::default(),
+        may_go_down: false,
         stalled: Default::default(),
         protocol: PROTOCOL,
         version: "1".into(),

@@ -11,7 +11,7 @@ use crate::host::observe::health;
 use crate::host::observe::inspect::{self, HostState, LookError};
 use crate::host::store::domu_lock;
 use crate::host::store::domu_notes;
-use crate::host::store::{autostart_files, maintenance, resyncs};
+use crate::host::store::{autostart_files, maintenance, resyncs, shutdown_mark};
 use crate::peer::{self, Meant, PeerError, RemoteHost};
 use crate::system::System;
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -108,6 +108,7 @@ pub(crate) fn survey_of(
         listed: table.entries.into_iter().map(listed).collect(),
         unseen: drbd.unseen,
         maintenance: maintenance::mark(system),
+        may_go_down: shutdown_mark::may_go_down(system),
         configs,
         health: health.map(Box::new),
         host: host_state.host,

@@ -21,6 +21,10 @@ use std::time::Duration;
 /// Contains the time at which the shutdown began, or nothing.
 const MARK: &str = "/run/xen-migrate/going-down";
 
+/// Exists from the success of `migrate ALL` until a reboot or a `reverse`. Unlike [`MARK`] it
+/// refuses nothing.
+const EMPTIED: &str = "/run/xen-migrate/emptied";
+
 /// Held by the process that migrates several domUs.
 pub(crate) const BATCH_LOCK: &str = "all";
 
@@ -46,6 +50,21 @@ pub(crate) fn goes_down(system: &dyn System) -> Option<String> {
             String::from_utf8_lossy(&text).trim()
         )),
     }
+}
+
+/// Other hosts must not count on this one for a disk or a quorum.
+pub(crate) fn may_go_down(system: &dyn System) -> bool {
+    let emptied = system.read(Path::new(EMPTIED));
+    goes_down(system).is_some() || !emptied.is_err_and(|why| why.kind() == io::ErrorKind::NotFound)
+}
+
+pub(crate) fn mark_emptied(system: &dyn System) -> io::Result<()> {
+    system.replace(Path::new(EMPTIED), b"")
+}
+
+/// If this fails, other hosts are only more careful.
+pub(crate) fn clear_emptied(system: &dyn System) {
+    let _ = system.remove(Path::new(EMPTIED));
 }
 
 pub(crate) fn refusal(who: &str) -> Message {

@@ -1,0 +1,127 @@
+//! The end of `migrate ALL`: this host may go down only if no domU elsewhere depends on it.
+
+use crate::batch::retry::PrintOnce;
+use crate::batch::run::{Run, failed_look};
+use crate::core::batch::Plan;
+use crate::core::exit::CommandResult;
+use crate::core::fleet::{Dependent, Need};
+use crate::host::context::Context;
+use crate::host::store::shutdown_mark;
+use crate::system::{SleepEnd, To};
+use crate::{fleet, msg};
+use std::time::Duration;
+
+/// Between two looks during a shutdown.
+const PAUSE: Duration = Duration::from_secs(5);
+
+/// Why this host must stay up although it is empty.
+#[derive(Default)]
+pub(super) struct Holds {
+    pub dependents: Vec<Dependent>,
+    /// DRBD could not be read, so there may be some.
+    unseen: Vec<String>,
+}
+
+impl Holds {
+    pub(super) fn is_empty(&self) -> bool {
+        self.dependents.is_empty() && self.unseen.is_empty()
+    }
+}
+
+impl Run<'_> {
+    /// What the real run would find after these migrations.
+    pub(super) fn foresee_holds(&self, plan: &Plan) -> CommandResult<Holds> {
+        if !self.request.empties_host() {
+            return Ok(Holds::default());
+        }
+        let mut planned = Vec::new();
+        for (resource, domu) in self.here.owners(self.context.system) {
+            if let Some(planned_move) = plan.moves.iter().find(|it| it.domu == domu) {
+                planned.push((resource, planned_move.to.clone()));
+            }
+        }
+        Ok(Holds {
+            dependents: fleet::dependents(self.context, &self.here, &planned)?,
+            unseen: self.here.drbd.unseen.clone(),
+        })
+    }
+
+    /// `is_empty`: nothing else keeps this host up.
+    ///
+    /// The host is marked before the others are asked. So of two that are emptied at the same time,
+    /// at least one does not count on the other.
+    pub(super) fn find_holds(&self, is_empty: bool) -> CommandResult<Holds> {
+        let context = self.context;
+        if !self.request.empties_host() {
+            return Ok(Holds::default());
+        }
+        if is_empty && let Err(why) = shutdown_mark::mark_emptied(context.system) {
+            context.warn(msg!(
+                "Warning: other hosts cannot see that this one may go down: {}",
+                why
+            ));
+        }
+        let holds = self.holds_now();
+        if !is_empty || !holds.as_ref().is_ok_and(Holds::is_empty) {
+            shutdown_mark::clear_emptied(context.system);
+        }
+        holds
+    }
+
+    fn holds_now(&self) -> CommandResult<Holds> {
+        Ok(Holds {
+            dependents: fleet::dependents(self.context, &self.here, &[]).map_err(failed_look)?,
+            unseen: self.here.drbd.unseen.clone(),
+        })
+    }
+
+    /// At a shutdown the host goes down whatever the exit code is, so it is kept up until the
+    /// deadline. Returns what still needs it then.
+    pub(super) fn wait_while_needed(&mut self) -> CommandResult<Holds> {
+        if !self.request.empties_host() {
+            return Ok(Holds::default());
+        }
+        let console = PrintOnce::new(self.context.console);
+        let context = Context {
+            console: &console,
+            ..self.context
+        };
+        loop {
+            let holds = self.holds_now()?;
+            if holds.dependents.is_empty() || context.until.is_none() || context.stopping() {
+                return Ok(holds);
+            }
+            for dependent in &holds.dependents {
+                let what = dependent.note().what;
+                context.warn(msg!(
+                    "Waiting until the deadline: {} {}",
+                    dependent.name,
+                    what
+                ));
+            }
+            if context.sleep(PAUSE) == SleepEnd::Stopped {
+                return Ok(holds);
+            }
+            self.look_here_again()?;
+        }
+    }
+
+    pub(super) fn tell_holds(&self, holds: &Holds) {
+        let (context, us) = (self.context, &self.here.host);
+        if !holds.is_empty() {
+            context.err(msg!("WARNING: {} must stay up:", us));
+        }
+        for what in &holds.unseen {
+            context.err(msg!("  cannot check whether a domU needs it: {}", what));
+        }
+        for dependent in &holds.dependents {
+            let note = dependent.note();
+            let text = msg!("  {} {}", dependent.name, note.what);
+            context.console.advise(To::Err, &text, &note.advice, 4);
+        }
+        let will_end = holds.dependents.iter().any(|it| it.need == Need::Resync);
+        if will_end && self.request.wait().is_none() && !self.request.is_shutdown() {
+            context.err(msg!("To wait for that, add: --wait TIME"));
+        }
+    }
+}

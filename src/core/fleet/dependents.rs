@@ -1,0 +1,234 @@
+//! Who depends on this host: the domUs on other hosts that would lose their disk without it.
+//!
+//! A third host counts only if it was asked, so answers can only shorten the list.
+
+use super::hosts::{Fleet, NoAnswer, Reach};
+use super::links::{DrbdLink, links};
+use super::resync::is_in_resync;
+use crate::core::advice::{Advice, Note};
+use crate::core::drbd::{Configured, Disk, Replica};
+use crate::core::inventory::Inventory;
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName};
+use crate::msg;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Dependent {
+    /// The domU; or the resource, if no config names it.
+    pub name: String,
+    /// Where it runs.
+    pub host: String,
+    pub need: Need,
+    /// The third hosts that cannot stand in for this one.
+    absent: Vec<(String, Absence)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Need {
+    OnlyDisk,
+    /// The same, until the disk there has been filled.
+    Resync,
+    Quorum,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Absence {
+    NotConnected,
+    NotUpToDate,
+    NoAnswer,
+    /// It was emptied, or shuts down.
+    MayGoDown(HostName),
+}
+
+/// DRBD on this host, and what other hosts have answered.
+pub(crate) struct DependencyFacts<'a> {
+    pub replicas: &'a [Replica],
+    pub files: &'a [Configured],
+    /// For a dry run: the resources that will be in use on these hosts.
+    pub planned: &'a [(ResourceName, HostName)],
+    /// `None`: no host was asked.
+    pub fleet: Option<&'a Fleet>,
+}
+
+/// A resource here, and the link to the host that uses it.
+struct Use<'a> {
+    replica: &'a Replica,
+    file: Option<&'a Configured>,
+    user: &'a DrbdLink<'a>,
+    thirds: Vec<&'a DrbdLink<'a>>,
+}
+
+impl DependencyFacts<'_> {
+    /// Each domU once.
+    pub(crate) fn dependents(&self) -> Vec<Dependent> {
+        let mut found: Vec<Dependent> = Vec::new();
+        for replica in self.replicas {
+            let file = self.files.iter().find(|it| it.resource == replica.resource);
+            let links = links(replica, file);
+            for user in links.iter().filter(|link| self.is_user(replica, link)) {
+                let thirds = links.iter().filter(|link| *link != user).collect();
+                let used = Use {
+                    replica,
+                    file,
+                    user,
+                    thirds,
+                };
+                if let Some(dependent) = self.dependent(&used)
+                    && found.iter().all(|it| it.name != dependent.name)
+                {
+                    found.push(dependent);
+                }
+            }
+        }
+        found
+    }
+
+    fn is_user(&self, replica: &Replica, link: &DrbdLink<'_>) -> bool {
+        let mut planned = self.planned.iter();
+        link.is_primary()
+            || planned.any(|(name, to)| *name == replica.resource && link.leads_to(to))
+    }
+
+    fn dependent(&self, used: &Use<'_>) -> Option<Dependent> {
+        let (mut staying, mut absent) = (Vec::new(), Vec::new());
+        for third in &used.thirds {
+            match self.absence(used, third) {
+                Some(absence) => absent.push((third.called(), absence)),
+                None => staying.push(*third),
+            }
+        }
+        let has_other_disk = staying.iter().any(|link| !link.is_diskless);
+        let need = match used.need_of_data() {
+            Some(need) if !has_other_disk => need,
+            _ if !used.keeps_quorum_with(&staying) => Need::Quorum,
+            _ => return None,
+        };
+        Some(Dependent {
+            name: self.name_of(used),
+            host: used.user.called(),
+            need,
+            absent,
+        })
+    }
+
+    /// Why the user of the resource cannot rely on that third host.
+    fn absence(&self, used: &Use<'_>, third: &DrbdLink<'_>) -> Option<Absence> {
+        let name = &used.replica.resource;
+        // The user's own link counts. If it has not answered, the one from here stands for it.
+        let theirs = self.inventory_of(used.user).and_then(|inventory| {
+            let file = inventory.configured.iter().find(|it| it.resource == *name);
+            let links = links(inventory.replica(name)?, file);
+            links.into_iter().find(|link| link.hosts == third.hosts)
+        });
+        let link = theirs.as_ref().unwrap_or(third);
+        if !link.is_connected() {
+            return Some(Absence::NotConnected);
+        }
+        if !third.is_diskless && !link.is_up_to_date() {
+            return Some(Absence::NotUpToDate);
+        }
+        if let Some(inventory) = self.inventory_of(third).filter(|it| it.may_go_down) {
+            return Some(Absence::MayGoDown(inventory.host.clone()));
+        }
+        // A tiebreaker need not be a Dom0, nor have an sshd.
+        let is_unknown = self.is_silent(used.user) || !third.is_diskless && self.is_silent(third);
+        is_unknown.then_some(Absence::NoAnswer)
+    }
+
+    fn inventory_of(&self, link: &DrbdLink<'_>) -> Option<&Inventory> {
+        let mut inventories = self.fleet?.inventories().into_iter();
+        inventories.find(|inventory| link.leads_to(&inventory.host))
+    }
+
+    /// It was not asked, or did not react. A host that refuses the login is up.
+    fn is_silent(&self, link: &DrbdLink<'_>) -> bool {
+        let Some(fleet) = self.fleet else { return true };
+        link.host().is_some_and(|host| {
+            fleet.reach(host) == Reach::NotAsked
+                || fleet.no_answer(host).is_some_and(NoAnswer::is_silence)
+        })
+    }
+
+    fn name_of(&self, used: &Use<'_>) -> String {
+        let name = &used.replica.resource;
+        let here = self.fleet.map(|fleet| &fleet.here);
+        let inventories = self.inventory_of(used.user).into_iter().chain(here);
+        let mut configs = inventories.flat_map(|inventory| &inventory.configs);
+        match configs.find(|config| config.resources.contains(name)) {
+            Some(config) => config.domu.to_string(),
+            None => name.to_string(),
+        }
+    }
+}
+
+impl Use<'_> {
+    /// The user's own disk is not UpToDate, and the one here is.
+    fn need_of_data(&self) -> Option<Need> {
+        let is_good_here = |number: u32| {
+            let mut volumes = self.replica.volumes.iter();
+            volumes.any(|it| it.number == number && it.disk == Disk::UpToDate)
+        };
+        let mut theirs = self.user.peer?.volumes.iter();
+        let volume = theirs.find(|it| it.disk != Disk::UpToDate && is_good_here(it.number))?;
+        Some(if is_in_resync(volume) {
+            Need::Resync
+        } else {
+            Need::OnlyDisk
+        })
+    }
+
+    /// `quorum majority`: only disks vote, and most of the tiebreakers decide a tie
+    /// (`drbd_state.c`, `calc_quorum`). This host counts as lost, not as shut down cleanly.
+    fn keeps_quorum_with(&self, staying: &[&DrbdLink<'_>]) -> bool {
+        let Some(file) = self.file.filter(|file| file.quorum) else {
+            return true;
+        };
+        let tiebreakers_in =
+            |links: &[&DrbdLink<'_>]| links.iter().filter(|it| it.is_diskless).count();
+        let tiebreakers = tiebreakers_in(&self.thirds) + usize::from(file.is_diskless());
+        let disks = 1 + self.thirds.len() - tiebreakers + usize::from(!self.user.is_diskless);
+        let tiebreakers_left = tiebreakers_in(staying);
+        let disks_left = staying.len() - tiebreakers_left + usize::from(self.user.is_up_to_date());
+        2 * disks_left > disks || 2 * disks_left == disks && 2 * tiebreakers_left > tiebreakers
+    }
+}
+
+impl Dependent {
+    pub(crate) fn note(&self) -> Note {
+        let host = &self.host;
+        let mut what = match self.need {
+            Need::OnlyDisk => msg!(
+                "runs on {}, and needs this host for its only good disk",
+                host
+            ),
+            Need::Resync => msg!(
+                "runs on {}, and needs this host until its resync has finished",
+                host
+            ),
+            Need::Quorum => msg!("runs on {}, and needs this host for its quorum", host),
+        };
+        let mut advice = Vec::new();
+        for (third, absence) in &self.absent {
+            what += msg!("; {}", absence.in_words(third));
+            if let Absence::MayGoDown(third) = absence {
+                let command = "xen-migrate reverse ALL --evacuated".to_string();
+                advice.push(Advice::If(msg!("{} stays up", third), command).on(third));
+            }
+        }
+        if advice.is_empty() {
+            advice.push(Advice::See("xen-migrate status --fleet".to_string()));
+        }
+        Note::new(what, advice)
+    }
+}
+
+impl Absence {
+    fn in_words(&self, host: &str) -> Message {
+        match self {
+            Absence::NotConnected => msg!("{} is not connected", host),
+            Absence::NotUpToDate => msg!("the disk on {} is not UpToDate", host),
+            Absence::NoAnswer => msg!("cannot check whether {} can stand in", host),
+            Absence::MayGoDown(_) => msg!("{} is about to go down", host),
+        }
+    }
+}

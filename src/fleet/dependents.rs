@@ -1,0 +1,35 @@
+//! Finds the domUs on other hosts that need this one.
+
+use super::ask::{FleetRequest, WithoutKey, ask};
+use crate::core::fleet::{DependencyFacts, Dependent};
+use crate::core::inventory::Scope;
+use crate::core::names::{HostName, ResourceName};
+use crate::host::context::Context;
+use crate::host::observe::inspect::{HostState, LookError};
+use crate::host::observe::inventory;
+
+/// Mostly DRBD here shows that there is none, and then no host is asked. `planned`: see
+/// [`DependencyFacts`].
+pub(crate) fn dependents(
+    context: Context<'_>,
+    host_state: &HostState,
+    planned: &[(ResourceName, HostName)],
+) -> Result<Vec<Dependent>, LookError> {
+    let facts = DependencyFacts {
+        replicas: &host_state.drbd.replicas,
+        files: &host_state.drbd.files.resources,
+        planned,
+        fleet: None,
+    };
+    if facts.dependents().is_empty() {
+        return Ok(Vec::new());
+    }
+    let here = inventory::survey_of(context, host_state.clone(), &Scope::default(), None)?;
+    let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
+    let fleet = ask(context.system, here, &request, &[]);
+    let facts = DependencyFacts {
+        fleet: Some(&fleet),
+        ..facts
+    };
+    Ok(facts.dependents())
+}
