@@ -1,11 +1,12 @@
 //! The hosts of a history, and the scenario that is written while it is played.
 
 use crate::failure::{Failure, Rule, Verdict, fail};
+use crate::losses::Losses;
 use crate::site::{Domu, Site};
 use crate::stops::Stops;
 use crate::truth;
 use sim::io_errors::IoErrors;
-use sim::{Fleet, Kind, Lab, Millis, Ran, script};
+use sim::{Finding, Fleet, Kind, Lab, Millis, Ran, script};
 use std::collections::BTreeSet;
 
 /// More than any command of a history has a reason to wait.
@@ -16,14 +17,15 @@ pub struct Game<'a> {
     pub lab: Lab,
     /// The lines that were played.
     pub script: Vec<String>,
-    /// The domUs that may have lost writes, within the limits that README.md states: a failover has
-    /// warned of it, the link has failed in dual-primary mode, or they are `unguarded`.
+    /// The domUs that may have lost writes, within the limits that README.md states: the link has
+    /// failed in dual-primary mode, or they are `unguarded`.
     at_risk: BTreeSet<&'static str>,
     /// A host without a key has sent these while a link was cut.
     unguarded: BTreeSet<&'static str>,
     /// Each kind of failure so far, with the script up to it.
     pub failures: Vec<(Failure, Vec<String>)>,
     pub stops: Stops,
+    losses: Losses,
     errors: IoErrors,
     results_seen: usize,
     migrations_seen: usize,
@@ -45,6 +47,7 @@ impl<'a> Game<'a> {
             unguarded: BTreeSet::new(),
             failures: vec![],
             stops: Stops::default(),
+            losses: Losses::default(),
             results_seen: 0,
             migrations_seen: 0,
             was_cut: false,
@@ -117,6 +120,7 @@ impl<'a> Game<'a> {
             .is_some_and(|(_, it)| it.starts_with("cut") || it.starts_with("power"))
             || self.truth(truth::has_lost_replication);
         self.was_calm = self.lab.planned() == 0 && self.truth(truth::is_whole);
+        self.lab.with(|fleet| self.losses.look(self.site, fleet));
         self.script.push(line.clone());
         script::perform(&self.lab, &line).unwrap_or_else(|why| panic!("{line}: {why}"))
     }
@@ -131,6 +135,7 @@ impl<'a> Game<'a> {
                 self.was_calm && domu.hosts.iter().all(can_ask)
             };
             self.stops.note(self.site, ran, reaches_all);
+            self.losses.note(self.site, ran);
         }
         let (findings, cut) = self.lab.with(|fleet| {
             fleet.reported.clear();
@@ -142,28 +147,14 @@ impl<'a> Game<'a> {
             if unguarded.iter().any(|guest| guest == domu.name) {
                 self.unguarded.insert(domu.name);
             }
-            let was_cut = domu.resources().iter().any(|name| cut.contains(name))
-                || self.unguarded.contains(domu.name);
-            if was_cut || results.iter().any(|ran| warns_of_loss(ran, domu)) {
+            let resources = truth::possible_resources(domu);
+            if resources.iter().any(|name| cut.contains(name)) || self.unguarded.contains(domu.name)
+            {
                 self.at_risk.insert(domu.name);
             }
         }
         for finding in findings {
-            let is_excused = match finding.kind {
-                // This does no harm by itself, and must be gone at the end.
-                Kind::TwoPrimaries => true,
-                Kind::StaleData | Kind::SplitBrain => self
-                    .at_risk
-                    .iter()
-                    .any(|domu| finding.text.starts_with(domu)),
-                // The copy that has arrived without its disks keeps no host from starting another.
-                Kind::TwoRun => self.site.domus.iter().any(|domu| {
-                    finding.text.starts_with(domu.name)
-                        && self.unguarded.contains(domu.name)
-                        && self.truth(|fleet| truth::runs_without_disks(fleet, domu))
-                }),
-            };
-            if !is_excused {
+            if !self.is_excused(&finding) {
                 // The numbers of writes differ from history to history.
                 let what = finding
                     .text
@@ -177,7 +168,34 @@ impl<'a> Game<'a> {
                 );
             }
         }
+        self.losses.use_up();
         Ok(())
+    }
+
+    fn is_excused(&mut self, finding: &Finding) -> bool {
+        let text = &finding.text;
+        let mut domus = self.site.domus.iter();
+        let domu = domus.find(|domu| text.starts_with(domu.name));
+        let domu = domu.expect("a finding begins with a domU or its resource");
+        let is_about = |resource: String| text.contains(&format!("whose {resource} "));
+        let is_at_risk = self.at_risk.contains(domu.name);
+        match finding.kind {
+            // This does no harm by itself, and must be gone at the end.
+            Kind::TwoPrimaries => true,
+            Kind::StaleData if is_about(domu.former_resource()) => false,
+            // It lacks what was written while the domU did not have it.
+            Kind::StaleData if is_about(domu.added_resource()) => true,
+            Kind::StaleData => {
+                let host = domu.hosts.iter().find(|host| text.contains(*host));
+                is_at_risk || host.is_some_and(|host| self.losses.excuses_old_data(domu, host))
+            }
+            Kind::SplitBrain => is_at_risk || self.losses.excuses_split_brain(domu),
+            // The copy that has arrived without its disks keeps no host from starting another.
+            Kind::TwoRun => {
+                self.unguarded.contains(domu.name)
+                    && self.truth(|fleet| truth::runs_without_disks(fleet, domu))
+            }
+        }
     }
 
     /// The domUs that a host without a key has sent since the last call, if a link was cut.
@@ -202,17 +220,12 @@ impl<'a> Game<'a> {
                     && !truth::runs_without_disks(fleet, domu)
             };
             if self.lab.is_steady() && self.truth(is_sound) {
+                self.losses.forget(domu);
                 self.at_risk.remove(domu.name);
                 self.unguarded.remove(domu.name);
             }
         }
     }
-}
-
-fn warns_of_loss(ran: &Ran, domu: &Domu) -> bool {
-    let said = format!("{} {}", ran.err, ran.out);
-    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    ran.command.contains(" failover ") && said.contains(domu.name) && said.contains("be lost")
 }
 
 /// Runs a command on a copy of the hosts.

@@ -4,6 +4,8 @@
 mod conditions;
 mod failure;
 mod game;
+mod losses;
+mod obstacles;
 mod operator;
 mod play;
 mod reports;

@@ -3,10 +3,12 @@
 use crate::failure::{Rule, Verdict, fail};
 use crate::game::Game;
 use crate::site::{Domu, Keys};
-use crate::steps::{Accident, Command, Fault, Interruption, Moment, Pick, Step, Target, Verb};
-use crate::{operator, reports, results, stops, truth};
-use sim::Fleet;
+use crate::steps::{
+    Accident, Command, Fault, Interruption, Moment, Pick, Side, Step, Target, Verb,
+};
+use crate::{obstacles, operator, reports, results, stops, truth};
 use sim::model::Process;
+use sim::{Fleet, Ran};
 use std::collections::BTreeSet;
 
 /// A command as it is typed.
@@ -66,7 +68,7 @@ fn leaves_it_to_the_boot(step: &Step) -> bool {
         }
         Step::Fail(_, fault) => matches!(fault, Fault::PowerOff),
         Step::Boot(_) | Step::Repair | Step::Wait(_) | Step::Look => true,
-        Step::Type(_, None) | Step::FollowAdvice(_) => false,
+        Step::Type(_, None) | Step::Put(..) | Step::FollowAdvice(_) => false,
     }
 }
 
@@ -124,6 +126,15 @@ fn play(game: &mut Game<'_>, step: Step) -> Verdict {
             let (domu, host) = resolve(game, target);
             game.play(fault_line(fault, domu, host))
         }
+        Step::Put(obstacle, side, target) => {
+            let (domu, picked) = resolve(game, target);
+            let (source, destination) = way(game, domu, picked);
+            let host = match side {
+                Side::Source => source,
+                Side::Destination => destination,
+            };
+            obstacles::put(game, obstacle, domu, host)
+        }
         Step::Boot(pick) => {
             let mut off = game.site.hosts();
             off.retain(|host| !game.is_on(host));
@@ -132,7 +143,10 @@ fn play(game: &mut Game<'_>, step: Step) -> Verdict {
         Step::Repair => repair(game),
         Step::Wait(time) => game.play(format!("wait {time}")),
         Step::FollowAdvice(pick) => match pick.of(&game.hosts_on()) {
-            Some(host) => operator::follow_status(game, host).map(drop),
+            Some(host) => {
+                obstacles::correct_mistakes(game)?;
+                operator::follow_status(game, host).map(drop)
+            }
             None => Ok(()),
         },
         Step::Look => {
@@ -161,6 +175,7 @@ fn reboot(game: &mut Game<'_>, domu: &Domu) -> Verdict {
 }
 
 fn boot(game: &mut Game<'_>, host: &str) -> Verdict {
+    obstacles::correct_mistakes(game)?;
     // No host boots before DRBD has noticed that it was gone.
     game.play("wait 30s")?;
     game.play(format!("boot {host}"))?;
@@ -168,6 +183,7 @@ fn boot(game: &mut Game<'_>, host: &str) -> Verdict {
 }
 
 fn repair(game: &mut Game<'_>) -> Verdict {
+    obstacles::remove_all(game)?;
     let links: Vec<String> = game.truth(|fleet| fleet.links.keys().cloned().collect());
     for link in links {
         game.play(format!("mend {link}"))?;
@@ -181,22 +197,57 @@ fn repair(game: &mut Game<'_>) -> Verdict {
 }
 
 fn type_command(game: &mut Game<'_>, command: Command, accident: Option<Accident>) -> Verdict {
-    let Some(typed) = typed(game, command) else {
+    if command.verb.trusts_the_config() {
+        obstacles::correct_mistakes(game)?;
+    }
+    let Some(mut typed) = typed(game, command) else {
         return Ok(());
     };
-    let Some(line) = accident.and_then(|accident| accident_line(game, accident, command, &typed))
+    let ran = run(game, command, &typed, accident)?;
+    let advice = "anyway, add: --ignore config";
+    if ran.code == 3 && ran.err.lines().any(|line| line.ends_with(advice)) {
+        typed.text += " --ignore config";
+        if game.is_on(typed.host) {
+            run(game, command, &typed, accident)?;
+        }
+    }
+    Ok(())
+}
+
+fn run(
+    game: &mut Game<'_>,
+    command: Command,
+    typed: &Typed<'_>,
+    accident: Option<Accident>,
+) -> Verdict<Ran> {
+    if accident.is_some_and(|accident| matches!(accident.what, Interruption::CreateFails)) {
+        return run_while_create_fails(game, typed);
+    }
+    let Some(line) = accident.and_then(|accident| accident_line(game, accident, command, typed))
     else {
-        return results::run_undisturbed(game, &typed);
+        return results::run_undisturbed(game, typed);
     };
     let position = game.script.len();
     game.play(line)?;
-    let verdict = results::run_disturbed(game, &typed);
+    let verdict = results::run_disturbed(game, typed);
     if game.lab.planned() > 0 {
         // The command has ended before that moment.
         game.lab.clear_plan();
         game.script.remove(position);
     }
     verdict
+}
+
+fn run_while_create_fails(game: &mut Game<'_>, typed: &Typed<'_>) -> Verdict<Ran> {
+    let host = typed.destination.unwrap_or(next_to(typed.domu, typed.host));
+    let fault = format!(
+        "fails {host} ever {} create: cannot allocate memory",
+        game.site.toolstack
+    );
+    game.play(format!("arm {fault}"))?;
+    let ran = results::run_disturbed(game, typed)?;
+    game.play(format!("disarm {fault}"))?;
+    Ok(ran)
 }
 
 fn resolve<'a>(game: &Game<'a>, target: Target) -> (&'a Domu, &'static str) {
@@ -214,21 +265,29 @@ fn next_to(domu: &Domu, host: &str) -> &'static str {
     domu.hosts[position.map_or(0, |at| (at + 1) % domu.hosts.len())]
 }
 
+/// From where the domU is to the host that was picked, or else to the next one.
+fn way(game: &Game<'_>, domu: &Domu, picked: &'static str) -> (&'static str, &'static str) {
+    let from = game.runs_on(domu).unwrap_or(domu.home());
+    if picked == from {
+        (from, next_to(domu, from))
+    } else {
+        (from, picked)
+    }
+}
+
 /// `None`: nobody could type it now, or it would claim something that is not true.
 fn typed<'a>(game: &Game<'a>, command: Command) -> Option<Typed<'a>> {
     let (domu, picked) = resolve(game, command.target);
     let (name, tool, running) = (domu.name, game.site.toolstack, game.runs_on(domu));
     let mut destination = None;
-    let is_cold = matches!(command.verb, Verb::MigrateCold | Verb::ReverseCold);
-    let cold = if is_cold { " --cold" } else { "" };
+    let cold = if command.verb.is_cold() {
+        " --cold"
+    } else {
+        ""
+    };
     let (host, text) = match command.verb {
         Verb::Migrate | Verb::MigrateCold => {
-            let from = running.unwrap_or(domu.home());
-            let to = if picked == from {
-                next_to(domu, from)
-            } else {
-                picked
-            };
+            let (from, to) = way(game, domu, picked);
             destination = Some(to);
             (from, format!("xen-migrate migrate {name} {to}{cold}"))
         }
@@ -236,8 +295,13 @@ fn typed<'a>(game: &Game<'a>, command: Command) -> Option<Typed<'a>> {
             destination = Some(domu.home());
             (domu.home(), format!("xen-migrate reverse {name}{cold}"))
         }
-        Verb::MigrateAll => (running.unwrap_or(picked), "xen-migrate migrate ALL".into()),
-        Verb::ReverseAll => (domu.home(), "xen-migrate reverse ALL".into()),
+        Verb::MigrateAll | Verb::MigrateAllCold => (
+            running.unwrap_or(picked),
+            format!("xen-migrate migrate ALL{cold}"),
+        ),
+        Verb::ReverseAll | Verb::ReverseAllCold => {
+            (domu.home(), format!("xen-migrate reverse ALL{cold}"))
+        }
         Verb::Rebalance => (picked, "xen-migrate rebalance --yes".into()),
         Verb::Recover => (picked, format!("xen-migrate recover {name}")),
         Verb::RecoverAll => (picked, "xen-migrate recover".into()),
@@ -270,12 +334,7 @@ fn typed<'a>(game: &Game<'a>, command: Command) -> Option<Typed<'a>> {
         Verb::XlCreate if tool == "xm" && is_expected_on(game, domu, picked) => return None,
         Verb::XlCreate => (picked, format!("{tool} create /etc/xen/{name}.cfg")),
         Verb::XlShutdown => (running?, format!("{tool} shutdown -w {name}")),
-        Verb::Stop => {
-            let host = running
-                .filter(|host| *host == picked)
-                .unwrap_or(domu.home());
-            (host, format!("xen-migrate stop {name}"))
-        }
+        Verb::Stop => (picked, format!("xen-migrate stop {name}")),
         Verb::Start => (picked, format!("xen-migrate start {name}")),
         Verb::Forget => (domu.home(), format!("xen-migrate forget {name}")),
         Verb::Disconnect => (picked, format!("drbdadm disconnect {name}")),
@@ -311,12 +370,11 @@ fn accident_line(
     let moment = match accident.moment {
         Moment::Stage(stage) => format!("at stage {name} {stage}"),
         Moment::Call(side, on, nth) => format!("{side} {} #{nth} run", one_of(domu, on)),
+        Moment::Program(side, on, words) => format!("{side} {} {words}", one_of(domu, on)),
     };
     let action = match accident.what {
         // A cut would make false what the operator has just vouched for.
-        Interruption::Fault(Fault::Cut(..))
-            if matches!(first.verb, Verb::Failover | Verb::FailoverAll) =>
-        {
+        Interruption::Fault(Fault::Cut(..)) if first.verb.fails_over() => {
             return None;
         }
         Interruption::Fault(fault) => fault_line(fault, domu, host),
@@ -324,6 +382,12 @@ fn accident_line(
         Interruption::Terminate => format!("terminate {host}"),
         Interruption::EndOf(words) => format!("{words} {name}"),
         Interruption::SecondCommand(Verb::XlCreate) if game.site.toolstack == "xm" => return None,
+        Interruption::SecondCommand(verb)
+            if verb.trusts_the_config() && obstacles::has_wrong_config(game) =>
+        {
+            return None;
+        }
+        Interruption::CreateFails => return None,
         Interruption::SecondCommand(verb) => {
             let target = Target {
                 host: accident.host,

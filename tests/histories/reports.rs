@@ -3,7 +3,7 @@
 use crate::failure::{Rule, Verdict, fail};
 use crate::game::{Game, run_on};
 use crate::site::Domu;
-use crate::truth;
+use crate::{obstacles, truth};
 use serde_json::Value;
 use sim::{Fleet, Lab, Ran};
 
@@ -158,7 +158,7 @@ fn judge_place(truth: &Fleet, view: &View, domu: &Domu) -> Verdict {
 
 fn judge_problems(game: &Game<'_>, truth: &Fleet, view: &View, domu: &Domu) -> Verdict {
     match truth::in_order(truth, domu) {
-        Ok(_) if truth::is_whole(truth) => {
+        Ok(_) if truth::is_whole(truth) && !obstacles::is_half_edited(game, domu) => {
             let fleet = view.sees_all.then_some(&view.fleet);
             for report in [&view.local].into_iter().chain(fleet) {
                 if let Some(note) = report

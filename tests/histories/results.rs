@@ -3,47 +3,76 @@
 use crate::failure::{Rule, Verdict, fail};
 use crate::game::{Game, run_on};
 use crate::play::Typed;
-use crate::site::Site;
+use crate::site::{Domu, Site};
 use crate::steps::Verb;
 use crate::truth;
 use sim::{Lab, Ran};
 
 /// Runs a command in whose middle something happens.
-pub fn run_disturbed(game: &mut Game<'_>, typed: &Typed<'_>) -> Verdict {
-    let before = game.runs_on(typed.domu);
+pub fn run_disturbed(game: &mut Game<'_>, typed: &Typed<'_>) -> Verdict<Ran> {
+    let before = running(game);
+    let others_before = game.lab.ran().len();
     let ran = game.run(typed.host, &typed.text)?;
-    // A host may lose its power after the command has looked at it for the last time.
-    let all_are_on = typed.domu.hosts.iter().all(|host| game.is_on(host));
-    let is_lost =
-        before.is_some() && game.runs_on(typed.domu).is_none() && !game.stops.was_asked(typed.domu);
-    let is_migration = matches!(typed.verb, Verb::Migrate | Verb::Reverse);
-    if is_migration && all_are_on && is_lost && !ran.killed && [0, 3, 4].contains(&ran.code) {
-        let what = format!(
-            "`{}` exits with {}, and the domU is down",
-            typed.text, ran.code
-        );
-        return fail(Rule::Result, what, &[&ran]);
+    if ran.killed {
+        return Ok(ran);
     }
-    Ok(())
+    // A second command may start what `stop` has shut down.
+    if typed.verb == Verb::Stop && ran.code == 0 && game.lab.ran().len() == others_before {
+        game.note(judge_success(game, typed, &ran));
+    }
+    let mut lost = lost(game, &before);
+    // A host may lose its power after the command has looked at it for the last time.
+    lost.retain(|domu| domu.hosts.iter().all(|host| game.is_on(host)));
+    lost.retain(|domu| !game.stops.was_asked(domu));
+    if typed.verb.moves() && !lost.is_empty() && [0, 3, 4].contains(&ran.code) {
+        return left_down(&ran, &lost);
+    }
+    if typed.verb.is_cold() && lost.len() > 1 {
+        return left_down(&ran, &lost);
+    }
+    Ok(ran)
 }
 
-pub fn run_undisturbed(game: &mut Game<'_>, typed: &Typed<'_>) -> Verdict {
+fn running<'a>(game: &Game<'a>) -> Vec<&'a Domu> {
+    let domus = game.site.domus.iter();
+    domus.filter(|domu| game.runs_on(domu).is_some()).collect()
+}
+
+fn lost<'a>(game: &Game<'a>, before: &[&'a Domu]) -> Vec<&'a Domu> {
+    let domus = before.iter().copied();
+    domus.filter(|domu| game.runs_on(domu).is_none()).collect()
+}
+
+fn left_down<T>(ran: &Ran, lost: &[&Domu]) -> Verdict<T> {
+    let names: Vec<&str> = lost.iter().map(|domu| domu.name).collect();
+    let (command, code, names) = (&ran.command, ran.code, names.join(" and "));
+    let what = format!("`{command}` exits with {code}, and leaves {names} down");
+    fail(Rule::Result, what, &[ran])
+}
+
+pub fn run_undisturbed(game: &mut Game<'_>, typed: &Typed<'_>) -> Verdict<Ran> {
     // Until DRBD has noticed a loss, two looks may well differ.
-    // And a dry run does not try the link between two other hosts.
-    let is_blind = typed.verb == Verb::Rebalance
-        && game.truth(|fleet| truth::is_cut_beyond(fleet, typed.host));
-    let copy =
-        (has_dry_run(typed.verb) && game.lab.is_steady() && !is_blind).then(|| game.frozen_copy());
+    let is_steady = game.lab.is_steady();
+    // A dry run does not try the link between two other hosts, nor whether a disk can be demoted.
+    let is_blind = game.truth(truth::holds_disks_open)
+        || typed.verb == Verb::Rebalance
+            && game.truth(|fleet| truth::is_cut_beyond(fleet, typed.host));
+    let has_dry_run = typed.verb.moves() || typed.verb.fails_over();
+    let copy = (has_dry_run && is_steady && !is_blind).then(|| game.frozen_copy());
     let forecast = match &copy {
         Some(copy) => Some(forecast(game.site, copy, typed)?),
         None => None,
     };
+    let before = running(game);
     let ran = game.run(typed.host, &typed.text)?;
+    let lost = lost(game, &before);
+    if typed.verb.moves() && is_steady && !lost.is_empty() {
+        game.note(left_down(&ran, &lost));
+    }
     if ran.code == 0 {
         game.note(judge_success(game, typed, &ran));
-        let is_told = |host: &&str| game.truth(|fleet| truth::can_ask(fleet, typed.host, host));
-        if typed.verb == Verb::Stop && typed.domu.hosts.iter().all(is_told) {
-            game.stops.promise(typed.domu);
+        if typed.verb == Verb::Stop && game.runs_on(typed.domu).is_none() {
+            game.stops.promise(typed.domu, &ran);
         }
     }
     if let (Some(copy), Some(forecast)) = (copy, forecast)
@@ -52,23 +81,7 @@ pub fn run_undisturbed(game: &mut Game<'_>, typed: &Typed<'_>) -> Verdict {
         // A daemon or a link that came back may have changed something meanwhile.
         game.note(forecast.judge(&run_on(&copy, typed.host, &typed.text)));
     }
-    Ok(())
-}
-
-fn has_dry_run(verb: Verb) -> bool {
-    use Verb::*;
-    matches!(
-        verb,
-        Migrate
-            | Reverse
-            | MigrateCold
-            | ReverseCold
-            | MigrateAll
-            | ReverseAll
-            | Rebalance
-            | Failover
-            | FailoverAll
-    )
+    Ok(ran)
 }
 
 fn judge_success(game: &Game<'_>, typed: &Typed<'_>, ran: &Ran) -> Verdict {
@@ -76,7 +89,11 @@ fn judge_success(game: &Game<'_>, typed: &Typed<'_>, ran: &Ran) -> Verdict {
         let place = game.runs_on(domu);
         let is_wrong = match typed.destination {
             Some(destination) => domu.name == typed.domu.name && place != Some(destination),
-            None => typed.verb == Verb::MigrateAll && place == Some(typed.host),
+            None if typed.verb == Verb::Stop => domu.name == typed.domu.name && place.is_some(),
+            None => {
+                matches!(typed.verb, Verb::MigrateAll | Verb::MigrateAllCold)
+                    && place == Some(typed.host)
+            }
         };
         if is_wrong {
             let place = place.unwrap_or("no host");
@@ -118,7 +135,8 @@ fn forecast(site: &Site, copy: &Lab, typed: &Typed<'_>) -> Verdict<Forecast> {
 fn check(copy: &Lab, typed: &Typed<'_>) -> Option<Ran> {
     let (domu, to) = (typed.domu, typed.destination?);
     let place = copy.with(|fleet| truth::runs_on(fleet, domu));
-    if typed.verb != Verb::Migrate || place != Some(domu.home()) {
+    let ignores = typed.text.contains("--ignore");
+    if typed.verb != Verb::Migrate || ignores || place != Some(domu.home()) {
         return None;
     }
     let command = format!("xen-migrate check {} --peer {to}", domu.name);

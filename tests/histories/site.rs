@@ -28,6 +28,8 @@ pub struct Domu {
     /// The hosts with its disks. The first is its home.
     pub hosts: Vec<&'static str>,
     pub setup: Setup,
+    /// The first of its DRBD minors.
+    minor: usize,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -132,7 +134,13 @@ impl Site {
             }
         }
         let name = DOMUS[self.domus.len()];
-        self.domus.push(Domu { name, hosts, setup });
+        let minor = 4 * self.domus.len() + 1;
+        self.domus.push(Domu {
+            name,
+            hosts,
+            setup,
+            minor,
+        });
     }
 
     pub fn hosts(&self) -> Vec<&'static str> {
@@ -159,20 +167,16 @@ impl Site {
                 lines.push(format!("no-key {host}"));
             }
         }
-        for (index, domu) in self.domus.iter().enumerate() {
-            lines.extend(self.domu_lines(domu, 2 * index + 1));
+        for domu in &self.domus {
+            lines.extend(self.domu_lines(domu));
         }
         lines
     }
 
-    fn domu_lines(&self, domu: &Domu, minor: usize) -> Vec<String> {
+    fn domu_lines(&self, domu: &Domu) -> Vec<String> {
         let (name, hosts, setup) = (domu.name, domu.hosts.join(","), domu.setup);
         let mut lines = Vec::new();
-        for (index, resource) in domu.resources().iter().enumerate() {
-            let minors = match setup.disks {
-                Disks::TwoVolumes => format!("{minor},{}", minor + 1),
-                Disks::One | Disks::TwoResources => (minor + index).to_string(),
-            };
+        for (resource, minors) in domu.minors() {
             lines.push(format!("resource {resource} {minors} {hosts}"));
             if setup.has_fencing {
                 lines.push(format!("guarded {resource}"));
@@ -181,7 +185,10 @@ impl Site {
                 lines.push(format!("for-good {resource}"));
             }
         }
-        lines.push(format!("domu {name} 128 {hosts} {}", domu.disks(minor)));
+        lines.push(format!(
+            "domu {name} 128 {hosts} {}",
+            domu.disks().join(" ")
+        ));
         let standbys = &domu.hosts[1..];
         for host in standbys.iter().filter(|_| setup.starts_anywhere) {
             lines.push(format!("auto {host} {name}"));
@@ -224,7 +231,34 @@ impl Domu {
         names
     }
 
-    fn disks(&self, minor: usize) -> String {
+    /// No config names it at first.
+    pub fn added_resource(&self) -> String {
+        format!("{}-new", self.name)
+    }
+
+    /// It has data of the domU from before the history.
+    pub fn former_resource(&self) -> String {
+        format!("{}-old", self.name)
+    }
+
+    /// Each resource that drbd.conf has for the domU, with its minors.
+    fn minors(&self) -> Vec<(String, String)> {
+        let first = self.minor;
+        let mut minors = Vec::new();
+        for (index, resource) in self.resources().into_iter().enumerate() {
+            let numbers = match self.setup.disks {
+                Disks::TwoVolumes => format!("{first},{}", first + 1),
+                Disks::One | Disks::TwoResources => (first + index).to_string(),
+            };
+            minors.push((resource, numbers));
+        }
+        minors.push((self.added_resource(), (first + 2).to_string()));
+        minors.push((self.former_resource(), (first + 3).to_string()));
+        minors
+    }
+
+    /// The entries of `disk` in its config at first.
+    pub fn disks(&self) -> Vec<String> {
         let name = self.name;
         let devices = match self.setup.disks {
             Disks::One => vec![name.to_string()],
@@ -233,12 +267,30 @@ impl Domu {
         };
         let mut disks = Vec::new();
         for (index, (device, vdev)) in devices.iter().zip(["xvda", "xvdb"]).enumerate() {
-            disks.push(if self.setup.is_phy {
-                format!("phy:/dev/drbd{},{vdev},w", minor + index)
-            } else {
-                format!("drbd:{device},{vdev},w")
-            });
+            disks.push(self.disk(device, index, vdev));
         }
-        disks.join(" ")
+        disks
+    }
+
+    pub fn disks_with_added(&self) -> Vec<String> {
+        let mut disks = self.disks();
+        disks.push(self.added_disk());
+        disks
+    }
+
+    pub fn added_disk(&self) -> String {
+        self.disk(&self.added_resource(), 2, "xvdc")
+    }
+
+    pub fn former_disk(&self) -> String {
+        self.disk(&self.former_resource(), 3, "xvda")
+    }
+
+    fn disk(&self, device: &str, index: usize, vdev: &str) -> String {
+        if self.setup.is_phy {
+            format!("phy:/dev/drbd{},{vdev},w", self.minor + index)
+        } else {
+            format!("drbd:{device},{vdev},w")
+        }
     }
 }

@@ -18,14 +18,35 @@ impl Pick {
 pub enum Step {
     Type(Command, Option<Accident>),
     Fail(Target, Fault),
+    Put(Obstacle, Side, Target),
     Boot(Pick),
-    /// All hosts are switched on, and all links are mended.
+    /// All hosts are switched on, and all links are mended, and all obstacles are removed.
     Repair,
     Wait(&'static str),
     /// The operator does what `status --fleet` advises on this host, as far as it applies.
     FollowAdvice(Pick),
     /// What the hosts report is compared with the truth.
     Look,
+}
+
+/// What is in the way of a later migration.
+#[derive(Debug, Clone, Copy)]
+pub enum Obstacle {
+    /// The config on this host names another resource, on which the domU once was.
+    FormerDisk,
+    /// The config on this host gets one more disk.
+    AddedDisk,
+    /// All configs get it, but its resource is down on this host.
+    AddedDiskIsDown,
+    /// Dom0 keeps the first disk open for so long after the guest has closed it.
+    HeldOpen(&'static str),
+}
+
+/// A host of the next migration.
+#[derive(Debug, Clone, Copy)]
+pub enum Side {
+    Source,
+    Destination,
 }
 
 /// A domU, and one of the hosts with its disks.
@@ -59,9 +80,41 @@ pub enum Verb {
     Disconnect,
     MigrateCold,
     ReverseCold,
+    MigrateAllCold,
+    ReverseAllCold,
     Stop,
     Start,
     Forget,
+}
+
+impl Verb {
+    pub fn is_cold(self) -> bool {
+        use Verb::*;
+        matches!(
+            self,
+            MigrateCold | ReverseCold | MigrateAllCold | ReverseAllCold
+        )
+    }
+
+    /// Whether it moves running domUs to other hosts.
+    pub fn moves(self) -> bool {
+        use Verb::*;
+        self.is_cold()
+            || matches!(
+                self,
+                Migrate | Reverse | MigrateAll | ReverseAll | Rebalance
+            )
+    }
+
+    pub fn fails_over(self) -> bool {
+        matches!(self, Verb::Failover | Verb::FailoverAll)
+    }
+
+    /// Whether it starts a domU that runs nowhere, so that nothing tells which disks are right.
+    pub fn trusts_the_config(self) -> bool {
+        use Verb::*;
+        self.fails_over() || matches!(self, AutoStart | AutoStartOne | XlCreate | Start)
+    }
 }
 
 /// A fault or a second command in the middle of a command.
@@ -77,6 +130,8 @@ pub enum Moment {
     Stage(&'static str),
     /// Before or after the n-th program on one of the domU's hosts.
     Call(&'static str, Pick, u32),
+    /// Before or after the first program with these words on one of the domU's hosts.
+    Program(&'static str, Pick, &'static str),
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -87,6 +142,8 @@ pub enum Interruption {
     /// A part of `xl migrate` ends: the words of the action.
     EndOf(&'static str),
     SecondCommand(Verb),
+    /// The toolstack fails to create the next domain on the destination.
+    CreateFails,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -99,9 +156,20 @@ pub enum Fault {
 }
 
 pub fn any_steps() -> impl Strategy<Value = Vec<Step>> {
+    let episode = prop_oneof![
+        36 => any_step().prop_map(|step| vec![step]),
+        6 => any_hindered_move(),
+        1 => any_command_across_a_cut(),
+        1 => any_death_after_a_cut(),
+    ];
+    // A history shrinks by losing episodes. Others in their place would not be simpler.
+    prop::collection::vec(episode.no_shrink(), 1..=20).prop_map(|episodes| episodes.concat())
+}
+
+fn any_step() -> impl Strategy<Value = Step> {
     let accident = prop::option::weighted(0.5, any_accident());
     let command = (any_verb(), any_target()).prop_map(|(verb, target)| Command { verb, target });
-    let step = prop_oneof![
+    prop_oneof![
         22 => (command, accident).prop_map(|(command, accident)| Step::Type(command, accident)),
         5 => (any_target(), any_fault()).prop_map(|(target, fault)| Step::Fail(target, fault)),
         3 => any_pick().prop_map(Step::Boot),
@@ -109,9 +177,69 @@ pub fn any_steps() -> impl Strategy<Value = Vec<Step>> {
         3 => select(vec!["5s", "40s", "7m"]).prop_map(Step::Wait),
         3 => any_pick().prop_map(Step::FollowAdvice),
         3 => Just(Step::Look),
+    ]
+}
+
+/// Obstacles, and a migration that meets them: from the domU's home, or back to it.
+fn any_hindered_move() -> impl Strategy<Value = Vec<Step>> {
+    let obstacle = prop_oneof![
+        3 => Just(Obstacle::FormerDisk),
+        2 => Just(Obstacle::AddedDisk),
+        1 => Just(Obstacle::AddedDiskIsDown),
+        2 => select(vec!["3s", "4m", "4m"]).prop_map(Obstacle::HeldOpen),
     ];
-    // A history shrinks by losing steps. Other steps in their place would not be simpler.
-    prop::collection::vec(step.no_shrink(), 1..=24)
+    let side = select(vec![Side::Source, Side::Destination]);
+    let obstacles = prop::collection::vec((obstacle, side), 1..=2);
+    let verb = prop_oneof![
+        3 => Just(Verb::MigrateCold),
+        2 => Just(Verb::ReverseCold),
+        3 => Just(Verb::MigrateAllCold),
+        1 => Just(Verb::ReverseAllCold),
+        2 => Just(Verb::Migrate),
+        1 => Just(Verb::Reverse),
+    ];
+    let accident = prop::option::weighted(0.5, any_accident());
+    (any_target(), obstacles, verb, accident).prop_map(|(target, obstacles, verb, accident)| {
+        let mut steps = vec![Step::Repair];
+        if matches!(
+            verb,
+            Verb::Reverse | Verb::ReverseCold | Verb::ReverseAllCold
+        ) {
+            steps.push(undisturbed(Verb::Migrate, target));
+        }
+        for (obstacle, side) in obstacles {
+            steps.push(Step::Put(obstacle, side, target));
+        }
+        steps.push(Step::Type(Command { verb, target }, accident));
+        steps
+    })
+}
+
+/// A command on a host that is cut off from the next one.
+fn any_command_across_a_cut() -> impl Strategy<Value = Vec<Step>> {
+    let verb = select(vec![Verb::Stop, Verb::Stop, Verb::Start, Verb::Forget]);
+    (any_target(), verb).prop_map(|(target, verb)| {
+        let cut = Step::Fail(target, Fault::Cut("cut", ""));
+        vec![cut, Step::Wait("40s"), undisturbed(verb, target)]
+    })
+}
+
+/// A host stops replicating and then dies, so that a failover may lose writes.
+fn any_death_after_a_cut() -> impl Strategy<Value = Vec<Step>> {
+    let verb = select(vec![Verb::Failover, Verb::FailoverAll]);
+    (any_target(), any::<bool>(), verb).prop_map(|(target, is_on_purpose, verb)| {
+        let cut = if is_on_purpose {
+            undisturbed(Verb::Disconnect, target)
+        } else {
+            Step::Fail(target, Fault::Cut("cut drbd", ""))
+        };
+        let (wait, death) = (Step::Wait("40s"), Step::Fail(target, Fault::PowerOff));
+        vec![cut, wait, death, wait, undisturbed(verb, target)]
+    })
+}
+
+fn undisturbed(verb: Verb, target: Target) -> Step {
+    Step::Type(Command { verb, target }, None)
 }
 
 fn any_pick() -> impl Strategy<Value = Pick> {
@@ -141,6 +269,7 @@ fn any_verb() -> impl Strategy<Value = Verb> {
         (1, Verb::Disconnect),
         (2, Verb::MigrateCold),
         (1, Verb::ReverseCold),
+        (1, Verb::MigrateAllCold),
         (2, Verb::Stop),
         (2, Verb::Start),
         (1, Verb::Forget),
@@ -177,9 +306,17 @@ fn any_accident() -> impl Strategy<Value = Accident> {
         "Destroyed",
     ]);
     let call = (select(vec!["before", "after"]), any_pick(), 1..36_u32);
+    let words = select(vec![
+        "shutdown",
+        "drbdadm secondary",
+        "drbdadm primary",
+        "create",
+    ]);
+    let program = (select(vec!["before", "after"]), any_pick(), words);
     let moment = prop_oneof![
-        stage.prop_map(Moment::Stage),
-        call.prop_map(|(side, host, nth)| Moment::Call(side, host, nth)),
+        2 => stage.prop_map(Moment::Stage),
+        2 => call.prop_map(|(side, host, nth)| Moment::Call(side, host, nth)),
+        1 => program.prop_map(|(side, host, words)| Moment::Program(side, host, words)),
     ];
     // The first command stands still until the second has ended, so the second is none that would
     // wait for it.
@@ -200,6 +337,7 @@ fn any_accident() -> impl Strategy<Value = Accident> {
         2 => Just(Interruption::KillCaller),
         1 => Just(Interruption::Terminate),
         2 => part.prop_map(Interruption::EndOf),
+        3 => Just(Interruption::CreateFails),
         4 => second.prop_map(Interruption::SecondCommand),
     ];
     (moment, any_pick(), what).prop_map(|(moment, host, what)| Accident { moment, host, what })

@@ -4,15 +4,15 @@ use crate::failure::{Rule, fail};
 use crate::game::Game;
 use crate::site::{Domu, Site};
 use sim::Ran;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 pub struct Stops {
     /// `stop` or `forget` was typed for these and not refused, and no `start` has told all their
     /// hosts since. So they may be shown as off.
     asked: BTreeSet<&'static str>,
-    /// All hosts of these were told, so they must stay off.
-    promised: BTreeSet<&'static str>,
+    /// These must stay off, except on the hosts of which `stop` has said that they were not told.
+    promised: BTreeMap<&'static str, Vec<&'static str>>,
 }
 
 impl Stops {
@@ -20,8 +20,10 @@ impl Stops {
         self.asked.contains(domu.name)
     }
 
-    pub fn promise(&mut self, domu: &Domu) {
-        self.promised.insert(domu.name);
+    pub fn promise(&mut self, domu: &Domu, ran: &Ran) {
+        let mut untold = domu.hosts.clone();
+        untold.retain(|host| ran.err.contains(&format!("{host} was not told")));
+        self.promised.insert(domu.name, untold);
     }
 
     /// `reaches_all`: whether the command could ask all hosts of a domU, from start to end.
@@ -31,7 +33,7 @@ impl Stops {
             return;
         };
         for domu in site.domus.iter().filter(|domu| what.contains(domu.name)) {
-            let is_refused = !ran.killed && [2, 3].contains(&ran.code);
+            let is_refused = !ran.killed && [2, 3, 4].contains(&ran.code);
             if matches!(verb, "stop" | "forget") && !is_refused {
                 self.asked.insert(domu.name);
             }
@@ -50,7 +52,8 @@ impl Stops {
 pub fn judge(game: &mut Game<'_>) {
     for domu in &game.site.domus {
         if let Some(host) = game.runs_on(domu)
-            && game.stops.promised.remove(domu.name)
+            && let Some(untold) = game.stops.promised.remove(domu.name)
+            && !untold.contains(&host)
         {
             let what = format!("{} was stopped, and runs on {host}", domu.name);
             game.note(fail(Rule::Result, what, &[]));

@@ -1,9 +1,9 @@
 //! What is really so on the simulated hosts.
 
 use crate::site::Domu;
-use sim::Fleet;
 use sim::model::sync::Comparison;
 use sim::model::{Domain, Replica};
+use sim::{Fleet, Quirk};
 use xen_drbd::core::drbd::{Connection, Role};
 
 const STATE_FILE: &str = "/etc/xen/migrate-status.txt";
@@ -68,8 +68,40 @@ pub fn has_lost_replication(fleet: &Fleet) -> bool {
     fleet.links.values().any(|link| link.drbd_cut) || fleet.hosts.values().any(|host| !host.powered)
 }
 
+pub fn uses_added_disk(fleet: &Fleet, domu: &Domu) -> bool {
+    fleet.guest_uses(domu.name, &domu.added_resource())
+}
+
+pub fn is_added_disk_down(fleet: &Fleet, domu: &Domu, host: &str) -> bool {
+    let replica = fleet.replica(host, &domu.added_resource());
+    is_on(fleet, host) && replica.is_some_and(|replica| !replica.up)
+}
+
+/// Whether a Dom0 holds a disk open, or will when its guest closes it.
+pub fn holds_disks_open(fleet: &Fleet) -> bool {
+    let mut replicas = fleet.resources.iter().flat_map(|it| it.on.values());
+    let mut quirks = fleet.quirks.iter();
+    replicas.any(|replica| replica.held_until > fleet.clock)
+        || quirks.any(|quirk| matches!(quirk, Quirk::HeldOpen(..)))
+}
+
+/// The resources that the domU has or may get.
+pub fn possible_resources(domu: &Domu) -> Vec<String> {
+    let mut names = domu.resources();
+    names.push(domu.added_resource());
+    names
+}
+
+/// Those of the resources that the domU uses.
 fn replicas<'a>(fleet: &'a Fleet, domu: &Domu) -> Vec<(&'a str, &'a str, &'a Replica)> {
-    let names = domu.resources();
+    if uses_added_disk(fleet, domu) {
+        replicas_of(fleet, &possible_resources(domu))
+    } else {
+        replicas_of(fleet, &domu.resources())
+    }
+}
+
+fn replicas_of<'a>(fleet: &'a Fleet, names: &[String]) -> Vec<(&'a str, &'a str, &'a Replica)> {
     let mut replicas = Vec::new();
     for resource in fleet.resources.iter().filter(|r| names.contains(&r.name)) {
         for (host, replica) in &resource.on {
@@ -115,7 +147,7 @@ pub fn is_cut_beyond(fleet: &Fleet, host: &str) -> bool {
 }
 
 pub fn is_standalone(fleet: &Fleet, domu: &Domu, host: &str) -> bool {
-    replicas(fleet, domu)
+    replicas_of(fleet, &possible_resources(domu))
         .into_iter()
         .filter(|(on, ..)| *on == host)
         .flat_map(|(.., replica)| replica.peers.values())
@@ -125,7 +157,27 @@ pub fn is_standalone(fleet: &Fleet, domu: &Domu, host: &str) -> bool {
 /// Whether these two hosts have each written what the other lacks.
 pub fn are_split(fleet: &Fleet, domu: &Domu, a: &str, b: &str) -> bool {
     let is_split = |resource: &String| fleet.compare(resource, a, b) == Comparison::SplitBrain;
-    domu.resources().iter().any(is_split)
+    possible_resources(domu).iter().any(is_split)
+}
+
+/// Whether another host has data of the domU that this one lacks.
+pub fn is_behind(fleet: &Fleet, domu: &Domu, host: &str) -> bool {
+    let last_write = fleet.acknowledged.get(domu.name).copied().unwrap_or(0);
+    let lacks_data_of = |resource: &str, other: &str| {
+        let comparison = fleet.compare(resource, host, other);
+        matches!(comparison, Comparison::SecondNewer | Comparison::SplitBrain)
+    };
+    domu.resources().iter().any(|resource| {
+        fleet.read_beat(host, resource, 0, domu.name) < last_write
+            || domu.hosts.iter().any(|it| lacks_data_of(resource, it))
+    })
+}
+
+/// According to DRBD, which may not know better.
+pub fn is_up_to_date(fleet: &Fleet, domu: &Domu, host: &str) -> bool {
+    let replicas = replicas_of(fleet, &domu.resources());
+    let mut here = replicas.iter().filter(|(on, ..)| *on == host);
+    here.all(|(.., replica)| replica.is_up_to_date())
 }
 
 pub fn has_split_brain(fleet: &Fleet, domu: &Domu) -> bool {
@@ -174,6 +226,12 @@ pub fn in_order(fleet: &Fleet, domu: &Domu) -> Result<&'static str, String> {
             return Err(format!("{resource} is not connected and UpToDate on {on}"));
         }
     }
+    for (on, resource, replica) in replicas_of(fleet, &[domu.added_resource()]) {
+        let is_left_primary = replica.role == Role::Primary && !uses_added_disk(fleet, domu);
+        if is_left_primary || replica.up && replica.options != replica.configured {
+            return Err(format!("{resource} was not put back on {on}"));
+        }
+    }
     for &on in &domu.hosts {
         let row = row(fleet, domu, on).unwrap_or_default();
         let expected = match on {
@@ -204,7 +262,7 @@ pub fn summary(fleet: &Fleet, domu: &Domu) -> Vec<String> {
     for (host, domain) in copies(fleet, domu) {
         lines.push(format!("{host}: {} {}", domain.name, domain.letters()));
     }
-    for (host, resource, replica) in replicas(fleet, domu) {
+    for (host, resource, replica) in replicas_of(fleet, &possible_resources(domu)) {
         lines.push(format!(
             "{host}: {resource} {} {:?}",
             replica.role, replica.options

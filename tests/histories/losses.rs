@@ -1,0 +1,94 @@
+//! The writes that a failover may lose: those that its host lacks, if it has said so.
+
+use crate::site::{Domu, Site};
+use crate::truth;
+use sim::{Fleet, Ran};
+use std::collections::BTreeSet;
+
+/// A domU and one of its hosts.
+type Place = (&'static str, &'static str);
+
+#[derive(Default)]
+pub struct Losses {
+    /// When the last line began, another host had data that these lacked.
+    behind: BTreeSet<Place>,
+    /// When the last line began, DRBD did not call these `UpToDate`.
+    known_as_old: BTreeSet<Place>,
+    /// A failover has warned of the old data here, and the domU has not run on it yet.
+    accepted: BTreeSet<Place>,
+    /// The domU has run on it in this line. Each of its disks gives a finding.
+    used: BTreeSet<Place>,
+    /// These may have a split brain, because a failover has passed over newer data.
+    forked: BTreeSet<&'static str>,
+}
+
+impl Losses {
+    /// Before each line.
+    pub fn look(&mut self, site: &Site, fleet: &Fleet) {
+        self.behind.clear();
+        self.known_as_old.clear();
+        for domu in &site.domus {
+            for &host in &domu.hosts {
+                if truth::is_behind(fleet, domu, host) {
+                    self.behind.insert((domu.name, host));
+                }
+                if !truth::is_up_to_date(fleet, domu, host) {
+                    self.known_as_old.insert((domu.name, host));
+                }
+            }
+        }
+    }
+
+    pub fn note(&mut self, site: &Site, ran: &Ran) {
+        for domu in &site.domus {
+            let Some(&host) = domu.hosts.iter().find(|host| **host == ran.host) else {
+                continue;
+            };
+            let place = (domu.name, host);
+            if self.behind.contains(&place)
+                && has_warned(ran, domu, self.known_as_old.contains(&place))
+            {
+                self.accepted.insert(place);
+                self.forked.insert(domu.name);
+            }
+        }
+    }
+
+    pub fn excuses_old_data(&mut self, domu: &Domu, host: &'static str) -> bool {
+        self.used.insert((domu.name, host));
+        self.accepted.contains(&(domu.name, host))
+    }
+
+    /// After each line: a warning is good for one start.
+    pub fn use_up(&mut self) {
+        self.accepted.retain(|place| !self.used.contains(place));
+        self.used.clear();
+    }
+
+    pub fn excuses_split_brain(&self, domu: &Domu) -> bool {
+        self.forked.contains(domu.name)
+    }
+
+    pub fn forget(&mut self, domu: &Domu) {
+        self.accepted.retain(|(name, _)| *name != domu.name);
+        self.forked.remove(domu.name);
+    }
+}
+
+fn has_warned(ran: &Ran, domu: &Domu, is_known_as_old: bool) -> bool {
+    let words: Vec<&str> = ran.command.split(' ').collect();
+    let ["xen-migrate", "failover", what, ..] = words[..] else {
+        return false;
+    };
+    if words.contains(&"--dry-run") || !ran.killed && [2, 3, 4].contains(&ran.code) {
+        return false;
+    }
+    let said = format!("{} {}", ran.err, ran.out);
+    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
+    if is_known_as_old {
+        // `failover ALL` promises not to start from such data.
+        return what == domu.name && said.contains("older than");
+    }
+    let is_meant = what == domu.name || what == "ALL" && said.contains(domu.name);
+    is_meant && said.contains("after the link was lost will be lost")
+}
