@@ -22,6 +22,8 @@ pub struct Game<'a> {
     at_risk: BTreeSet<&'static str>,
     /// A host without a key has sent these while a link was cut.
     unguarded: BTreeSet<&'static str>,
+    /// These still have two Primaries, because the source of a migration could not be demoted.
+    not_demoted: BTreeSet<&'static str>,
     /// Each kind of failure so far, with the script up to it.
     pub failures: Vec<(Failure, Vec<String>)>,
     pub stops: Stops,
@@ -45,6 +47,7 @@ impl<'a> Game<'a> {
             script: vec![],
             at_risk: BTreeSet::new(),
             unguarded: BTreeSet::new(),
+            not_demoted: BTreeSet::new(),
             failures: vec![],
             stops: Stops::default(),
             losses: Losses::default(),
@@ -146,6 +149,16 @@ impl<'a> Game<'a> {
         for domu in &self.site.domus {
             if unguarded.iter().any(|guest| guest == domu.name) {
                 self.unguarded.insert(domu.name);
+            }
+            if !self.truth(|fleet| truth::has_two_primaries(fleet, domu)) {
+                self.not_demoted.remove(domu.name);
+            } else if self.truth(|fleet| truth::is_held_open(fleet, domu)) {
+                self.not_demoted.insert(domu.name);
+            }
+            if self.not_demoted.contains(domu.name)
+                && self.truth(|fleet| truth::lacks_a_peer(fleet, domu))
+            {
+                self.at_risk.insert(domu.name);
             }
             let resources = truth::possible_resources(domu);
             if resources.iter().any(|name| cut.contains(name)) || self.unguarded.contains(domu.name)

@@ -192,7 +192,9 @@ fn judge_exit_codes(game: &Game<'_>, truth: &Fleet, view: &View) -> Verdict {
     let (local, fleet) = (&view.local, &view.fleet);
     // `stop` has named the hosts that it could not tell.
     let is_untold = |domu| fleet.shows_off(domu) && !local.shows_off(domu);
-    if local.has_problem() && !fleet.has_problem() && !game.site.domus.iter().any(is_untold) {
+    // A host that asks no other knows the disks of a domU that is away only by its own config.
+    let is_misled = obstacles::has_wrong_config(game) || game.site.domus.iter().any(is_untold);
+    if local.has_problem() && !fleet.has_problem() && !is_misled {
         let what = "`status` has a problem that `status --fleet` on the same host lacks";
         return fail(Rule::Agreement, what, &[&local.ran, &fleet.ran]);
     }

@@ -136,7 +136,12 @@ fn check(copy: &Lab, typed: &Typed<'_>) -> Option<Ran> {
     let (domu, to) = (typed.domu, typed.destination?);
     let place = copy.with(|fleet| truth::runs_on(fleet, domu));
     let ignores = typed.text.contains("--ignore");
-    if typed.verb != Verb::Migrate || ignores || place != Some(domu.home()) {
+    // `check` is also about the next start, from the config.
+    let cannot_start = copy.with(|fleet| {
+        let mut hosts = domu.hosts.iter();
+        hosts.any(|host| truth::is_added_disk_down(fleet, domu, host))
+    });
+    if typed.verb != Verb::Migrate || cannot_start || ignores || place != Some(domu.home()) {
         return None;
     }
     let command = format!("xen-migrate check {} --peer {to}", domu.name);

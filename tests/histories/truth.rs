@@ -135,6 +135,21 @@ pub fn is_primary_anywhere(fleet: &Fleet, domu: &Domu) -> bool {
     replicas.iter().any(|(.., it)| it.role == Role::Primary)
 }
 
+pub fn has_two_primaries(fleet: &Fleet, domu: &Domu) -> bool {
+    let replicas = replicas_of(fleet, &[domu.name.to_string()]);
+    replicas
+        .iter()
+        .filter(|(.., it)| it.role == Role::Primary)
+        .count()
+        > 1
+}
+
+/// Whether a Dom0 has a disk of the domU open now, so that it cannot be demoted.
+pub fn is_held_open(fleet: &Fleet, domu: &Domu) -> bool {
+    let replicas = replicas(fleet, domu);
+    replicas.iter().any(|(.., it)| it.held_until > fleet.clock)
+}
+
 /// ssh is cut between two hosts other than this one.
 pub fn is_cut_beyond(fleet: &Fleet, host: &str) -> bool {
     let others = || {
@@ -189,8 +204,15 @@ pub fn has_split_brain(fleet: &Fleet, domu: &Domu) -> bool {
 
 /// The host with the data to keep: where the domU runs, or else where it wrote last.
 pub fn keeper(fleet: &Fleet, domu: &Domu) -> &'static str {
-    let last_write = |host: &&str| fleet.read_beat(host, domu.name, 0, domu.name);
-    let newest = domu.hosts.iter().copied().rev().max_by_key(last_write);
+    let copies = copies(fleet, domu);
+    let newest = domu.hosts.iter().copied().rev().max_by_key(|host| {
+        let last_write = fleet.read_beat(host, domu.name, 0, domu.name);
+        // A third replica has the same data as the host of a paused domU.
+        let is_paused_here = copies
+            .iter()
+            .any(|(on, it)| on == host && it.name == domu.name);
+        (last_write, is_paused_here)
+    });
     runs_on(fleet, domu).or(newest).unwrap_or(domu.home())
 }
 
