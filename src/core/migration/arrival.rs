@@ -6,7 +6,7 @@ use crate::core::action::Action;
 use crate::core::drbd::Role;
 use crate::core::message::Message;
 use crate::core::migration::cleanup;
-use crate::core::names::HostName;
+use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{CopyName, DomuSnapshot, resources_of};
 use crate::core::status_file::MigrationState;
 use crate::core::xen::{BlockDevice, ShutdownReason};
@@ -77,14 +77,18 @@ pub(crate) fn doubts(there: &DomuSnapshot) -> Vec<Message> {
             ));
         }
     }
-    // The config on that host may name resources that the running domU does not have.
-    let used = resources_of(&there.disks);
     for r in there.replicas.iter().map(|seen| &seen.replica) {
-        if r.role != Role::Primary && (there.disks.is_empty() || used.contains(&&r.resource)) {
+        if r.role != Role::Primary && may_use(there, &r.resource) {
             doubts.push(msg!("{} is {} on {}", r.resource, r.role, host));
         }
     }
     doubts
+}
+
+/// Whether the domU that has arrived on `there` has a disk on this resource, or its disks are not
+/// known. The config on either host may name resources that the running domU does not have.
+pub(super) fn may_use(there: &DomuSnapshot, resource: &ResourceName) -> bool {
+    there.disks.is_empty() || resources_of(&there.disks).contains(&resource)
 }
 
 #[cfg(test)]

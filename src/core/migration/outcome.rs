@@ -558,6 +558,7 @@ fn may_lack_writes<'a>(
     let disconnected = replicas.filter(|r| !split_brain::is_connected(r, &there.host));
     disconnected
         .map(|r| &r.replica.resource)
+        .filter(|name| arrival::may_use(there, name))
         .filter(|name| promoted_early(here, there, name) && !will_be_connected(name))
         .collect()
 }

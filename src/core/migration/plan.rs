@@ -29,8 +29,11 @@ pub(crate) fn plan(
     };
     let mut steps = vec![Step::here(Action::WriteStatus(leaving))];
     if let Some(there) = there {
+        // The config there may name resources that the running domU does not have.
         let is_opened = |r: &ReplicaSeen| {
-            needs_opening(r, there.generation) || open.contains(&r.replica.resource)
+            let name = &r.replica.resource;
+            open.contains(name)
+                || here.replica(name).is_some() && needs_opening(r, there.generation)
         };
         let open_there = there.resources_where(is_opened);
         steps.push(Step::there(Action::ExpectIncoming {
