@@ -161,7 +161,9 @@ impl Forecast {
             );
             return fail(Rule::Forecast, what, &[dry_run, ran]);
         }
+        // `check` only warns of what ends by itself.
         if let Some(check) = &self.check
+            && !ran.err.contains(" busy: ")
             && (check.code == 0) != succeeds
         {
             let what = format!(
