@@ -15,6 +15,7 @@
 
 pub mod action;
 pub(crate) mod advice;
+pub mod asked;
 pub mod autostart;
 pub mod batch;
 pub(crate) mod command;

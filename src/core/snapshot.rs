@@ -4,6 +4,7 @@
 //! [`crate::core::migration`] take two of them and nothing else.
 
 use crate::core::advice::Advice;
+use crate::core::asked::Asked;
 use crate::core::domu_config::COPIES;
 use crate::core::domu_config::settings::Settings;
 use crate::core::drbd::{Configured, DrbdVersion, Options, Replica, Role};
@@ -47,15 +48,16 @@ pub struct DomuSnapshot {
     /// Domains without a name in `xl list`: they are being created or destroyed.
     pub nameless: u32,
     /// The disks of the domain there, else those of the config file.
-    pub disks: Vec<DiskSeen>,
+    pub disks: Asked<Vec<DiskSeen>>,
     pub replicas: Vec<ReplicaSeen>,
     pub generation: Option<DrbdVersion>,
-    pub config: Option<ConfigSeen>,
+    #[serde(default)]
+    pub config: Asked<Option<ConfigSeen>>,
     /// Resources of the domU that another running domU uses, by that domU's config.
     #[serde(default)]
-    pub shared: Vec<(ResourceName, DomuName)>,
+    pub shared: Asked<Vec<(ResourceName, DomuName)>>,
     /// The bridges of the running copy.
-    pub bridges_used: Vec<String>,
+    pub bridges_used: Asked<Vec<String>>,
     /// All network interfaces of the host.
     pub interfaces: Vec<String>,
     /// `/etc/xen/scripts/block-drbd`, which attaches `drbd:` disks, is missing.
@@ -267,6 +269,24 @@ pub(crate) fn may_fetch_by_files(
 }
 
 impl DomuSnapshot {
+    /// For an answer of a peer. A short one has no version of Xen, and empty values in place of what
+    /// was not looked at.
+    pub(crate) fn received(mut self) -> DomuSnapshot {
+        if self.xen.is_empty() {
+            self.disks.forget_if_empty();
+            self.config.forget_if_empty();
+            self.shared.forget_if_empty();
+            self.bridges_used.forget_if_empty();
+        }
+        self
+    }
+
+    /// Nothing was left out that the checks before a migration need.
+    pub(crate) fn is_complete(&self) -> bool {
+        let is_shared_known = self.shared.known().is_some() || self.copies.is_empty();
+        self.disks.known().is_some() && self.config.known().is_some() && is_shared_known
+    }
+
     /// The host to which the domU went, by the state file.
     pub(crate) fn went_on_to(&self) -> Option<&HostName> {
         self.row
@@ -310,7 +330,7 @@ impl DomuSnapshot {
     }
 
     pub(crate) fn boot(&self) -> Option<&BootSeen> {
-        self.config.as_ref()?.boot.as_ref()
+        self.config.found()?.boot.as_ref()
     }
 
     /// The resources that it uses, and those that only its config has.
@@ -349,10 +369,10 @@ impl DomuSnapshot {
     /// `there` has the disks, but no config or an older copy of it. With `xm` no config is copied,
     /// because `xm` runs it as a program.
     pub(crate) fn copies_config_to(&self, there: &DomuSnapshot) -> bool {
-        let Some(ours) = self.config.as_ref().filter(|c| c.trouble.is_none()) else {
+        let Some(ours) = self.config.found().filter(|c| c.trouble.is_none()) else {
             return false;
         };
-        let is_needed = match &there.config {
+        let is_needed = match there.config.found() {
             None => true,
             Some(theirs) => theirs.is_copy() && !ours.is_copy() && theirs.digest != ours.digest,
         };
@@ -391,7 +411,7 @@ impl DomuSnapshot {
 
     /// How to start a domU that is stopped and whose disks are Primary on no host.
     pub(crate) fn start_advice(&self) -> Advice {
-        match self.config {
+        match self.config.found() {
             Some(_) if self.is_kept_off() => {
                 let command = format!("xen-migrate start {}", self.domu);
                 Advice::If(msg!("{} should run", self.domu), command).on(&self.host)
@@ -411,7 +431,7 @@ impl DomuSnapshot {
         let promote = resources_of(by_hand)
             .into_iter()
             .map(|name| format!("drbdadm primary {name} && "));
-        let config = self.config.as_ref();
+        let config = self.config.found();
         let config = config.map_or("its config file", |c| c.path.as_str());
         format!("{}{} create {config}", join(promote, ""), self.toolstack)
     }

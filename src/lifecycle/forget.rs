@@ -151,7 +151,7 @@ fn needs_recovery(host: &DomuSnapshot) -> bool {
 }
 
 fn own_config(host: &DomuSnapshot) -> Option<&ConfigSeen> {
-    host.config.as_ref().filter(|config| !config.is_copy())
+    host.config.found().filter(|config| !config.is_copy())
 }
 
 /// A config of the operator would start the domU again at the next boot, so with it a `stop` stays.
@@ -165,7 +165,7 @@ fn notes_to_keep(host: &DomuSnapshot) -> DomuNotes {
 
 fn has_something_to_forget(host: &DomuSnapshot) -> bool {
     host.row.is_some()
-        || host.config.as_ref().is_some_and(ConfigSeen::is_copy)
+        || host.config.found().is_some_and(ConfigSeen::is_copy)
         || host
             .notes
             .as_ref()

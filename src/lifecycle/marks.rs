@@ -91,7 +91,7 @@ fn not_told(host: &HostName, mark: &StopMark, why: Message, advice: Advice) -> N
 
 /// Such a host knows no marks, and could start the domU from its config.
 fn older_version(on: &DomuOnHost<'_>) -> Option<Note> {
-    let path = &on.snapshot?.config.as_ref()?.path;
+    let path = &on.snapshot?.config.found()?.path;
     let what = msg!(
         "Warning: {} has an older xen-migrate, and may start it.",
         on.host

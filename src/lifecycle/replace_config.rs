@@ -41,7 +41,7 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
     }
     let refused = |why: Message| Failure::new(Exit::Refused, msg!("No changes made: {}", why));
     let received = here.notes.as_ref().and_then(|notes| notes.config.as_ref());
-    let ours = here.config.as_ref().filter(|config| !config.is_copy());
+    let ours = here.config.found().filter(|config| !config.is_copy());
     let offer = config_copies::received_path(system, domu);
     let (Some(received), Some(ours), Some(offer)) = (received, ours, offer) else {
         context.out(msg!(

@@ -46,7 +46,10 @@ pub(crate) fn answer(
 
 /// Of any other domU there is nothing to keep off, and no file is created for it.
 fn could_start(here: &DomuSnapshot) -> bool {
-    here.config.is_some() || here.row.is_some() || here.mark().is_some() || !here.copies.is_empty()
+    here.config.found().is_some()
+        || here.row.is_some()
+        || here.mark().is_some()
+        || !here.copies.is_empty()
 }
 
 fn save_mark(context: Context<'_>, mut here: DomuSnapshot, mark: &StopMark) -> Result<(), Message> {

@@ -166,7 +166,8 @@ fn copy_config(
     if there.is_some_and(|there| here.copies_config_to(&there)) {
         found.extend(
             here.config
-                .iter()
+                .found()
+                .into_iter()
                 .map(|ours| precheck::no_config(&here, ours, to)),
         );
     }

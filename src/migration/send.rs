@@ -143,7 +143,7 @@ pub(super) fn send_seen(
     // Older versions do not take a copy of the domU's config.
     if let Some(there) = &mut there
         && config_copies::send(context.system, &here, there).is_err()
-        && let (None, Some(ours)) = (&there.config, &here.config)
+        && let (None, Some(ours)) = (there.config.found(), here.config.found())
         && !precheck::ignored_checks(&here, Some(there), ignored).contains(&Check::Config)
     {
         let missing = precheck::no_config(&here, ours, to);

@@ -350,7 +350,7 @@ impl<'a> RemoteHost<'a> {
         match self.ask_beside(kind, 90, work)? {
             Answer::Look(snapshot) if &snapshot.domu == domu => {
                 self.release.set(Some(snapshot.contact().release));
-                Ok(*snapshot)
+                Ok(snapshot.received())
             }
             other => Err(self.unexpected(&other)),
         }

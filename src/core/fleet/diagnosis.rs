@@ -525,7 +525,7 @@ fn unseen(on: &DomuOnHost<'_>) -> Vec<Problem> {
         .filter(|what| !on.unseen.contains(what))
         .map(|what| Problem::Unseen(what.clone()))
         .collect();
-    if let Some(config) = &snapshot.config
+    if let Some(config) = snapshot.config.found()
         && let Some(why) = &config.trouble
     {
         problems.push(Problem::UnreadableConfig {
@@ -562,7 +562,7 @@ fn interruption(on: &DomuOnHost<'_>, row: &StatusRow) -> Interruption {
 
 /// Another domU that runs on this host with the domU's disks.
 fn user_of_disks<'a>(on: &DomuOnHost<'a>) -> Option<&'a DomuName> {
-    let (_, user) = on.snapshot?.shared.first()?;
+    let (_, user) = on.snapshot?.shared.iter().next()?;
     Some(user)
 }
 

@@ -84,7 +84,7 @@ impl<'a> DomuOnHost<'a> {
                 .collect(),
             row: snapshot.row.as_ref(),
             listed: snapshot.listed.as_deref(),
-            has_config: snapshot.config.is_some(),
+            has_config: snapshot.config.found().is_some(),
             disks: snapshot
                 .replicas
                 .iter()

@@ -330,7 +330,7 @@ fn a_domu_whose_disk_is_secondary_is_not_ok() {
         Problem::WithoutDisk(_)
     ));
 
-    here.disks[0].writable = false;
+    here.disks.to_mut()[0].writable = false;
     assert_eq!(Domu::of(&here).problems(), []);
 }
 

@@ -88,7 +88,7 @@ fn lost_at_start(facts: &HostFacts<'_>, whole: &Domu<'_>, here: &DomuSnapshot) -
         .iter()
         .find(|on| on.running().is_some())?
         .snapshot?;
-    let (config, defined) = (here.config.as_ref()?, facts.here.config(&here.domu)?);
+    let (config, defined) = (here.config.found()?, facts.here.config(&here.domu)?);
     let lost = configs::lost_at_start(running, config, &defined.resources)?;
     let what = msg!(
         "a restart or a failover would lose what it has now: {}",

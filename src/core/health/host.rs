@@ -213,7 +213,8 @@ fn differences(
     add(differs, Level::Warning, what, same("DRBD"));
     let used = |bridge: &&String| {
         let mut ends = own.ends.iter();
-        ends.any(|end| end.bridges_used.contains(bridge)) && !own.idle_bridges.contains(bridge)
+        ends.any(|end| end.bridges_used.iter().any(|used| used == *bridge))
+            && !own.idle_bridges.contains(bridge)
     };
     for bridge in health.idle_bridges.iter().filter(used) {
         let what = msg!("bridge {} is down or has no network card", bridge);

@@ -1,4 +1,5 @@
 use super::*;
+use crate::core::asked::Asked;
 use crate::core::drbd::{DrbdVersion, Fencing};
 use crate::core::fleet::{NoAnswer, NoAnswerKind};
 use crate::core::inventory::{AfterSplitBrain, Config, Health};
@@ -187,7 +188,7 @@ fn everything_that_can_be_wrong_is_reported() {
         }),
         ("is down or has no network card", Level::Warning, |f| {
             let used = f.health_here().ends[0].bridges_used.clone();
-            f.health_there().idle_bridges = used;
+            f.health_there().idle_bridges = used.iter().cloned().collect();
         }),
         ("is outdated, a copy of", Level::Warning, |f| {
             f.is_copied = false
@@ -233,6 +234,7 @@ fn everything_that_can_be_wrong_is_reported() {
         ("block-drbd is missing", Level::Fault, |f| {
             f.health_there().ends[0]
                 .disks
+                .to_mut()
                 .push(testing::disk(Some("r0")))
         }),
         ("(disable_sendpage)", Level::Warning, |f| {
@@ -314,7 +316,7 @@ fn everything_that_can_be_wrong_is_reported() {
             f.health_there().ends[0].interfaces.clear()
         }),
         ("without its config", Level::Warning, |f| {
-            f.health_there().ends[0].config = None
+            f.health_there().ends[0].config = Asked::Yes(None)
         }),
         ("interrupted migration", Level::Fault, |f| {
             f.health_here().ends[0].row = Some(testing::row(MigrationState::Leaving))
@@ -352,7 +354,7 @@ fn an_entry_without_a_domu_is_a_typing_error() {
     for health in [&mut fixture.here.health, &mut fixture.there.health] {
         let end = &mut health.as_mut().unwrap().ends[0];
         end.copies.clear();
-        end.config = None;
+        end.config = Asked::Yes(None);
         end.row = None;
         end.replicas.clear();
     }
@@ -641,7 +643,8 @@ fn without_the_key_a_migration_is_checked_by_what_this_host_shows() {
     assert_eq!(faults, ["key"], "{found:#?}");
     assert!(is_blind(&found));
     // Nothing promotes a `phy:` disk on the peer then.
-    fixture.health_here().ends[0].disks[0].promoter = crate::core::snapshot::Promoter::Nobody;
+    fixture.health_here().ends[0].disks.to_mut()[0].promoter =
+        crate::core::snapshot::Promoter::Nobody;
     let found = fixture.asked(Err(no_answer("no key", None)));
     assert!(
         found

@@ -34,7 +34,7 @@ pub(crate) fn difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Option<Mes
 
 fn readable(host: &DomuSnapshot) -> Option<&ConfigSeen> {
     host.config
-        .as_ref()
+        .found()
         .filter(|config| config.trouble.is_none())
 }
 
@@ -66,7 +66,7 @@ pub(crate) fn lost_at_start(
             lost.push(msg!("disk {} ({})", disk.vdev, name));
         }
     }
-    let mut bridges = running.bridges_used.clone();
+    let mut bridges: Vec<&String> = running.bridges_used.iter().collect();
     bridges.retain(|bridge| !settings.may_use_bridge(bridge));
     if !bridges.is_empty() {
         lost.push(msg!("a network card on {}", join(bridges, ", ")));
@@ -97,8 +97,8 @@ pub(crate) fn update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Config
     if !here.is_at_home() || !there.contact().has(Ability::Lifecycle) {
         return None;
     }
-    let theirs = there.config.as_ref()?;
-    if here.config.is_none() {
+    let theirs = there.config.found()?;
+    if here.config.is_missing() {
         let is_unused = theirs.is_copy() && there.copies.is_empty() && here.row.is_none();
         return is_unused.then_some(ConfigUpdate::Hide);
     }
@@ -138,7 +138,7 @@ pub(crate) fn missed_changes(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<M
     let host = &there.host;
     let mut missed = Vec::new();
     match update(here, there) {
-        Some(ConfigUpdate::Copy) if there.config.is_none() => {
+        Some(ConfigUpdate::Copy) if there.config.is_missing() => {
             missed.push(msg!("without its config {} cannot start it", host));
         }
         Some(ConfigUpdate::Copy) => {
@@ -155,7 +155,7 @@ pub(crate) fn missed_changes(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<M
         }
         Some(ConfigUpdate::Offer) | None => {}
     }
-    if there.config.is_some()
+    if there.config.found().is_some()
         && there.contact().has(Ability::Lifecycle)
         && here.is_kept_off() != there.is_kept_off()
     {
@@ -168,6 +168,7 @@ pub(crate) fn missed_changes(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<M
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::asked::Asked;
     use crate::core::domu_config::COPIES;
     use crate::core::domu_config::settings::settings_of;
     use crate::core::lifecycle::notes::{DomuNotes, ReceivedConfig};
@@ -188,8 +189,8 @@ mod tests {
     fn hosts(theirs: Option<ConfigSeen>) -> (DomuSnapshot, DomuSnapshot) {
         let (mut here, mut there) = pair();
         here.listed = Some(vec![there.host.clone()]);
-        here.config = config("/etc/xen", "a", "1024");
-        (there.listed, there.config) = (None, theirs);
+        here.config = Asked::Yes(config("/etc/xen", "a", "1024"));
+        (there.listed, there.config) = (None, Asked::Yes(theirs));
         (here, there)
     }
 
@@ -200,7 +201,7 @@ mod tests {
             (difference(&here, &there), update(&here, &there)),
             (None, None)
         );
-        there.config.as_mut().unwrap().settings = None;
+        there.config.to_mut().as_mut().unwrap().settings = None;
         assert!(difference(&here, &there).is_some(), "an older version");
     }
 
@@ -243,7 +244,7 @@ mod tests {
     fn only_a_copy_is_hidden_with_the_config_of_the_home() {
         for (folder, hidden) in [(COPIES, Some(ConfigUpdate::Hide)), ("/etc/xen", None)] {
             let (mut here, there) = hosts(config(folder, "a", "1024"));
-            here.config = None;
+            here.config = Asked::Yes(None);
             assert_eq!(update(&here, &there), hidden);
             here.listed = None;
             assert_eq!(update(&here, &there), None, "not its home");
@@ -253,12 +254,15 @@ mod tests {
     #[test]
     fn what_was_added_to_a_running_domu_is_lost_at_its_next_start() {
         let (mut here, _) = hosts(None);
-        let (config, resources) = (here.config.clone().unwrap(), ["r0".parse().unwrap()]);
-        here.bridges_used.clear();
+        let (config, resources) = (
+            here.config.found().unwrap().clone(),
+            ["r0".parse().unwrap()],
+        );
+        here.bridges_used.to_mut().clear();
         here.copies[0].domain.memory = 1024 + 16;
         assert_eq!(lost_at_start(&here, &config, &resources), None);
-        here.disks.push(disk(Some("r1")));
-        here.bridges_used.push("br1".to_string());
+        here.disks.to_mut().push(disk(Some("r1")));
+        here.bridges_used.to_mut().push("br1".to_string());
         here.copies[0].domain.memory = 2048;
         assert_eq!(
             lost_at_start(&here, &config, &resources).unwrap().english(),

@@ -83,8 +83,9 @@ impl LifecycleRequest {
             LifecycleRequest::Stop(time) | LifecycleRequest::Halt(time) => {
                 time.as_secs().min(LONGEST_TIMEOUT) + 300
             }
-            // It may wait five minutes for other starts, and `xl create` may take as long.
-            LifecycleRequest::Boot(_) => 900,
+            // It may wait five minutes for other starts, and `xl create` takes longer the larger
+            // the guest is.
+            LifecycleRequest::Boot(_) => 3600,
             _ => 90,
         }
     }

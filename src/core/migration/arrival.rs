@@ -88,7 +88,7 @@ pub(crate) fn doubts(there: &DomuSnapshot) -> Vec<Message> {
 /// Whether the domU that has arrived on `there` has a disk on this resource, or its disks are not
 /// known. The config on either host may name resources that the running domU does not have.
 pub(super) fn may_use(there: &DomuSnapshot, resource: &ResourceName) -> bool {
-    there.disks.is_empty() || resources_of(&there.disks).contains(&resource)
+    there.disks.known().is_none_or(Vec::is_empty) || resources_of(&there.disks).contains(&resource)
 }
 
 #[cfg(test)]

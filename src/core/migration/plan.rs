@@ -110,8 +110,8 @@ mod tests {
     #[test]
     fn a_phy_disk_is_promoted_by_the_target() {
         let (mut here, there) = pair();
-        here.disks[0].promoter = Promoter::Nobody;
-        here.disks.push(here.disks[0].clone());
+        here.disks.to_mut()[0].promoter = Promoter::Nobody;
+        here.disks.to_mut().extend_from_within(..1);
         let steps = plan(&here, Some(&there), &migration());
         let r0 = || vec!["r0".parse().unwrap()];
         assert_eq!(
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn with_xend_a_phy_disk_is_promoted_before_the_migration() {
         let (mut here, there) = pair();
-        here.disks[0].promoter = Promoter::Nobody;
+        here.disks.to_mut()[0].promoter = Promoter::Nobody;
         here.toolstack = Toolstack::Xm;
         let steps = plan(&here, Some(&there), &migration());
         assert!(matches!(steps[steps.len() - 2].action, Action::Promote(_)));
@@ -144,7 +144,7 @@ mod tests {
     #[test]
     fn drbd_9_does_not_promote_a_read_only_disk() {
         let (mut here, there) = pair();
-        here.disks[0].promoter = Promoter::Opening;
+        here.disks.to_mut()[0].promoter = Promoter::Opening;
         let send = |here: &DomuSnapshot| {
             plan(here, Some(&there), &migration())
                 .pop()
@@ -157,7 +157,7 @@ mod tests {
                 primary: vec!["r0".parse().unwrap()]
             }))
         );
-        here.disks[0].writable = false;
+        here.disks.to_mut()[0].writable = false;
         assert_eq!(send(&here), Some(Action::Send(ReceiveChecks::default())));
     }
 

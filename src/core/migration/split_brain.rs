@@ -527,7 +527,7 @@ mod tests {
             |h, t| (h.toolstack, t.toolstack) = (Toolstack::Xm, Toolstack::Xm),
             // Another domU uses the disk on the other host.
             |_, t| t.replicas[0].replica.role = Role::Primary,
-            |h, t| (h.disks, t.disks) = (vec![], vec![]),
+            |h, t| (h.disks, t.disks) = Default::default(),
         ];
         for spoil in cases {
             let (mut here, mut there) = two();

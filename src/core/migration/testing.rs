@@ -2,6 +2,7 @@
 //! to dom0-b. Each test changes what it is about.
 
 use crate::core::action::{Action, Step};
+use crate::core::asked::Asked;
 use crate::core::drbd::*;
 use crate::core::migration::Migration;
 use crate::core::names::join;
@@ -154,18 +155,18 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         free_memory: 4096,
         copies: vec![],
         nameless: 0,
-        disks: vec![],
+        disks: Asked::default(),
         replicas: vec![],
         generation: Some(DrbdVersion::V84),
-        config: Some(ConfigSeen {
+        config: Asked::Yes(Some(ConfigSeen {
             path: "/etc/xen/web.cfg".into(),
             digest: "d".into(),
             trouble: None,
             settings: None,
             boot: None,
-        }),
-        shared: vec![],
-        bridges_used: vec![],
+        })),
+        shared: Asked::default(),
+        bridges_used: Asked::default(),
         interfaces: vec!["xenbr0".into()],
         no_block_drbd: false,
         shutting_down: false,
@@ -190,8 +191,8 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
 pub(crate) fn pair() -> (DomuSnapshot, DomuSnapshot) {
     let (mut here, mut there) = (end("dom0-a"), end("dom0-b"));
     here.copies.push(copy(CopyName::Plain, "-b----"));
-    here.disks.push(disk(Some("r0")));
-    here.bridges_used.push("xenbr0".into());
+    here.disks.to_mut().push(disk(Some("r0")));
+    here.bridges_used.to_mut().push("xenbr0".into());
     here.replicas.push(replica(Role::Primary, Role::Secondary));
     there.replicas.push(replica(Role::Secondary, Role::Primary));
     (here, there)

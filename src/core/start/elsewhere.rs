@@ -89,5 +89,6 @@ fn may_run(domain: &Domain) -> bool {
 
 fn has_other_disks(ours: &[&ResourceName], there: &DomuSnapshot) -> bool {
     let theirs = resources_of(&there.disks);
-    !there.disks.is_empty() && !theirs.iter().any(|name| ours.contains(name))
+    there.disks.known().is_some_and(|disks| !disks.is_empty())
+        && !theirs.iter().any(|name| ours.contains(name))
 }

@@ -1,5 +1,6 @@
 //! Looks at one domU on this host: a [`DomuSnapshot`].
 
+use crate::core::asked::Asked;
 use crate::core::domu_config;
 use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::migrate_options;
@@ -62,9 +63,9 @@ impl HostState {
         }
         if purpose != Purpose::Arrival {
             let (config, disks) = self.config(system, domu);
-            seen.config = config;
+            seen.config = Asked::Yes(config);
             if !is_there {
-                seen.disks = disks;
+                seen.disks = Asked::Yes(disks);
             }
         }
         let open = seen.row.iter().flat_map(|row| &row.open);
@@ -73,7 +74,9 @@ impl HostState {
         let replicas =
             names.filter_map(|name| self.drbd.replica_by(system, name, self.options.get()));
         seen.replicas = replicas.collect();
-        if let Some(boot) = seen.config.as_mut().and_then(|config| config.boot.as_mut()) {
+        if let Asked::Yes(Some(config)) = &mut seen.config
+            && let Some(boot) = &mut config.boot
+        {
             for name in resources_of(&boot.disks) {
                 if !seen.replicas.iter().any(|it| it.replica.resource == *name) {
                     boot.other_replicas
@@ -88,7 +91,7 @@ impl HostState {
         // If the domU migrated, another domU here would lose these resources. Without a copy here
         // there is nothing to migrate.
         if is_there && purpose != Purpose::Arrival || self.is_for_many {
-            seen.shared = self.shared(system, domu, &seen.replicas);
+            seen.shared = Asked::Yes(self.shared(system, domu, &seen.replicas));
         }
         let mut offers = self.offers.get_or_init(|| details::offers(system)).clone();
         if let Some(info) = self.info.get() {
@@ -206,12 +209,12 @@ impl HostState {
             free_memory: 0,
             copies: self.domains.iter().filter_map(copy).collect(),
             nameless: self.domains.iter().filter(|d| d.name == "(null)").count() as u32,
-            disks: vec![],
+            disks: Asked::No,
             replicas: replicas.collect(),
             generation: self.drbd.generation,
-            config: None,
-            shared: vec![],
-            bridges_used: vec![],
+            config: Asked::No,
+            shared: Asked::No,
+            bridges_used: Asked::No,
             interfaces: self.interfaces.clone(),
             no_block_drbd: system.access(Path::new(inventory::BLOCK_DRBD)).is_err(),
             shutting_down: shutdown_mark::goes_down(system).is_some(),
@@ -274,10 +277,10 @@ impl HostState {
                 Ok(long) => {
                     copy.domain.uuid = xen::uuid(system, ts, &seen.xen, &long);
                     copy.kind = long.kind;
-                    if seen.disks.is_empty() {
-                        seen.disks = self.running_disks(&long.disks, &mut seen.unseen);
+                    if seen.disks.known().is_none_or(Vec::is_empty) {
+                        seen.disks = Asked::Yes(self.running_disks(&long.disks, &mut seen.unseen));
                     }
-                    seen.bridges_used = long.bridges;
+                    seen.bridges_used = Asked::Yes(long.bridges);
                     seen.needs = long.needs;
                     // If its kernel was removed here, too, another host is no worse.
                     let exists = |path: &String| system.access(Path::new(path)).is_ok();

@@ -4,6 +4,7 @@
 //! precedence. Beside such a file, a config that arrives is no copy: it waits under another name
 //! for `check --replace-config`.
 
+use crate::core::asked::Asked;
 use crate::core::contact::Ability;
 use crate::core::domu_config::COPIES;
 use crate::core::lifecycle::configs::{self, ConfigUpdate};
@@ -133,10 +134,10 @@ pub(crate) fn send_to(
     if here.copies_config_to(there)
         && let Some(ours) = transmit(system, here, host)?
     {
-        there.config = Some(ConfigSeen {
+        there.config = Asked::Yes(Some(ConfigSeen {
             path: copy_path(&here.domu),
             ..ours.clone()
-        });
+        }));
     }
     Ok(())
 }
@@ -147,7 +148,7 @@ fn transmit<'a>(
     here: &'a DomuSnapshot,
     host: &HostName,
 ) -> Result<Option<&'a ConfigSeen>, PeerError> {
-    let Some(ours) = &here.config else {
+    let Some(ours) = here.config.found() else {
         return Ok(None);
     };
     let Ok(text) = system.read(Path::new(&ours.path)) else {
@@ -180,7 +181,7 @@ pub(crate) fn sync(
         Some(ConfigUpdate::Hide) => {
             peer.lifecycle(&domu, &LifecycleRequest::HideConfig)
                 .map_err(told)?;
-            there.config = None;
+            there.config = Asked::Yes(None);
         }
         None => {}
     }

@@ -2,6 +2,7 @@
 //! source after a failure, must refuse the move while the guest still runs.
 
 use crate::core::advice::Advice;
+use crate::core::asked::Asked;
 use crate::core::contact::Ability;
 use crate::core::drbd::{Disk, Role};
 use crate::core::fleet::DrbdLink;
@@ -98,16 +99,18 @@ pub(crate) fn note_if_cold_works(
 pub(super) fn as_it_will_boot(source: &DomuSnapshot, target: &DomuSnapshot) -> DomuSnapshot {
     let owner = config_owner(source, target);
     let mut booted = source.clone();
+    // The Xen that builds the domain decides how large its page tables are.
+    booted.xen.clone_from(&target.xen);
     if let Some(boot) = owner.boot() {
         if owner.toolstack == Toolstack::Xl {
             booted.needs = boot.needs.clone();
-            booted.bridges_used = boot.bridges.clone();
+            booted.bridges_used = Asked::Yes(boot.bridges.clone());
         }
         let is_new = |disk: &&DiskSeen| source.disks.iter().all(|it| it.target != disk.target);
         let local = boot.disks.iter().filter(|disk| disk.is_local());
-        booted.disks.extend(local.filter(is_new).cloned());
+        booted.disks.to_mut().extend(local.filter(is_new).cloned());
     }
-    let settings = owner.config.as_ref().and_then(|it| it.settings.as_ref());
+    let settings = owner.config.found().and_then(|it| it.settings.as_ref());
     if let Some(memory) = settings.and_then(|settings| settings.memory()) {
         for copy in &mut booted.copies {
             copy.domain.memory = memory;
@@ -141,7 +144,11 @@ fn config_owner<'a>(source: &'a DomuSnapshot, target: &'a DomuSnapshot) -> &'a D
 fn config_disks(host: &DomuSnapshot) -> Option<&[DiskSeen]> {
     match host.boot() {
         Some(boot) => Some(&boot.disks),
-        None => host.copies.is_empty().then_some(&host.disks),
+        None => host
+            .disks
+            .known()
+            .filter(|_| host.copies.is_empty())
+            .map(Vec::as_slice),
     }
 }
 
@@ -166,7 +173,7 @@ impl Checks<'_> {
     /// Only DRBD keeps the two hosts from both starting the domU, so each config needs all disks in
     /// use. Without one it would also boot on old data. That cannot be ignored.
     fn configs_can_boot(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
-        if source.config.is_none() {
+        if source.config.is_missing() {
             let seen = msg!("{} has no config file for {}", source.host, source.domu);
             let advice = Advice::Do(msg!(
                 "It is needed to start the domU again after a failure."
@@ -178,9 +185,9 @@ impl Checks<'_> {
             hosts.push(target);
         }
         for host in hosts {
-            let Some(config) = &host.config else {
+            let Some(config) = host.config.found() else {
                 if self.found.iter().all(|it| it.check != Check::Config) {
-                    let ours = source.config.iter();
+                    let ours = source.config.found().into_iter();
                     self.found.extend(
                         ours.map(|it| precheck::no_config(source, it, &host.host).certain()),
                     );
@@ -244,9 +251,10 @@ impl Checks<'_> {
         } else {
             permission::refusal_to_boot(source, target, self.migration)
         });
-        let disks = config_disks(config_owner(source, target)).unwrap_or(&source.disks);
+        let in_use = source.disks.iter().as_slice();
+        let disks = config_disks(config_owner(source, target)).unwrap_or(in_use);
         if self.is_permitted(&released, disks, &arriving, StartCause::ColdArrival) {
-            let disks = config_disks(source).unwrap_or(&source.disks);
+            let disks = config_disks(source).unwrap_or(in_use);
             self.is_permitted(source, disks, &leaving, StartCause::ColdRollback);
         }
     }
@@ -311,9 +319,9 @@ fn disks_missing_in_config(
     host: &DomuSnapshot,
 ) -> Vec<String> {
     let are_configs_equal =
-        target.config.is_some() && configs::difference(source, target).is_none();
+        target.config.found().is_some() && configs::difference(source, target).is_none();
     let disks = config_disks(host).or_else(|| config_disks(target).filter(|_| are_configs_equal));
-    let settings = host.config.as_ref().and_then(|it| it.settings.as_ref());
+    let settings = host.config.found().and_then(|it| it.settings.as_ref());
     let mut missing = Vec::new();
     for used in &source.disks {
         let Some(resource) = &used.resource else {
@@ -366,8 +374,8 @@ mod tests {
             connected: true,
             ..ConfiguredPeer::default()
         }];
-        here.config.as_mut().unwrap().boot = Some(BootSeen {
-            disks: here.disks.clone(),
+        here.config.to_mut().as_mut().unwrap().boot = Some(BootSeen {
+            disks: here.disks.iter().cloned().collect(),
             ..BootSeen::default()
         });
         (here, there)
@@ -380,7 +388,13 @@ mod tests {
     }
 
     fn boot(host: &mut DomuSnapshot) -> &mut BootSeen {
-        host.config.as_mut().unwrap().boot.as_mut().unwrap()
+        host.config
+            .to_mut()
+            .as_mut()
+            .unwrap()
+            .boot
+            .as_mut()
+            .unwrap()
     }
 
     type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
@@ -421,11 +435,11 @@ mod tests {
                 Check::Drbd,
             ),
             (
-                |_, there| there.disks = vec![disk(Some("r1"))],
+                |_, there| there.disks = Asked::Yes(vec![disk(Some("r1"))]),
                 Check::Config,
             ),
             (|_, there| there.version = "0.1.0".into(), Check::Protocol),
-            (|here, _| here.config = None, Check::Domu),
+            (|here, _| here.config = Asked::Yes(None), Check::Domu),
             (
                 |here, _| boot(here).disks = vec![disk(Some("r1"))],
                 Check::Config,
@@ -434,7 +448,10 @@ mod tests {
                 |here, _| boot(here).obstacle = Some("no kernel".into()),
                 Check::Config,
             ),
-            (|_, there| there.disks.push(disk(Some("down"))), Check::Drbd),
+            (
+                |_, there| there.disks.to_mut().push(disk(Some("down"))),
+                Check::Drbd,
+            ),
         ];
         for (spoil, check) in cases {
             let mut both = hosts();

@@ -202,7 +202,8 @@ pub(crate) fn cautions(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Message
             ));
         }
     }
-    if here.toolstack == Toolstack::Xm && here.config.is_some() && there.config.is_none() {
+    if here.toolstack == Toolstack::Xm && here.config.found().is_some() && there.config.is_missing()
+    {
         found.push(msg!(
             "without its config {} cannot start {} in an emergency",
             to,

@@ -50,6 +50,17 @@ impl Checks<'_> {
                 }
             }
         }
+        // Checks that find nothing in a short snapshot have not passed.
+        for end in [here].into_iter().chain(self.there) {
+            if self.found.is_empty() && end.unseen.is_empty() && !end.is_complete() {
+                let seen = msg!(
+                    "{} has not shown the disks and the config of {}",
+                    end.host,
+                    domu
+                );
+                self.object(Check::Domu, seen, try_later());
+            }
+        }
         for what in &here.unseen {
             self.object(Check::Domu, msg!("{}: {}", here.host, what), fix_that());
         }
@@ -57,7 +68,7 @@ impl Checks<'_> {
 }
 
 fn how_to_start(here: &DomuSnapshot) -> Advice {
-    if here.config.is_some() && here.row.is_none() && here.is_stopped_everywhere() {
+    if here.config.found().is_some() && here.row.is_none() && here.is_stopped_everywhere() {
         here.start_advice()
     } else {
         Advice::See(format!("xen-migrate where {}", here.domu))

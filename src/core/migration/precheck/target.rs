@@ -141,17 +141,17 @@ impl Checks<'_> {
     fn configs(&mut self, there: &DomuSnapshot) {
         let here = self.here;
         for end in [here, there] {
-            let config = end.config.as_ref();
+            let config = end.config.found();
             if let Some((path, why)) = config.and_then(|c| Some((&c.path, c.trouble.as_ref()?))) {
                 let seen = msg!("{} on {} is not readable: {}", path, end.host, why);
                 let advice = Advice::Do(msg!("Correct it on {}.", end.host));
                 self.object(Check::Config, seen, advice);
             }
         }
-        let Some(ours) = here.config.as_ref().filter(|c| c.trouble.is_none()) else {
+        let Some(ours) = here.config.found().filter(|c| c.trouble.is_none()) else {
             return;
         };
-        match &there.config {
+        match there.config.found() {
             // `migrate` copies the config to the target.
             None if here.copies_config_to(there) => {}
             // xend needs none to receive or to reboot a domU, see [`super::cautions`].
@@ -168,8 +168,9 @@ impl Checks<'_> {
         // A copy that xen-migrate has made may be old; it is replaced.
         if here
             .config
-            .iter()
-            .chain(&there.config)
+            .found()
+            .into_iter()
+            .chain(there.config.found())
             .any(ConfigSeen::is_copy)
         {
             return;

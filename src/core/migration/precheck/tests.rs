@@ -1,4 +1,5 @@
 use super::*;
+use crate::core::asked::Asked;
 use crate::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Options, Replication, Role};
 use crate::core::lock_holder::Holder;
 use crate::core::migration::is_older_xen;
@@ -65,10 +66,10 @@ fn each_problem_fails_its_check() {
         ("no memory", Check::Memory, |_, t| t.free_memory = 100),
         ("no config, and it gets no copy", Check::Config, |_, t| {
             t.replicas.clear();
-            t.config = None
+            t.config = Asked::Yes(None)
         }),
         ("other config", Check::Config, |_, t| {
-            t.config.as_mut().unwrap().digest = "x".into()
+            t.config.to_mut().as_mut().unwrap().digest = "x".into()
         }),
         ("no script for drbd: disks there", Check::Config, |_, t| {
             t.no_block_drbd = true
@@ -80,7 +81,7 @@ fn each_problem_fails_its_check() {
         }),
         ("protocol", Check::Protocol, |_, t| t.protocol = 2),
         ("a local disk", Check::Disks, |h, _| {
-            h.disks.push(disk(None))
+            h.disks.to_mut().push(disk(None))
         }),
         ("something unseen there", Check::Host, |_, t| {
             t.unseen.push("xl list: exit 1".into())
@@ -92,10 +93,10 @@ fn each_problem_fails_its_check() {
             h.replicas[0].options = None
         }),
         ("a second user", Check::Drbd, |h, _| {
-            h.shared = vec![("r0".parse().unwrap(), "db".parse().unwrap())]
+            h.shared = Asked::Yes(vec![("r0".parse().unwrap(), "db".parse().unwrap())])
         }),
         ("another device there", Check::Drbd, |h, t| {
-            h.disks[0].target = "/dev/drbd0".into();
+            h.disks.to_mut()[0].target = "/dev/drbd0".into();
             (
                 t.replicas[0].configured.volumes[0].device,
                 t.replicas[0].configured.volumes[0].minor,
@@ -118,7 +119,7 @@ fn with_xm_a_missing_config_is_only_a_warning() {
     let (mut here, mut there) = pair();
     here.toolstack = crate::core::xen::Toolstack::Xm;
     there.toolstack = here.toolstack;
-    there.config = None;
+    there.config = Asked::Yes(None);
     assert_eq!(checks(&here, Some(&there)), []);
     assert_eq!(cautions(&here, &there).len(), 1);
 }
@@ -192,7 +193,7 @@ fn drbd_8_3_needs_the_file_to_allow_two_primaries() {
 fn checks_that_protect_data_cannot_be_ignored() {
     let (mut here, mut there) = pair();
     there.free_memory = 0;
-    there.config = None;
+    there.config = Asked::Yes(None);
     here.replicas[0].replica.peers[0].connection = Connection::StandAlone;
     let left = objections(
         &here,
@@ -219,9 +220,9 @@ fn a_reverse_that_waits_on_the_target_is_no_problem() {
 #[test]
 fn a_phy_disk_needs_the_migration_key() {
     let (mut here, _) = pair();
-    here.disks[0].promoter = Promoter::Nobody;
+    here.disks.to_mut()[0].promoter = Promoter::Nobody;
     assert_eq!(checks(&here, None), [Check::Drbd]);
-    here.disks[0].promoter = Promoter::Opening;
+    here.disks.to_mut()[0].promoter = Promoter::Opening;
     assert_eq!(checks(&here, None), []);
 }
 
@@ -259,7 +260,7 @@ fn a_link_that_is_down_is_reported_once() {
 #[test]
 fn a_config_with_an_error_is_not_reported_as_missing() {
     let (here, mut there) = pair();
-    if let Some(config) = &mut there.config {
+    if let Some(config) = there.config.to_mut() {
         config.trouble = Some("line 1:1: x".into());
     }
     let said = objections(&here, Some(&there), &migration(), &[]);
@@ -296,4 +297,19 @@ fn versions_are_compared_as_numbers() {
     assert!(is_older_xen("4.9.1", "4.17.0"));
     assert!(!is_older_xen("4.17.0", "4.17.7"));
     assert!(!is_older_xen("4.20", "4.17"));
+}
+
+#[test]
+fn a_short_snapshot_passes_no_checks() {
+    let (here, mut there) = pair();
+    assert_eq!(objections(&here, Some(&there), &migration(), &[]), []);
+    (there.xen, there.disks) = (String::new(), Asked::No);
+    let sent = serde_json::to_string(&there).unwrap();
+    assert!(sent.contains(r#""disks":[]"#));
+    let received = serde_json::from_str::<DomuSnapshot>(&sent)
+        .unwrap()
+        .received();
+    assert_eq!(received.disks, Asked::No);
+    let found = objections(&here, Some(&received), &migration(), &[Check::Versions]);
+    assert!(found.iter().any(|objection| objection.check == Check::Domu));
 }
