@@ -3,10 +3,12 @@
 use crate::applets::history;
 use crate::applets::migrate;
 use crate::applets::{init, maintenance, migrate2, ping, setup};
-use crate::cli::migrate::DomuWord;
+use crate::cli::migrate::{DomuWord, Migrate};
 use crate::cli::xen_migrate::XenMigrateVerb;
 use crate::core::exit::CommandResult;
+use crate::core::settings::SettingsFile;
 use crate::host::context::Context;
+use crate::host::store::settings;
 use crate::lifecycle;
 use crate::migration::recover;
 use crate::status::{check, where_is};
@@ -21,7 +23,10 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         }
         XenMigrateVerb::Check(args) => check::run(context, args),
         XenMigrateVerb::Where(args) => where_is::run(context, args),
-        XenMigrateVerb::Migrate(asked) => migrate::migrate(context, asked),
+        XenMigrateVerb::Migrate(asked) => {
+            warn_before_dry_run(context, asked);
+            migrate::migrate(context, asked)
+        }
         XenMigrateVerb::Reverse(asked) => migrate::reverse(context, asked),
         XenMigrateVerb::Stop(args) => lifecycle::stop::run(context, args),
         XenMigrateVerb::Start(args) => lifecycle::start::run(context, args),
@@ -45,4 +50,11 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Migrate2(args) => return Ok(migrate2::serve(context, args)),
     }?;
     Ok(exit.code())
+}
+
+/// A live migration warns of wrong settings when it sends memory, which a dry run never does.
+fn warn_before_dry_run(context: Context<'_>, args: &Migrate) {
+    if args.how.dry_run && !args.how.cold && !args.which.verbosity.quiet {
+        settings::read(context, SettingsFile::Migrate);
+    }
 }

@@ -1,12 +1,8 @@
 //! Keeps the pause between the starts of two domUs.
 
-use crate::core::autostart::pause::{self, PATH};
-use crate::core::message::Message;
-use crate::core::plain_text;
+use crate::core::settings::SettingsFile;
 use crate::host::context::Context;
-use crate::msg;
-use std::io::ErrorKind;
-use std::path::Path;
+use crate::host::store::settings;
 use std::time::Duration;
 
 pub(crate) struct StartPause {
@@ -18,12 +14,8 @@ pub(crate) struct StartPause {
 impl StartPause {
     /// An error in the setting is reported, and keeps no domU from starting.
     pub(crate) fn read(context: Context<'_>) -> StartPause {
-        let length = length(context).unwrap_or_else(|why| {
-            context.warn(msg!("Warning: {}", why));
-            Duration::ZERO
-        });
         StartPause {
-            length,
+            length: settings::read(context, SettingsFile::Autostart).pause,
             last_start: None,
         }
     }
@@ -44,13 +36,5 @@ impl StartPause {
         let system = context.system;
         system.notify("WATCHDOG=1");
         context.sleep((last_start + self.length).saturating_sub(system.clock()));
-    }
-}
-
-fn length(context: Context<'_>) -> Result<Duration, Message> {
-    match context.system.read(Path::new(PATH)) {
-        Ok(bytes) => pause::parse(&plain_text::read(&bytes)),
-        Err(why) if why.kind() == ErrorKind::NotFound => Ok(Duration::ZERO),
-        Err(why) => Err(msg!("{}: {}", PATH, why)),
     }
 }

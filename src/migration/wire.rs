@@ -5,36 +5,22 @@ use crate::core::action::ReceiveChecks;
 use crate::core::contact::Ability;
 use crate::core::event::Event;
 use crate::core::names::{DomuName, HostName};
+use crate::core::protocol;
+use crate::core::settings::SettingsFile;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::wire::options::{Compression, WireOptions};
-use crate::core::wire::settings;
 use crate::core::wire::{WireAbilities, WireTotals};
-use crate::core::{plain_text, protocol};
 use crate::host::context::Context;
+use crate::host::store::settings;
 use crate::msg;
 use crate::peer::ssh;
 use crate::system::To;
 use crate::xen;
-use std::io::ErrorKind;
-use std::path::Path;
 
-/// The options of the command line, and for the rest the settings of this host. An error in the
-/// settings is only a warning: it must not stop an evacuation.
+/// The options of the command line, and for the rest the settings of this host.
 pub fn options(context: Context<'_>) -> WireOptions {
-    let text = match context.system.read(Path::new(settings::PATH)) {
-        Ok(bytes) => plain_text::read(&bytes),
-        Err(why) if why.kind() == ErrorKind::NotFound => return context.wire,
-        Err(why) => {
-            context.warn(msg!("Warning: ignoring {}: {}", settings::PATH, why));
-            return context.wire;
-        }
-    };
-    let (lasting, faults) = settings::parse(&text);
-    for fault in faults.iter().take(3) {
-        let text = fault.render(settings::PATH, &text);
-        context.console.say(To::Warning, &text);
-    }
-    context.wire.or(lasting)
+    let settings = settings::read(context, SettingsFile::Migrate);
+    context.wire.or(settings.wire)
 }
 
 /// One migration through `migrate2` on the target.
@@ -181,7 +167,7 @@ mod tests {
         let said = Said::default();
         let environment = Environment::default();
         let context = Context {
-            wire: settings::parse(typed).0,
+            wire: SettingsFile::Migrate.parse(typed).0.wire,
             ..Context::new(system, &said, &environment)
         };
         let transport = XlTransport {
@@ -220,7 +206,8 @@ mod tests {
 
     #[test]
     fn the_limit_of_the_settings_holds_for_an_older_target_unless_it_is_lifted() {
-        let system = FakeSystem::new().file(settings::PATH, "\u{feff}bwlimit = 50M\r\n");
+        let system =
+            FakeSystem::new().file(SettingsFile::Migrate.path(), "\u{feff}bwlimit = 50M\r\n");
         let (limited, _) = command(&system, None, "");
         let sender = "xen-drbd send-stream --compress=never --bwlimit=50M -- ssh ";
         assert!(

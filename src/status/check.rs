@@ -20,7 +20,7 @@ use crate::host::context::Context;
 use crate::host::observe::details::Inquiries;
 use crate::host::observe::inspect::{HostState, Purpose};
 use crate::host::observe::inventory;
-use crate::host::store::{config_copies, status_file};
+use crate::host::store::{config_copies, settings, status_file};
 use crate::migration::session;
 use crate::msg;
 use crate::peer::ssh;
@@ -85,6 +85,7 @@ pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
         let dependents = fleet::dependents(context, &host_state, &[])?;
         found.extend(dependents.iter().map(Finding::of_dependent));
     }
+    found.extend(settings::findings(context.system));
     if args.json {
         let report = CheckJson {
             version: 1,

@@ -4,4 +4,3 @@
 //! * [`pause`]: the time between two starts.
 
 pub mod diary;
-pub(crate) mod pause;

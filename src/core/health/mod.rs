@@ -11,6 +11,7 @@ pub(crate) mod domus;
 mod fleet;
 pub(crate) mod host;
 mod hotplug;
+pub(crate) mod settings;
 
 use crate::core::advice::Advice;
 use crate::core::file_error::Fault;

@@ -8,7 +8,6 @@ pub mod frames;
 pub mod options;
 pub(crate) mod pace;
 pub(crate) mod receipts;
-pub(crate) mod settings;
 
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// What a person has chosen, on the command line or in the [`settings`](super::settings).
+/// What a person has chosen, on the command line or in the [`settings`](crate::core::settings).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct WireOptions {
     pub compress: Option<Compression>,

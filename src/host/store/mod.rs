@@ -10,6 +10,7 @@ pub(crate) mod last_migration;
 pub(crate) mod maintenance;
 pub(crate) mod migrate_tab;
 pub(crate) mod resyncs;
+pub(crate) mod settings;
 pub(crate) mod shutdown_list;
 pub(crate) mod shutdown_mark;
 pub(crate) mod status_file;

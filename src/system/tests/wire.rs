@@ -69,7 +69,10 @@ fn send(real: &RealSystem, ssh: &Call, options: &str, xl: impl FnOnce(Source) + 
         stream: to_stream,
         answers,
     };
-    let options: WireOptions = crate::core::wire::settings::parse(options).0;
+    let options: WireOptions = crate::core::settings::SettingsFile::Migrate
+        .parse(options)
+        .0
+        .wire;
     thread::scope(|scope| {
         scope.spawn(|| xl(source));
         send_between(real, ssh, options, pipes).unwrap()

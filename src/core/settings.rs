@@ -1,0 +1,287 @@
+//! The files in `/etc/default`.
+//!
+//! ```text
+//! # Leave half of the link to DRBD.
+//! BWLIMIT=500Mbit
+//! COMPRESS=auto
+//! ```
+
+use crate::core::file_error::{Fault, quoted};
+use crate::core::plain_text;
+use crate::core::wire::options::WireOptions;
+use std::time::Duration;
+
+/// Other commands wait for the starts at boot, and not for ever.
+const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+
+/// With those that word processors and web pages make of them.
+const QUOTES: [char; 6] = ['"', '\'', '“', '”', '‘', '’'];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SettingsFile {
+    Migrate,
+    Autostart,
+    /// systemd or the init script reads it, and passes its values as options.
+    Evacuation,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct HostSettings {
+    /// For the migrations that this host sends.
+    pub wire: WireOptions,
+    /// Between the starts of two domUs.
+    pub pause: Duration,
+}
+
+/// A line with a setting. The columns are counted from 1.
+struct Assignment<'a> {
+    name: &'a str,
+    name_column: u32,
+    /// As it is written, with its quotes.
+    value: &'a str,
+    value_column: u32,
+}
+
+impl SettingsFile {
+    pub(crate) const ALL: [SettingsFile; 3] = [
+        SettingsFile::Migrate,
+        SettingsFile::Autostart,
+        SettingsFile::Evacuation,
+    ];
+
+    pub(crate) fn path(self) -> &'static str {
+        match self {
+            SettingsFile::Migrate => "/etc/default/xen-migrate",
+            SettingsFile::Autostart => "/etc/default/xen-drbd-auto",
+            SettingsFile::Evacuation => "/etc/default/xen-drbd-evacuate",
+        }
+    }
+
+    fn names(self) -> &'static [&'static str] {
+        match self {
+            SettingsFile::Migrate => &["BWLIMIT", "COMPRESS"],
+            SettingsFile::Autostart => &["PAUSE"],
+            SettingsFile::Evacuation => &["DEADLINE", "WAIT"],
+        }
+    }
+
+    /// The text as its reader sees it: only this program makes up for what editors leave.
+    pub(crate) fn text(self, bytes: &[u8]) -> String {
+        if self == SettingsFile::Evacuation {
+            String::from_utf8_lossy(bytes).into_owned()
+        } else {
+            plain_text::read(bytes)
+        }
+    }
+
+    /// Lines with an error are left out. Of two lines with the same name, the later one counts.
+    pub(crate) fn parse(self, text: &str) -> (HostSettings, Vec<Fault>) {
+        let mut settings = HostSettings::default();
+        let mut faults = Vec::new();
+        if self == SettingsFile::Evacuation && text.contains(['\0', '\u{feff}']) {
+            let what = "the file is UTF-16, or has a byte-order mark";
+            let expected = "plain text, as dos2unix makes it";
+            return (settings, vec![Fault::new(1, 1, what, expected)]);
+        }
+        for (line, number) in text.lines().zip(1..) {
+            if let Err(fault) = self.read_line(line, number, &mut settings) {
+                faults.push(fault);
+            }
+        }
+        (settings, faults)
+    }
+
+    fn read_line(self, line: &str, number: u32, settings: &mut HostSettings) -> Result<(), Fault> {
+        let Some(assignment) = Assignment::of(line) else {
+            return Ok(());
+        };
+        let name = assignment.name.trim_start_matches('-').to_ascii_uppercase();
+        if !self.names().contains(&name.as_str()) {
+            return Err(self.unknown(&assignment, &name, number));
+        }
+        let value = assignment.value.trim_matches(QUOTES).trim();
+        if let Err(expected) = settings.set(&name, value) {
+            let what = format!("{name} is {}", quoted(assignment.value));
+            return Err(Fault::new(number, assignment.value_column, what, expected));
+        }
+        if self == SettingsFile::Evacuation && !is_portable(line, &name, value) {
+            let what = "systemd or the init script would misread this line";
+            let expected = format!("{name}=\"{value}\" and nothing else");
+            return Err(Fault::new(number, 1, what, expected));
+        }
+        Ok(())
+    }
+
+    fn unknown(self, assignment: &Assignment<'_>, name: &str, number: u32) -> Fault {
+        let column = assignment.name_column;
+        for other in SettingsFile::ALL {
+            if other.names().contains(&name) {
+                let what = format!("{name} belongs in {}", other.path());
+                return Fault::new(number, column, what, "");
+            }
+        }
+        let what = format!("unknown setting {}", quoted(assignment.name));
+        Fault::new(number, column, what, self.names().join(" or "))
+    }
+}
+
+impl HostSettings {
+    /// The error says what is expected. An empty value is the default, except where it would be
+    /// passed as an option.
+    fn set(&mut self, name: &str, value: &str) -> Result<(), &'static str> {
+        match name {
+            "BWLIMIT" if value.is_empty() => self.wire.bwlimit = None,
+            "BWLIMIT" => self.wire.bwlimit = Some(value.parse()?),
+            "COMPRESS" if value.is_empty() => self.wire.compress = None,
+            "COMPRESS" => self.wire.compress = Some(value.parse()?),
+            "PAUSE" => self.pause = pause(value).ok_or("a time of at most 5m, e.g. 10s")?,
+            _ => {
+                humantime::parse_duration(value).map_err(|_| "a time, e.g. 90s, 4m or 2h")?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Assignment<'_> {
+    /// `None`: the line is empty, or a comment.
+    fn of(line: &str) -> Option<Assignment<'_>> {
+        let line = line.split('#').next()?;
+        let line = line.trim_end_matches(|c: char| c.is_whitespace() || c == ';');
+        let setting = match line.trim_start().split_once(char::is_whitespace) {
+            Some(("export", rest)) => rest.trim_start(),
+            _ => line.trim_start(),
+        };
+        if setting.is_empty() {
+            return None;
+        }
+        let (name, rest) = setting.split_once(is_separator).unwrap_or((setting, ""));
+        let value = rest.trim_start_matches(is_separator);
+        Some(Assignment {
+            name,
+            name_column: column(line, setting),
+            value,
+            value_column: column(line, value),
+        })
+    }
+}
+
+fn is_separator(c: char) -> bool {
+    c.is_whitespace() || c == '=' || c == ':'
+}
+
+/// Where this end of the line begins.
+fn column(line: &str, end: &str) -> u32 {
+    (line.chars().count() - end.chars().count()) as u32 + 1
+}
+
+/// A number without a unit is seconds.
+fn pause(value: &str) -> Option<Duration> {
+    if value.is_empty() {
+        return Some(Duration::ZERO);
+    }
+    let seconds = value.parse().map(Duration::from_secs);
+    let time = seconds.or_else(|_| humantime::parse_duration(value)).ok()?;
+    (time <= LONGEST_PAUSE).then_some(time)
+}
+
+/// Whether systemd and a shell both read this value. systemd knows no `export`, and takes a comment
+/// for a part of the value; a shell allows no spaces outside of quotes.
+fn is_portable(line: &str, name: &str, value: &str) -> bool {
+    let line = line.trim_ascii();
+    line == format!("{name}=\"{value}\"")
+        || line == format!("{name}='{value}'")
+        || line == format!("{name}={value}") && !value.contains(char::is_whitespace)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(file: SettingsFile, text: &str) -> (HostSettings, Vec<String>) {
+        let (settings, faults) = file.parse(&file.text(text.as_bytes()));
+        (settings, faults.iter().map(Fault::to_string).collect())
+    }
+
+    #[test]
+    fn settings_are_read_in_the_usual_forms() {
+        for text in [
+            "BWLIMIT=50M\nexport COMPRESS=never\n",
+            "bwlimit = 50M\ncompress = never\n",
+            "# ours\n\n  BWLIMIT=\"50M\"  # half\nCompress: off",
+            "bwlimit 9M\n--bwlimit\t50 MiB/s\n--compress=no",
+            "\u{feff}export\tBWLIMIT=“50M”;\r\nCOMPRESS\u{a0}= ' never '\r\n",
+        ] {
+            let (settings, faults) = read(SettingsFile::Migrate, text);
+            let words: Vec<String> = settings.wire.words().collect();
+            assert_eq!(words, ["compress=never", "bwlimit=50M"], "{text}");
+            assert!(faults.is_empty(), "{faults:?}");
+        }
+    }
+
+    #[test]
+    fn an_empty_value_is_the_default() {
+        let text = "BWLIMIT=5M\nBWLIMIT=\nCOMPRESS=\"\"\n";
+        let nothing = (HostSettings::default(), vec![]);
+        assert_eq!(read(SettingsFile::Migrate, text), nothing);
+        assert_eq!(read(SettingsFile::Autostart, "PAUSE=9\nPAUSE="), nothing);
+    }
+
+    #[test]
+    fn an_error_has_its_place_and_spares_the_other_lines() {
+        let text = "bwlimit = 50\n  bwlimt = 5M\ncompress always\nPAUSE=1s";
+        let (settings, faults) = read(SettingsFile::Migrate, text);
+        let words: Vec<String> = settings.wire.words().collect();
+        assert_eq!(words, ["compress=always"]);
+        assert_eq!(settings.pause, Duration::ZERO);
+        assert_eq!(
+            faults,
+            [
+                "1:11: BWLIMIT is `50`, expected e.g. 50M or 400Mbit",
+                "2:3: unknown setting `bwlimt`, expected BWLIMIT or COMPRESS",
+                "4:1: PAUSE belongs in /etc/default/xen-drbd-auto",
+            ]
+        );
+    }
+
+    #[test]
+    fn the_pause_is_read_as_people_write_it() {
+        for (text, seconds) in [
+            ("", 0),
+            ("# PAUSE=10s\n", 0),
+            ("PAUSE=10\r\n", 10),
+            ("export PAUSE=\"1m 30s\" # the database is slow", 90),
+            ("PAUSE=1s\n pause = '5m'", 300),
+        ] {
+            let (settings, faults) = read(SettingsFile::Autostart, text);
+            assert_eq!(settings.pause, Duration::from_secs(seconds), "{text}");
+            assert!(faults.is_empty(), "{faults:?}");
+        }
+        for value in ["soon", "-1", "301", "1h"] {
+            let (settings, faults) = read(SettingsFile::Autostart, &format!("\nPAUSE={value}"));
+            assert_eq!(settings.pause, Duration::ZERO);
+            assert!(faults[0].starts_with("2:7: PAUSE is "), "{faults:?}");
+        }
+    }
+
+    #[test]
+    fn the_times_of_an_evacuation_must_suit_systemd_and_a_shell() {
+        let good = "# ours\n\nDEADLINE=4m\r\n  WAIT=\"1h 30m\" \nWAIT='2h'";
+        assert!(read(SettingsFile::Evacuation, good).1.is_empty());
+        for text in [
+            "DEADLINE=240",
+            "DEADLINE=",
+            "DEADLIN=4m",
+            "deadline=4m",
+            "DEADLINE = 4m",
+            "DEADLINE=4m 30s",
+            "DEADLINE=4m # the UPS lasts 10",
+            "DEADLINE=“4m”",
+            "export DEADLINE=4m",
+            "\u{feff}DEADLINE=4m",
+            "W\0A\0I\0T\0=\0",
+        ] {
+            assert_eq!(read(SettingsFile::Evacuation, text).1.len(), 1, "{text}");
+        }
+    }
+}
