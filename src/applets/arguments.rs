@@ -11,6 +11,7 @@ use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
 use crate::core::file_error::printable;
 use crate::messages::{Language, help};
 use crate::msg;
+use crate::status::nagios::{self, PluginOutput};
 use crate::system::{To, shortened};
 use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -41,7 +42,7 @@ pub(super) const APPLETS: [Entry; 5] = [
     Entry {
         name: "xen-migrate",
         about: "migrate a domU to its peer, and bring it back",
-        read: |name, args, language| parse(name, args, language).map(Applet::XenMigrate),
+        read: read_xen_migrate,
     },
     Entry {
         name: "xen-drbd-auto",
@@ -140,6 +141,28 @@ impl Applet {
             ),
         }
     }
+}
+
+fn read_xen_migrate(
+    name: &str,
+    args: &[String],
+    language: &Language,
+) -> Result<Applet, HelpOrError> {
+    let cli = if nagios::is_asked_for(args) {
+        parse(name, args, &Language::english()).map_err(for_monitoring)
+    } else {
+        parse(name, args, language)
+    };
+    cli.map(Applet::XenMigrate)
+}
+
+/// A monitoring system would take clap's exit code for CRITICAL, and reads only standard output.
+fn for_monitoring((to, text, exit_code): HelpOrError) -> HelpOrError {
+    if exit_code == 0 {
+        return (to, text, exit_code);
+    }
+    let (text, exit_code) = PluginOutput::unknown(&text).text_and_exit_code();
+    (To::Machine, text, exit_code)
 }
 
 fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<C, HelpOrError> {

@@ -4,6 +4,7 @@ use crate::applets::history;
 use crate::applets::migrate;
 use crate::applets::{init, maintenance, migrate2, ping, setup};
 use crate::cli::migrate::{DomuWord, Migrate};
+use crate::cli::status::{CheckFormat, StatusColumns};
 use crate::cli::xen_migrate::XenMigrateVerb;
 use crate::core::exit::CommandResult;
 use crate::core::settings::SettingsFile;
@@ -11,10 +12,14 @@ use crate::host::context::Context;
 use crate::host::store::settings;
 use crate::lifecycle;
 use crate::migration::recover;
+use crate::status::nagios::{self, PluginOutput};
 use crate::status::{check, where_is};
 use crate::{batch, failover, status};
 
 pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<i32> {
+    if let Some(output) = as_plugin(context, verb) {
+        return Ok(output.print(context));
+    }
     verb.makes_sense()?;
     let exit = match verb {
         XenMigrateVerb::Status(args) => status::run(context, args),
@@ -50,6 +55,20 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Migrate2(args) => return Ok(migrate2::serve(context, args)),
     }?;
     Ok(exit.code())
+}
+
+/// `None`: without `-o nagios`.
+fn as_plugin(context: Context<'_>, verb: &XenMigrateVerb) -> Option<PluginOutput> {
+    let output = match verb {
+        XenMigrateVerb::Status(args) if args.output == Some(StatusColumns::Nagios) => {
+            verb.makes_sense().map(|()| nagios::status(context, args))
+        }
+        XenMigrateVerb::Check(args) if args.output == Some(CheckFormat::Nagios) => {
+            verb.makes_sense().map(|()| nagios::check(context, args))
+        }
+        _ => return None,
+    };
+    Some(output.unwrap_or_else(|failure| PluginOutput::unknown(&failure.text.english())))
 }
 
 /// A live migration warns of wrong settings when it sends memory, which a dry run never does.

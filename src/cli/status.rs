@@ -30,6 +30,7 @@ Exit codes:
   2 an unknown domU, or an error in migrate-tab.txt
   4 a host is unreachable (--fleet)
   5 a domU is running on two hosts (--fleet)
+  With -o nagios: 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN
 
 Examples:
   xen-migrate status
@@ -59,6 +60,7 @@ Exit codes:
   0 ready, perhaps with warnings (with --exit-code: 1)
   3 a migration would be refused or fail
   4 a host is unreachable, everything else is ready
+  With -o nagios: 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN
 
 Examples:
   xen-migrate check
@@ -75,8 +77,8 @@ pub struct StatusArgs {
     /// Ask all hosts of migrate-tab.txt
     #[arg(long)]
     pub fleet: bool,
-    /// wide: with DISKS and SINCE; name: names only
-    #[arg(short, long, value_name = "wide|name", hide_possible_values = true)]
+    /// wide: with DISKS and SINCE; name: names only; nagios: as a monitoring plugin
+    #[arg(short, long, value_name = "FORMAT", hide_possible_values = true)]
     pub output: Option<StatusColumns>,
     /// No header line
     #[arg(short = 'H', long)]
@@ -90,6 +92,9 @@ pub struct StatusArgs {
     /// Run PROGRAM with the text of new problems as $1 (for cron)
     #[arg(long, value_name = "PROGRAM")]
     pub notify: Option<String>,
+    /// With --notify: also tell when a problem is over
+    #[arg(long, requires = "notify")]
+    pub resolved: bool,
     /// JSON output
     #[arg(long, conflicts_with_all = ["output", "no_header"])]
     pub json: bool,
@@ -101,6 +106,12 @@ pub struct StatusArgs {
 pub enum StatusColumns {
     Wide,
     Name,
+    Nagios,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum CheckFormat {
+    Nagios,
 }
 
 // No doc comment: clap would print it as the description of the verb.
@@ -147,6 +158,10 @@ pub struct CheckArgs {
     /// Show what is ok, too
     #[arg(short, long, conflicts_with = "json")]
     pub verbose: bool,
+    /// nagios: as a monitoring plugin
+    #[arg(short, long, value_name = "FORMAT", hide_possible_values = true)]
+    #[arg(conflicts_with_all = ["json", "sync", "replace_config"])]
+    pub output: Option<CheckFormat>,
     /// JSON output
     #[arg(long)]
     pub json: bool,

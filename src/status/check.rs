@@ -41,7 +41,11 @@ struct CheckJson<'a> {
     findings: &'a [Finding],
 }
 
-pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
+/// This host, the findings, and the number of domUs that were checked.
+pub(super) fn look(
+    context: Context<'_>,
+    args: &CheckArgs,
+) -> CommandResult<(HostName, Vec<Finding>, usize)> {
     let host_state = session::host_state(context)?.for_many(context.system);
     let named = names(context, &host_state, &args.domus)?;
     let domus = named.into_iter().map(|domu| wanted(&host_state, domu));
@@ -86,15 +90,20 @@ pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
         found.extend(dependents.iter().map(Finding::of_dependent));
     }
     found.extend(settings::findings(context.system));
+    Ok((here.host, found, checked))
+}
+
+pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
+    let (host, found, checked) = look(context, args)?;
     if args.json {
         let report = CheckJson {
             version: 1,
-            host: &here.host,
+            host: &host,
             findings: &found,
         };
         json::print(context, &report)?;
     } else {
-        tell(context, &here.host, &found, checked, args.verbose);
+        tell(context, &host, &found, checked, args.verbose);
     }
     let has_warnings = found.iter().any(|f| f.level == Level::Warning);
     Ok(if health::is_stopped(&found) {

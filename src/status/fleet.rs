@@ -24,6 +24,7 @@ pub(super) fn run(
     let domus = fleet.domus_with(&named);
     let missing = MissingHosts::new(context.system, &fleet, &domus);
     *report = problems(&fleet, &domus, &missing);
+    report.add_domus(&domus);
     if args.json {
         json::print_fleet(context, &fleet, &domus, &missing)?;
     } else {

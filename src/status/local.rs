@@ -34,6 +34,7 @@ pub(super) fn run(
     let (known, unknown): (Vec<_>, Vec<_>) = domus.iter().partition(|it| status.knows(it));
     let faults = table_faults(system, host_state, (!named.is_empty()).then_some(&named));
 
+    report.add_domus(known.iter().copied());
     report.add_unseen(&here.host, &here.unseen);
     for domu in &known {
         report.add_problems(&domu.problems(), &here.host);

@@ -5,6 +5,7 @@ mod fleet;
 mod json;
 mod local;
 mod missing_hosts;
+pub(crate) mod nagios;
 mod notify;
 mod report;
 mod table;
@@ -22,16 +23,12 @@ use std::time::Duration;
 pub(crate) fn run(context: Context<'_>, args: &StatusArgs) -> CommandResult {
     loop {
         let mut report = ProblemReport::default();
-        let result = if args.fleet {
-            fleet::run(context, args, &mut report)
-        } else {
-            local::run(context, args, &mut report)
-        };
+        let result = look(context, args, &mut report);
         if let Some(program) = &args.notify {
             if let Err(failure) = &result {
                 report.add("xen-migrate", Note::new(failure.text.clone(), None));
             }
-            notify::notify(context, program, &report);
+            notify::notify(context, program, args, &report, &result);
         }
         let exit = result?;
         if !args.watch
@@ -40,6 +37,14 @@ pub(crate) fn run(context: Context<'_>, args: &StatusArgs) -> CommandResult {
         {
             return Ok(exit);
         }
+    }
+}
+
+fn look(context: Context<'_>, args: &StatusArgs, report: &mut ProblemReport) -> CommandResult {
+    if args.fleet {
+        fleet::run(context, args, report)
+    } else {
+        local::run(context, args, report)
     }
 }
 

@@ -1,5 +1,9 @@
-//! `status --notify PROGRAM`: runs the program once with the text of all new problems.
+//! `status --notify PROGRAM`: runs the program once with the text of all new problems, and with
+//! `--resolved` of those that are over.
 
+use crate::cli::status::StatusArgs;
+use crate::core::exit::{CommandResult, Exit};
+use crate::core::fleet::{DomuState, Severity};
 use crate::core::message::ToMessage;
 use crate::host::context::Context;
 use crate::msg;
@@ -12,16 +16,39 @@ use std::time::Duration;
 /// The keys of the problems that were reported, one on each line.
 const TOLD: &str = "/var/lib/xen-migrate/notified";
 
-pub(super) fn notify(context: Context<'_>, program: &str, report: &ProblemReport) {
+pub(super) fn notify(
+    context: Context<'_>,
+    program: &str,
+    args: &StatusArgs,
+    report: &ProblemReport,
+    result: &CommandResult,
+) {
     let system = context.system;
     let before = system.read(Path::new(TOLD)).unwrap_or_default();
     let before = String::from_utf8_lossy(&before).into_owned();
     let known: BTreeSet<&str> = before.lines().collect();
     let all: Vec<(String, String)> = report.entries.iter().map(key_and_text).collect();
     let is_new = |line: &&(String, String)| !known.contains(line.0.as_str());
-    let new: Vec<&str> = all.iter().filter(is_new).map(|(_, text)| &**text).collect();
-    if !new.is_empty() {
-        let call = Call::new(program, [new.join("\n")]).within(Duration::from_secs(60));
+    let mut news: Vec<String> = all
+        .iter()
+        .filter(is_new)
+        .map(|(_, text)| text.clone())
+        .collect();
+    let mut open: Vec<&str> = all.iter().map(|(key, _)| key.as_str()).collect();
+    for key in before.lines().filter(|_| args.resolved) {
+        let about = key.split_once(": ").map_or(key, |(about, _)| about);
+        // A problem that has turned into another one is not over.
+        if report.entries.iter().any(|entry| entry.about == about) {
+            continue;
+        }
+        if is_seen(about, args, report, result) {
+            news.push(format!("Resolved: {key}"));
+        } else {
+            open.push(key);
+        }
+    }
+    if !news.is_empty() {
+        let call = Call::new(program, [news.join("\n")]).within(Duration::from_secs(60));
         let why = match system.run(&call) {
             Ok(output) if output.ok() => None,
             Ok(output) => Some(msg!("{}: {}", program, output.ended)),
@@ -32,12 +59,32 @@ pub(super) fn notify(context: Context<'_>, program: &str, report: &ProblemReport
             return context.console.tell(To::Err, &why);
         }
     }
-    let told: String = all.iter().map(|(key, _)| format!("{key}\n")).collect();
+    let told: String = open.iter().map(|key| format!("{key}\n")).collect();
     if told != before
         && let Err(why) = system.replace(Path::new(TOLD), told.as_bytes())
     {
         context.console.tell(To::Err, &msg!("{}: {}", TOLD, why));
     }
+}
+
+/// Whether a problem of this domU or host would have been found. One that is hidden is not over.
+fn is_seen(about: &str, args: &StatusArgs, report: &ProblemReport, result: &CommandResult) -> bool {
+    let Ok(exit) = result else {
+        return false;
+    };
+    let mut entries = report.entries.iter();
+    if entries.any(|entry| report.severity(entry) == Severity::Unknown) {
+        return false;
+    }
+    if let Some(state) = report.state_of(about) {
+        return !matches!(
+            state,
+            DomuState::Migrating | DomuState::Unreachable | DomuState::CutOff | DomuState::Unknown
+        );
+    }
+    // The exit code for a domU that runs twice does not tell whether all hosts have answered.
+    args.domus.iter().all(|word| word == "ALL")
+        && !matches!(exit, Exit::Unreachable | Exit::Undecided)
 }
 
 /// The key of a problem, and its text. The key has no times and figures, because they change

@@ -4,9 +4,9 @@ use crate::cli::status::StatusArgs;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::exit::Exit;
-use crate::core::fleet::{DomuProblem, Problem};
+use crate::core::fleet::{Domu, DomuProblem, DomuState, DrbdHealth, Problem, Severity};
 use crate::core::message::{Message, ToMessage};
-use crate::core::names::HostName;
+use crate::core::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
@@ -14,12 +14,22 @@ use crate::system::To;
 #[derive(Default)]
 pub(super) struct ProblemReport {
     pub entries: Vec<ReportEntry>,
+    /// Those of the table.
+    pub domus: Vec<DomuSummary>,
+}
+
+pub(super) struct DomuSummary {
+    pub name: DomuName,
+    pub state: DomuState,
+    pub drbd: DrbdHealth,
 }
 
 pub(super) struct ReportEntry {
     /// A host, a domU, or `DRBD`.
     pub about: String,
     pub note: Note,
+    /// `None`: a problem of a host, or of the table.
+    problem: Option<Problem>,
     /// One `rebalance` solves all of these.
     is_for_rebalance: bool,
 }
@@ -29,13 +39,19 @@ impl ProblemReport {
         self.entries.push(ReportEntry {
             about: about.to_string(),
             note,
+            problem: None,
             is_for_rebalance: false,
         });
     }
 
     pub(crate) fn add_unseen(&mut self, host: &HostName, unseen: &[String]) {
         for what in unseen {
-            self.add(host, Note::new(Message::plain(what), None));
+            self.entries.push(ReportEntry {
+                about: host.to_string(),
+                note: Note::new(Message::plain(what), None),
+                problem: Some(Problem::Unseen(what.clone())),
+                is_for_rebalance: false,
+            });
         }
     }
 
@@ -45,8 +61,33 @@ impl ProblemReport {
             self.entries.push(ReportEntry {
                 about: found.domu.to_string(),
                 note: found.note(reader),
+                problem: Some(found.problem.clone()),
                 is_for_rebalance: found.problem == Problem::StartedElsewhere,
             });
+        }
+    }
+
+    pub(super) fn add_domus<'a>(&mut self, domus: impl IntoIterator<Item = &'a Domu<'a>>) {
+        for domu in domus {
+            self.domus.push(DomuSummary {
+                name: domu.name.clone(),
+                state: domu.state(),
+                drbd: domu.drbd_health(),
+            });
+        }
+    }
+
+    /// `None`: no domU of the table has this name.
+    pub(super) fn state_of(&self, name: &str) -> Option<&DomuState> {
+        let domu = self.domus.iter().find(|domu| domu.name == *name)?;
+        Some(&domu.state)
+    }
+
+    pub(super) fn severity(&self, entry: &ReportEntry) -> Severity {
+        let state = self.state_of(&entry.about).unwrap_or(&DomuState::Unknown);
+        match &entry.problem {
+            Some(problem) => problem.severity(state),
+            None => Severity::Warning,
         }
     }
 

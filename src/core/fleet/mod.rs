@@ -14,6 +14,7 @@
 //! | the columns STATE and DRBD | [`DomuState`], [`DrbdHealth`] | `state_column.rs`, `drbd_column.rs` |
 //! | what is wrong | [`Problem`] | `diagnosis.rs`; its words and advice: `problem.rs` |
 //! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
+//! | how urgent it is | [`Severity`] | `severity.rs` |
 //! | with which host `recover` works | [`Domu::recovery_peer`] | `recovery.rs` |
 //! | whom to ask for a domU that has left | [`Trail`] | `trail.rs` |
 //! | who needs this host to stay up | [`Dependent`] | `dependents.rs` |
@@ -34,6 +35,7 @@ mod orphans;
 mod problem;
 mod recovery;
 mod resync;
+mod severity;
 mod state_column;
 mod trail;
 
@@ -58,5 +60,6 @@ pub(crate) use problem::DomuProblem;
 pub use problem::Problem;
 pub(crate) use recovery::EntryCorrection;
 pub(crate) use resync::{ResyncProgress, is_resyncing, resync_progress, stalled_resyncs};
+pub(crate) use severity::Severity;
 pub(crate) use state_column::DomuState;
 pub(crate) use trail::{Leads, Trail, third_primary};

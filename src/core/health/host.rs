@@ -52,8 +52,13 @@ pub(crate) fn table(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     }
     if !facts.has_table {
         let what = msg!("no {}, no domU has its home here", migrate_tab::PATH);
-        let init = Advice::See("xen-migrate init".to_string());
-        found.push(Finding::warning("table", "table", what, init));
+        // A host that is only a standby needs none.
+        if facts.domus.iter().any(|domu| domu.partners.is_empty()) {
+            let init = Advice::See("xen-migrate init".to_string());
+            found.push(Finding::warning("table", "table", what, init));
+        } else {
+            found.push(Finding::ok("table", "table", what));
+        }
     } else if facts.table.is_empty() {
         found.push(Finding::ok("table", "table", msg!("{}", migrate_tab::PATH)));
     }

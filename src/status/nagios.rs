@@ -1,0 +1,302 @@
+//! `status` and `check` with `-o nagios`, by the Monitoring Plugins Development Guidelines: a summary
+//! with performance data in the first line, the details below it, and exit codes from 0 to 3.
+//!
+//! All of it is English, and goes to standard output.
+
+use super::report::{DomuSummary, ProblemReport};
+use crate::cli::status::{CheckArgs, StatusArgs};
+use crate::core::advice::{Advice, Note};
+use crate::core::exit::{CommandResult, Exit};
+use crate::core::file_error::printable;
+use crate::core::fleet::{DomuState, DrbdHealth, Severity};
+use crate::core::health::{Finding, Level};
+use crate::core::message::{Message, ToMessage};
+use crate::core::names::join;
+use crate::host::context::Context;
+use crate::msg;
+use crate::system::console::Redirected;
+use crate::system::{To, shortened};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+/// Of the problem in the first line, in characters. The details have all of it.
+const LONGEST_SUMMARY: usize = 120;
+
+pub(crate) struct PluginOutput {
+    /// The summary if there is no alert.
+    all_well: String,
+    alerts: Vec<Alert>,
+    /// The performance data. Its labels do not change.
+    counts: Vec<(&'static str, usize)>,
+}
+
+struct Alert {
+    severity: Severity,
+    what: String,
+    advice: Vec<String>,
+}
+
+pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
+    if args.watch || args.notify.is_some() {
+        return PluginOutput::unknown("-o nagios cannot be used with --watch or --notify");
+    }
+    // Only its problems are wanted, not its table.
+    let silent = Redirected::new(context.console, &|_, _| {});
+    let context = Context {
+        console: &silent,
+        ..context
+    };
+    let mut report = ProblemReport::default();
+    let result = super::look(context, args, &mut report);
+    let mut alerts = status_alerts(&report);
+    alerts.extend(failure_alert(args, result));
+    let counts = status_counts(&report);
+    PluginOutput {
+        all_well: format!("{}, no problems", count_of_domus(report.domus.len())),
+        alerts,
+        counts,
+    }
+}
+
+fn status_alerts(report: &ProblemReport) -> Vec<Alert> {
+    let mut alerts = Vec::new();
+    // Such a domU has no problem of its own: its host is reported once for all.
+    let lost = report.domus.iter();
+    let lost = lost.filter(|domu| domu.state == DomuState::Unreachable);
+    let lost = join(lost.map(|domu| &domu.name), ", ");
+    if !lost.is_empty() {
+        let what = format!("{lost}: host unreachable");
+        alerts.push(Alert::new(Severity::Critical, what, &[]));
+    }
+    for entry in &report.entries {
+        let Note { what, advice } = &entry.note;
+        let what = format!("{}: {}", entry.about, what.english());
+        alerts.push(Alert::new(report.severity(entry), what, advice));
+    }
+    alerts
+}
+
+fn failure_alert(args: &StatusArgs, result: CommandResult) -> Option<Alert> {
+    let what = match result {
+        Err(failure) => failure.text.english(),
+        Ok(Exit::Usage) if args.fleet => {
+            format!("not all of these were found: {}", args.domus.join(", "))
+        }
+        Ok(_) => return None,
+    };
+    Some(Alert::of_failure(&what))
+}
+
+fn status_counts(report: &ProblemReport) -> Vec<(&'static str, usize)> {
+    let count = |is_meant: fn(&DomuSummary) -> bool| {
+        report.domus.iter().filter(|domu| is_meant(domu)).count()
+    };
+    vec![
+        ("domus", report.domus.len()),
+        ("running", count(is_running)),
+        ("away", count(|domu| domu.state == DomuState::Away)),
+        ("off", count(|domu| domu.state == DomuState::Off)),
+        ("degraded", count(is_degraded)),
+        ("problems", report.entries.len()),
+    ]
+}
+
+fn is_running(domu: &DomuSummary) -> bool {
+    matches!(
+        domu.state,
+        DomuState::Running | DomuState::RunningAfterInterruption | DomuState::Migrating
+    )
+}
+
+/// Dual-primary mode is a part of every migration.
+fn is_degraded(domu: &DomuSummary) -> bool {
+    !matches!(
+        domu.drbd,
+        DrbdHealth::NoDisks | DrbdHealth::Ok | DrbdHealth::DualPrimary
+    )
+}
+
+pub(crate) fn check(context: Context<'_>, args: &CheckArgs) -> PluginOutput {
+    let (_, found, checked) = match super::check::look(context, args) {
+        Ok(looked) => looked,
+        Err(failure) => return PluginOutput::unknown(&failure.text.english()),
+    };
+    let count = |level| found.iter().filter(|it| it.level == level).count();
+    let ready: BTreeSet<&str> = found.iter().filter_map(Finding::ready_domu).collect();
+    PluginOutput {
+        all_well: format!("{} checked, no problems", count_of_domus(checked)),
+        alerts: found.iter().filter_map(finding_alert).collect(),
+        counts: vec![
+            ("domus", checked),
+            ("ready", ready.len()),
+            ("errors", count(Level::Fault)),
+            ("warnings", count(Level::Warning)),
+        ],
+    }
+}
+
+fn finding_alert(finding: &Finding) -> Option<Alert> {
+    let severity = match finding.level {
+        Level::Ok => return None,
+        Level::Warning => Severity::Warning,
+        Level::Fault => Severity::Critical,
+    };
+    // The text of such a finding begins with the name of a file.
+    let what: Message = if finding.about == finding.check {
+        finding.what.clone()
+    } else {
+        msg!("{}: {}", finding.about, finding.what)
+    };
+    Some(Alert::new(
+        severity,
+        what.english(),
+        finding.advice.as_slice(),
+    ))
+}
+
+fn count_of_domus(count: usize) -> String {
+    match count {
+        1 => "1 domU".to_string(),
+        count => format!("{count} domUs"),
+    }
+}
+
+/// Whether a command line asks for this output, even if it is wrong otherwise.
+pub(crate) fn is_asked_for(words: &[String]) -> bool {
+    let mut previous = "";
+    for word in words {
+        let option = match word.strip_suffix("nagios") {
+            Some("") => previous,
+            Some(option) => option.trim_end_matches('='),
+            None => "",
+        };
+        if ["--output", "-o", "-Ho", "-vo"].contains(&option) {
+            return true;
+        }
+        previous = word;
+    }
+    false
+}
+
+impl Alert {
+    fn new(severity: Severity, what: String, advice: &[Advice]) -> Alert {
+        Alert {
+            severity,
+            what,
+            advice: advice.iter().map(|it| it.to_message().english()).collect(),
+        }
+    }
+
+    fn of_failure(text: &str) -> Alert {
+        let lines = text.lines().map(str::trim);
+        let mut lines = lines.filter(|line| !line.is_empty()).map(String::from);
+        Alert {
+            severity: Severity::Unknown,
+            what: lines.next().unwrap_or_default(),
+            advice: lines.collect(),
+        }
+    }
+}
+
+impl PluginOutput {
+    /// For wrong usage, and for a command that could not do its work.
+    pub(crate) fn unknown(why: &str) -> PluginOutput {
+        PluginOutput {
+            all_well: String::new(),
+            alerts: vec![Alert::of_failure(why)],
+            counts: Vec::new(),
+        }
+    }
+
+    /// Returns the exit code.
+    pub(crate) fn print(self, context: Context<'_>) -> i32 {
+        let (text, exit_code) = self.text_and_exit_code();
+        context.console.say(To::Machine, &text);
+        exit_code
+    }
+
+    pub(crate) fn text_and_exit_code(mut self) -> (String, i32) {
+        self.alerts.sort_by_key(|alert| Reverse(alert.severity));
+        let worst = self.alerts.first().map_or(Severity::Ok, |it| it.severity);
+        let (word, exit_code) = word_and_exit_code(worst);
+        let mut text = format!("XEN-DRBD {word}: {}", harmless(&self.summary()));
+        // Zeros for a host that could not be looked at would be false.
+        if !self.counts.is_empty() && worst != Severity::Unknown {
+            text += " |";
+            for (label, count) in &self.counts {
+                text += &format!(" {label}={count};;;0");
+            }
+        }
+        for alert in &self.alerts {
+            let (word, _) = word_and_exit_code(alert.severity);
+            text += &format!("\n{word}: {}", harmless(&alert.what));
+            for advice in &alert.advice {
+                text += &format!("\n  {}", harmless(advice));
+            }
+        }
+        (text, exit_code)
+    }
+
+    fn summary(&self) -> String {
+        let Some((worst, others)) = self.alerts.split_first() else {
+            return self.all_well.clone();
+        };
+        let what = shortened(&worst.what, LONGEST_SUMMARY);
+        if others.is_empty() {
+            what
+        } else {
+            format!("{what} (and {} more)", others.len())
+        }
+    }
+}
+
+fn word_and_exit_code(severity: Severity) -> (&'static str, i32) {
+    match severity {
+        Severity::Ok => ("OK", 0),
+        Severity::Warning => ("WARNING", 1),
+        Severity::Critical => ("CRITICAL", 2),
+        Severity::Unknown => ("UNKNOWN", 3),
+    }
+}
+
+/// One line, without the `|` that begins the performance data.
+fn harmless(text: &str) -> String {
+    printable(&join(text.lines().map(str::trim), " ")).replace('|', "¦")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_option_is_found_in_each_of_its_forms() {
+        for (line, is_asked) in [
+            ("status -o nagios --flet", true),
+            ("status -onagios", true),
+            ("status -Ho nagios", true),
+            ("chek --output=nagios", true),
+            ("check --output nagios", true),
+            ("status nagios --flet", false),
+            ("status -o wide my-nagios", false),
+        ] {
+            let words: Vec<String> = line.split(' ').map(String::from).collect();
+            assert_eq!(is_asked_for(&words), is_asked, "{line}");
+        }
+    }
+
+    #[test]
+    fn the_worst_comes_first_and_no_text_can_pass_for_performance_data() {
+        let output = PluginOutput {
+            all_well: String::new(),
+            alerts: vec![
+                Alert::new(Severity::Warning, "a".to_string(), &[]),
+                Alert::new(Severity::Unknown, "b".to_string(), &[]),
+                Alert::new(Severity::Critical, "c | x=1\nd\x1b".to_string(), &[]),
+            ],
+            counts: vec![("domus", 2)],
+        };
+        let expected = "XEN-DRBD CRITICAL: c ¦ x=1 d? (and 2 more) | domus=2;;;0\n\
+                        CRITICAL: c ¦ x=1 d?\nUNKNOWN: b\nWARNING: a";
+        assert_eq!(output.text_and_exit_code(), (expected.to_string(), 2));
+    }
+}
