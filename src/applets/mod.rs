@@ -11,6 +11,7 @@ pub(crate) mod maintenance;
 mod migrate;
 pub(crate) mod migrate2;
 pub(crate) mod ping;
+mod rename;
 mod send_stream;
 pub(crate) mod setup;
 pub(crate) mod xen_drbd_auto;

@@ -1,12 +1,13 @@
 //! `xen-migrate setup HOST`: creates the migration key, shows or installs the line for the peer's
 //! authorized_keys, and tests the connection. An existing key is never replaced.
 
-use crate::applets::ping;
+use crate::applets::{ping, rename};
 use crate::cli::xen_migrate::{Setup, program as plain_path};
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::message::Message;
 use crate::core::names::HostName;
+use crate::core::rename::HostRename;
 use crate::host::act::add_lines::add_lines;
 use crate::host::context::Context;
 use crate::host::store::status_file;
@@ -56,6 +57,15 @@ const ALREADY_THERE: i32 = 42;
 const OTHER_OPTIONS: i32 = 43;
 
 pub(crate) fn run(context: Context<'_>, args: &Setup) -> CommandResult {
+    if let Some(old) = &args.renamed_from {
+        return rename::run(
+            context,
+            HostRename {
+                old,
+                new: &args.host,
+            },
+        );
+    }
     let (system, peer) = (context.system, &args.host);
     let us = ping::this_host(system, peer)?;
     status_file::begin(system).map_err(|why| failed(why.to_string()))?;

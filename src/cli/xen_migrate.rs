@@ -224,7 +224,7 @@ pub enum XenMigrateVerb {
     Init(InitArgs),
     /// Create the migration key, and show how to install it on a peer
     #[command(
-        after_help = "Examples:\n  xen-migrate setup dom0-beta\n  xen-migrate setup dom0-beta --install"
+        after_help = "Examples:\n  xen-migrate setup dom0-beta\n  xen-migrate setup dom0-beta --install\n  xen-migrate setup dom0-delta --renamed-from dom0-alpha"
     )]
     Setup(Setup),
 }
@@ -282,7 +282,7 @@ pub struct Migrate2 {
 
 #[derive(Debug, Clone, Args)]
 pub struct Setup {
-    /// The peer
+    /// The peer; with --renamed-from, the new name of a host
     #[arg(value_parser = host)]
     pub host: HostName,
     /// Put the line into authorized_keys on the peer, over root's own ssh
@@ -297,6 +297,9 @@ pub struct Setup {
     /// The kind of key, for peers too old for ed25519
     #[arg(long, value_name = "ed25519|rsa", default_value = "ed25519", value_parser = ["ed25519", "rsa"])]
     pub key_type: String,
+    /// HOST was called OLD: correct the state file and the key; type it on every host
+    #[arg(long, value_name = "OLD", value_parser = host, conflicts_with_all = ["install", "from", "program", "key_type"])]
+    pub renamed_from: Option<HostName>,
 }
 
 fn address(word: &str) -> Result<String, String> {

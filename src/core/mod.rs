@@ -44,6 +44,7 @@ pub mod plain_text;
 #[cfg(test)]
 pub(crate) mod property;
 pub mod protocol;
+pub(crate) mod rename;
 pub(crate) mod settings;
 pub(crate) mod similar;
 pub mod snapshot;

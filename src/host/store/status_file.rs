@@ -2,6 +2,7 @@
 
 use crate::core::migrate_tab::MOST_ENTRIES;
 use crate::core::names::HostName;
+use crate::core::rename::HostRename;
 use crate::core::status_file::{self, COPY, PATH, StatusFile};
 use crate::core::{file_error, plain_text};
 use crate::host::observe::hostname;
@@ -27,18 +28,13 @@ pub(crate) fn is_only_in_memory(system: &dyn System) -> bool {
 /// Reads the state file. If the file in `/etc/xen` is missing, or was copied from another host, its
 /// copy in `/var` counts. If both are missing, the state file is empty.
 pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, LookError> {
-    let mut strange = None;
-    let newest = if is_only_in_memory(system) {
-        IN_MEMORY
-    } else {
-        PATH
-    };
-    for path in [newest, COPY] {
+    let mut strange = Vec::new();
+    for path in paths(system) {
         let Some(status_file) = read_file(system, path)? else {
             continue;
         };
-        if let Some(of) = status_file.stranger(us) {
-            strange = Some((path, of.clone()));
+        if status_file.stranger(us).is_some() {
+            strange.push((path, status_file));
             continue;
         }
         // A person has written such a row, and following it would never end.
@@ -55,16 +51,64 @@ pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, Loo
             }),
         };
     }
-    match strange {
-        None => Ok(StatusFile::default()),
-        Some((path, of)) => Err(LookError::Faulty {
-            why: format!("{path} belongs to {of}, but this host is {us}"),
-            advice: format!(
-                "If it was copied from {of}: delete it, and run xen-migrate status --fleet\n  \
-                 If this host was renamed: write its new name into `# record of {of}`"
-            ),
-        }),
+    let Some((path, last)) = strange.last() else {
+        return Ok(StatusFile::default());
+    };
+    // The host was renamed or cloned while no domU was migrated. Without an entry it does not
+    // matter which: these files say no more than missing ones. A foreign file in `/etc/xen` alone
+    // may have overwritten entries of this host.
+    let is_empty = last.rows.is_empty() && strange.iter().all(|(_, file)| file == last);
+    let Some(of) = last.of.as_ref().filter(|_| !is_empty || *path != COPY) else {
+        return Ok(StatusFile::default());
+    };
+    Err(LookError::Faulty {
+        why: format!("{path} belongs to {of}, but this host is {us}"),
+        advice: format!(
+            "If it was copied from {of}: delete it, and run xen-migrate status --fleet\n  \
+             If this host was renamed: xen-migrate setup {us} --renamed-from {of}"
+        ),
+    })
+}
+
+/// The state file and its copy, in the order in which they count.
+fn paths(system: &dyn System) -> [&'static str; 2] {
+    if is_only_in_memory(system) {
+        [IN_MEMORY, COPY]
+    } else {
+        [PATH, COPY]
     }
+}
+
+/// Writes the new name of a host, which may be this one. Returns whether the file has changed.
+pub(crate) fn rename_host(system: &dyn System, rename: HostRename<'_>) -> Result<bool, LookError> {
+    let mut is_changed = false;
+    locked(system, |us| {
+        let before = match under_old_name(system, rename, us)? {
+            Some(status_file) => status_file,
+            None => read(system, us)?,
+        };
+        let mut now = before.clone();
+        rename.in_entries(&mut now);
+        is_changed = now != before || before.stranger(us).is_some();
+        Ok(is_changed.then_some(now))
+    })?;
+    Ok(is_changed)
+}
+
+/// The state file that this host wrote before it was renamed, unless it has written one since.
+fn under_old_name(
+    system: &dyn System,
+    rename: HostRename<'_>,
+    us: &HostName,
+) -> Result<Option<StatusFile>, LookError> {
+    let mut files = Vec::new();
+    for path in paths(system) {
+        files.extend(read_file(system, path)?);
+    }
+    if !rename.new.same_host(us) || files.iter().any(|file| file.stranger(us).is_none()) {
+        return Ok(None);
+    }
+    Ok(files.into_iter().find(|file| rename.is_own(file)))
 }
 
 /// Whether the copy in `/var` is the same. It differs if it could not be written, or if a person

@@ -7,6 +7,7 @@ mod fleet;
 mod look;
 mod perform;
 mod quirks;
+mod rename;
 mod times;
 mod words;
 

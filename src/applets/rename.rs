@@ -1,0 +1,153 @@
+//! `xen-migrate setup NEW --renamed-from OLD`: changes the name of a host in the files of this
+//! program. It is typed on that host and on each of its peers, in any order, and may be repeated.
+
+use crate::core::advice::{self, Advice};
+use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::migrate_tab;
+use crate::core::names::HostName;
+use crate::core::rename::HostRename;
+use crate::core::status_file::PATH as STATE_FILE;
+use crate::host::context::Context;
+use crate::host::observe::hostname;
+use crate::host::observe::inspect::drbd_files;
+use crate::host::store::{self, status_file};
+use crate::msg;
+use crate::peer::ssh;
+use crate::system::{System, To};
+use std::io;
+use std::path::Path;
+
+const KEYS: &str = "/root/.ssh";
+const AUTHORIZED_KEYS: &str = "/root/.ssh/authorized_keys";
+
+pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult {
+    let system = context.system;
+    let us = hostname::host(system)?;
+    refuse_if_two_hosts(system, rename, &us)?;
+    let is_renamed_here = rename.new.same_host(&us);
+    let mut is_changed = status_file::rename_host(system, rename)?;
+    if is_changed {
+        tell_changed(context, STATE_FILE, rename);
+    }
+    if is_renamed_here {
+        is_changed |= move_key(context, rename.old, &us)?;
+    } else if bind_key(system, rename).map_err(|why| file_failure(AUTHORIZED_KEYS, &why))? {
+        tell_changed(context, AUTHORIZED_KEYS, rename);
+        is_changed = true;
+    }
+    if !is_changed {
+        context.out(msg!("No file of xen-migrate here names {}.", rename.old));
+    }
+    tell_of_table(context, rename);
+    Ok(Exit::Done)
+}
+
+fn refuse_if_two_hosts(
+    system: &dyn System,
+    rename: HostRename<'_>,
+    us: &HostName,
+) -> CommandResult<()> {
+    let drbd = drbd_files(system, us);
+    if let Some(what) = drbd.unseen.first() {
+        return Err(Failure::new(
+            Exit::Refused,
+            msg!("{}\nNo changes made.", what),
+        ));
+    }
+    let names = drbd.files.hosts.iter();
+    let configured: Vec<HostName> = names.filter_map(|name| name.parse().ok()).collect();
+    let Some(note) = rename.objection(us, &configured) else {
+        return Ok(());
+    };
+    let mut text = msg!("{} No changes made.", note.what);
+    text += advice::lines(&note.advice);
+    Err(Failure::new(Exit::Refused, text))
+}
+
+fn tell_changed(context: Context<'_>, path: &str, rename: HostRename<'_>) {
+    context.out(msg!("{}: {} is now {}.", path, rename.old, rename.new));
+}
+
+fn file_failure(path: &str, why: &io::Error) -> Failure {
+    failed(msg!("{}: {}", path, why))
+}
+
+/// The file of the migration key is named after its host. An existing key is never replaced.
+/// Returns whether a key was moved.
+fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResult<bool> {
+    let system = context.system;
+    if ssh::has_key(system, us) {
+        return Ok(false);
+    }
+    let Some(from) = key_of(system, old) else {
+        return Ok(false);
+    };
+    let to = ssh::key(us);
+    // The private half comes last, so that a second run finishes an interrupted one.
+    for ending in [".pub", ""] {
+        let (from, to) = (format!("{from}{ending}"), format!("{to}{ending}"));
+        move_file(system, Path::new(&from), Path::new(&to))
+            .map_err(|why| file_failure(&from, &why))?;
+    }
+    context.out(msg!("The migration key is now {}.", to));
+    Ok(true)
+}
+
+/// Its file may have the name with a domain, or without.
+fn key_of(system: &dyn System, host: &HostName) -> Option<String> {
+    for file in system.list(Path::new(KEYS)).unwrap_or_default() {
+        if let Some(name) = file.strip_prefix("xen-migrate-")
+            && let Some(name) = name.strip_suffix(".pub")
+            && let Ok(name) = name.parse::<HostName>()
+            && name.same_host(host)
+            && ssh::has_key(system, &name)
+        {
+            return Some(ssh::key(&name));
+        }
+    }
+    ssh::has_key(system, host).then(|| ssh::key(host))
+}
+
+/// It is no error if there is none.
+fn move_file(system: &dyn System, from: &Path, to: &Path) -> io::Result<()> {
+    let bytes = match system.read(from) {
+        Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(()),
+        bytes => bytes?,
+    };
+    system.replace(to, &bytes)?;
+    system.remove(from)
+}
+
+/// Returns whether a line has changed.
+fn bind_key(system: &dyn System, rename: HostRename<'_>) -> io::Result<bool> {
+    let path = Path::new(AUTHORIZED_KEYS);
+    let bytes = match system.read(path) {
+        Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(false),
+        bytes => bytes?,
+    };
+    // As Latin-1, so that every byte of a comment is written back as it was.
+    let before: String = bytes.into_iter().map(char::from).collect();
+    let after = rename.in_authorized_keys(&before);
+    if after == before {
+        return Ok(false);
+    }
+    let bytes: Vec<u8> = after.chars().map(|c| c as u8).collect();
+    system.replace(path, &bytes)?;
+    Ok(true)
+}
+
+/// The table is the administrator's.
+fn tell_of_table(context: Context<'_>, rename: HostRename<'_>) {
+    let Ok(table) = store::migrate_tab::read(context.system) else {
+        return;
+    };
+    let is_outdated = |host: &HostName| host.same_host(rename.old) && !host.same_host(rename.new);
+    for entry in &table.entries {
+        if entry.hosts.iter().any(is_outdated) {
+            let (path, line) = (migrate_tab::PATH, entry.line);
+            let what = msg!("{}:{} still names {}.", path, line, rename.old);
+            let advice = Advice::Do(msg!("Write {} there.", rename.new));
+            context.console.advise(To::Err, &what, &[advice], 2);
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! A host has a new name: what changes in the files that have the old one.
+
+use crate::core::advice::{Advice, Note};
+use crate::core::names::{HostName, has_host};
+use crate::core::status_file::StatusFile;
+use crate::msg;
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct HostRename<'a> {
+    pub old: &'a HostName,
+    pub new: &'a HostName,
+}
+
+impl HostRename<'_> {
+    /// What shows that these are two hosts. `configured`: the hosts of drbd.conf, which has no names
+    /// if its sections are `floating`.
+    pub(crate) fn objection(self, us: &HostName, configured: &[HostName]) -> Option<Note> {
+        let (old, new) = (self.old, self.new);
+        if old == new {
+            return Some(Note::new(
+                msg!("The old and the new name are the same."),
+                None,
+            ));
+        }
+        // A name that only gains or loses its domain.
+        if old.same_host(new) {
+            return None;
+        }
+        if old.same_host(us) {
+            let advice = Advice::Do(msg!("Change its host name first."));
+            return Some(Note::new(
+                msg!("This host is still called {}.", us),
+                [advice],
+            ));
+        }
+        let what = if has_host(configured, old) {
+            msg!("drbd.conf still has a host {}.", old)
+        } else if !configured.is_empty() && !has_host(configured, new) {
+            msg!("drbd.conf has no host {}.", new)
+        } else {
+            return None;
+        };
+        let advice = msg!("If {} is called {} now, change drbd.conf first.", old, new);
+        Some(Note::new(what, [Advice::Do(advice)]))
+    }
+
+    /// The state file of a peer of the renamed host.
+    pub(crate) fn in_entries(self, file: &mut StatusFile) {
+        for row in &mut file.rows {
+            let hosts = [Some(&mut row.host), row.home.as_mut(), row.from.as_mut()];
+            for host in hosts.into_iter().flatten() {
+                if host.same_host(self.old) {
+                    *host = self.new.clone();
+                }
+            }
+        }
+    }
+
+    /// Whether the renamed host wrote this state file. One that names it as the other host of a
+    /// migration is that of a peer.
+    pub(crate) fn is_own(self, file: &StatusFile) -> bool {
+        file.of.as_ref().is_some_and(|of| of.same_host(self.old))
+            && !file.rows.iter().any(|row| row.host.same_host(self.new))
+    }
+
+    /// Binds the migration key of the renamed host to its new name. Nothing else changes.
+    pub(crate) fn in_authorized_keys(self, text: &str) -> String {
+        let mut renamed = String::new();
+        for line in text.split_inclusive('\n') {
+            renamed += &self.in_key_line(line).unwrap_or_else(|| line.to_string());
+        }
+        renamed
+    }
+
+    fn in_key_line(self, line: &str) -> Option<String> {
+        if line.trim_start().starts_with('#') {
+            return None;
+        }
+        let (options, rest) = line.split_once("command=\"")?;
+        let (command, key) = rest.split_once('"')?;
+        let (program, arguments) = command.split_once(" --peer")?;
+        let name = arguments.strip_prefix([' ', '='])?.split(' ').next()?;
+        if !program.contains("migrate2") || !name.parse::<HostName>().ok()?.same_host(self.old) {
+            return None;
+        }
+        let arguments = arguments.replacen(name, self.new.as_str(), 1);
+        Some(format!(
+            "{options}command=\"{program} --peer{arguments}\"{key}"
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::status_file;
+
+    fn host(name: &str) -> HostName {
+        name.parse().unwrap()
+    }
+
+    #[test]
+    fn only_the_peer_of_a_migration_key_changes() {
+        let (old, new) = (host("xen1"), host("xen9"));
+        let rename = HostRename {
+            old: &old,
+            new: &new,
+        };
+        let lines = |name: &str| {
+            format!(
+                "ssh-ed25519 AAAA root@xen1\r\n\
+                 from=\"xen1\",command=\"/usr/bin/xen-migrate migrate2 --peer {name}\" ssh-ed25519 BBBB xen1\n\
+                 command=\"migrate2 --peer={name} --root /xen1\" ssh-rsa CCCC\n\
+                 command=\"migrate2 --peer xen10\" ssh-rsa DDDD\n\
+                 # command=\"migrate2 --peer xen1\" ssh-rsa EEEE\n\
+                 command=\"backup --peer xen1\" ssh-rsa FFFF"
+            )
+        };
+        assert_eq!(rename.in_authorized_keys(&lines("xen1")), lines("xen9"));
+    }
+
+    #[test]
+    fn every_host_of_an_entry_is_renamed() {
+        let (old, new) = (host("a"), host("z"));
+        let rename = HostRename {
+            old: &old,
+            new: &new,
+        };
+        let file = |name: &str| {
+            let text = format!(
+                "web visiting {name} 2026-01-01T00:00:00Z home={name}\n\
+                 db leaving c 2026-01-01T00:00:00Z home=b from={name}\n"
+            );
+            status_file::parse(&text).unwrap()
+        };
+        let mut renamed = file("a.example.org");
+        rename.in_entries(&mut renamed);
+        assert_eq!(renamed, file("z"));
+    }
+}
