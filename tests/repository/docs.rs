@@ -33,6 +33,55 @@ fn every_link_leads_somewhere() {
 }
 
 #[test]
+fn every_link_in_the_package_leads_to_a_file_of_the_package() {
+    let installed = installed_docs();
+    let mut wrong = Vec::new();
+    for page in installed
+        .iter()
+        .filter(|file| file.extension().is_some_and(|it| it == "md"))
+    {
+        for link in links_of(&read(page)) {
+            let file = link.split('#').next().unwrap_or_default();
+            let to = page.with_file_name(file).canonicalize();
+            if !file.is_empty() && !to.is_ok_and(|to| installed.contains(&to)) {
+                wrong.push(format!("{}: {link}", page.display()));
+            }
+        }
+    }
+    assert!(installed.len() > 10, "{installed:?}");
+    assert!(
+        wrong.is_empty(),
+        "not in debian/xen-drbd.install:\n{}",
+        wrong.join("\n")
+    );
+}
+
+/// The files that have the same place below /usr/share/doc/xen-drbd as in the repository.
+fn installed_docs() -> Vec<PathBuf> {
+    let top = read(Path::new("debian/xen-drbd.docs"));
+    let mut installed: Vec<PathBuf> = top.lines().map(PathBuf::from).collect();
+    for line in read(Path::new("debian/xen-drbd.install")).lines() {
+        let Some((source, folder)) = line.split_once(" usr/share/doc/xen-drbd/") else {
+            continue;
+        };
+        assert_eq!(
+            Path::new(source).parent(),
+            Some(Path::new(folder)),
+            "{line}"
+        );
+        match source.split_once("*.") {
+            Some((_, ending)) => {
+                let has_ending = |file: &PathBuf| file.extension().is_some_and(|it| it == ending);
+                installed.extend(files(folder).into_iter().filter(has_ending));
+            }
+            None => installed.push(source.into()),
+        }
+    }
+    let full = |file: &PathBuf| root().join(file).canonicalize().expect("an installed file");
+    installed.iter().map(full).collect()
+}
+
+#[test]
 fn readme_names_every_page() {
     let linked = links_of(&read(Path::new("README.md")));
     for page in pages() {
