@@ -121,7 +121,9 @@ impl System for WithErrors<'_> {
     }
 
     fn lock(&self, name: &str, purpose: &str) -> Result<Box<dyn LockGuard>, LockError> {
-        match &self.errors.0.borrow().no_locks {
+        // Not kept borrowed: another command may be planned for the moment of this lock.
+        let no_locks = self.errors.0.borrow().no_locks.clone();
+        match &no_locks {
             Some((host, kind)) if *host == self.host() => Err(LockError::Io((*kind).into())),
             _ => self.system.lock(name, purpose),
         }
