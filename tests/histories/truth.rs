@@ -206,7 +206,11 @@ pub fn has_split_brain(fleet: &Fleet, domu: &Domu) -> bool {
 pub fn keeper(fleet: &Fleet, domu: &Domu) -> &'static str {
     let copies = copies(fleet, domu);
     let newest = domu.hosts.iter().copied().rev().max_by_key(|host| {
-        let last_write = fleet.read_beat(host, domu.name, 0, domu.name);
+        // All resources count, so that the choice stays the same while one after the other is synced.
+        let resources = domu.resources().into_iter();
+        let last_write: u64 = resources
+            .map(|it| fleet.read_beat(host, &it, 0, domu.name))
+            .sum();
         // A third replica has the same data as the host of a paused domU.
         let is_paused_here = copies
             .iter()
