@@ -4,7 +4,7 @@ use crate::batch::retry::PrintOnce;
 use crate::batch::run::{Run, failed_look};
 use crate::core::batch::Plan;
 use crate::core::exit::CommandResult;
-use crate::core::fleet::{Dependent, Need};
+use crate::core::fleet::{Dependency, Dependent};
 use crate::host::context::Context;
 use crate::host::store::shutdown_mark;
 use crate::system::{SleepEnd, To};
@@ -119,7 +119,10 @@ impl Run<'_> {
             let text = msg!("  {} {}", dependent.name, note.what);
             context.console.advise(To::Err, &text, &note.advice, 4);
         }
-        let will_end = holds.dependents.iter().any(|it| it.need == Need::Resync);
+        let will_end = holds
+            .dependents
+            .iter()
+            .any(|it| it.need == Dependency::Resync);
         if will_end && self.request.wait().is_none() && !self.request.is_shutdown() {
             context.err(msg!("To wait for that, add: --wait TIME"));
         }

@@ -18,13 +18,13 @@ pub(crate) struct Dependent {
     pub name: String,
     /// Where it runs.
     pub host: String,
-    pub need: Need,
+    pub need: Dependency,
     /// The third hosts that cannot stand in for this one.
     absent: Vec<(String, Absence)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Need {
+pub(crate) enum Dependency {
     OnlyDisk,
     /// The same, until the disk there has been filled.
     Resync,
@@ -100,7 +100,7 @@ impl DependencyFacts<'_> {
         let has_other_disk = staying.iter().any(|link| !link.is_diskless);
         let need = match used.need_of_data() {
             Some(need) if !has_other_disk => need,
-            _ if !used.keeps_quorum_with(&staying) => Need::Quorum,
+            _ if !used.keeps_quorum_with(&staying) => Dependency::Quorum,
             _ => return None,
         };
         Some(Dependent {
@@ -163,7 +163,7 @@ impl DependencyFacts<'_> {
 
 impl Use<'_> {
     /// The user's own disk is not UpToDate, and the one here is.
-    fn need_of_data(&self) -> Option<Need> {
+    fn need_of_data(&self) -> Option<Dependency> {
         let is_good_here = |number: u32| {
             let mut volumes = self.replica.volumes.iter();
             volumes.any(|it| it.number == number && it.disk == Disk::UpToDate)
@@ -171,9 +171,9 @@ impl Use<'_> {
         let mut theirs = self.user.peer?.volumes.iter();
         let volume = theirs.find(|it| it.disk != Disk::UpToDate && is_good_here(it.number))?;
         Some(if is_in_resync(volume) {
-            Need::Resync
+            Dependency::Resync
         } else {
-            Need::OnlyDisk
+            Dependency::OnlyDisk
         })
     }
 
@@ -197,15 +197,15 @@ impl Dependent {
     pub(crate) fn note(&self) -> Note {
         let host = &self.host;
         let mut what = match self.need {
-            Need::OnlyDisk => msg!(
+            Dependency::OnlyDisk => msg!(
                 "runs on {}, and needs this host for its only good disk",
                 host
             ),
-            Need::Resync => msg!(
+            Dependency::Resync => msg!(
                 "runs on {}, and needs this host until its resync has finished",
                 host
             ),
-            Need::Quorum => msg!("runs on {}, and needs this host for its quorum", host),
+            Dependency::Quorum => msg!("runs on {}, and needs this host for its quorum", host),
         };
         let mut advice = Vec::new();
         for (third, absence) in &self.absent {

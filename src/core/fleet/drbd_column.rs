@@ -111,6 +111,8 @@ impl DomuOnHost<'_> {
 fn of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
     let replica = disk.replica;
     let is_current = replica.is_up_to_date() || disk.file.is_some_and(Configured::is_diskless);
+    // Else the domU may be writing on the host that is not connected.
+    let has_writer = disk.is_primary() || replica.peer_is_primary();
     let theirs: Vec<&Disk> = replica
         .peers
         .iter()
@@ -128,7 +130,7 @@ fn of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
         DrbdHealth::Down
     } else if disk.has_failed() || theirs.iter().any(|disk| disk.is_lost()) {
         DrbdHealth::DiskFailed
-    } else if !replica.is_connected() && disk.second_copy().is_some() {
+    } else if !replica.is_connected() && has_writer && disk.second_copy().is_some() {
         DrbdHealth::Degraded
     } else if !replica.is_connected() {
         DrbdHealth::NotConnected

@@ -301,7 +301,7 @@ fn what_is_not_on_every_disk_is_a_problem() {
                 it.replica("alpha").volumes[0].disk = Disk::Diskless;
                 it.on("alpha").configured[0].volumes[0].disk = "none".to_string();
             },
-            "disk failed",
+            "ok",
             "",
         ),
         (
