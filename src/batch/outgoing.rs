@@ -77,6 +77,8 @@ impl Run<'_> {
         }
         let answers = inquiries.ask(context.system, us, None);
         for (source, (hosts, options)) in leaving {
+            // A cold move may boot another config on each host.
+            let mut needed = None;
             let to = |host: &HostName| {
                 let target = peers.target(host);
                 let o = match peers.snapshot(host, &source.domu) {
@@ -87,6 +89,8 @@ impl Run<'_> {
                         let migration =
                             send::planned(context, &source, None, host, args.how.transfer())
                                 .with_options(&options);
+                        needed =
+                            needed.max(Some(precheck::memory_needed(&source, &there, &migration)));
                         let mut choice = choice(&source, &there, &migration, target, ignored);
                         choice.objections.extend(self.crash_on(&there.host));
                         return choice;
@@ -105,13 +109,7 @@ impl Run<'_> {
                 overlook_configs(&mut choices);
                 candidates.delays.extend(delays(&source, &choices, &peers));
             }
-            let targets = hosts
-                .iter()
-                .filter_map(|host| peers.snapshot(host, &source.domu).ok());
-            let memory = targets
-                .map(|there| precheck::memory_needed(&source, &there, args.how.transfer()))
-                .max()
-                .unwrap_or_else(|| source.memory_needed());
+            let memory = needed.unwrap_or_else(|| source.memory_needed());
             candidates
                 .requests
                 .push(request(&source, memory, choices, &options.ignored));

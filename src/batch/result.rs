@@ -39,7 +39,7 @@ pub(super) struct BatchResult {
     pub again: Vec<DomuName>,
     /// The domUs that crashed when they arrived, with their targets.
     pub crashes: Vec<(HostName, DomuName)>,
-    /// A cold move may have left its guest down, so no other is begun.
+    /// A cold move has failed and may have left its guest down, so no other is begun.
     pub is_given_up: bool,
 }
 

@@ -156,7 +156,7 @@ impl Run<'_> {
                 .objections
                 .extend(precheck::would_not_send(&source, us));
             let listed = precheck::ignored_checks(&source, Some(&here), &[]);
-            let memory = precheck::memory_needed(&source, &here, transfer);
+            let memory = precheck::memory_needed(&source, &here, &migration);
             requests.push(request(&source, memory, vec![choice], &listed));
         }
         Ok(requests)

@@ -69,8 +69,8 @@ impl Run<'_> {
                     queues.give_up(planned.target);
                 }
                 let result = &mut progress.result;
-                // This guest may be down, and what has kept it down may keep the next one down, too.
-                if request.flags().cold && exit == Exit::Undecided {
+                // This guest may be down, or still be shutting down, and the next may fare the same.
+                if request.flags().cold && matches!(exit, Exit::Failed | Exit::Undecided) {
                     queues.give_up_all();
                     result.is_given_up = true;
                 }

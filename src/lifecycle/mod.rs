@@ -32,6 +32,10 @@ impl LockedDomu {
     /// Refuses a domU of Pacemaker.
     fn take(context: Context<'_>, domu: &DomuName, verb: &str) -> CommandResult<LockedDomu> {
         conflicts::refuse_where_clustered(context.system, domu)?;
+        LockedDomu::take_any(context, domu, verb)
+    }
+
+    fn take_any(context: Context<'_>, domu: &DomuName, verb: &str) -> CommandResult<LockedDomu> {
         let purpose = format!("xen-migrate {verb} {domu}");
         let lock = match context.system.lock(&domu_lock::lock_name(domu), &purpose) {
             Ok(lock) => lock,

@@ -34,7 +34,12 @@ pub(crate) fn answer(
             Ok(())
         }
     } else {
-        let locked = LockedDomu::take(context, domu, "migrate2").map_err(text)?;
+        let locked = match request {
+            // The guest is down by now. A live migration does not ask for Pacemaker here either.
+            LifecycleRequest::Boot(_) => LockedDomu::take_any(context, domu, "migrate2"),
+            _ => LockedDomu::take(context, domu, "migrate2"),
+        };
+        let locked = locked.map_err(text)?;
         permit(request, &locked.here, peer)?;
         act(context, &locked, peer, request)
     };

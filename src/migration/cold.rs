@@ -229,7 +229,7 @@ fn roll_back_on_peer(
     let domu = &source.domu;
     // A peer that has refused to shut it down has no migration to end.
     if !runs_on(peer, source)
-        && let Err(why) = ask(peer, source, &boot_request(source, migration))
+        && let Err(why) = start_on_source(peer, source, migration)
     {
         let text = msg!(
             "MANUAL ACTION NEEDED: {} may not be running. {}",
@@ -243,6 +243,22 @@ fn roll_back_on_peer(
         failure.text += msg!("\n{}", cleanup_pending(source, why).text);
     }
     failure
+}
+
+/// The peer starts nothing while it has a domain of the domU, even a crashed one.
+fn start_on_source(
+    peer: &RemoteHost<'_>,
+    source: &DomuSnapshot,
+    migration: &Migration,
+) -> Result<(), Message> {
+    ask(peer, source, &boot_request(source, migration))?;
+    let there = peer
+        .look(&source.domu, &[])
+        .map_err(|error| error.message())?;
+    match there.running() {
+        Some(_) => Ok(()),
+        None => Err(there.copies_in_words()),
+    }
 }
 
 impl ColdFailure {

@@ -122,6 +122,13 @@ impl Migration {
         }
     }
 
+    /// The target gets a copy of the source's config before the transfer. A target that fetches a
+    /// domU cold asks for none.
+    pub(crate) fn copies_config(&self, source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
+        let is_fetched_cold = self.is_fetched && self.transfer == Transfer::Cold;
+        !is_fetched_cold && source.copies_config_to(target)
+    }
+
     /// The row on the source before a cold move, which changes no options.
     pub(crate) fn row_when_leaving(&self, domu: &DomuName) -> StatusRow {
         self.row(domu, MigrationState::Leaving, &self.to)

@@ -13,6 +13,11 @@ use crate::msg;
 
 /// A host that did not answer forbids nothing: DRBD alone decides then.
 pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
+    // The guest has just run, and both ends claim every disk that it has used, so DRBD decides. What
+    // another host has under its name did not stop it before, and must not keep it down now.
+    if facts.cause.is_cold_move() {
+        return None;
+    }
     let others = &facts.answers.seen;
     has_it(&resources_of(facts.disks), others)
         .or_else(|| shut_down_at_home(others).filter(|_| facts.cause == StartCause::Waited))
@@ -37,6 +42,13 @@ fn has_it(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option<Decision> {
             what,
             advice::lines(&[advice])
         )));
+    }
+    // In the middle of a cold move, no host has the domU or its disks.
+    if let Some(there) = others
+        .iter()
+        .find(|there| there.in_flight() && there.holder().is_some())
+    {
+        return Some(Decision::wait(msg!("{} is migrating it", there.host)));
     }
     // Each host locks the domU before it asks, so of two that start it together, at least one sees
     // the other. If they have a disk in common, DRBD chooses between them.

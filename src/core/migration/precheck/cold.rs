@@ -45,7 +45,7 @@ pub(super) fn objections(
         return vec![Objection::new(Check::Disks, seen, advice).certain()];
     }
     let (booted, healthy_target) =
-        without_failed_source_disks(&as_it_will_boot(source, target), target);
+        without_failed_source_disks(&as_it_will_boot(source, target, migration), target);
     let mut checks = Checks::of_every_migration(&booted, Some(&healthy_target), migration);
     checks
         .found
@@ -96,8 +96,12 @@ pub(crate) fn note_if_cold_works(
 }
 
 /// The source as if its domU ran with the config that the target will start.
-pub(super) fn as_it_will_boot(source: &DomuSnapshot, target: &DomuSnapshot) -> DomuSnapshot {
-    let owner = config_owner(source, target);
+pub(super) fn as_it_will_boot(
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    migration: &Migration,
+) -> DomuSnapshot {
+    let owner = config_owner(source, target, migration);
     let mut booted = source.clone();
     // The Xen that builds the domain decides how large its page tables are.
     booted.xen.clone_from(&target.xen);
@@ -132,8 +136,12 @@ pub(super) fn as_it_will_boot(source: &DomuSnapshot, target: &DomuSnapshot) -> D
 }
 
 /// The host whose config the target will start.
-fn config_owner<'a>(source: &'a DomuSnapshot, target: &'a DomuSnapshot) -> &'a DomuSnapshot {
-    if source.copies_config_to(target) {
+fn config_owner<'a>(
+    source: &'a DomuSnapshot,
+    target: &'a DomuSnapshot,
+    migration: &Migration,
+) -> &'a DomuSnapshot {
+    if migration.copies_config(source, target) {
         source
     } else {
         target
@@ -181,7 +189,7 @@ impl Checks<'_> {
             return self.object(Check::Domu, seen, advice);
         }
         let mut hosts = vec![source];
-        if !source.copies_config_to(target) {
+        if !self.migration.copies_config(source, target) {
             hosts.push(target);
         }
         for host in hosts {
@@ -252,7 +260,7 @@ impl Checks<'_> {
             permission::refusal_to_boot(source, target, self.migration)
         });
         let in_use = source.disks.iter().as_slice();
-        let disks = config_disks(config_owner(source, target)).unwrap_or(in_use);
+        let disks = config_disks(config_owner(source, target, self.migration)).unwrap_or(in_use);
         if self.is_permitted(&released, disks, &arriving, StartCause::ColdArrival) {
             let disks = config_disks(source).unwrap_or(in_use);
             self.is_permitted(source, disks, &leaving, StartCause::ColdRollback);

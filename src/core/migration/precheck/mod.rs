@@ -315,10 +315,14 @@ pub(crate) fn no_key(host: &HostName) -> Objection {
 }
 
 /// What the domU needs on `there`, in MiB.
-pub(crate) fn memory_needed(here: &DomuSnapshot, there: &DomuSnapshot, transfer: Transfer) -> u64 {
-    match transfer {
+pub(crate) fn memory_needed(
+    here: &DomuSnapshot,
+    there: &DomuSnapshot,
+    migration: &Migration,
+) -> u64 {
+    match migration.transfer {
         Transfer::Live => here.memory_needed(),
-        Transfer::Cold => cold::as_it_will_boot(here, there).memory_needed(),
+        Transfer::Cold => cold::as_it_will_boot(here, there, migration).memory_needed(),
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::core::advice::Advice;
 use crate::core::lifecycle::configs;
 use crate::core::migrate_tab;
+use crate::core::migration::Transfer;
 use crate::core::migration::precheck::{
     Check, Checks, does_not_end, fix_that, no_config, try_later,
 };
@@ -165,14 +166,14 @@ impl Checks<'_> {
     /// next start. The file at its home is the one that is meant, unless it lacks a disk.
     pub(super) fn differences(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &there.host);
-        // A copy that xen-migrate has made may be old; it is replaced.
-        if here
-            .config
-            .found()
-            .into_iter()
-            .chain(there.config.found())
-            .any(ConfigSeen::is_copy)
-        {
+        let is_harmless = match self.migration.transfer {
+            // A copy that xen-migrate has made may be old, and is only for an emergency.
+            Transfer::Live => [here, there]
+                .iter()
+                .any(|end| end.config.found().is_some_and(ConfigSeen::is_copy)),
+            Transfer::Cold => self.migration.copies_config(here, there),
+        };
+        if is_harmless {
             return;
         }
         let Some(how) = configs::difference(here, there) else {
