@@ -74,6 +74,7 @@ impl Run<'_> {
         let (context, us, count) = (self.context, &self.here.host, domus(plan.moves.len()));
         let at_once = match (plan.moves.len(), jobs) {
             (0, _) => return,
+            _ if self.request.flags().cold => msg!(", cold: each is shut down and started again"),
             (1, _) => Message::default(),
             (_, 1) => msg!(", one at a time"),
             _ => msg!(", {} in parallel", jobs),

@@ -249,7 +249,7 @@ pub struct MigrateFlags {
     #[arg(long, display_order = 0)]
     pub dry_run: bool,
     /// Ignore a failed check: versions, memory, config, bridges, disks, cpu
-    #[arg(long, alias = "despite", value_name = "CHECK")]
+    #[arg(long, alias = "despite", value_name = "CHECK", value_delimiter = ',')]
     pub ignore: Vec<Ignored>,
     /// Not live: shut the domU down, and start it on the other host
     #[arg(long, conflicts_with = "jobs")]

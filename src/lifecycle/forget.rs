@@ -5,6 +5,7 @@ use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::fleet::Fleet;
 use crate::core::fleet::{Domu, Location};
 use crate::core::history::Operation;
 use crate::core::lifecycle::notes::DomuNotes;
@@ -34,7 +35,8 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     let (system, domu) = (context.system, &args.domu);
     let locked = LockedDomu::take(context, domu, "forget")?;
     let here = &locked.here;
-    let fleet = fleet::ask_closely(context, &locked.host_state, here)?;
+    let mut fleet = fleet::ask_closely(context, &locked.host_state, here)?;
+    check_unreached(context, &mut fleet, args)?;
     let whole = fleet.domu(domu);
     check(&whole, args)?;
     migration::not_cancelled(context)?;
@@ -89,6 +91,30 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
         tell_own_files(context, host);
     }
     Ok(exit)
+}
+
+/// A host that only this one cannot reach is not gone, and may be running the domU.
+fn check_unreached(
+    context: Context<'_>,
+    fleet: &mut Fleet,
+    args: &ForgetArgs,
+) -> Result<(), Failure> {
+    let mut silent = args.dead.clone();
+    silent.retain(|host| !fleet.has_answered(host));
+    fleet::ask_witnesses(context.system, fleet, &silent);
+    for host in &silent {
+        if let Some((witness, _)) = fleet.reached_by(host) {
+            let why = msg!("{} is not gone: {} can reach it", host, witness);
+            let text = msg!(
+                "{} was not forgotten (no changes made):\n  {}",
+                args.domu,
+                why
+            );
+            let advice = Advice::Do(msg!("Restore the network link between the hosts."));
+            return Err(Failure::new(Exit::Refused, text).advise(advice));
+        }
+    }
+    Ok(())
 }
 
 /// Refuses unless every host shows that the domU is not running.

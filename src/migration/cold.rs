@@ -232,7 +232,7 @@ fn roll_back_on_peer(
         && let Err(why) = start_on_source(peer, source, migration)
     {
         let text = msg!(
-            "MANUAL ACTION NEEDED: {} may not be running. {}",
+            "MANUAL ACTION NEEDED: {} may not be running.\n{}",
             domu,
             not_started_again(source, why)
         );
@@ -317,15 +317,18 @@ fn now_running(
 }
 
 fn stayed(domu: &DomuName, host: &HostName, cause: Option<&ColdFailure>) -> Message {
-    let mut text = msg!("{} is running on {}.", domu, host);
-    if let Some(ColdFailure::Shutdown(_)) = cause {
-        let start = Advice::If(
-            msg!("it shuts down later"),
-            format!("xen-migrate start {domu}"),
-        );
-        text += msg!("\n  {}", start);
+    let text = msg!("{} is running on {}.", domu, host);
+    match cause {
+        Some(ColdFailure::Shutdown(_)) => {
+            let start = Advice::If(
+                msg!("it shuts down later"),
+                format!("xen-migrate start {domu}"),
+            );
+            msg!("{}\n  {}", text, start)
+        }
+        Some(ColdFailure::Handover(_)) => msg!("{} It was restarted.", text),
+        None => text,
     }
-    text
 }
 
 fn not_started_again(source: &DomuSnapshot, why: Message) -> Message {

@@ -8,12 +8,15 @@ use crate::core::snapshot::{ConfigSeen, DiskSeen};
 use crate::core::xen::Toolstack;
 use crate::host::observe::domu_configs::{ConfigText, FOLDERS};
 use crate::host::observe::inspect::HostState;
+use crate::host::store::autostart_files::FOLDER as BOOT_FOLDER;
 use crate::system::System;
 use std::io::ErrorKind;
 use std::path::Path;
 
 /// The config file of a domU, and the disks in it.
 type FoundConfig = (ConfigSeen, Vec<DiskSeen>);
+
+const ENDINGS: [&str; 3] = ["", ".cfg", ".conf"];
 
 impl HostState {
     /// The config file of a domU, and the disks in it. A file that the toolstack does not accept
@@ -28,6 +31,7 @@ impl HostState {
         }
         let mut broken: Option<ConfigSeen> = None;
         for path in self.paths_to_search(system, domu) {
+            let is_for_boot = path.starts_with(BOOT_FOLDER);
             match self.config_in(system, &path, domu) {
                 Ok(Some((config, disks))) => return (Some(config), disks),
                 Err(why) if broken.is_none() && stem(&path) == domu.as_str() => {
@@ -38,6 +42,10 @@ impl HostState {
                         settings: None,
                         boot: None,
                     });
+                    // The boot reads this file, so no other one may stand in for it unnoticed.
+                    if is_for_boot {
+                        break;
+                    }
                 }
                 Ok(None) | Err(_) => {}
             }
@@ -59,7 +67,7 @@ impl HostState {
         };
         let is_named = FOLDERS
             .iter()
-            .flat_map(|folder| ["", ".cfg", ".conf"].map(|end| format!("{folder}/{domu}{end}")))
+            .flat_map(|folder| ENDINGS.map(|end| format!("{folder}/{domu}{end}")))
             .any(|path| !is_missing(&path));
         if is_named {
             config_paths(system, &[domu])
@@ -88,6 +96,15 @@ impl HostState {
         // or the state file has the domU.
         let without_ending = format!("/etc/xen/{domu}");
         if *path != without_ending && system.read(Path::new(&without_ending)).is_ok() {
+            return None;
+        }
+        // `all_configs` leaves out a file with an error.
+        let is_for_boot = |end: &str| {
+            system
+                .read(Path::new(&format!("{BOOT_FOLDER}/{domu}{end}")))
+                .is_ok()
+        };
+        if !path.starts_with(BOOT_FOLDER) && ENDINGS.into_iter().any(is_for_boot) {
             return None;
         }
         self.config_in(system, path, domu).ok()?
