@@ -171,7 +171,7 @@ fn quoted(path: String) -> String {
 
 /// How ssh reaches a peer according to [`CONFIG`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Route {
+pub(crate) struct SshRoute {
     /// `HostName`: the name or address that ssh connects to.
     pub host: Option<String>,
     /// `BindAddress`: the address that ssh connects from.
@@ -181,7 +181,7 @@ pub(crate) struct Route {
 }
 
 /// `None`: there is no [`CONFIG`], or ssh has no option `-G` (OpenSSH before 6.8).
-pub(crate) fn route(system: &dyn System, peer: &HostName) -> Option<Route> {
+pub(crate) fn route(system: &dyn System, peer: &HostName) -> Option<SshRoute> {
     if !has_config(system) {
         return None;
     }
@@ -191,11 +191,11 @@ pub(crate) fn route(system: &dyn System, peer: &HostName) -> Option<Route> {
             ["-F", &system.real_path(CONFIG), "-G", "--", peer.as_str()],
         ))
         .ok()?;
-    output.ok().then(|| Route::of(&output.stdout))
+    output.ok().then(|| SshRoute::of(&output.stdout))
 }
 
-impl Route {
-    fn of(shown: &str) -> Route {
+impl SshRoute {
+    fn of(shown: &str) -> SshRoute {
         let value = |name: &str| {
             let line = shown
                 .lines()
@@ -205,7 +205,7 @@ impl Route {
                 .map(str::to_string)
         };
         let relayed = value("proxyjump").is_some() || value("proxycommand").is_some();
-        Route {
+        SshRoute {
             host: value("hostname"),
             bind: value("bindaddress"),
             relayed,
@@ -410,14 +410,14 @@ mod tests {
     #[test]
     fn what_ssh_shows_of_the_operators_config() {
         let shown = "host dom0-beta\nuser root\nhostname 192.0.2.7\nport 2222\nbindaddress 192.0.2.1\nproxycommand none\n";
-        let route = Route {
+        let route = SshRoute {
             host: Some("192.0.2.7".into()),
             bind: Some("192.0.2.1".into()),
             relayed: false,
         };
-        assert_eq!(Route::of(shown), route);
-        assert!(Route::of("hostname b\nproxyjump gate\n").relayed);
-        assert_eq!(Route::of(""), Route::default());
+        assert_eq!(SshRoute::of(shown), route);
+        assert!(SshRoute::of("hostname b\nproxyjump gate\n").relayed);
+        assert_eq!(SshRoute::of(""), SshRoute::default());
     }
 
     /// OpenSSH 9.2.
