@@ -102,6 +102,7 @@ fn of_domu(fleet: &Fleet, pattern: &str, host: &str, domu: &Domu) -> Option<bool
             .iter()
             .filter(|on| is_unknown(on))
             .all(|on| !truth::is_on(fleet, on)),
+        "the disk of HOST is sound" => !truth::is_behind(fleet, domu, host),
         "its data is not newer" => fleet.read_beat(host, domu.name, 0, domu.name) == last_write,
         "its disks stay disconnected" => copies
             .iter()
