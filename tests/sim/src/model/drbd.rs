@@ -220,6 +220,15 @@ impl Refusal {
 }
 
 impl Replica {
+    /// It is Consistent and alone, and fencing has been switched off since it was attached. DRBD 8
+    /// then takes the peer for fenced (`conn_try_outdate_peer`).
+    fn needs_no_fence(&self) -> bool {
+        let is_unguarded = |peer: &String| !self.options.net(peer).fencing.guards();
+        self.disks.iter().all(|disk| *disk == Disk::Consistent)
+            && self.connected().next().is_none()
+            && self.peers.keys().all(is_unguarded)
+    }
+
     /// A new replica, UpToDate and not up.
     pub fn new(node_id: u32, configured: Conf, volumes: usize, generation: u64) -> Replica {
         Replica {
@@ -461,6 +470,12 @@ impl Fleet {
         let is_raised = force && self.overrule(host, resource);
         let is_fresh = self.misses_a_peer_anew(host, resource);
         let replica = self.replica_mut(host, resource).expect("just seen");
+        if !v9 && is_raised {
+            // DRBD 8 puts the current generation in the bitmap's place, whatever was there.
+            replica.peers.values_mut().for_each(|link| link.base = 0);
+        } else if !v9 && replica.needs_no_fence() {
+            replica.disks.fill(Disk::UpToDate);
+        }
         replica.role = Role::Primary;
         replica.explicit = explicit;
         for link in replica.peers.values_mut() {
@@ -507,7 +522,10 @@ impl Fleet {
         {
             return Some(Refusal::TwoPrimaries);
         }
-        let has_data = replica.is_up_to_date() || replica.has_good_peer();
+        let is_v9 = self.host(host).drbd == DrbdVersion::V9;
+        let has_data = replica.is_up_to_date()
+            || replica.has_good_peer()
+            || !is_v9 && replica.needs_no_fence();
         if !has_data && (!force || replica.is_diskless()) {
             return Some(Refusal::NoUpToDate);
         }

@@ -59,7 +59,7 @@ use std::process::Command;
 use std::time::SystemTime;
 
 /// The programs that are simulated on every host.
-pub const SIMULATED: [&str; 11] = [
+pub const SIMULATED: [&str; 12] = [
     "drbdadm",
     "drbdsetup",
     "ssh",
@@ -67,6 +67,7 @@ pub const SIMULATED: [&str; 11] = [
     "hostname",
     "uname",
     "getent",
+    "dd",
     "xen-cpuid",
     "ip",
     "logger",

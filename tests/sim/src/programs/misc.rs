@@ -37,6 +37,7 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
             Printed::ok(ctx.lab.with(|f| f.host(ctx.host).address.clone()) + " \n")
         }
         ("uname", ["-r"]) => Printed::ok("6.1.0-56-amd64\n"),
+        ("dd", [input, "of=/dev/null", ..]) => read_device(ctx, input),
         ("getent", [database, name]) => getent(ctx, database, name),
         ("xen-cpuid", ["-p", domain @ ..]) => xen_cpuid(ctx, domain.first().copied()),
         ("ip", args) => ip(ctx, args),
@@ -48,6 +49,25 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         _ => return None,
     };
     Some(printed)
+}
+
+/// `dd` can only read a DRBD device.
+fn read_device(ctx: &Ctx<'_>, input: &str) -> Printed {
+    let minor = input.strip_prefix("if=/dev/drbd");
+    let is_read = ctx.lab.with(|fleet| {
+        let resource = fleet.resources.iter().find(|resource| {
+            let mut volumes = resource.volumes.iter();
+            resource.on.contains_key(ctx.host)
+                && volumes.any(|volume| minor == Some(&volume.minor.to_string()))
+        });
+        let name = resource.map(|resource| resource.name.clone());
+        name.is_some_and(|name| fleet.request(ctx.host, &name))
+    });
+    if is_read {
+        Printed::ok("")
+    } else {
+        Printed::fail(1, format!("dd: cannot read {input}\n"))
+    }
 }
 
 /// Pacemaker is not simulated. Its programs print files that the test has written; without these
