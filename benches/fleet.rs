@@ -316,6 +316,8 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         configured: vec![],
         peers: vec![],
         maintenance: None,
+        dead_hosts: vec![],
+        ahead: vec![],
         health: None,
     }
 }

@@ -25,7 +25,7 @@ use crate::host::observe::inspect::{self, HostState, Purpose};
 use crate::host::observe::{details, hostname, reachability};
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
 use crate::host::store::history::Recording;
-use crate::host::store::{config_copies, maintenance, migrate_tab, status_file};
+use crate::host::store::{config_copies, dead_hosts, maintenance, migrate_tab, status_file};
 use crate::lifecycle;
 use crate::migration::reverse;
 use crate::migration::send;
@@ -72,6 +72,9 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2) -> i32 {
             return refuse(answer_to, &why, true);
         }
     };
+    if let Some(peer) = &peer {
+        dead_hosts::note_alive(system, peer, "it has sent a request");
+    }
     let who = peer.as_ref().map_or("?", HostName::as_str);
     let shown = protocol::without_config(&request.to_string());
     let shown: String = shown.chars().take(protocol::LONGEST).collect();

@@ -58,6 +58,7 @@ asked first. Refused while one of them has it, while DRBD sees a Primary, and
 while its host still responds on the network: power that one off, and repeat.
 At a terminal it asks whether the host is switched off.
 Writes made on the dead host after the link was lost will be lost.
+The host then counts as dead until it answers: domUs start here without it.
 
 Examples:
   xen-migrate failover web --reason 'dom0-beta: unplugged' --dry-run
@@ -70,7 +71,8 @@ pub struct FailoverArgs {
     #[arg(value_name = "ALL|DOMU", value_parser = migrate::word)]
     pub which: DomuWord,
     /// How you verified that its host is down (logged)
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", required_unless_present = "not_dead")]
+    #[arg(default_value = "", hide_default_value = true)]
     pub reason: String,
     /// The dead host, with ALL
     #[arg(long, value_name = "HOST", value_parser = host)]
@@ -87,6 +89,12 @@ pub struct FailoverArgs {
     /// Show what would be done and what would be lost
     #[arg(long)]
     pub dry_run: bool,
+    /// With ALL: also start the domUs whose data here may be old
+    #[arg(long)]
+    pub accept_old_data: bool,
+    /// With ALL: take back that the host is dead, and start nothing
+    #[arg(long, conflicts_with_all = ["dry_run", "except", "dead", "accept_old_data"])]
+    pub not_dead: bool,
     /// Refuse unless its disks here are UpToDate: what ALL starts
     #[arg(long, hide = true)]
     pub only_up_to_date: bool,

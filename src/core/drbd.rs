@@ -122,6 +122,11 @@ impl Disk {
         matches!(self, Disk::Diskless | Disk::Failed | Disk::Detaching)
     }
 
+    /// Nothing says that another disk has newer data.
+    pub(crate) fn may_be_newest(&self) -> bool {
+        matches!(self, Disk::UpToDate | Disk::Consistent)
+    }
+
     /// No domU can start from it, not even with older data.
     pub(crate) fn is_unusable(&self) -> bool {
         matches!(self, Disk::Diskless | Disk::Failed | Disk::Inconsistent)
@@ -287,6 +292,11 @@ impl Replica {
                 .all(|p| p.connection == Connection::Connected)
     }
 
+    pub(crate) fn has_connected_peer(&self) -> bool {
+        let mut peers = self.peers.iter();
+        peers.any(|p| p.connection == Connection::Connected)
+    }
+
     /// It does not try to connect to one of its peers.
     pub fn is_standalone(&self) -> bool {
         let mut peers = self.peers.iter();
@@ -397,6 +407,11 @@ impl Configured {
             [only] => Some(only),
             _ => self.peer_on(host),
         }
+    }
+
+    /// The file asks for a quorum, and the kernel does not show one.
+    pub(crate) fn lacks_quorum(&self, replica: &Replica) -> bool {
+        self.quorum && replica.volumes.iter().any(|v| v.quorum != Some(true))
     }
 
     /// This host has `disk none` for a volume.

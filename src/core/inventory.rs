@@ -3,6 +3,7 @@
 //! It is sent as one answer, so that one ssh connection to each peer is enough for all domUs.
 
 use crate::core::contact::Release;
+use crate::core::dead_host::DeadHost;
 use crate::core::drbd::{Configured, DrbdVersion, Replica};
 use crate::core::fleet::hosts_to_follow;
 use crate::core::lifecycle::notes::StopMark;
@@ -92,6 +93,12 @@ pub struct Inventory {
     /// The host was emptied by `migrate ALL`, or shuts down.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_go_down: bool,
+    /// The hosts that count as dead here, each with the disks for which that still holds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dead_hosts: Vec<DeadHost>,
+    /// The resources that are only Consistent, although no absent host has newer data.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ahead: Vec<ResourceName>,
     /// `None`: not asked for.
     #[serde(default)]
     pub health: Option<Box<Health>>,

@@ -21,6 +21,7 @@ pub mod batch;
 pub(crate) mod command;
 pub(crate) mod contact;
 pub(crate) mod cpu;
+pub mod dead_host;
 pub mod domu_config;
 pub mod drbd;
 pub(crate) mod event;

@@ -5,6 +5,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::asked::Asked;
+use crate::core::dead_host::DeadHost;
 use crate::core::domu_config::COPIES;
 use crate::core::domu_config::settings::Settings;
 use crate::core::drbd::{Configured, DrbdVersion, Options, Replica, Role};
@@ -82,6 +83,12 @@ pub struct DomuSnapshot {
     /// There is no migration key, so a domU can be sent from here only over root's own ssh.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_key: bool,
+    /// The hosts that count as dead there, for those of its disks that a third host has as well.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dead_hosts: Vec<DeadHost>,
+    /// Each of those disks with the absent hosts that it has gone on without, by its metadata.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ahead_of: Vec<(ResourceName, HostName)>,
     /// `None`: an older version, which knows only the plain memory stream.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wire: Option<WireAbilities>,

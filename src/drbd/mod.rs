@@ -14,6 +14,7 @@ pub(crate) mod dump_xml;
 pub(crate) mod events2;
 #[cfg(test)]
 pub(crate) mod fuzz;
+pub(crate) mod get_gi;
 pub(crate) mod proc_drbd;
 pub(crate) mod show;
 #[cfg(test)]

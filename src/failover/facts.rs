@@ -40,8 +40,13 @@ impl LocalLook {
         // as a fleet.
         let without = unfinished::as_if_removed(&host_state, domu);
         let not_asked = PeerAnswers::default();
+        let disks: Vec<_> = resources_of(&planned.disks).into_iter().cloned().collect();
+        let mut ahead = disks.clone();
+        ahead.retain(|it| !cause.is_for_cluster() && host_state.drbd.is_ahead(context.system, it));
         let facts = LocalFacts {
-            disks: resources_of(&planned.disks).into_iter().cloned().collect(),
+            disks,
+            ahead,
+            accepts_old_data: false,
             permit: wanted.permit(context.system, &without, &diary, None, &not_asked),
         };
         LocalLook {
@@ -49,6 +54,11 @@ impl LocalLook {
             host_state,
             facts,
         }
+    }
+
+    pub(super) fn with_options(mut self, args: &FailoverArgs) -> LocalLook {
+        self.facts.accepts_old_data = args.accept_old_data;
+        self
     }
 }
 

@@ -3,6 +3,7 @@
 //!
 //! [`crate::core::failover`] decides whether it may.
 
+mod declare;
 mod facts;
 mod one;
 mod start;
@@ -31,6 +32,12 @@ pub(crate) fn run(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
 fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
     let reason = args.reason.trim();
     let usage = |text: Message| Err(Failure::new(Exit::Usage, text));
+    if args.not_dead {
+        return match (&args.which, &args.host) {
+            (DomuWord::All, Some(host)) => declare::take_back(context, host),
+            _ => usage(msg!("--not-dead goes with: ALL --host HOST")),
+        };
+    }
     if reason.is_empty() {
         return usage(msg!(
             "--reason: say in a few words how you know that its host is dead"
@@ -109,6 +116,8 @@ pub(crate) fn after_fencing(
         yes: true,
         dead: fenced,
         dry_run: false,
+        accept_old_data: false,
+        not_dead: false,
         only_up_to_date: true,
         after: vec![],
         verbosity: console.verbosity,

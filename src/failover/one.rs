@@ -1,5 +1,6 @@
 //! The failover of one domU: the checks, the question, the start, and the state files afterwards.
 
+use super::declare::declare;
 use super::facts::{self, LocalLook};
 use super::start::{self, StartResult};
 use crate::cli::xen_migrate::FailoverArgs;
@@ -9,7 +10,7 @@ use crate::core::autostart::diary::LookResult;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::failover::check_confirmed;
-use crate::core::failover::{FailoverPlan, LocalCopies, local_copies};
+use crate::core::failover::{Declaration, FailoverPlan, LocalCopies, local_copies};
 use crate::core::fleet::Fleet;
 use crate::core::history::Operation;
 use crate::core::lifecycle::notes::StopMark;
@@ -85,7 +86,7 @@ fn attempt(
     }
     let planned = single::find_config(context, &host_state, domu)
         .map_err(|failure| on_another_host(context, domu).unwrap_or(failure))?;
-    let local = LocalLook::new(context, host_state, &planned, cause);
+    let local = LocalLook::new(context, host_state, &planned, cause).with_options(args);
     let (plan, fleet) = facts::plan(context, &local, args)?;
     if let Pass::AfterConfirmation(confirmed) = &pass {
         check_confirmed(&plan, confirmed).map_err(|refusal| refusal.failure(domu, &args.dead))?;
@@ -145,6 +146,16 @@ fn attempt(
         return Err(failure.advise(Advice::recover(domu)));
     };
     recording.end(Exit::Done);
+    if !cause.is_for_cluster() && !plan.by_force.is_empty() {
+        let is_home = fleet.domu(domu).here().is_home();
+        let declaration = Declaration {
+            hosts: plan.dead.clone(),
+            disks: plan.by_force.clone(),
+            taken_over: Vec::from_iter((!is_home).then(|| domu.clone())),
+            stopped: Vec::new(),
+        };
+        declare(context, &us, &declaration);
+    }
     take_back_stop(context, &fleet, domu);
     let reminder = match &entry {
         Some(entry) => record_at_home(&mut session, &fleet, entry, &left)?,

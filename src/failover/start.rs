@@ -47,7 +47,8 @@ pub(super) fn start(
         session::host_state(context)?,
         planned,
         plan.permit.cause(),
-    );
+    )
+    .with_options(args);
     let (was, is) = (
         DomuOnHost::of(&before.snapshot),
         DomuOnHost::of(&now.snapshot),

@@ -1,12 +1,13 @@
 //! `failover ALL --host HOST`: starts every domU of a dead host that can start here, after one
-//! question.
+//! question, and saves that the host is dead.
 
+use super::declare::declare;
 use crate::autostart::pause::StartPause;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::failover::check_whole_host;
+use crate::core::failover::{Declaration, check_whole_host, mutual_warning, quorum_warning};
 use crate::core::fleet::{Fleet, Orphan, Orphans};
 use crate::core::inventory::Scope;
 use crate::core::message::Message;
@@ -38,7 +39,10 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
     domus.retain(|domu| !args.except.contains(&domu.name));
     let (clustered, ours): (Vec<_>, Vec<_>) = domus.iter().partition(|it| cluster.has(&it.name));
     let clustered = Orphans::of(clustered, dead, &args.dead);
-    let orphans = Orphans::of(ours, dead, &args.dead);
+    let orphans = Orphans::of(ours.iter().copied(), dead, &args.dead);
+    let mut silent = unique([dead].into_iter().chain(&args.dead).cloned());
+    silent.retain(|host| fleet.may_be_dead(host));
+    let declaration = Declaration::of_whole_hosts(&fleet, silent, &ours, &orphans);
     tell_kept_off(context, args, &orphans);
     if orphans.is_empty() && clustered.is_empty() {
         let text = if left_out.is_empty() && orphans.kept_off.is_empty() {
@@ -47,19 +51,30 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
             msg!("Nothing to start: no other domU of {} is down.", dead)
         };
         console.tell(To::Out, &text);
+        declare_if_confirmed(context, args, us, &declaration);
         return Ok(Exit::Done);
     }
 
-    let mut ready = ready_on(&orphans, us);
+    let uncertain = orphans.to_start.iter().filter(|it| it.is_uncertain_on(us));
+    let uncertain: Vec<DomuName> = uncertain.map(|orphan| orphan.domu.clone()).collect();
+    // At a terminal, the one question is about these as well.
+    let takes_uncertain = args.accept_old_data || console.is_attended() && !args.yes;
+    let accepted = if takes_uncertain { &uncertain[..] } else { &[] };
+    let mut ready = [&ready_on(&orphans, us), accepted].concat();
     let all = orphans.to_start.len() + orphans.maybe_kept_off.len();
     sort_as_at_boot(&mut ready, &fleet);
     let mut exit = Exit::Partly;
     if !ready.is_empty() {
-        confirm(context, args, dead, us, &ready)?;
+        confirm(context, args, dead, &fleet, &ready, accepted)?;
+        let args = &FailoverArgs {
+            accept_old_data: !accepted.is_empty(),
+            ..args.clone()
+        };
         exit = match start(context, args, dead, us, &ready, all) {
             Exit::Done if ready.len() < all => Exit::Partly,
             exit => exit,
         };
+        declare_with_reason(context, args, us, &declaration);
     }
     if !clustered.is_empty() {
         let domus = join(clustered.names(), ", ");
@@ -70,8 +85,50 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
         );
         console.advise(To::Out, &text, &[advice], 2);
     }
-    tell_the_rest(context, args, dead, &fleet, &orphans);
+    let mut told = accepted;
+    if !takes_uncertain && uncertain.len() > 1 {
+        tell_uncertain(context, args, dead, us, &uncertain);
+        told = &uncertain;
+    }
+    tell_the_rest(context, args, dead, &fleet, &orphans, told);
+    if ready.is_empty() && !ours.is_empty() {
+        declare_if_confirmed(context, args, us, &declaration);
+    }
     Ok(exit)
+}
+
+/// If there was nothing to start, no question has been asked yet.
+fn declare_if_confirmed(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    us: &HostName,
+    declaration: &Declaration,
+) {
+    if declaration.hosts.is_empty() || args.dry_run {
+        return;
+    }
+    let hosts = join(&declaration.hosts, ", ");
+    let question = msg!("Is {} dead, and shall domUs start without it? [y/N]", hosts);
+    if args.yes || context.console.confirm(&question) == Some(true) {
+        declare_with_reason(context, args, us, declaration);
+    } else if !context.console.is_attended() {
+        context.warn(msg!(
+            "To start domUs without {} from now on, add: --yes",
+            hosts
+        ));
+    }
+}
+
+fn declare_with_reason(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    us: &HostName,
+    declaration: &Declaration,
+) {
+    if !args.dry_run && !context.stopping() {
+        let reason = Some(args.reason.trim());
+        declare(Context { reason, ..context }, us, declaration);
+    }
 }
 
 /// Asks all hosts, and refuses if the dead one shows a sign of life.
@@ -129,9 +186,11 @@ fn confirm(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
-    us: &HostName,
+    fleet: &Fleet,
     domus: &[DomuName],
+    uncertain: &[DomuName],
 ) -> CommandResult<()> {
+    let us = &fleet.here.host;
     let text = msg!("Can be started on {}: {}", us, join(domus, ", "));
     context.console.tell(To::Out, &text);
     let text = msg!(
@@ -139,6 +198,19 @@ fn confirm(
         dead
     );
     context.console.tell(To::Err, &text);
+    let named = fleet.named(domus);
+    if let Some(text) = quorum_warning(named.iter().flat_map(|domu| &domu.here().disks)) {
+        context.console.tell(To::Err, &text);
+    }
+    if !uncertain.is_empty() {
+        let text = msg!(
+            "WARNING: the data here may be older than on {}: {}",
+            dead,
+            join(uncertain, ", ")
+        );
+        context.console.tell(To::Err, &text);
+        context.console.tell(To::Err, &mutual_warning());
+    }
     if args.dry_run || args.yes {
         return Ok(());
     }
@@ -165,6 +237,30 @@ fn failover_of(args: &FailoverArgs, domu: &DomuName, condition: Message) -> Advi
     command.when(condition)
 }
 
+/// After a power failure these are all domUs, so they get one command together.
+fn tell_uncertain(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    dead: &HostName,
+    us: &HostName,
+    domus: &[DomuName],
+) {
+    let text = msg!(
+        "Not started, because the data on {} may be old (DRBD Consistent): {}",
+        us,
+        join(domus, ", ")
+    );
+    let again = OwnCommand::FailoverAll {
+        host: dead,
+        dead: &args.dead,
+        except: &args.except,
+        reason: Some(&quoted(args.reason.trim())),
+    };
+    let command = format!("{again} --accept-old-data");
+    let advice = Advice::If(msg!("the last writes may be lost"), command);
+    context.console.advise(To::Out, &text, &[advice], 2);
+}
+
 /// What is left for a person: the domUs that other hosts can start, those whose data may be old,
 /// those that no host can start, and those that may be stopped on purpose or running elsewhere.
 fn tell_the_rest(
@@ -173,6 +269,7 @@ fn tell_the_rest(
     dead: &HostName,
     fleet: &Fleet,
     orphans: &Orphans,
+    told: &[DomuName],
 ) {
     let (console, us) = (context.console, &fleet.here.host);
     let failover_all = OwnCommand::FailoverAll {
@@ -192,6 +289,7 @@ fn tell_the_rest(
     for orphan in &orphans.to_start {
         match (&orphan.domu, &orphan.start_on, &orphan.disk) {
             (domu, None, _) => lost.push(domu),
+            (domu, ..) if told.contains(domu) => {}
             (domu, Some(host), Some(disk)) => {
                 let text = msg!(
                     "{} is not started: its data on {} may be old (DRBD {}).",
@@ -330,6 +428,10 @@ fn argv(
     ];
     let mut argv: Vec<String> = words.map(String::from).into();
     argv.extend(args.dry_run.then(|| "--dry-run".to_string()));
+    argv.extend(
+        args.accept_old_data
+            .then(|| "--accept-old-data".to_string()),
+    );
     let all_dead = [dead].into_iter().chain(&args.dead);
     argv.extend(all_dead.map(|host| format!("--dead={host}")));
     argv.extend(context.common_options());

@@ -5,6 +5,7 @@
 
 use super::local;
 use crate::core::advice::Advice;
+use crate::core::dead_host::DeadHost;
 use crate::core::fleet::{
     Fleet, HostAnswer, NoAnswer, NoAnswerKind, Testimony, find_mistyped, hosts_to_follow,
 };
@@ -14,6 +15,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, LookError};
 use crate::host::observe::inventory::{self, AT_ONCE};
+use crate::host::store::dead_hosts;
 use crate::msg;
 use crate::peer::ssh::{self, Trouble};
 use crate::peer::{PeerError, PeerFault, RemoteHost, printable, retry};
@@ -121,9 +123,25 @@ pub(crate) fn ask(
     let (answers, strangers) = answers.into_iter().partition(|asked: &HostAnswer| {
         asked.answer.is_ok() || needed.iter().any(|host| host.same_host(&asked.host))
     });
-    Fleet {
+    let mut fleet = Fleet {
         strangers,
         ..Fleet::new(here, answers)
+    };
+    note_signs_of_life(system, &mut fleet);
+    fleet
+}
+
+/// A host that responds, here or to a witness, no longer counts as dead.
+fn note_signs_of_life(system: &dyn System, fleet: &mut Fleet) {
+    for DeadHost { host, .. } in dead_hosts::read(system) {
+        let no_answer = fleet.no_answer(&host);
+        if fleet.has_answered(&host)
+            || no_answer.is_some_and(|it| it.kind == NoAnswerKind::Responded)
+            || fleet.reached_by(&host).is_some()
+        {
+            dead_hosts::note_alive(system, &host, "it responds");
+            fleet.here.dead_hosts.retain(|dead| dead.host != host);
+        }
     }
 }
 
@@ -220,6 +238,7 @@ pub(crate) fn ask_witnesses(system: &dyn System, fleet: &mut Fleet, silent: &[Ho
             });
         }
     }
+    note_signs_of_life(system, fleet);
 }
 
 fn no_key(host: &HostName) -> HostAnswer {

@@ -1,9 +1,11 @@
 //! `block-drbd add`: finds out why Xen wants the disk, and attaches it if that is safe.
 
 use crate::core::advice::{self, Advice};
+use crate::core::dead_host::DeadPeer;
 use crate::core::domu_config::disks::script_target;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
+use crate::core::start::claim::Proof;
 use crate::core::start::hotplug::{self, Attach, AttachFacts, Mode, Occasion};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::Toolstack;
@@ -38,17 +40,21 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
     let system = context.system;
     let until = system.clock() + CONNECTING_TIME;
     let (mut resource, minor) = LockedResource::of_disk(system, &backend.target)?;
-    let mut decision = NewDisk::new(backend, name, &resource, minor).decide()?;
+    let mut dead = resource.dead_peers();
+    let mut decision = NewDisk::new(backend, name, &resource, minor).decide(&dead)?;
+    let relies_on_word = decision == Attach::Claim(Proof::CalledDead);
     // A guest that arrives is paused, and goes on at its source as soon as it is refused.
-    if matches!(decision, Attach::Refuse(_))
+    let may_connect = matches!(decision, Attach::Refuse(_))
         && hotplug::is_connecting(&resource.replica)
-        && !name.ends_with("--incoming")
-    {
+        && !name.ends_with("--incoming");
+    if may_connect || relies_on_word {
         while hotplug::is_connecting(&resource.replica) && system.clock() < until {
             system.sleep_uninterrupted(Duration::from_millis(500));
             resource.look_again()?;
         }
-        decision = NewDisk::new(backend, name, &resource, minor).decide()?;
+        resource.look_at_all()?;
+        dead = resource.dead_peers();
+        decision = NewDisk::new(backend, name, &resource, minor).decide(&dead)?;
     }
     match decision {
         Attach::Refuse(why) => Err(why),
@@ -57,7 +63,9 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
             resource.promote(Duration::ZERO)?;
             store::connect(system, &backend.path, minor)
         }
-        Attach::Claim(proof) => promote::claim(context, &mut resource, backend, minor, proof),
+        Attach::Claim(proof) => {
+            promote::claim(context, &mut resource, backend, minor, proof, &dead)
+        }
         Attach::AsItIs => {
             store::connect(system, &backend.path, minor)?;
             // After pygrub, the guest itself still needs its reservation.
@@ -100,7 +108,7 @@ impl<'a> NewDisk<'a> {
         }
     }
 
-    fn decide(mut self) -> Result<Attach, Message> {
+    fn decide(mut self, dead_peers: &[DeadPeer]) -> Result<Attach, Message> {
         let system = self.system;
         let domu: DomuName = match self.name.parse() {
             Ok(domu) if self.backend.domid != 0 => domu,
@@ -125,6 +133,7 @@ impl<'a> NewDisk<'a> {
             row: row.as_ref(),
             is_shared: self.is_shared(),
             trust_quorum: diary.is_ok_and(|diary| diary.trust_quorum),
+            dead_peers,
             busy,
             errors: &errors,
         }))

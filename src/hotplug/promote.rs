@@ -1,14 +1,15 @@
 //! The two ways to promote a resource and attach a disk of it. A failure undoes the promotion.
 
+use crate::core::dead_host::DeadPeer;
 use crate::core::message::Message;
-use crate::core::start::claim::{Proof, holds};
+use crate::core::start::claim::Proof;
 use crate::core::start::hotplug::{has_primary_peer, no_primary_peer};
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::hotplug::reservation::{self, Reservation, ReservedFor};
 use crate::hotplug::resource::LockedResource;
 use crate::msg;
-use crate::start::claim::set_fencing;
+use crate::start::claim::{check_promoted, promote, set_fencing};
 use crate::xen::store::{self, Backend};
 use std::time::Duration;
 
@@ -44,11 +45,12 @@ pub(super) fn claim(
     backend: &Backend,
     minor: u32,
     proof: Proof,
+    dead_peers: &[DeadPeer],
 ) -> Result<(), Message> {
     let system = context.system;
     let reserved = Reservation::new(system, ReservedFor::Claim, minor, backend.mode);
     reservation::make(context, resource, reserved)?;
-    let attached = promote_under_fencing(resource, proof)
+    let attached = promote_under_fencing(resource, proof, dead_peers)
         .and_then(|()| store::connect(system, &backend.path, minor));
     // What is not undone here is undone in the background, when the reservation is over.
     if context.stopping() || (attached.is_err() && resource.demote().is_err()) {
@@ -61,9 +63,15 @@ pub(super) fn claim(
     attached
 }
 
-fn promote_under_fencing(resource: &mut LockedResource<'_>, proof: Proof) -> Result<(), Message> {
-    set_fencing(resource.system, &resource.drbd, resource.name(), proof)?;
+fn promote_under_fencing(
+    resource: &mut LockedResource<'_>,
+    proof: Proof,
+    dead_peers: &[DeadPeer],
+) -> Result<(), Message> {
+    let system = resource.system;
+    set_fencing(system, &resource.drbd, resource.name(), proof)?;
     // Only once: a host that has won may allow two Primaries again.
-    resource.promote(Duration::ZERO)?;
-    holds(&resource.replica, &resource.file, proof)
+    promote(system, &resource.drbd, resource.name(), proof)?;
+    resource.look_again()?;
+    check_promoted(system, &resource.drbd, &resource.replica, proof, dead_peers)
 }

@@ -1,5 +1,6 @@
 //! A DRBD resource, locked against other calls of `block-drbd`.
 
+use crate::core::dead_host::DeadPeer;
 use crate::core::domu_config::{self, DrbdUse};
 use crate::core::drbd::{Configured, Replica, Role};
 use crate::core::message::Message;
@@ -96,6 +97,21 @@ impl<'a> LockedResource<'a> {
         let replica = replicas.find(|replica| replica.resource == *self.name());
         self.replica = replica.ok_or_else(|| msg!("{} is gone", self.name()))?;
         Ok(())
+    }
+
+    /// The same for a new decision, which also takes the other resources into account.
+    pub(super) fn look_at_all(&mut self) -> Result<(), Message> {
+        self.drbd.replicas = self.drbd.replicas_now(self.system)?;
+        if let Some(replica) = self.drbd.shown(self.name()) {
+            self.replica = replica.clone();
+        }
+        Ok(())
+    }
+
+    /// Its peers that an operator has called dead.
+    pub(super) fn dead_peers(&self) -> Vec<DeadPeer> {
+        let said = self.drbd.called_dead(self.system);
+        self.drbd.dead_peers(self.system, &said, &[self.name()])
     }
 
     pub(super) fn demote(&self) -> Result<(), Message> {

@@ -4,15 +4,15 @@
 //! A failover is a claim as well: a person, or the cluster, vouches for the missing peers.
 
 use crate::core::autostart::diary::{Diary, LookResult};
-use crate::core::drbd::Role;
+use crate::core::dead_host::DeadPeer;
+use crate::core::drbd::{DrbdVersion, Replica, Role};
 use crate::core::history::Operation;
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
-use crate::core::snapshot::ReplicaSeen;
 use crate::core::start::Decision;
 use crate::core::start::claim::as_used;
 use crate::core::start::claim::{
-    ClaimStep, Proof, fenced, has_runtime_options, holds, lost_no_peer,
+    ClaimStep, Proof, has_runtime_options, holds, lost_no_peer, option_changes,
 };
 use crate::core::start::{Permit, StartCause};
 use crate::core::xen::Domain;
@@ -25,6 +25,7 @@ use crate::host::store::history::Recording;
 use crate::host::store::{domu_lock, maintenance};
 use crate::msg;
 use crate::start::create::{self, CreateFailure, Creation};
+use crate::start::dead_hosts;
 use crate::start::facts::WantedStart;
 use crate::start::peers::Peers;
 use crate::system::{Call, LockError, LockGuard, System};
@@ -172,6 +173,16 @@ impl<'a> Claim<'a> {
         create(self.system, vec![self], diary).remove(0).1
     }
 
+    /// Ends the claim without a domU: the disks become Secondary again.
+    pub(crate) fn give_up(mut self, diary: &mut Diary) -> Result<(), Message> {
+        self.next = Some(ClaimStep::Demote);
+        self.run_steps(diary);
+        if self.errors.is_empty() {
+            return Ok(());
+        }
+        Err(Message::join(self.errors, "; "))
+    }
+
     /// Does the next steps, up to the creation or to the end of the claim.
     fn run_steps(&mut self, diary: &mut Diary) {
         while let Some(step) = self.next
@@ -271,16 +282,7 @@ impl<'a> Claim<'a> {
             }
             actions::demote(system, name)?;
         }
-        match (drbd::promote(system, name), drbd.generation) {
-            // Only the missing peer may be overruled: a connected one may see a Primary that this
-            // host does not see.
-            (Err(refusal), Some(generation))
-                if proof == Proof::DeadPeers && refusal.why == Why::NotSafe =>
-            {
-                Ok(drbd::promote_by_force(system, generation, name)?)
-            }
-            (promoted, _) => Ok(promoted?),
-        }
+        promote(system, drbd, name, proof)
     }
 
     fn check_drbd(&self) -> Result<(), Message> {
@@ -289,12 +291,8 @@ impl<'a> Claim<'a> {
         self.permit.proofs().iter().try_for_each(|(name, proof)| {
             let replica = replicas.iter().find(|r| r.resource == *name);
             let replica = replica.ok_or_else(|| msg!("{} is gone", name))?;
-            let file = drbd.file(name);
-            let file = file.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
-            if let Some(before) = drbd.shown(name).filter(|_| *proof == Proof::DeadPeers) {
-                lost_no_peer(before, replica)?;
-            }
-            holds(&as_used(replica, self.permit.cause()), file, *proof)
+            let used = as_used(replica, self.permit.cause());
+            check_promoted(self.system, drbd, &used, *proof, self.permit.dead_peers())
         })
     }
 
@@ -369,7 +367,44 @@ fn wait(why: Message) -> LookResult {
     LookResult::Decided(Decision::wait(why))
 }
 
-/// Sets the options of [`fenced`] on this host only. DRBD negotiates `allow-two-primaries` with
+pub(crate) fn promote(
+    system: &dyn System,
+    drbd: &DrbdState,
+    name: &ResourceName,
+    proof: Proof,
+) -> Result<(), Message> {
+    match (drbd::promote(system, name), drbd.generation) {
+        // Only the missing peer may be overruled: a connected one may see a Primary that this host
+        // does not see.
+        (Err(refusal), Some(generation)) if proof.allows_force() && refusal.why == Why::NotSafe => {
+            Ok(drbd::promote_by_force(system, generation, name)?)
+        }
+        (promoted, _) => Ok(promoted?),
+    }
+}
+
+/// Checks whether the proof still holds after the promotion. `before` is the state at the decision.
+pub(crate) fn check_promoted(
+    system: &dyn System,
+    before: &DrbdState,
+    replica: &Replica,
+    proof: Proof,
+    dead_peers: &[DeadPeer],
+) -> Result<(), Message> {
+    let name = &replica.resource;
+    let file = before.file(name);
+    let file = file.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
+    if let Some(before) = before.shown(name).filter(|_| proof.names_peers()) {
+        lost_no_peer(before, replica)?;
+    }
+    holds(replica, file, proof)?;
+    if proof == Proof::CalledDead {
+        dead_hosts::check_again(system, before, name, dead_peers)?;
+    }
+    Ok(())
+}
+
+/// Sets the options of [`option_changes`] on this host only. DRBD negotiates `allow-two-primaries` with
 /// a connected peer, and the promotion needs `fencing` on this host alone.
 pub(crate) fn set_fencing(
     system: &dyn System,
@@ -379,21 +414,29 @@ pub(crate) fn set_fencing(
 ) -> Result<(), Message> {
     let generation = drbd.generation;
     let generation = generation.ok_or_else(|| msg!("cannot read the version of DRBD"))?;
-    // With fencing, DRBD would refuse the promotion next to a missing peer.
+    // A failover forces the promotion, unless that would overwrite the bitmap UUID of DRBD 8.4.
+    let proof = match proof {
+        Proof::DeadPeers if generation == DrbdVersion::V84 && drbd.is_ahead(system, name) => {
+            Proof::CalledDead
+        }
+        proof => proof,
+    };
     if proof == Proof::DeadPeers || !has_runtime_options(generation) {
         return Ok(());
     }
     let seen = drbd.replica(system, name);
     let seen = seen.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
-    let changes_for = |seen: &ReplicaSeen| seen.changes(|_, now| fenced(now, proof));
-    let changes = changes_for(&seen);
+    let changes = option_changes(&seen, proof);
     let changes = changes.ok_or_else(|| msg!("cannot read the options of DRBD {}", name))?;
     if changes.is_empty() {
         return Ok(());
     }
     drbd::change_options(system, generation, name, &changes)?;
     let after = drbd.replica(system, name);
-    match after.as_ref().and_then(changes_for).as_deref() {
+    match after
+        .and_then(|seen| option_changes(&seen, proof))
+        .as_deref()
+    {
         Some([]) => Ok(()),
         _ => Err(msg!("setting the fencing of DRBD {} had no effect", name)),
     }

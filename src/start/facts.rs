@@ -3,7 +3,7 @@
 use crate::core::autostart::diary::Diary;
 use crate::core::domu_config::COPIES;
 use crate::core::names::DomuName;
-use crate::core::snapshot::copy_name;
+use crate::core::snapshot::{copy_name, resources_of};
 use crate::core::start::{self, Decision, PeerAnswers, Permit, Residence, StartCause, StartFacts};
 use crate::core::status_file::MigrationState;
 use crate::core::xen::Domain;
@@ -40,6 +40,9 @@ impl<'a> WantedStart<'a> {
         answers: &PeerAnswers,
     ) -> Result<Permit, Decision> {
         let domu = &self.planned.domu;
+        let drbd = &host_state.drbd;
+        let said = [drbd.called_dead(system), answers.called_dead.clone()].concat();
+        let dead_peers = drbd.dead_peers(system, &said, &resources_of(&self.planned.disks));
         start::may_start(&StartFacts {
             cause: self.cause,
             domu,
@@ -52,6 +55,7 @@ impl<'a> WantedStart<'a> {
             ours: &diary.guarded_for(domu),
             configured: &host_state.drbd.files.resources,
             trust_quorum: self.trust_quorum,
+            dead_peers: &dead_peers,
             busy,
             unseen: &host_state.drbd.unseen,
             answers,

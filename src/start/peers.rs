@@ -2,17 +2,19 @@
 //! only knows about the disks that the config here names, and that config may be out of date.
 
 use crate::core::autostart::diary::Diary;
+use crate::core::dead_host::DeadHost;
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host, unique};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen, resources_of};
 use crate::core::start::Decision;
 use crate::core::start::PeerAnswers;
 use crate::host::observe::inspect::{HostState, Purpose};
 use crate::host::observe::inventory;
 use crate::host::store::autostart_files::PlannedStart;
-use crate::host::store::domu_notes;
+use crate::host::store::{dead_hosts, domu_notes};
 use crate::peer::ssh::{self, Trouble};
 use crate::peer::{PeerError, PeerFault};
+use crate::start::dead_hosts::{find_alive, wait_for_drbd};
 use crate::start::facts::WantedStart;
 use crate::system::System;
 
@@ -21,6 +23,9 @@ use crate::system::System;
 pub(crate) struct Peers {
     /// These are not asked again, so that only the first domU waits for a dead host.
     unreachable: Vec<HostName>,
+    /// The hosts that were called dead and have been looked for, and those of them that respond.
+    sought: Vec<HostName>,
+    alive: Vec<HostName>,
 }
 
 impl Peers {
@@ -32,7 +37,13 @@ impl Peers {
         planned: &PlannedStart,
     ) -> PeerAnswers {
         let resources = resources_of(&planned.disks);
-        let seen = self.learn(system, host_state, &[(&planned.domu, resources)]);
+        let said_here = host_state.drbd.called_dead(system);
+        self.seek(system, host_state, &said_here, &resources);
+        let seen = self.learn(system, host_state, &[(&planned.domu, resources.clone())]);
+        let said_there = seen.iter().flat_map(|there| there.dead_hosts.clone());
+        let mut called_dead: Vec<DeadHost> = said_there.collect();
+        self.seek(system, host_state, &called_dead, &resources);
+        called_dead.retain(|dead| !has_host(&self.alive, &dead.host));
         let mut silent = Vec::new();
         if ssh::has_key(system, &host_state.host) {
             silent = other_hosts(host_state);
@@ -42,7 +53,36 @@ impl Peers {
             were_asked: true,
             seen,
             silent,
+            called_dead,
         }
+    }
+
+    /// Looks for the hosts that were called dead for one of these resources, once for each.
+    fn seek(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        said: &[DeadHost],
+        resources: &[&ResourceName],
+    ) {
+        let mut hosts = Vec::new();
+        for dead in said {
+            let is_relied_on = resources.iter().any(|name| dead.disks.contains_key(name));
+            if is_relied_on && !has_host(&self.sought, &dead.host) {
+                add_host(&mut hosts, &dead.host);
+            }
+        }
+        if hosts.is_empty() {
+            return;
+        }
+        wait_for_drbd(system, &host_state.drbd, resources);
+        let mut witnesses = other_hosts(host_state);
+        witnesses.retain(|host| !has_host(&hosts, host) && !self.unreachable.contains(host));
+        let alive = find_alive(system, &host_state.host, &hosts, &witnesses);
+        let silent = hosts.iter().filter(|host| !has_host(&alive, host));
+        self.unreachable.extend(silent.cloned());
+        self.alive.extend(alive);
+        self.sought.extend(hosts);
     }
 
     /// The decision before the domU's lock is taken. This host may have been down at a `stop` or at a
@@ -57,6 +97,10 @@ impl Peers {
         let domu = &wanted.planned.domu;
         let not_asked = PeerAnswers::default();
         let decision = wanted.decision(system, host_state, diary, &not_asked);
+        if matches!(decision, Decision::Wait(_)) && has_witness(host_state, wanted.planned) {
+            let answers = self.ask(system, host_state, wanted.planned);
+            return wanted.decision(system, host_state, diary, &answers);
+        }
         let has_ended_away = matches!(&decision, Decision::Migrated(seen) if !seen.well);
         if !wanted.cause.heeds_stop() || !has_ended_away && !may_be_kept_off(system, domu) {
             return decision;
@@ -155,7 +199,10 @@ impl Peers {
         let mut snapshots = Vec::new();
         for (host, answer) in hosts.iter().zip(inventory::looks(system, us, &requests)) {
             match answer {
-                Ok(found) => snapshots.extend(found),
+                Ok(found) => {
+                    dead_hosts::note_alive(system, host, "it answers");
+                    snapshots.extend(found);
+                }
                 Err(error) => {
                     let why = error.reason();
                     system.log(&format!("{first}: cannot ask whether it runs there: {why}"));
@@ -169,6 +216,15 @@ impl Peers {
         snapshots.retain(|there| there.host != *us);
         snapshots
     }
+}
+
+/// A host with a disk is absent, and another one is connected. That one may know more about it.
+fn has_witness(host_state: &HostState, planned: &PlannedStart) -> bool {
+    let drbd = &host_state.drbd;
+    resources_of(&planned.disks).into_iter().any(|name| {
+        drbd.shown(name).is_some_and(|it| it.has_connected_peer())
+            && !drbd.absent_disks(name).is_empty()
+    })
 }
 
 fn may_be_kept_off(system: &dyn System, domu: &DomuName) -> bool {

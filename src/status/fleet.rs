@@ -33,6 +33,7 @@ pub(super) fn run(
         table::print(context, args, &lines);
         for inventory in fleet.inventories() {
             table::print_maintenance(context, inventory);
+            super::dead_hosts::print(context, inventory, &fleet.here.host);
         }
         print_strangers(context, &fleet);
         report.print(context);

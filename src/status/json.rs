@@ -1,6 +1,7 @@
 //! `--json` of `status` and `where`. Programs read its keys and words, so they never change: each
 //! is mapped here from the model. `status` and `status --fleet` have a vocabulary each.
 
+use super::dead_hosts::{self, DeadHostJson};
 use super::missing_hosts::MissingHosts;
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::{Replica, Role};
@@ -35,6 +36,8 @@ struct StatusJson<'a> {
     unseen: &'a [String],
     #[serde(skip_serializing_if = "Option::is_none")]
     maintenance: Option<&'a str>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    dead_hosts: Vec<DeadHostJson<'a>>,
 }
 
 #[derive(Serialize)]
@@ -105,6 +108,7 @@ pub(super) fn print_local(
         faults: file_error::render_all(&faults, migrate_tab::PATH, &table.text),
         unseen: &here.unseen,
         maintenance: here.maintenance.as_deref(),
+        dead_hosts: dead_hosts::json(here),
     };
     print(context, &report)
 }
@@ -218,6 +222,8 @@ struct HostJson<'a> {
     domus: Vec<Orphan>,
     #[serde(skip_serializing_if = "Option::is_none")]
     maintenance: Option<&'a str>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    dead_hosts: Vec<DeadHostJson<'a>>,
 }
 
 #[derive(Serialize)]
@@ -267,6 +273,7 @@ pub(super) fn print_fleet(
             problems: &[],
             domus: missing.orphans(host),
             maintenance: None,
+            dead_hosts: Vec::new(),
         });
     }
     let report = FleetJson {
@@ -290,6 +297,7 @@ fn answered(inventory: &Inventory) -> HostJson<'_> {
         problems: &inventory.problems,
         domus: Vec::new(),
         maintenance: inventory.maintenance.as_deref(),
+        dead_hosts: dead_hosts::json(inventory),
     }
 }
 

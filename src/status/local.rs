@@ -55,6 +55,7 @@ pub(super) fn run(
             table::print(context, args, &lines);
         }
         table::print_maintenance(context, here);
+        super::dead_hosts::print(context, here, &here.host);
         for text in file_error::render_all(&faults, migrate_tab::PATH, &host_state.table.text) {
             console.say(To::Err, &text);
         }

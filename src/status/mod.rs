@@ -1,6 +1,7 @@
 //! `xen-migrate status`, `where` and `check`. They print what [`crate::core::fleet`] finds.
 
 pub(crate) mod check;
+mod dead_hosts;
 mod fleet;
 mod json;
 mod local;

@@ -1,7 +1,7 @@
 //! What DRBD on this host says about a failover: whether it is possible, and what may be lost.
 
 use super::FailoverRefusal;
-use crate::core::drbd::{Disk, Protocol};
+use crate::core::drbd::Protocol;
 use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::ResourceName;
@@ -15,6 +15,10 @@ pub struct LocalFacts {
     pub disks: Vec<ResourceName>,
     /// What [`crate::core::start::may_start`] says of a failover.
     pub permit: Result<Permit, Decision>,
+    /// Those that are only Consistent, although no absent host has newer data.
+    pub ahead: Vec<ResourceName>,
+    /// The operator of `failover ALL` has accepted disks that may be old.
+    pub accepts_old_data: bool,
 }
 
 /// Refuses if the domU must not start here even if its host is dead.
@@ -35,14 +39,27 @@ pub(super) fn permit<'a>(
         }
         decision => FailoverRefusal::NotPermitted(decision.evidence()),
     })?;
-    // Only somebody who names the domU can agree to lose its last writes.
+    // Only somebody who names the domU can start it from data that is known to be old.
     if permit.cause() != StartCause::Failover {
         let mut disks = local.disks.iter().filter_map(|name| here.disk(name));
-        if let Some(disk) = disks.find(|disk| !disk.replica.is_up_to_date()) {
+        if let Some(disk) = disks.find(|disk| !is_good_enough(disk, local)) {
             return Err(FailoverRefusal::MayBeOld(disk.name().clone()));
         }
     }
     Ok(permit)
+}
+
+fn is_good_enough(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
+    is_newest(disk, local) || local.accepts_old_data && may_be_newest(disk)
+}
+
+fn is_newest(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
+    disk.replica.is_up_to_date() || local.ahead.contains(disk.name())
+}
+
+fn may_be_newest(disk: &DiskOnHost<'_>) -> bool {
+    let mut volumes = disk.replica.volumes.iter();
+    volumes.all(|volume| volume.disk.may_be_newest())
 }
 
 fn is_connected_to_all(disk: &DiskOnHost<'_>) -> bool {
@@ -53,10 +70,33 @@ fn is_connected_to_all(disk: &DiskOnHost<'_>) -> bool {
 pub(super) fn losses(here: &DomuOnHost<'_>, local: &LocalFacts) -> Vec<Message> {
     let mut warnings = Vec::new();
     for disk in local.disks.iter().filter_map(|name| here.disk(name)) {
-        warnings.extend(loss(disk));
+        warnings.extend(loss(disk, local));
         warnings.extend(asynchronous_loss(disk));
     }
+    let disks = local.disks.iter().filter_map(|name| here.disk(name));
+    let mut forced = disks.filter(|disk| !is_connected_to_all(disk));
+    warnings.extend(quorum_warning(forced.clone()));
+    if forced.any(|disk| !is_newest(disk, local)) {
+        warnings.push(mutual_warning());
+    }
     warnings
+}
+
+/// With a quorum, DRBD ends a split brain by itself, in favour of the side that has it.
+pub(crate) fn quorum_warning<'a>(
+    mut disks: impl Iterator<Item = &'a DiskOnHost<'a>>,
+) -> Option<Message> {
+    disks.find(|disk| disk.file.is_some_and(|file| file.quorum))?;
+    Some(msg!(
+        "WARNING: with a quorum, DRBD overwrites the dead host's disks unasked\nwhen it is back. To keep its data, copy them there before DRBD connects."
+    ))
+}
+
+/// For a host that was away while the others may have gone on. They may have called it dead.
+pub(crate) fn mutual_warning() -> Message {
+    msg!(
+        "WARNING: the dead host may have gone on without this one. If it comes back\nand cannot reach this host, it may start its domUs again.\nKeep it off until the link works."
+    )
 }
 
 /// With protocol A or B a write is complete before the peer has it on its disk.
@@ -75,7 +115,7 @@ fn asynchronous_loss(disk: &DiskOnHost<'_>) -> Option<Message> {
     ))
 }
 
-fn loss(disk: &DiskOnHost<'_>) -> Option<Message> {
+fn loss(disk: &DiskOnHost<'_>, local: &LocalFacts) -> Option<Message> {
     let (replica, name) = (disk.replica, disk.name());
     if is_connected_to_all(disk) {
         // A Primary without a disk writes to the disk here. DRBD does not tell whether it had a
@@ -88,16 +128,12 @@ fn loss(disk: &DiskOnHost<'_>) -> Option<Message> {
             DrbdLink::of(peer, disk.file).called()
         ));
     }
-    let may_be_newest = replica
-        .volumes
-        .iter()
-        .all(|volume| matches!(volume.disk, Disk::UpToDate | Disk::Consistent));
-    Some(if replica.is_up_to_date() {
+    Some(if is_newest(disk, local) {
         msg!(
             "WARNING: if it is still running elsewhere, {} will split-brain,\nand one side's data will be lost.",
             name
         )
-    } else if may_be_newest {
+    } else if may_be_newest(disk) {
         msg!(
             "WARNING: the data of {} here may be older than on the dead host.",
             name

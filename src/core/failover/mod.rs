@@ -5,6 +5,7 @@
 //! responds in any way, or if another host can reach it.
 
 mod dead_hosts;
+mod declaration;
 mod disks;
 mod other_hosts;
 mod refusal;
@@ -12,7 +13,9 @@ mod refusal;
 mod tests;
 
 pub(crate) use dead_hosts::check_whole_host;
+pub(crate) use declaration::Declaration;
 pub use disks::LocalFacts;
+pub(crate) use disks::{mutual_warning, quorum_warning};
 pub(crate) use refusal::FailoverRefusal;
 
 use crate::core::advice::Advice;

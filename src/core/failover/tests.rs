@@ -13,6 +13,8 @@ use FailoverRefusal as Refusal;
 /// What the host that decides makes of its own DRBD.
 fn local_for(fleet: &Fleet, cause: StartCause, ours: &[ResourceName]) -> LocalFacts {
     LocalFacts {
+        ahead: vec![],
+        accepts_old_data: false,
         disks: vec!["r0".parse().unwrap()],
         permit: may_start(&StartFacts {
             cause,
@@ -26,6 +28,7 @@ fn local_for(fleet: &Fleet, cause: StartCause, ours: &[ResourceName]) -> LocalFa
             ours,
             configured: &fleet.here.configured,
             trust_quorum: false,
+            dead_peers: &[],
             busy: None,
             unseen: &[],
             answers: &PeerAnswers::default(),

@@ -144,7 +144,12 @@ impl<'a> DrbdLink<'a> {
         self.hosts.iter().any(|own| own.same_host(host))
     }
 
-    /// The same, or nothing says to which host it leads.
+    /// The same, and drbd.conf names no other host for it.
+    pub(crate) fn leads_only_to(&self, host: &HostName) -> bool {
+        self.host().is_some_and(|own| own.same_host(host))
+    }
+
+    /// It leads to that host, or nothing says to which one it leads.
     pub(crate) fn may_lead_to(&self, host: &HostName) -> bool {
         self.hosts.is_empty() || self.leads_to(host)
     }
@@ -195,6 +200,13 @@ impl<'a> DrbdLink<'a> {
         self.is_connected()
             && !volumes.is_empty()
             && volumes.iter().all(|volume| volume.disk == Disk::UpToDate)
+    }
+
+    /// This host shows every disk of the peer as Outdated.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.peer.is_some_and(|peer| {
+            !peer.volumes.is_empty() && peer.volumes.iter().all(|it| it.disk == Disk::Outdated)
+        })
     }
 
     /// That host is known not to use the disk.

@@ -76,8 +76,15 @@ impl Fleet {
                 }
             }
             for disk in &mut on.disks {
-                disk.user = index.users.get(disk.name()).copied();
-                disk.stalled_since = index.inventory.stalled.get(disk.name()).copied();
+                let (name, inventory) = (disk.name(), index.inventory);
+                disk.user = index.users.get(name).copied();
+                disk.stalled_since = inventory.stalled.get(name).copied();
+                disk.is_ahead = inventory.ahead.contains(name);
+                for dead in &inventory.dead_hosts {
+                    if dead.disks.contains_key(name) {
+                        disk.dead.push(&dead.host);
+                    }
+                }
             }
         }
         Domu::new(domu.clone(), hosts, Some(self))

@@ -246,17 +246,27 @@ impl<'a> Domu<'a> {
             .all(|host| self.reach(host) != Reach::Answered)
     }
 
-    /// The links to hidden hosts that may use a disk: no host sees them Secondary.
+    /// The links to hidden hosts that may use a disk: no host sees them Secondary, or has the
+    /// operator's word that they are dead.
     pub(super) fn suspect_links(&self) -> Vec<&DrbdLink<'a>> {
         let mut suspects = Vec::new();
         for disk in self.disks() {
             for link in &disk.links {
-                if self.is_hidden(disk, link) && !self.is_seen_secondary(disk, link) {
+                if self.is_hidden(disk, link)
+                    && !self.is_seen_secondary(disk, link)
+                    && !self.is_dead(disk, link)
+                {
                     suspects.push(link);
                 }
             }
         }
         suspects
+    }
+
+    fn is_dead(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {
+        let same = self.disks().filter(|other| other.name() == disk.name());
+        let mut dead = same.flat_map(|other| &other.dead);
+        link.is_lost() && dead.any(|host| link.leads_only_to(host))
     }
 
     fn is_seen_secondary(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {

@@ -53,6 +53,10 @@ pub struct DiskOnHost<'a> {
     pub user: Option<&'a DomuName>,
     /// Its resync has made no progress for long, since then.
     pub stalled_since: Option<Moment>,
+    /// The hosts that count as dead for it on this host.
+    pub dead: Vec<&'a HostName>,
+    /// It is only Consistent, although no absent host has newer data.
+    pub is_ahead: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -190,6 +194,8 @@ impl<'a> DiskOnHost<'a> {
             replica,
             user: None,
             stalled_since: None,
+            dead: Vec::new(),
+            is_ahead: false,
             file,
             links: links(replica, file),
         }

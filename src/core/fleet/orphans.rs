@@ -30,8 +30,7 @@ pub struct Orphan {
     /// A host that has its config and its disks, first one where they are UpToDate, then its home;
     /// `None`: no host that answers has both.
     pub start_on: Option<HostName>,
-    /// The state of its disk there, unless that is UpToDate. Its last writes may be missing, so it
-    /// is only started if it is named.
+    /// The state of its disk there, if its last writes may be missing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk: Option<Disk>,
 }
@@ -92,6 +91,12 @@ impl Orphans {
             .chain(self.elsewhere.iter().map(|(domu, _)| domu))
     }
 
+    /// The domU is not started, because it was or may have been stopped on purpose.
+    pub(crate) fn has_as_stopped(&self, domu: &DomuName) -> bool {
+        self.kept_off.iter().any(|(name, _)| name == domu)
+            || self.stopped_at_home.iter().any(|it| it.domu == *domu)
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.names().next().is_none()
     }
@@ -101,6 +106,12 @@ impl Orphan {
     /// `failover ALL` starts it on this host.
     pub(crate) fn is_ready_on(&self, host: &HostName) -> bool {
         self.start_on.as_ref() == Some(host) && self.disk.is_none()
+    }
+
+    /// It can start on this host, and DRBD cannot tell whether its data there is the newest, as after
+    /// a power failure of all hosts.
+    pub(crate) fn is_uncertain_on(&self, host: &HostName) -> bool {
+        self.start_on.as_ref() == Some(host) && self.disk == Some(Disk::Consistent)
     }
 
     /// It can start on this host, but its data there may be old.
@@ -164,9 +175,9 @@ impl DomuOnHost<'_> {
     }
 }
 
-/// The state of the disk, unless it is UpToDate.
+/// The state of the disk, unless it has the newest data.
 fn old_data(disk: &DiskOnHost<'_>) -> Option<Disk> {
-    if disk.replica.is_up_to_date() {
+    if disk.replica.is_up_to_date() || disk.is_ahead {
         return None;
     }
     let volumes = &disk.replica.volumes;

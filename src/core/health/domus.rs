@@ -61,6 +61,11 @@ fn one(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot, found: &mut 
         if wanted.line.is_some() {
             return;
         }
+        let mut dead = facts.here.dead_hosts.iter();
+        if let Some(dead) = dead.find(|dead| dead.taken_over.contains(domu)) {
+            let what = msg!("taken over from {}", dead.host);
+            return found.push(Finding::ok(domu, "domu", what));
+        }
         let path = migrate_tab::PATH;
         let what = msg!("no entry in {}, so migrate ALL leaves it here", path);
         let init = "xen-migrate init --write".to_string();

@@ -74,6 +74,8 @@ fn survey(end: DomuSnapshot) -> Inventory {
         configured: vec![],
         peers: vec![],
         maintenance: None,
+        dead_hosts: vec![],
+        ahead: vec![],
         health: Some(Box::new(health_of(end))),
     }
 }

@@ -177,6 +177,8 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         unseen: vec![],
         maintenance: None,
         has_no_key: false,
+        dead_hosts: vec![],
+        ahead_of: vec![],
         wire: None,
         notes: Some(Default::default()),
         was_shut_down: false,

@@ -32,6 +32,14 @@ impl StartCause {
         matches!(self, Self::Failover | Self::FailoverOfHost | Self::Fenced)
     }
 
+    /// The cluster has its own rules for hosts that are absent.
+    pub(crate) fn is_for_cluster(self) -> bool {
+        matches!(
+            self,
+            Self::Cluster | Self::ClusterWithOutdatedPeers | Self::Fenced
+        )
+    }
+
     pub(crate) fn is_cold_move(self) -> bool {
         matches!(self, Self::ColdArrival | Self::ColdRollback)
     }

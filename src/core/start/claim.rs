@@ -15,15 +15,17 @@
 //!
 //! A quorum (DRBD 9, if drbd.conf asks for one) replaces missing peers: at most one partition of a
 //! cluster has a majority, every connected node must agree to a promotion, and without the majority
-//! DRBD refuses it with `(-25) No quorum`. `fencing=resource-only` would refuse it next to a
-//! missing peer in spite of the majority (drbd_state.c, `is_valid_transition`), so such a claim
-//! keeps the fencing policy of drbd.conf.
+//! DRBD refuses it with `(-25) No quorum`. `fencing=resource-only` refuses a promotion next to a
+//! missing peer in spite of the majority (drbd_state.c, `is_valid_transition`), so a claim that has a
+//! proof for the missing peers lifts it towards them, and only towards them.
 
 use crate::core::drbd::{
-    Configured, Connection, Disk, DrbdVersion, Fencing, Options, Peer, Replica, Role,
+    Configured, Connection, Disk, DrbdVersion, Fencing, OptionChange, Options, Peer, Replica, Role,
 };
+use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::Message;
 use crate::core::names::join;
+use crate::core::snapshot::ReplicaSeen;
 use crate::core::start::StartCause;
 use crate::core::xen::{BlockDevice, Domain, ShutdownReason};
 use crate::msg;
@@ -41,6 +43,22 @@ pub enum Proof {
     OutdatedPeers,
     /// A person has confirmed that the missing peers are dead, or the cluster has fenced them.
     DeadPeers,
+    /// A person has done so earlier, and the metadata shows that they have not been connected since.
+    CalledDead,
+    /// The missing peers have no disk, or every host with a disk shows them as Outdated.
+    PeersWithoutData,
+}
+
+impl Proof {
+    /// The operator's word overrules DRBD's refusal to promote without the missing peers.
+    pub(crate) fn allows_force(self) -> bool {
+        matches!(self, Proof::DeadPeers | Proof::CalledDead)
+    }
+
+    /// It is about certain peers, so no further one may be lost: see [`lost_no_peer`].
+    pub(crate) fn names_peers(self) -> bool {
+        self.allows_force() || self == Proof::PeersWithoutData
+    }
 }
 
 /// What DRBD proves about a resource; `None` if another host may use it. `file` is needed because
@@ -159,6 +177,37 @@ pub fn fenced(now: &Options, proof: Proof) -> Options {
     }
 }
 
+/// How the options have to change for a claim; `None` if they could not be read.
+pub(crate) fn option_changes(seen: &ReplicaSeen, proof: Proof) -> Option<Vec<OptionChange>> {
+    let replica = &seen.replica;
+    let mut missing = links(replica, Some(&seen.configured));
+    missing.retain(|link| !link.is_connected());
+    let covers_missing = matches!(
+        proof,
+        Proof::Quorum | Proof::CalledDead | Proof::PeersWithoutData
+    );
+    seen.changes(|connection, now| {
+        let link = missing.iter().find(|link| {
+            connection.is_none_or(|name| link.peer.is_some_and(|peer| peer.name == name))
+        });
+        match link {
+            Some(link) if covers_missing => towards_missing(now, replica, link),
+            _ => fenced(now, proof),
+        }
+    })
+}
+
+/// Lifts `resource-only` where it would refuse the promotion. `--force` is no substitute: on a
+/// Consistent disk DRBD 8.4 then overwrites the bitmap UUID, and the peer cannot resync when it is back.
+fn towards_missing(now: &Options, replica: &Replica, link: &DrbdLink<'_>) -> Options {
+    let refuses = !link.is_outdated() || !replica.is_up_to_date();
+    let mut options = now.clone();
+    if refuses && now.fencing == Fencing::ResourceOnly {
+        options.fencing = Fencing::DontCare;
+    }
+    options
+}
+
 /// Whether fencing can be set at run time. DRBD 8.3 cannot do that, so its drbd.conf must have it.
 pub fn has_runtime_options(generation: DrbdVersion) -> bool {
     generation != DrbdVersion::V83
@@ -180,8 +229,7 @@ pub fn holds(replica: &Replica, file: &Configured, claimed_on: Proof) -> Result<
     if let Some((unshown, _)) = file.unshown(replica) {
         return Err(unshown);
     }
-    let by = proof(replica, file);
-    if by.is_none_or(|by| by != Proof::EveryPeer && by != claimed_on) {
+    if !is_still_proved(replica, file, claimed_on) {
         let peers = replica.peers.iter();
         let peers = peers.map(|p| format!("{} {} {}", p.name, p.connection, p.role));
         let lost = match claimed_on {
@@ -201,7 +249,19 @@ pub fn holds(replica: &Replica, file: &Configured, claimed_on: Proof) -> Result<
     Ok(())
 }
 
-/// Checks after a forced promotion that no further peer is missing. Such a peer was not confirmed
+fn is_still_proved(replica: &Replica, file: &Configured, claimed_on: Proof) -> bool {
+    let links = links(replica, Some(file));
+    let mut others = links.iter().filter(|link| !link.is_secondary());
+    match claimed_on {
+        Proof::CalledDead => others.all(DrbdLink::is_lost),
+        Proof::PeersWithoutData => {
+            others.all(|link| link.is_lost() && (link.is_diskless || link.is_outdated()))
+        }
+        _ => proof(replica, file).is_some_and(|by| by == Proof::EveryPeer || by == claimed_on),
+    }
+}
+
+/// Checks after a promotion without some peers that no further peer is missing. Such a peer was not confirmed
 /// to be dead: it may only be cut off, and be starting the domU as well.
 pub fn lost_no_peer(before: &Replica, after: &Replica) -> Result<(), Message> {
     let is_connected = |peer: &&Peer| peer.connection == Connection::Connected;

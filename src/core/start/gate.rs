@@ -1,6 +1,7 @@
 //! The one decision that permits a start.
 
 use crate::core::advice::Advice;
+use crate::core::dead_host::{DeadHost, DeadPeer};
 use crate::core::drbd::{Configured, Replica, Role};
 use crate::core::fleet::{DrbdLink, links};
 use crate::core::lifecycle::notes::StopMark;
@@ -39,6 +40,8 @@ pub struct StartFacts<'a> {
     /// Whether a quorum may replace a missing peer. A quorum keeps the missing host from writing,
     /// but a domU there may still run. So an admin must allow it.
     pub trust_quorum: bool,
+    /// The peers of its disks that an operator has called dead.
+    pub dead_peers: &'a [DeadPeer],
     /// Another process that holds the domU's lock or receives the domU.
     pub busy: Option<Holder>,
     /// What this host could not read, and why.
@@ -53,6 +56,8 @@ pub struct PeerAnswers {
     pub were_asked: bool,
     pub seen: Vec<DomuSnapshot>,
     pub silent: Vec<HostName>,
+    /// The hosts that count as dead on one of those that have answered, and do not respond here either.
+    pub called_dead: Vec<DeadHost>,
 }
 
 /// The permission for one start. Only [`may_start`] makes one.
@@ -60,6 +65,7 @@ pub struct PeerAnswers {
 pub struct Permit {
     cause: StartCause,
     proofs: Vec<(ResourceName, Proof)>,
+    dead_peers: Vec<DeadPeer>,
     evidence: Message,
 }
 
@@ -71,6 +77,11 @@ impl Permit {
     /// The resources to claim, each with what shows that no other host uses it.
     pub(crate) fn proofs(&self) -> &[(ResourceName, Proof)] {
         &self.proofs
+    }
+
+    /// What [`Proof::CalledDead`] rests on.
+    pub(crate) fn dead_peers(&self) -> &[DeadPeer] {
+        &self.dead_peers
     }
 
     pub(crate) fn evidence(&self) -> &Message {
@@ -163,9 +174,12 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
         let reasons = Message::join(reasons, "; ");
         return Err(Decision::Wait(Evidence::new(reasons, all_advice)));
     }
+    let mut dead_peers = facts.dead_peers.to_vec();
+    dead_peers.retain(|dead| proofs.contains(&(dead.resource.clone(), Proof::CalledDead)));
     Ok(Permit {
         cause: facts.cause,
         proofs,
+        dead_peers,
         evidence: Message::join(evidence, "; "),
     })
 }

@@ -156,6 +156,7 @@ fn decided(situation: &Situation) -> Decision {
         residence: situation.residence,
         mark: situation.mark.clone(),
         answers: &situation.answers,
+        dead_peers: &[],
         busy: situation.busy.clone(),
         unseen: &situation.unseen,
     })

@@ -8,6 +8,7 @@
 mod tests;
 
 use crate::core::advice::{self, Advice};
+use crate::core::dead_host::DeadPeer;
 use crate::core::drbd::{Configured, Connection, Replica, Role};
 use crate::core::lock_holder::Holder;
 use crate::core::message::{Message, ToMessage};
@@ -48,6 +49,7 @@ pub struct AttachFacts<'a> {
     /// Other guests may use this disk too, and another disk keeps this guest from running twice.
     pub is_shared: bool,
     pub trust_quorum: bool,
+    pub dead_peers: &'a [DeadPeer],
     /// The process that holds the domU's lock.
     pub busy: Option<Holder>,
     /// What could not be read. It stops only a new start.
@@ -113,6 +115,7 @@ fn start(facts: &AttachFacts<'_>) -> Attach {
         ours: &[],
         configured: slice::from_ref(facts.file),
         trust_quorum: facts.trust_quorum,
+        dead_peers: facts.dead_peers,
         busy: facts.busy.clone(),
         unseen: facts.errors,
         answers: &PeerAnswers::default(),

@@ -15,6 +15,7 @@ fn decided(occasion: Occasion, here: Role, there: Role) -> &'static str {
         row: None,
         is_shared: false,
         trust_quorum: false,
+        dead_peers: &[],
         busy: None,
         errors: &[],
     };

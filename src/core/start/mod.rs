@@ -4,6 +4,7 @@
 //! * [`claim`]: the steps of a start, and the checks between them.
 //! * [`hotplug`]: tells a start from the other reasons for which Xen attaches a disk.
 
+mod absent;
 mod cause;
 pub mod claim;
 mod decision;

@@ -6,9 +6,9 @@ use crate::core::drbd::{
 };
 use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::Message;
-use crate::core::names::{DomuName, ResourceName, join};
+use crate::core::names::{ResourceName, join};
 use crate::core::start::claim::{self, Proof};
-use crate::core::start::{StartCause, StartFacts};
+use crate::core::start::{StartCause, StartFacts, absent};
 use crate::msg;
 
 /// A reason against a start, and what to do about it.
@@ -47,8 +47,15 @@ pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof
     if let Some(unshown) = file.unshown(replica) {
         return Err(unshown);
     }
-    let proof = proof_by_peers(facts, replica, file)?;
-    match objection_to_data(&claim::as_used(replica, facts.cause), file, facts) {
+    let proof = match absent::proof(facts, replica, file) {
+        Some(proof) => proof,
+        None => proof_by_peers(facts, replica, file)?,
+    };
+    let mut used = claim::as_used(replica, facts.cause);
+    if proof == Proof::CalledDead {
+        used = absent::as_newest(used);
+    }
+    match objection_to_data(&used, file, facts) {
         Some(objection) => Err(objection),
         None => Ok(proof),
     }
@@ -66,6 +73,15 @@ pub(super) fn in_words(replica: &Replica, proof: Proof) -> Message {
             missing_peers(replica)
         ),
         Proof::DeadPeers => msg!("the missing peers of DRBD {} were called dead", name),
+        Proof::CalledDead => msg!(
+            "the missing peers of DRBD {} were called dead, and have not been connected since",
+            name
+        ),
+        Proof::PeersWithoutData => msg!(
+            "DRBD {} is Outdated or has no disk on {}",
+            name,
+            missing_peers(replica)
+        ),
     }
 }
 
@@ -122,10 +138,12 @@ fn proof_by_peers(
     let proof = claim::proof(replica, file);
     match proof.filter(|proof| *proof != Proof::OutdatedPeers || are_outdated) {
         None => {
-            let mut peers = replica.peers.iter();
-            let peer = peers.find(|p| p.connection != Connection::Connected || !is_secondary(p));
+            let peers = replica.peers.iter();
+            let peer = peers
+                .filter(|p| p.connection != Connection::Connected || !is_secondary(p))
+                .min_by_key(|p| absent::is_called_dead(facts, name, &DrbdLink::of(p, Some(file))));
             Err(match peer {
-                Some(peer) => objection_to_peer(facts.domu, file, peer),
+                Some(peer) => objection_to_peer(facts, file, peer),
                 None => (msg!("DRBD {} does not show who is Primary", name), None),
             })
         }
@@ -154,8 +172,9 @@ fn proof_by_peers(
 }
 
 /// Why this peer does not prove that its host does not run the domU.
-fn objection_to_peer(domu: &DomuName, file: &Configured, peer: &Peer) -> StartObjection {
-    let (name, host) = (&file.resource, DrbdLink::of(peer, Some(file)).called());
+fn objection_to_peer(facts: &StartFacts<'_>, file: &Configured, peer: &Peer) -> StartObjection {
+    let link = DrbdLink::of(peer, Some(file));
+    let (domu, name, host) = (facts.domu, &file.resource, link.called());
     match &peer.connection {
         Connection::StandAlone => {
             // Two ends with different `allow-two-primaries` flags refuse to connect. `drbdadm
@@ -170,8 +189,23 @@ fn objection_to_peer(domu: &DomuName, file: &Configured, peer: &Peer) -> StartOb
             (what, Some(Advice::Fix(command)))
         }
         Connection::Connected => (msg!("DRBD {} is {} on {}", name, peer.role, host), None),
+        _ if absent::is_called_dead(facts, name, &link) => {
+            let what = msg!(
+                "{} was called dead, but the other hosts of DRBD {} have not confirmed that it stayed away",
+                host,
+                name
+            );
+            // `block-drbd` asks no other host.
+            let advice = if facts.cause == StartCause::Hotplug {
+                Advice::Fix(format!("xen-migrate start {domu}"))
+            } else {
+                Advice::failover_if_dead(host, domu)
+            };
+            (what, Some(advice))
+        }
         state => {
-            let what = msg!("{} unreachable (DRBD {} {})", host, name, state);
+            let what = absent::lapsed_word(facts, name, &link)
+                .unwrap_or_else(|| msg!("{} unreachable (DRBD {} {})", host, name, state));
             (what, Some(Advice::failover_if_dead(host, domu)))
         }
     }

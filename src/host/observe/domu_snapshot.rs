@@ -35,6 +35,10 @@ pub(crate) enum Purpose {
     Arrival,
 }
 
+fn has_third_host(seen: &ReplicaSeen) -> bool {
+    seen.configured.peers.len() > 1
+}
+
 impl HostState {
     /// Everything about one domU. `known`: resources that it has by what another host says.
     pub(crate) fn snapshot(
@@ -82,6 +86,15 @@ impl HostState {
                     boot.other_replicas
                         .extend(self.drbd.replica_without_options(name));
                 }
+            }
+        }
+        if purpose != Purpose::Arrival && seen.replicas.iter().any(has_third_host) {
+            let is_wanted = |name: &ResourceName| seen.replica(name).is_some_and(has_third_host);
+            seen.dead_hosts = self.drbd.still_dead(system, is_wanted);
+            for disk in seen.replicas.iter().filter(|it| has_third_host(it)) {
+                let name = &disk.replica.resource;
+                let hosts = self.drbd.hosts_behind(system, name).into_iter();
+                seen.ahead_of.extend(hosts.map(|host| (name.clone(), host)));
             }
         }
         if seen.row.is_none() && seen.is_at_home() && seen.is_stopped_everywhere() {
@@ -226,6 +239,8 @@ impl HostState {
             notes: Some(domu_notes::read(system, domu).unwrap_or_default()),
             was_shut_down: false,
             has_no_key: !ssh::has_key(system, &self.host),
+            dead_hosts: Vec::new(),
+            ahead_of: Vec::new(),
             wire: Some(WireAbilities {
                 frames: true,
                 aes: system.has_aes(),

@@ -57,6 +57,12 @@ pub(crate) fn survey_of(
     };
     let peers = peers(&host_state);
     let stalled = resyncs::watch(system, &host_state.drbd.replicas);
+    let dead_hosts = host_state.drbd.still_dead(system, mine);
+    let resources = host_state.drbd.replicas.iter().map(|it| &it.resource);
+    let ahead = resources
+        .filter(|name| mine(name) && host_state.drbd.is_ahead(system, name))
+        .cloned()
+        .collect();
     let HostState {
         mut domains,
         mut drbd,
@@ -90,6 +96,8 @@ pub(crate) fn survey_of(
         marks,
         stalled,
         damaged_marks: domu_notes::damaged(system, configs.iter().map(|config| &config.domu)),
+        dead_hosts,
+        ahead,
         working,
         receiving,
         waiting,

@@ -1,5 +1,6 @@
 //! What this host shows: domains, DRBD, configs and other services. Nothing here changes it.
 
+mod absent_peers;
 mod cib;
 pub(crate) mod cluster_status;
 mod config_search;

@@ -10,6 +10,7 @@ use crate::core::snapshot::DiskSeen;
 use crate::core::xen::Toolstack;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
+use crate::host::store::dead_hosts;
 use crate::msg;
 use crate::system::{Console, System, To};
 use crate::xen::{self, ConfigError, XenError};
@@ -81,7 +82,8 @@ pub(crate) fn copy_config(
 pub(crate) type NamedConfig = (String, Result<PlannedStart, ConfigError>);
 
 /// Reads all configs in the folder, in the order of their names. Backup files of editors and
-/// packages are left out. A missing folder counts as empty.
+/// packages are left out. A missing folder counts as empty. The configs of the domUs that were taken
+/// over from a dead host follow, with their paths as names.
 pub(crate) fn configs(
     system: &dyn System,
     host_state: &HostState,
@@ -100,7 +102,17 @@ pub(crate) fn configs(
             first.insert(this.domu.clone(), this.path.clone());
         }
     }
-    Ok(files.into_iter().zip(found).collect())
+    let mut configs: Vec<NamedConfig> = files.into_iter().zip(found).collect();
+    for domu in dead_hosts::taken_over(system) {
+        if !first.contains_key(&domu)
+            && let Some(config) = host_state.config(system, &domu).0
+            && !config.path.starts_with(FOLDER)
+        {
+            let planned = planned(system, host_state, &config.path);
+            configs.push((config.path, planned));
+        }
+    }
+    Ok(configs)
 }
 
 /// The names of the config files in the folder.

@@ -3,6 +3,7 @@
 pub(crate) mod autostart_files;
 pub(crate) mod brief_lock;
 pub(crate) mod config_copies;
+pub(crate) mod dead_hosts;
 pub(crate) mod domu_lock;
 pub(crate) mod domu_notes;
 pub(crate) mod history;

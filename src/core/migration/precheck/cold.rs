@@ -4,6 +4,7 @@
 use crate::core::advice::Advice;
 use crate::core::asked::Asked;
 use crate::core::contact::Ability;
+use crate::core::dead_host::{DeadHost, DeadPeer};
 use crate::core::drbd::{Disk, Role};
 use crate::core::fleet::DrbdLink;
 use crate::core::lifecycle::configs;
@@ -261,15 +262,16 @@ impl Checks<'_> {
         });
         let in_use = source.disks.iter().as_slice();
         let disks = config_disks(config_owner(source, target, self.migration)).unwrap_or(in_use);
-        if self.is_permitted(&released, disks, &arriving, StartCause::ColdArrival) {
+        if self.is_permitted(&released, source, disks, &arriving, StartCause::ColdArrival) {
             let disks = config_disks(source).unwrap_or(in_use);
-            self.is_permitted(source, disks, &leaving, StartCause::ColdRollback);
+            self.is_permitted(source, target, disks, &leaving, StartCause::ColdRollback);
         }
     }
 
     fn is_permitted(
         &mut self,
         host: &DomuSnapshot,
+        other: &DomuSnapshot,
         disks: &[DiskSeen],
         row: &StatusRow,
         cause: StartCause,
@@ -284,6 +286,15 @@ impl Checks<'_> {
             .chain(others)
             .map(|seen| (seen.replica.clone(), seen.configured.clone()))
             .unzip();
+        let said = host.dead_hosts.iter().chain(&other.dead_hosts);
+        let dead_peers: Vec<DeadPeer> = said.flat_map(DeadHost::as_checked).collect();
+        let answers = PeerAnswers {
+            seen: vec![DomuSnapshot {
+                copies: vec![],
+                ..other.clone()
+            }],
+            ..PeerAnswers::default()
+        };
         let permit = may_start(&StartFacts {
             cause,
             domu: &host.domu,
@@ -296,9 +307,10 @@ impl Checks<'_> {
             ours: &[],
             configured: &configured,
             trust_quorum: false,
+            dead_peers: &dead_peers,
             busy: None,
             unseen: &host.unseen,
-            answers: &PeerAnswers::default(),
+            answers: &answers,
         });
         let Err(decision) = permit else {
             return true;

@@ -35,6 +35,7 @@ impl SystemState {
             row: None,
             is_shared: false,
             trust_quorum: false,
+            dead_peers: &[],
             busy: None,
             errors: &[],
         });

@@ -242,6 +242,7 @@ impl SystemState {
             ours: &self.diary(at).guarded_for(&WEB),
             configured: &[self.file(setup, at)],
             trust_quorum: false,
+            dead_peers: &[],
             cause: StartCause::Boot,
             residence: Residence::Here,
             mark: Ok(None),

@@ -147,6 +147,8 @@ fn fleet(away_on: Option<usize>, here: usize, findings: Findings) -> Fleet {
 
 fn local_facts(here: &Inventory) -> LocalFacts {
     LocalFacts {
+        ahead: vec![],
+        accepts_old_data: false,
         disks: vec![RESOURCE.clone()],
         permit: start::may_start(&StartFacts {
             domu: &WEB,
@@ -157,6 +159,7 @@ fn local_facts(here: &Inventory) -> LocalFacts {
             ours: &[],
             configured: &here.configured,
             trust_quorum: false,
+            dead_peers: &[],
             cause: StartCause::Failover,
             residence: Residence::Here,
             mark: Ok(None),

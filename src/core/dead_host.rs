@@ -1,0 +1,141 @@
+//! The operator's word that a host is dead, and what shows that it is still true.
+//!
+//! A disk that goes on without a peer begins a new data generation. DRBD notes the last common one in
+//! its metadata, as the bitmap UUID for that peer. That survives reboots and power failures, and the
+//! resync at the next connection replaces it, whether or not any program is watching. So the word is
+//! saved with these UUIDs, and counts for a disk only while they are the same.
+//!
+//! A disk that has not begun a generation of its own proves nothing: the peer can connect, take the
+//! guest and be cut off again without a trace in the metadata here.
+
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::status_file::Moment;
+use crate::msg;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A host that an operator has called dead, by a failover on this one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeadHost {
+    pub host: HostName,
+    pub since: Moment,
+    pub by: String,
+    pub reason: String,
+    /// The disks for which it was said.
+    pub disks: BTreeMap<ResourceName, BitmapUuids>,
+    /// The domUs that have another home, and are started here at boot in its place.
+    #[serde(default)]
+    pub taken_over: BTreeSet<DomuName>,
+}
+
+impl DeadHost {
+    /// For a forecast from a snapshot, whose host has compared the metadata. A start reads it itself.
+    pub(crate) fn as_checked(&self) -> impl Iterator<Item = DeadPeer> {
+        self.disks.iter().map(|(resource, uuids)| DeadPeer {
+            resource: resource.clone(),
+            host: self.host.clone(),
+            then: uuids.clone(),
+            now: Some(uuids.clone()),
+        })
+    }
+}
+
+/// For each volume of a resource, the last data generation that an absent peer has of it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BitmapUuids(Vec<u64>);
+
+/// What the metadata of one volume has about one peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct VolumeUuids {
+    pub current: u64,
+    pub bitmap: u64,
+}
+
+/// The lowest bit of a UUID only tells a role.
+const ROLE_BIT: u64 = 1;
+
+/// The UUID of all new metadata (`UUID_JUST_CREATED`).
+const JUST_CREATED: u64 = 4;
+
+impl BitmapUuids {
+    /// `None` unless every volume is ahead of the peer. DRBD 9 sets the bitmap UUID to the current
+    /// one for a peer that gets the same data by way of another host.
+    pub fn of(volumes: &[VolumeUuids]) -> Option<BitmapUuids> {
+        let mut uuids = Vec::new();
+        for volume in volumes {
+            let bitmap = volume.bitmap & !ROLE_BIT;
+            if bitmap <= JUST_CREATED || bitmap == volume.current & !ROLE_BIT {
+                return None;
+            }
+            uuids.push(bitmap);
+        }
+        (!uuids.is_empty()).then_some(BitmapUuids(uuids))
+    }
+}
+
+/// The word about one host for one disk, and the metadata of that disk.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeadPeer {
+    pub resource: ResourceName,
+    pub host: HostName,
+    /// When it was called dead.
+    pub then: BitmapUuids,
+    /// `None`: the disk is not ahead of that host, or its metadata could not be read.
+    pub now: Option<BitmapUuids>,
+}
+
+impl DeadPeer {
+    /// The error says why the word does not count.
+    pub fn check(&self) -> Result<(), Message> {
+        if self.now.as_ref() == Some(&self.then) {
+            return Ok(());
+        }
+        Err(msg!(
+            "{} was called dead, but DRBD {} may have been connected to it since",
+            self.host,
+            self.resource
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn uuids(volumes: &[(u64, u64)]) -> Option<BitmapUuids> {
+        let volume = |&(current, bitmap)| VolumeUuids { current, bitmap };
+        BitmapUuids::of(&volumes.iter().map(volume).collect::<Vec<_>>())
+    }
+
+    fn counts(now: &[(u64, u64)]) -> bool {
+        let peer = DeadPeer {
+            resource: "r0".parse().unwrap(),
+            host: "beta".parse().unwrap(),
+            then: uuids(&[(0x21, 0x11), (0x41, 0x30)]).unwrap(),
+            now: uuids(now),
+        };
+        peer.check().is_ok()
+    }
+
+    #[test]
+    fn roles_and_later_generations_here_change_nothing() {
+        assert!(counts(&[(0x20, 0x10), (0x40, 0x31)]));
+        assert!(counts(&[(0x50, 0x11), (0x60, 0x30)]));
+    }
+
+    #[test]
+    fn a_resync_of_any_volume_ends_the_word() {
+        assert!(!counts(&[(0x20, 0x11), (0x40, 0)]));
+        assert!(!counts(&[(0x20, 0x11), (0x60, 0x40)]));
+        assert!(!counts(&[(0x20, 0x11)]));
+        assert!(!counts(&[]));
+    }
+
+    #[test]
+    fn a_disk_that_is_not_ahead_proves_nothing() {
+        for volume in [(0x20, 0), (0x20, 1), (0x20, JUST_CREATED), (0x21, 0x20)] {
+            assert_eq!(uuids(&[volume]), None, "{volume:?}");
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! What lets a domU start although a peer is not connected.
+
+use crate::core::drbd::{Configured, Connection, Disk, Replica};
+use crate::core::fleet::{DrbdLink, links};
+use crate::core::message::Message;
+use crate::core::names::ResourceName;
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::start::StartFacts;
+use crate::core::start::claim::Proof;
+
+/// `None` if no peer is absent, or one of them may be using the resource.
+pub(super) fn proof(facts: &StartFacts<'_>, replica: &Replica, file: &Configured) -> Option<Proof> {
+    let name = &replica.resource;
+    let (connected, mut absent): (Vec<_>, Vec<_>) = links(replica, Some(file))
+        .into_iter()
+        .partition(DrbdLink::is_connected);
+    if facts.cause.is_for_cluster()
+        || absent.is_empty()
+        || !absent.iter().all(is_awaited)
+        || !connected.iter().all(DrbdLink::is_secondary)
+    {
+        return None;
+    }
+    // A host without a disk cannot write while it is cut off from all disks.
+    absent.retain(|link| !link.is_diskless);
+    // An absent host may have caught up through another one, of which this host need not know.
+    let witnesses: Vec<_> = connected.iter().filter(|it| !it.is_diskless).collect();
+    let is_dead_everywhere = |link: &DrbdLink<'_>| {
+        is_called_dead(facts, name, link)
+            && witnesses
+                .iter()
+                .all(|it| is_ahead_there(facts, name, it, link))
+    };
+    if !absent.is_empty() && absent.iter().all(is_dead_everywhere) {
+        return Some(Proof::CalledDead);
+    }
+    if witnesses.is_empty() || file.lacks_quorum(replica) {
+        return None;
+    }
+    let is_outdated_everywhere = |link: &DrbdLink<'_>| {
+        link.is_outdated()
+            && witnesses
+                .iter()
+                .all(|it| is_outdated_there(facts, name, it, link))
+    };
+    absent
+        .iter()
+        .all(is_outdated_everywhere)
+        .then_some(Proof::PeersWithoutData)
+}
+
+/// For a peer that does not count as dead: why not, if it was called so.
+pub(super) fn lapsed_word(
+    facts: &StartFacts<'_>,
+    name: &ResourceName,
+    link: &DrbdLink<'_>,
+) -> Option<Message> {
+    let mut said = facts.dead_peers.iter();
+    let dead = said.find(|it| it.resource == *name && link.leads_only_to(&it.host))?;
+    dead.check().err()
+}
+
+/// The replica with its Consistent volumes as UpToDate: it is ahead of the hosts that were called dead.
+pub(super) fn as_newest(mut replica: Replica) -> Replica {
+    for volume in &mut replica.volumes {
+        if volume.disk == Disk::Consistent {
+            volume.disk = Disk::UpToDate;
+        }
+    }
+    replica
+}
+
+/// DRBD calls the peer in vain. In the other states the two have met, or somebody has parted them.
+fn is_awaited(link: &DrbdLink<'_>) -> bool {
+    let state = link.connection();
+    matches!(
+        state,
+        Some(Connection::Connecting | Connection::Unconnected)
+    ) && !link.is_primary()
+}
+
+pub(super) fn is_called_dead(
+    facts: &StartFacts<'_>,
+    name: &ResourceName,
+    link: &DrbdLink<'_>,
+) -> bool {
+    facts.dead_peers.iter().any(|dead| {
+        dead.resource == *name && link.leads_only_to(&dead.host) && dead.check().is_ok()
+    })
+}
+
+/// The witness has answered that it shows the absent host as Outdated, too.
+fn is_outdated_there(
+    facts: &StartFacts<'_>,
+    name: &ResourceName,
+    witness: &DrbdLink<'_>,
+    absent: &DrbdLink<'_>,
+) -> bool {
+    let there = answer_of(facts, witness);
+    let (Some(seen), Some(host)) = (there.and_then(|it| it.replica(name)), absent.host()) else {
+        return false;
+    };
+    let theirs = links(&seen.replica, Some(&seen.configured));
+    theirs
+        .iter()
+        .any(|link| link.leads_only_to(host) && is_awaited(link) && link.is_outdated())
+}
+
+/// The witness has answered that its disk has gone on without the absent host, too.
+fn is_ahead_there(
+    facts: &StartFacts<'_>,
+    name: &ResourceName,
+    witness: &DrbdLink<'_>,
+    absent: &DrbdLink<'_>,
+) -> bool {
+    let mut ahead_of = answer_of(facts, witness)
+        .into_iter()
+        .flat_map(|it| &it.ahead_of);
+    ahead_of.any(|(resource, host)| resource == name && absent.leads_only_to(host))
+}
+
+fn answer_of<'a>(facts: &StartFacts<'a>, witness: &DrbdLink<'_>) -> Option<&'a DomuSnapshot> {
+    let mut answers = facts.answers.seen.iter();
+    answers.find(|there| witness.leads_only_to(&there.host))
+}

@@ -1,0 +1,172 @@
+//! Saves the operator's word that hosts are dead, and takes it back.
+
+use super::facts::LocalLook;
+use crate::core::autostart::diary::Diary;
+use crate::core::dead_host::{BitmapUuids, DeadHost};
+use crate::core::drbd::{DrbdVersion, Role};
+use crate::core::exit::{CommandResult, Exit, failed};
+use crate::core::failover::Declaration;
+use crate::core::message::{Message, ToMessage};
+use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::start::StartCause;
+use crate::core::status_file::Moment;
+use crate::drbd::get_gi;
+use crate::host::context::Context;
+use crate::host::observe::inspect::{self, DrbdState};
+use crate::host::store::{autostart_files, dead_hosts, history};
+use crate::migration::session::{self, Session};
+use crate::msg;
+use crate::start::claim::Claim;
+use crate::start::lock::lock_round;
+use crate::start::single;
+use crate::system::{System, To};
+use std::collections::BTreeMap;
+
+/// Saves the word. A failure only warns: later starts then wait, as they do without it.
+pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declaration) {
+    let system = context.system;
+    for domu in &declaration.stopped {
+        if let Err(failure) = begin_generations(context, us, domu, &declaration.hosts) {
+            context.warn(msg!("Warning: {}: {}", domu, failure.text));
+        }
+    }
+    let drbd = inspect::drbd_state(system, us);
+    for host in &declaration.hosts {
+        let (disks, unproved) = uuids_of(system, &drbd, &declaration.disks, host);
+        let dead = DeadHost {
+            host: host.clone(),
+            since: Moment::from(system.now()),
+            by: history::who(context).unwrap_or_else(|| us.to_string()),
+            reason: context.reason.unwrap_or_default().to_string(),
+            disks,
+            taken_over: declaration.taken_over.iter().cloned().collect(),
+        };
+        if let Err(why) = dead_hosts::add(system, dead) {
+            context.warn(msg!("Warning: {}", why));
+            continue;
+        }
+        system.log(&format!("{host} was called dead"));
+        let text = if unproved.is_empty() {
+            msg!("{} counts as dead until it answers.", host)
+        } else {
+            msg!(
+                "{} counts as dead until it answers, but not for DRBD {}.",
+                host,
+                join(unproved, ", ")
+            )
+        };
+        context.console.tell(To::Warning, &text);
+    }
+}
+
+/// The disks that are ahead of the host, and the other ones that are shared with it.
+fn uuids_of<'a>(
+    system: &dyn System,
+    drbd: &DrbdState,
+    names: &'a [ResourceName],
+    host: &HostName,
+) -> (BTreeMap<ResourceName, BitmapUuids>, Vec<&'a ResourceName>) {
+    let (mut ahead, mut others) = (BTreeMap::new(), Vec::new());
+    for name in names {
+        let absent = drbd.absent_disks(name);
+        if !absent.iter().any(|link| link.leads_to(host)) {
+            continue;
+        }
+        let uuids = drbd.bitmap_uuids(system, name, host).or_else(|| {
+            read_if_primary(system, drbd, name).then(|| drbd.bitmap_uuids(system, name, host))?
+        });
+        match uuids {
+            Some(uuids) => drop(ahead.insert(name.clone(), uuids)),
+            None => others.push(name),
+        }
+    }
+    (ahead, others)
+}
+
+/// Makes a Primary of DRBD 9 begin the generation that its guest has not caused yet.
+fn read_if_primary(system: &dyn System, drbd: &DrbdState, name: &ResourceName) -> bool {
+    let (Some(replica), Some(file)) = (drbd.shown(name), drbd.file(name)) else {
+        return false;
+    };
+    if drbd.generation != Some(DrbdVersion::V9)
+        || replica.role != Role::Primary
+        || file.lacks_quorum(replica)
+    {
+        return false;
+    }
+    let read = get_gi::begin_generation(system, file);
+    read.inspect_err(|why| system.log(&why.to_string())).is_ok()
+}
+
+/// Makes the disks of a stopped domU Primary for a moment, unless they are ahead of the hosts already.
+fn begin_generations(
+    context: Context<'_>,
+    us: &HostName,
+    domu: &DomuName,
+    hosts: &[HostName],
+) -> CommandResult<()> {
+    let system = context.system;
+    let purpose = format!("xen-migrate failover {domu}");
+    let _session = Session::start(context, us, domu, &purpose)?;
+    let _round = lock_round(context, &purpose)?;
+    let host_state = session::host_state(context)?;
+    let planned = single::find_config(context, &host_state, domu)?;
+    let local = LocalLook::new(context, host_state, &planned, StartCause::FailoverOfHost);
+    let (drbd, disks) = (&local.host_state.drbd, &local.facts.disks);
+    let is_ahead = |host| uuids_of(system, drbd, disks, host).1.is_empty();
+    if drbd.generation == Some(DrbdVersion::V83) || hosts.iter().all(is_ahead) {
+        return Ok(());
+    }
+    if !disks.iter().all(|name| is_current(drbd, name, hosts)) {
+        return Err(failed(msg!("DRBD has changed meanwhile")));
+    }
+    let permit = local.facts.permit.clone();
+    let permit = permit.map_err(|decision| failed(decision.evidence().to_message()))?;
+    let mut diary = autostart_files::diary_to_continue(system, context.console);
+    let claim = Claim::new(system, local.host_state.clone(), &planned, permit);
+    let ended = promote_briefly(system, us, claim, &mut diary);
+    autostart_files::save(system, &diary).map_err(failed)?;
+    ended.map_err(failed)
+}
+
+/// The disk is UpToDate, and only the dead hosts are absent.
+fn is_current(drbd: &DrbdState, name: &ResourceName, dead: &[HostName]) -> bool {
+    let mut absent = drbd.absent_disks(name).into_iter();
+    drbd.shown(name).is_some_and(|it| it.is_up_to_date())
+        && absent.all(|link| dead.iter().any(|host| link.leads_only_to(host)))
+}
+
+fn promote_briefly(
+    system: &dyn System,
+    us: &HostName,
+    claim: Claim<'_>,
+    diary: &mut Diary,
+) -> Result<(), Message> {
+    let claim = claim.promote(diary);
+    let claim = claim.map_err(|ended| ended.evidence().to_message())?;
+    let drbd = inspect::drbd_state(system, us);
+    for name in claim.resources() {
+        read_if_primary(system, &drbd, name);
+    }
+    claim.give_up(diary)
+}
+
+/// `failover ALL --host HOST --not-dead`.
+pub(super) fn take_back(context: Context<'_>, host: &HostName) -> CommandResult {
+    let system = context.system;
+    let by = history::who(context).unwrap_or_else(|| "an operator".to_string());
+    if dead_hosts::remove(system, host, &format!("taken back by {by}")).map_err(failed)? {
+        context.out(msg!(
+            "{} no longer counts as dead. Running domUs are not affected.",
+            host
+        ));
+        return Ok(Exit::Done);
+    }
+    context.out(msg!("{} was not called dead on this host.", host));
+    let others = dead_hosts::read(system);
+    if !others.is_empty() {
+        let others = join(others.iter().map(|dead| &dead.host), ", ");
+        context.out(msg!("Called dead here: {}", others));
+    }
+    Ok(Exit::Done)
+}

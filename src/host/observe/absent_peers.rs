@@ -1,0 +1,140 @@
+//! What DRBD's metadata shows about peers that are not connected. [`crate::core::dead_host`] explains
+//! what that proves.
+
+use crate::core::dead_host::{BitmapUuids, DeadHost, DeadPeer};
+use crate::core::drbd::{Disk, DrbdVersion, Role};
+use crate::core::fleet::{DrbdLink, connected_to, links};
+use crate::core::names::{HostName, ResourceName};
+use crate::drbd::get_gi;
+use crate::host::observe::inspect::DrbdState;
+use crate::host::store::dead_hosts;
+use crate::system::System;
+
+impl DrbdState {
+    /// The hosts that were called dead here. For one that DRBD has met, that ends now.
+    pub(crate) fn called_dead(&self, system: &dyn System) -> Vec<DeadHost> {
+        let mut silent = Vec::new();
+        for dead in dead_hosts::read(system) {
+            match self.sign_of_life(&dead) {
+                Some(how) => dead_hosts::note_alive(system, &dead.host, &how),
+                None => silent.push(dead),
+            }
+        }
+        silent
+    }
+
+    fn sign_of_life(&self, dead: &DeadHost) -> Option<String> {
+        if let Some(name) = connected_to(&self.replicas, &self.files.resources, &dead.host) {
+            return Some(format!("DRBD {name} is connected to it"));
+        }
+        // A handshake has failed. A Secondary is also StandAlone for a moment when it goes up or down.
+        let is_parted = |link: &DrbdLink<'_>| link.is_standalone() && link.leads_to(&dead.host);
+        let name = dead.disks.keys().find(|name| {
+            self.shown(name).is_some_and(|it| it.role == Role::Primary)
+                && self.absent_disks(name).iter().any(is_parted)
+        })?;
+        Some(format!("DRBD {name} has become StandAlone"))
+    }
+
+    /// The hosts that were called dead, each with those of the wanted disks for which the word still counts. A host is left
+    /// out if it counts for none of them any more.
+    pub(crate) fn still_dead(
+        &self,
+        system: &dyn System,
+        is_wanted: impl Fn(&ResourceName) -> bool,
+    ) -> Vec<DeadHost> {
+        let mut found = Vec::new();
+        for mut dead in self.called_dead(system) {
+            dead.disks.retain(|name, _| is_wanted(name));
+            let names: Vec<&ResourceName> = dead.disks.keys().collect();
+            let peers = self.dead_peers(system, std::slice::from_ref(&dead), &names);
+            for peer in peers.iter().filter(|peer| peer.check().is_err()) {
+                dead.disks.remove(&peer.resource);
+            }
+            if peers.is_empty() || !dead.disks.is_empty() {
+                found.push(dead);
+            }
+        }
+        found
+    }
+
+    /// What was said about these resources, with their metadata as it is now.
+    pub(crate) fn dead_peers(
+        &self,
+        system: &dyn System,
+        said: &[DeadHost],
+        resources: &[&ResourceName],
+    ) -> Vec<DeadPeer> {
+        let mut peers = Vec::new();
+        for dead in said {
+            for &name in resources {
+                if let Some(then) = dead.disks.get(name) {
+                    peers.push(DeadPeer {
+                        resource: name.clone(),
+                        host: dead.host.clone(),
+                        then: then.clone(),
+                        now: self.bitmap_uuids(system, name, &dead.host),
+                    });
+                }
+            }
+        }
+        peers
+    }
+
+    /// The links to hosts that have a disk of the resource and are not connected.
+    pub(crate) fn absent_disks(&self, name: &ResourceName) -> Vec<DrbdLink<'_>> {
+        let Some(replica) = self.shown(name) else {
+            return Vec::new();
+        };
+        let mut absent = links(replica, self.file(name));
+        absent.retain(|link| !link.is_connected() && !link.is_diskless);
+        absent
+    }
+
+    /// `None` unless the host is absent, and the metadata shows that the disk here is ahead of it.
+    pub(crate) fn bitmap_uuids(
+        &self,
+        system: &dyn System,
+        name: &ResourceName,
+        host: &HostName,
+    ) -> Option<BitmapUuids> {
+        if !matches!(self.generation, Some(DrbdVersion::V84 | DrbdVersion::V9)) {
+            return None;
+        }
+        let absent = self.absent_disks(name);
+        let link = absent
+            .iter()
+            .find(|link| link.leads_only_to(host) && link.is_lost())?;
+        match get_gi::uuids(system, self.file(name)?, link.peer?) {
+            Ok(volumes) => BitmapUuids::of(&volumes),
+            Err(why) => {
+                system.log(&why.to_string());
+                None
+            }
+        }
+    }
+
+    /// DRBD calls the disk only Consistent, as after a boot without a peer. But it has gone on without
+    /// each absent host, so none of them has newer data.
+    pub(crate) fn is_ahead(&self, system: &dyn System, name: &ResourceName) -> bool {
+        let mut volumes = self.shown(name).into_iter().flat_map(|it| &it.volumes);
+        if !volumes.clone().any(|it| it.disk == Disk::Consistent)
+            || !volumes.all(|it| it.disk.may_be_newest())
+        {
+            return false;
+        }
+        let absent = self.absent_disks(name).len();
+        absent > 0 && self.hosts_behind(system, name).len() == absent
+    }
+
+    /// The absent hosts that the disk has gone on without.
+    pub(crate) fn hosts_behind(&self, system: &dyn System, name: &ResourceName) -> Vec<HostName> {
+        let absent = self.absent_disks(name);
+        absent
+            .iter()
+            .filter_map(DrbdLink::host)
+            .filter(|host| self.bitmap_uuids(system, name, host).is_some())
+            .cloned()
+            .collect()
+    }
+}

@@ -1,0 +1,56 @@
+//! The hosts that were called dead, below the table of `status` and in `--json`.
+
+use crate::core::advice::Advice;
+use crate::core::file_error::printable;
+use crate::core::inventory::Inventory;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::host::context::Context;
+use crate::msg;
+use crate::system::To;
+use serde::Serialize;
+use std::collections::BTreeSet;
+
+/// `reader`: the host on which it is printed.
+pub(super) fn print(context: Context<'_>, inventory: &Inventory, reader: &HostName) {
+    for dead in &inventory.dead_hosts {
+        let text = msg!(
+            "{} counts as dead on {} since {}, by {}: {}",
+            dead.host,
+            inventory.host,
+            context.console.time(dead.since),
+            printable(&dead.by),
+            printable(&dead.reason)
+        );
+        let command = format!("xen-migrate failover ALL --host {} --not-dead", dead.host);
+        let advice = Advice::If(msg!("that is wrong"), command).on(&inventory.host);
+        context
+            .console
+            .advise(To::Err, &text, &[advice.read_on(reader)], 2);
+    }
+}
+
+#[derive(Serialize)]
+pub(super) struct DeadHostJson<'a> {
+    host: &'a HostName,
+    since: String,
+    by: &'a str,
+    reason: &'a str,
+    /// Those for which it counts.
+    resources: Vec<&'a ResourceName>,
+    taken_over: &'a BTreeSet<DomuName>,
+}
+
+pub(super) fn json(inventory: &Inventory) -> Vec<DeadHostJson<'_>> {
+    let mut all = Vec::new();
+    for dead in &inventory.dead_hosts {
+        all.push(DeadHostJson {
+            host: &dead.host,
+            since: dead.since.to_string(),
+            by: &dead.by,
+            reason: &dead.reason,
+            resources: dead.disks.keys().collect(),
+            taken_over: &dead.taken_over,
+        });
+    }
+    all
+}
