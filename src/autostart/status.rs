@@ -54,7 +54,7 @@ pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> Comma
     advice.extend(fix.map(Advice::Fix));
     advice.dedup();
     for advice in &advice {
-        console.say(To::Err, &advice.to_message().english());
+        console.say(To::Err, &console.language().stored(&advice.to_message()));
     }
     remarks(context, &input.diary, &foreign);
     Ok(code)
@@ -186,8 +186,9 @@ fn in_words(result: &LookResult) -> (TableCell, Evidence) {
 }
 
 /// The further lines of a config error show the place in the file, and are left to `explain`.
-fn first_line(reason: &Message) -> TableCell {
-    TableCell::plain(reason.english().lines().next().unwrap_or_default())
+fn first_line(context: Context<'_>, reason: &Message) -> TableCell {
+    let text = context.console.language().stored(reason);
+    TableCell::plain(text.lines().next().unwrap_or_default())
 }
 
 struct StatusInput {
@@ -280,7 +281,7 @@ impl StatusInput {
                 TableCell::plain(name),
                 state,
                 TableCell::plain(since),
-                first_line(&evidence.reason),
+                first_line(context, &evidence.reason),
             ]);
             advice.extend(evidence.advice);
         }
@@ -419,7 +420,7 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
         None => known.entries.last().map(|last| in_words(&last.outcome)),
     };
     for advice in now.into_iter().flat_map(|(_, evidence)| evidence.advice) {
-        let advice = advice.to_message().english();
+        let advice = context.console.language().stored(&advice.to_message());
         context.console.say(To::Out, &format!("  {advice}"));
     }
     if let Some(at) = diary.next_look.filter(|_| known.waits())
@@ -435,13 +436,14 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
 
 /// The further lines of a config error show the place in the file, so they are not shortened.
 fn line(context: Context<'_>, entry: &DiaryEntry) -> String {
-    let evidence = entry.outcome.evidence().reason.english();
+    let language = context.console.language();
+    let evidence = language.stored(&entry.outcome.evidence().reason);
     let (first, rest) = evidence.split_at(evidence.find('\n').unwrap_or(evidence.len()));
     let times = match entry.times {
         1 => String::new(),
         n => format!("  (×{n})"),
     };
-    let state = context.console.language().text(&entry.outcome.state().text);
+    let state = language.text(&entry.outcome.state().text);
     let since = context.console.time(entry.since);
     let head = format!("  {since}  {state:15}  ");
     let first = layout::fit_cell(&format!("{first}{times}"), head.chars().count());

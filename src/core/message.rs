@@ -195,7 +195,7 @@ impl<T: ToMessage> AddAssign<T> for Message {
 
 /// The sentence with a value for each `{}`, or for each `{1}`, `{2}`… if the order of a translation
 /// differs.
-fn filled(sentence: &str, values: &[String]) -> String {
+pub(crate) fn filled(sentence: &str, values: &[String]) -> String {
     let mut text = String::new();
     let mut rest = sentence;
     let mut next = 0;

@@ -7,6 +7,7 @@ pub mod help;
 pub(crate) mod layout;
 pub(crate) mod locale;
 pub(crate) mod po;
+mod stored;
 
 use crate::core::message::Message;
 use std::borrow::Cow;
@@ -63,6 +64,23 @@ impl Language {
 
     /// The translation of an English text, if there is one.
     pub fn translation(&self, english: &str) -> Option<&str> {
+        self.catalog()?.get(english).map(String::as_str)
+    }
+
+    /// The text of a message that may have been read from a file, where it is English.
+    pub fn stored(&self, message: &Message) -> String {
+        let english = message.english();
+        let Some(catalog) = self.catalog() else {
+            return english;
+        };
+        let lines = english
+            .split('\n')
+            .map(|line| stored::translated(line, catalog).unwrap_or_else(|| line.to_string()));
+        lines.collect::<Vec<_>>().join("\n")
+    }
+
+    /// `None` for English.
+    fn catalog(&self) -> Option<&HashMap<String, String>> {
         let read = || {
             po::parse(FRENCH)
                 .unwrap_or_default()
@@ -70,13 +88,7 @@ impl Language {
                 .map(|e| (e.id, po::typeset(&e.text)))
                 .collect()
         };
-        if !self.french {
-            return None;
-        }
-        self.catalog
-            .get_or_init(read)
-            .get(english)
-            .map(String::as_str)
+        self.french.then(|| self.catalog.get_or_init(read))
     }
 
     /// Translates each line alone, without its indentation.

@@ -222,7 +222,7 @@ fn the_changelog_begins_with_this_version() {
 }
 
 /// Every Rust file below `src` with its text.
-fn sources() -> Vec<(String, String)> {
+pub(crate) fn sources() -> Vec<(String, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut sources = Vec::new();
     let mut folders = vec![root.join("src")];
@@ -251,13 +251,13 @@ fn read(name: &str) -> String {
 }
 
 /// The lines that are not comments.
-fn code_lines(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn code_lines(text: &str) -> impl Iterator<Item = &str> {
     text.lines()
         .filter(|line| !line.trim_start().starts_with("//"))
 }
 
 /// The text before the tests, which are at the end of each file.
-fn tests_cut(text: &str) -> &str {
+pub(crate) fn tests_cut(text: &str) -> &str {
     text.split_once("#[cfg(test)]\nmod tests {")
         .map_or(text, |(before, _)| before)
 }

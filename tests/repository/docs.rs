@@ -170,7 +170,8 @@ fn what_is_shown_is_printed() {
         for block in read(&page).split("```").skip(1).step_by(2) {
             let is_prompt = |line: &&str| line.starts_with("dom0-") && line.contains("# ");
             let lines = block.lines().skip_while(|line| !is_prompt(line));
-            for line in lines.filter(|line| !is_prompt(line) && line.trim() != "…") {
+            for line in lines.filter(|line| !is_prompt(line) && !["", "…"].contains(&line.trim()))
+            {
                 shown += 1;
                 if !is_printed(line) {
                     wrong.push(format!("{}: {line}", page.display()));

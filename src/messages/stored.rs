@@ -1,0 +1,82 @@
+//! Translates a message that was stored as English text, by finding its sentences in the catalog.
+//!
+//! The diary of `xen-drbd-auto` is English, because the boot and older versions write it. What is
+//! not recognised stays as it is.
+
+use crate::core::message::filled;
+use std::collections::HashMap;
+
+/// Messages are joined by these. They have no words, so the catalog does not have them.
+const JOINTS: [&str; 3] = ["{} ({})", "{}; {}", "{}: {}"];
+
+/// A sentence with less text of its own, such as `{} is {}`, also fits what other programs say.
+const DISTINCT: usize = 12;
+
+/// `None` if the line is no sentence of the catalog.
+pub(super) fn translated(line: &str, catalog: &HashMap<String, String>) -> Option<String> {
+    if is_names(line) {
+        return None;
+    }
+    let known = catalog
+        .iter()
+        .map(|(id, text)| (id.as_str(), text.as_str()));
+    let mut fitting = Vec::new();
+    for (english, translation) in known.chain(JOINTS.map(|joint| (joint, joint))) {
+        if let Some(values) = values_of(english, line) {
+            fitting.push((own_length(english), english, translation, values));
+        }
+    }
+    // The sentence that accounts for most of the line comes first.
+    fitting.sort();
+    for (_, english, translation, values) in fitting.into_iter().rev() {
+        if let Some(values) = translated_values(english, &values, catalog) {
+            return Some(filled(translation, &values));
+        }
+    }
+    None
+}
+
+/// `None` if a value is unknown text in a place where that makes the sentence doubtful.
+fn translated_values(
+    sentence: &str,
+    values: &[&str],
+    catalog: &HashMap<String, String>,
+) -> Option<Vec<String>> {
+    let mut texts = Vec::new();
+    for (before, value) in sentence.split("{}").zip(values) {
+        let is_quoted = before.ends_with(": ") || before.ends_with('(');
+        let is_distinct = !before.is_empty() && own_length(sentence) >= DISTINCT;
+        match translated(value, catalog) {
+            Some(text) => texts.push(text),
+            None if is_names(value) || is_quoted || is_distinct => texts.push(value.to_string()),
+            None => return None,
+        }
+    }
+    Some(texts)
+}
+
+/// What the line has in the places of the sentence, if the rest is the same.
+fn values_of<'l>(sentence: &str, line: &'l str) -> Option<Vec<&'l str>> {
+    let Some((first, others)) = sentence.split_once("{}") else {
+        return (sentence == line).then(Vec::new);
+    };
+    let mut between = others.split("{}").collect::<Vec<_>>();
+    let mut rest = line.strip_prefix(first)?.strip_suffix(between.pop()?)?;
+    let mut values = Vec::new();
+    for words in between {
+        let (value, after) = rest.split_once(words)?;
+        values.push(value);
+        rest = after;
+    }
+    values.push(rest);
+    Some(values)
+}
+
+fn own_length(sentence: &str) -> usize {
+    sentence.split("{}").map(str::len).sum()
+}
+
+/// One word, or a list of them. A domU may be called `running`.
+fn is_names(text: &str) -> bool {
+    text.split(", ").all(|name| !name.contains(' '))
+}

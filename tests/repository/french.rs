@@ -1,0 +1,128 @@
+//! Checks that the program's texts have a French translation.
+
+use crate::architecture::{code_lines, sources, tests_cut};
+use clap::{Command, CommandFactory};
+use sim::Lab;
+use xen_drbd::cli::xen_drbd_auto::XenDrbdAutoCli;
+use xen_drbd::cli::xen_migrate::XenMigrateCli;
+use xen_drbd::core::message::Message;
+use xen_drbd::messages::Language;
+
+#[test]
+fn every_message_has_its_french() {
+    let french = Language::french();
+    let mut lines = 0;
+    let mut missing = Vec::new();
+    for (file, text) in sources() {
+        if file.contains("test") {
+            continue;
+        }
+        let code = code_lines(tests_cut(&text)).collect::<Vec<_>>().join("\n");
+        for sentence in code.split("msg!(").skip(1).filter_map(first_string) {
+            let has_words = |line: &&str| line.contains(char::is_alphabetic);
+            for line in sentence.lines().map(str::trim).filter(has_words) {
+                lines += 1;
+                if french.translation(line).is_none() {
+                    missing.push(format!("{file}: {line}"));
+                }
+            }
+        }
+    }
+    assert!(lines > 900, "only {lines} lines were found");
+    assert_all_translated(&missing);
+}
+
+#[test]
+fn every_verb_and_option_has_its_french() {
+    let mut texts = Vec::new();
+    help_texts(&XenMigrateCli::command(), &mut texts);
+    help_texts(&XenDrbdAutoCli::command(), &mut texts);
+    assert!(texts.len() > 100, "only {} texts were found", texts.len());
+    let french = Language::french();
+    texts.retain(|text| french.translation(text.trim_end_matches('.')).is_none());
+    assert_all_translated(&texts);
+}
+
+#[test]
+fn status_and_explain_say_in_french_why_a_domu_waits() {
+    let lab = Lab::article();
+    let host = "dom0-alpha";
+    lab.set_language(Language::french());
+    let shown = |line: &str| {
+        let ran = lab.run(host, &line.split(' ').collect::<Vec<_>>());
+        let text = format!("{} {}", ran.out, ran.err);
+        text.split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    let config = lab.file(host, "/etc/xen/my-domu-1.cfg").unwrap();
+    lab.put(host, "/etc/xen/drbd-auto/my-domu-1.cfg", &config);
+    shown("xen-drbd-auto start");
+    // The article tells its readers to look for these words.
+    let status = shown("xen-drbd-auto status");
+    assert!(status.contains("terminé (daemon gone"), "{status}");
+
+    shown("xl destroy my-domu-1");
+    lab.with(|fleet| {
+        fleet.power_off("dom0-beta");
+        fleet.pass(60_000);
+    });
+    shown("xen-drbd-auto start");
+    for line in ["xen-drbd-auto status", "xen-drbd-auto explain my-domu-1"] {
+        let text = shown(line);
+        assert!(text.contains("dom0-beta injoignable"), "{text}");
+        let advice = "Si dom0-beta est mort : xen-migrate failover my-domu-1 --reason";
+        assert!(text.contains(advice), "{text}");
+    }
+}
+
+#[test]
+fn a_stored_message_keeps_its_names_commands_and_foreign_text() {
+    let french = Language::french();
+    for (stored, shown) in [
+        ("running", "running"),
+        ("DRBD running is down", "DRBD running est arrêté"),
+        ("memory is not free", "memory is not free"),
+        (
+            "If web should run: xen-migrate failover web --reason 'stopped on b'",
+            "Si web doit tourner\u{a0}: xen-migrate failover web --reason 'stopped on b'",
+        ),
+    ] {
+        let message = Message::plain(stored);
+        assert_eq!(french.stored(&message), shown);
+        assert_eq!(Language::english().stored(&message), stored);
+    }
+}
+
+fn assert_all_translated(missing: &[String]) {
+    assert!(
+        missing.is_empty(),
+        "not in src/messages/fr.po:\n{}",
+        missing.join("\n")
+    );
+}
+
+/// The descriptions of a command, its options and its verbs, unless they are hidden.
+fn help_texts(command: &Command, texts: &mut Vec<String>) {
+    let shown = command.get_arguments().filter(|arg| !arg.is_hide_set());
+    let helps = shown.filter_map(|arg| arg.get_help());
+    texts.extend(helps.chain(command.get_about()).map(ToString::to_string));
+    for verb in command.get_subcommands().filter(|it| !it.is_hide_set()) {
+        help_texts(verb, texts);
+    }
+}
+
+/// The value of the string literal at the beginning of the code.
+fn first_string(code: &str) -> Option<String> {
+    let mut chars = code.trim_start().strip_prefix('"')?.chars();
+    let mut text = String::new();
+    loop {
+        match chars.next()? {
+            '"' => return Some(text),
+            '\\' => match chars.next()? {
+                'n' => text.push('\n'),
+                '\n' => chars = chars.as_str().trim_start().chars(),
+                other => text.push(other),
+            },
+            other => text.push(other),
+        }
+    }
+}
