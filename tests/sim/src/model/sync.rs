@@ -441,6 +441,15 @@ impl Fleet {
                     link.clear_bitmap();
                 }
             }
+            // A third host has marked what the Primary could not send to the target. It has that now.
+            for third in self.partition(&source, &resource) {
+                if let Some(link) = self.link_mut(&third, &resource, &target)
+                    && link.state == Connection::Connected
+                    && link.replication == Replication::Established
+                {
+                    link.clear_bitmap();
+                }
+            }
             self.log(format!("{source}–{target}: {resource} resync is over"));
             self.call_handler("after-resync-target", &target, &resource, &source);
         }
