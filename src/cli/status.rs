@@ -74,7 +74,7 @@ pub struct StatusArgs {
     /// DomUs to show [default: ALL]
     #[arg(value_name = "ALL|DOMU")]
     pub domus: Vec<String>,
-    /// Ask all hosts of migrate-tab.txt
+    /// Ask all hosts: the peers, their peers, and so on
     #[arg(long)]
     pub fleet: bool,
     /// wide: with DISKS and SINCE; name: names only; nagios: as a monitoring plugin
