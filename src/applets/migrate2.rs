@@ -145,6 +145,9 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
             config_copies::keep(context, peer, &domu, text)?;
             Answer::Ended(0)
         }
+        (RequestKind::Recover { domu }, Some(_)) => {
+            ended_as(context, recover::known(context, &domu))
+        }
         (RequestKind::Reverse { domu }, Some(_)) => {
             ended_as(context, reverse::without_options(context, &domu))
         }
@@ -446,6 +449,8 @@ fn resources(action: &Action) -> Vec<ResourceName> {
         Action::AllowTwoPrimaries(r)
         | Action::RestoreOptions(r)
         | Action::Connect(r)
+        | Action::ConnectTo(r, _)
+        | Action::TakeDataOf(r, _)
         | Action::Promote(r)
         | Action::Demote(r) => vec![r.clone()],
         _ => vec![],

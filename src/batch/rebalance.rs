@@ -1,10 +1,11 @@
 //! `xen-migrate rebalance`: migrates every domU to its home, from whichever host it is run on.
+//! What needs `recover` is recovered first.
 
 use crate::cli::xen_migrate::RebalanceArgs;
-use crate::core::advice::Note;
+use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::fleet::{Domu, Location, Problem, Reach};
+use crate::core::fleet::{Domu, Fleet, Location, Problem, Reach, is_resyncing};
 use crate::core::migration::{Migration, precheck};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
@@ -17,10 +18,14 @@ use crate::lifecycle::marks;
 use crate::migration::reverse;
 use crate::migration::{recover, session, verbosity};
 use crate::msg;
-use crate::peer::RemoteHost;
-use crate::system::To;
+use crate::peer::{PeerError, RemoteHost};
 use crate::system::console::Redirected;
+use crate::system::{Console, SleepEnd, To};
 use std::cell::RefCell;
+use std::time::Duration;
+
+/// How long to wait for the resyncs after a recovery.
+const LONGEST_RESYNC: Duration = Duration::from_secs(600);
 
 /// A domU that runs on another host than its home.
 struct Visitor {
@@ -42,6 +47,120 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
     if !args.dry_run {
         marks::repeat_in(context, &fleet);
     }
+    let unsettled = unsettled(context, &fleet, args);
+    for (domu, host) in &unsettled {
+        context.out(msg!("{}: to be recovered first, on {}", domu, host));
+    }
+    if unsettled.is_empty() || args.dry_run {
+        return migrate_all(context, &fleet, args, !args.yes, &[]);
+    }
+    if !args.yes {
+        context.confirm(&msg!("Recover, and migrate every domU to its home? [y/N]"))?;
+    }
+    let mut recovered = Vec::new();
+    for (domu, host) in unsettled {
+        if context.stopping() {
+            return Ok(Exit::Failed);
+        }
+        let exit = recover_on(context, us, &domu, &host).unwrap_or_else(|failure| {
+            context.err(msg!("{}: {}", domu, failure.text));
+            failure.exit
+        });
+        recovered.push((domu, exit));
+    }
+    migrate_all(
+        context,
+        &after_resyncs(context, args)?,
+        args,
+        false,
+        &recovered,
+    )
+}
+
+/// The domUs for which `status` advises `recover`, each with the host to run it on.
+fn unsettled(
+    context: Context<'_>,
+    fleet: &Fleet,
+    args: &RebalanceArgs,
+) -> Vec<(DomuName, HostName)> {
+    let cluster = ClusterDomus::read(context.system);
+    let mut unsettled = Vec::new();
+    for domu in fleet.domus() {
+        let problems = domu.problems();
+        if args.except.contains(&domu.name)
+            || cluster.refusal(&domu.name).is_some()
+            || problems.iter().any(|it| needs_a_person(&it.problem))
+            || problems.iter().any(|it| may_run_twice(&it.problem))
+        {
+            continue;
+        }
+        if let Some(found) = problems.iter().find(|it| it.problem.is_for_recover()) {
+            unsettled.push((domu.name.clone(), found.host.clone()));
+        }
+    }
+    unsettled
+}
+
+/// The warning must not wait behind a question.
+fn may_run_twice(problem: &Problem) -> bool {
+    matches!(
+        problem,
+        Problem::ProbablyRunningTwice(_) | Problem::MayRunTwice(_)
+    )
+}
+
+fn needs_a_person(problem: &Problem) -> bool {
+    problem.is_running_twice() || matches!(problem, Problem::TwoHomes(..))
+}
+
+fn recover_on(
+    context: Context<'_>,
+    us: &HostName,
+    domu: &DomuName,
+    host: &HostName,
+) -> CommandResult {
+    if host.same_host(us) {
+        return recover::one(context, domu);
+    }
+    let peer = RemoteHost::new(context.system, us, host);
+    let request = |console: &dyn Console| peer.recover(console, domu);
+    run_on(context, host, Advice::recover(domu), request)
+}
+
+/// Looks at all hosts when no domU that is to migrate has a resync any more, or that takes too long.
+fn after_resyncs(context: Context<'_>, args: &RebalanceArgs) -> CommandResult<Fleet> {
+    let until = context.system.clock() + LONGEST_RESYNC;
+    let mut is_told = false;
+    loop {
+        let fleet = fleet::ask_all(context, &[])?;
+        let has_resync = fleet.domus().iter().any(|domu| {
+            let mut disks = domu.hosts.iter().flat_map(|on| &on.disks);
+            away_from_home(domu).is_some()
+                && !args.except.contains(&domu.name)
+                && disks.any(|disk| is_resyncing(disk.replica))
+        });
+        if !has_resync || context.system.clock() >= until {
+            return Ok(fleet);
+        }
+        if !std::mem::replace(&mut is_told, true) {
+            let minutes = LONGEST_RESYNC.as_secs() / 60;
+            context.warn(msg!("Waiting up to {} min for the resync ...", minutes));
+        }
+        if context.sleep(Duration::from_secs(5)) == SleepEnd::Stopped {
+            return Ok(fleet);
+        }
+    }
+}
+
+/// `recovered`: the domUs for which `recover` has run, with its exit code.
+fn migrate_all(
+    context: Context<'_>,
+    fleet: &Fleet,
+    args: &RebalanceArgs,
+    asks: bool,
+    recovered: &[(DomuName, Exit)],
+) -> CommandResult {
+    let us = &fleet.here.host;
     let mut exits: Vec<Exit> = Vec::new();
     for (host, no_answer) in fleet.missing() {
         let text = msg!("{}: {}", host, no_answer.in_words());
@@ -52,6 +171,13 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
     let cluster = ClusterDomus::read(context.system);
     let mut visitors: Vec<Visitor> = Vec::new();
     for domu in fleet.domus() {
+        // `recover` has said what is left to do.
+        let recovery = recovered.iter().find(|(name, _)| *name == domu.name);
+        if let Some((_, exit)) = recovery.filter(|(_, exit)| *exit != Exit::Done) {
+            let is_undecided = *exit == Exit::Undecided;
+            exits.push(if is_undecided { *exit } else { Exit::Refused });
+            continue;
+        }
         let obstacles = obstacles(context, &domu, us);
         if obstacles.is_empty() && !args.except.contains(&domu.name) {
             visitors.extend(visitor(context, &cluster, &domu));
@@ -75,7 +201,7 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
         context.out(msg!("No changes made (dry run)."));
         return Ok(recover::of_several(&exits));
     }
-    if !args.yes {
+    if asks {
         context.confirm(&msg!("Migrate them? [y/N]"))?;
     }
     for Visitor { domu, home, .. } in &visitors {
@@ -98,7 +224,7 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
     let mut exits = Vec::new();
     for found in domu.problems() {
         let problem = &found.problem;
-        if problem.is_running_twice() || matches!(problem, Problem::TwoHomes(..)) {
+        if needs_a_person(problem) {
             exits.push(Exit::Undecided);
         } else if problem.is_for_recover() {
             exits.push(Exit::Refused);
@@ -178,13 +304,26 @@ fn bring_home(
     if home.same_host(us) {
         return reverse::without_options(context, domu);
     }
+    let peer = RemoteHost::new(context.system, us, home);
+    let request = |console: &dyn Console| peer.reverse(console, domu);
+    run_on(context, home, OwnCommand::Reverse(domu).fix(), request)
+}
+
+/// Has another host run a command, and prints what it says. `by_hand`: the same command, for a host
+/// that does not know the request.
+fn run_on(
+    context: Context<'_>,
+    host: &HostName,
+    by_hand: Advice,
+    request: impl Fn(&dyn Console) -> Result<i32, PeerError>,
+) -> CommandResult {
     let said: RefCell<Vec<String>> = RefCell::default();
     let say = |to, line: &str| match to {
         To::Progress { .. } => context.console.say(to, line),
         _ => said.borrow_mut().push(line.to_string()),
     };
     let console = Redirected::new(context.console, &say);
-    match RemoteHost::new(context.system, us, home).reverse(&console, domu) {
+    match request(&console) {
         Ok(code) => {
             let to = if code == 0 { To::Out } else { To::Err };
             let said = said.borrow();
@@ -193,10 +332,9 @@ fn bring_home(
             }
             Ok(Exit::of_code(code))
         }
-        // An older version, which does not know this request.
         Err(error) if error.is_unknown_request() => {
-            let text = msg!("{} has an older xen-migrate.", home);
-            Err(Failure::new(Exit::Refused, text).advise(OwnCommand::Reverse(domu).fix().on(home)))
+            let text = msg!("{} has an older xen-migrate.", host);
+            Err(Failure::new(Exit::Refused, text).advise(by_hand.on(host)))
         }
         Err(error) => Err(error.into()),
     }

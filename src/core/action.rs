@@ -40,12 +40,17 @@ pub enum Action {
         /// The domU's home, if it is not the source.
         home: Option<HostName>,
     },
-    /// Allow two Primaries, with fencing: DRBD does not promote while the peer is unreachable.
+    /// Allow two Primaries, with fencing: DRBD does not promote while the peer is unreachable. Stop
+    /// calling the third hosts that are away.
     AllowTwoPrimaries(ResourceName),
-    /// Restore the options of drbd.conf.
+    /// Restore the options of drbd.conf, and call the third hosts again.
     RestoreOptions(ResourceName),
     /// Leave StandAlone, with the options of drbd.conf.
     Connect(ResourceName),
+    /// Leave StandAlone towards this host only.
+    ConnectTo(ResourceName, HostName),
+    /// End a split brain with this host by taking its data, if nothing was written here.
+    TakeDataOf(ResourceName, HostName),
     Promote(ResourceName),
     /// Waits a moment if the device is still in use.
     Demote(ResourceName),
@@ -109,6 +114,8 @@ impl Action {
             Action::AllowTwoPrimaries(r) => format!("open={r}"),
             Action::RestoreOptions(r) => format!("close={r}"),
             Action::Connect(r) => format!("connect={r}"),
+            Action::ConnectTo(r, host) => format!("connect-to={r}@{host}"),
+            Action::TakeDataOf(r, host) => format!("take-data={r}@{host}"),
             Action::Promote(r) => format!("primary={r}"),
             Action::Demote(r) => format!("secondary={r}"),
             Action::Destroy {
@@ -149,6 +156,14 @@ impl Action {
             (_, Some(("open", r))) => Action::AllowTwoPrimaries(r.parse().ok()?),
             (_, Some(("close", r))) => Action::RestoreOptions(r.parse().ok()?),
             (_, Some(("connect", r))) => Action::Connect(r.parse().ok()?),
+            (_, Some(("connect-to", link))) => {
+                let (r, host) = link.split_once('@')?;
+                Action::ConnectTo(r.parse().ok()?, host.parse().ok()?)
+            }
+            (_, Some(("take-data", link))) => {
+                let (r, host) = link.split_once('@')?;
+                Action::TakeDataOf(r.parse().ok()?, host.parse().ok()?)
+            }
             (_, Some(("primary", r))) => Action::Promote(r.parse().ok()?),
             (_, Some(("secondary", r))) => Action::Demote(r.parse().ok()?),
             (_, Some(("destroy-incoming", n))) => {
@@ -177,6 +192,8 @@ impl Action {
             Action::AllowTwoPrimaries(r) => msg!("enabling dual-primary mode on {}", r),
             Action::RestoreOptions(r) => msg!("disabling dual-primary mode on {}", r),
             Action::Connect(r) => msg!("reconnecting DRBD resource {}", r),
+            Action::ConnectTo(r, host) => msg!("connecting DRBD resource {} to {}", r, host),
+            Action::TakeDataOf(r, host) => msg!("taking the data of {} from {}", r, host),
             Action::Promote(r) => msg!("promoting {}", r),
             Action::Demote(r) => msg!("demoting {}", r),
             Action::Send(_) => msg!("copying memory"),
@@ -219,6 +236,8 @@ mod tests {
             Action::AllowTwoPrimaries(r.clone()),
             Action::RestoreOptions(r.clone()),
             Action::Connect(r.clone()),
+            Action::ConnectTo(r.clone(), "alpha".parse().unwrap()),
+            Action::TakeDataOf(r.clone(), "alpha".parse().unwrap()),
             Action::Promote(r.clone()),
             Action::Demote(r),
             Action::EndReceiving,

@@ -30,6 +30,8 @@ pub(crate) enum Ability {
     ColdVisitWithEntry,
     /// It says of each line that it prints what it is, and gives its figures as numbers.
     TaggedLines,
+    /// As a target it lifts the fencing towards a third replica that is away.
+    MigrationWithoutThirds,
 }
 
 /// How a host sends a domU.
@@ -66,9 +68,10 @@ impl Release {
             | Ability::Inquiry
             | Ability::IgnoreOnReverse
             | Ability::Frames => Release::V0_2,
-            Ability::BootWithDisks | Ability::ColdVisitWithEntry | Ability::TaggedLines => {
-                Release::Current
-            }
+            Ability::BootWithDisks
+            | Ability::ColdVisitWithEntry
+            | Ability::TaggedLines
+            | Ability::MigrationWithoutThirds => Release::Current,
         };
         self >= since
     }

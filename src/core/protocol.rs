@@ -90,6 +90,10 @@ pub enum RequestKind {
     Reverse {
         domu: DomuName,
     },
+    /// Run `recover` for a domU, for `rebalance`.
+    Recover {
+        domu: DomuName,
+    },
     /// A part of `stop`, `start`, `forget` or a cold move. Older versions refuse this verb.
     Lifecycle {
         domu: DomuName,
@@ -192,6 +196,7 @@ impl fmt::Display for Request {
             }
             RequestKind::Settle { domu } => format!("settle {domu}"),
             RequestKind::Reverse { domu } => format!("reverse {domu}"),
+            RequestKind::Recover { domu } => format!("recover {domu}"),
             RequestKind::Keep { domu, text } => format!("keep {domu} {}", hex(text)),
             RequestKind::Receive { what, words } => match what {
                 None => return write!(f, "xl{}", all(words)),
@@ -364,6 +369,7 @@ fn of_domu(verb: &str, domu: DomuName, words: &[&str]) -> Option<RequestKind> {
         ("glance", []) => RequestKind::Glance { domu },
         ("settle", []) => RequestKind::Settle { domu },
         ("reverse", []) => RequestKind::Reverse { domu },
+        ("recover", []) => RequestKind::Recover { domu },
         ("keep", [text]) => {
             let text = bytes(text)?;
             RequestKind::Keep { domu, text }

@@ -28,7 +28,7 @@ pub(crate) use crate::drbd::dump_xml::Configuration;
 pub(crate) use crate::drbd::events2::Events2State;
 pub use crate::drbd::show::Shown;
 
-use crate::core::drbd::{Configured, DrbdVersion, OptionChange, Options, Replica};
+use crate::core::drbd::{Configured, DrbdVersion, OptionChange, Options, Peer, Replica};
 use crate::core::names::ResourceName;
 use crate::drbd::argv::{CHANGE, QUERY, ROLE};
 use crate::system::{Call, CallError, Output, System};
@@ -282,6 +282,44 @@ pub(crate) fn change_options(
 /// net options of drbd.conf again, 9 does not.
 pub fn connect(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdCommandError> {
     act(system, &["connect", resource.as_str()], CHANGE)
+}
+
+/// One connection of a resource.
+pub(crate) struct PeerConnection<'a> {
+    pub resource: &'a ResourceName,
+    pub peer: &'a Peer,
+}
+
+impl PeerConnection<'_> {
+    pub(crate) fn connect(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
+        act(system, &["connect", &self.target()], CHANGE)
+    }
+
+    /// 8.4 fails when it is StandAlone already.
+    pub(crate) fn disconnect(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
+        act(system, &["disconnect", &self.target()], CHANGE)
+    }
+
+    /// If DRBD finds a split brain, it overwrites what was written here. It must be StandAlone.
+    pub(crate) fn connect_and_discard(
+        &self,
+        system: &dyn System,
+        generation: DrbdVersion,
+    ) -> Result<(), DrbdCommandError> {
+        let words: &[&str] = match generation {
+            DrbdVersion::V83 => &["--", "--discard-my-data", "connect"],
+            DrbdVersion::V84 | DrbdVersion::V9 => &["connect", "--discard-my-data"],
+        };
+        act(system, &[words, &[&self.target()]].concat(), CHANGE)
+    }
+
+    fn target(&self) -> String {
+        if self.peer.is_named() {
+            format!("{}:{}", self.resource, self.peer.name)
+        } else {
+            self.resource.to_string()
+        }
+    }
 }
 
 fn act(system: &dyn System, words: &[&str], limit: Duration) -> Result<(), DrbdCommandError> {

@@ -454,6 +454,7 @@ impl<'a> Session<'a> {
         for step in steps {
             match &step.action {
                 Action::Connect(resource) => migration.reconnected.push(resource.clone()),
+                Action::ConnectTo(..) => migration.has_called_thirds = true,
                 Action::Resume { .. } => migration.resumed = true,
                 _ => {}
             }
@@ -583,13 +584,14 @@ fn wait_for(
         Outcome::Unwell(what) => Some((what.clone(), STARTUP_LIMIT)),
         _ if verdict.is_over() => None,
         _ => {
-            let is_alive = here.replicas.iter().any(|r| r.replica.is_connected());
+            let away = away?;
+            let is_alive = here.replicas.iter().any(|seen| is_connected(seen, away));
             let limit = if is_alive && !stopped {
                 WAIT_LIMIT
             } else {
                 DEAD_PEER_LIMIT
             };
-            Some((msg!("{} does not answer", away?), limit))
+            Some((msg!("{} does not answer", away), limit))
         }
     }
 }

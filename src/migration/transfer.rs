@@ -6,8 +6,8 @@ use crate::core::drbd::{Configured, DrbdVersion};
 use crate::core::event::Event;
 use crate::core::message::Message;
 use crate::core::migrate_options::Checked;
-use crate::core::migration::Migration;
-use crate::core::names::ResourceName;
+use crate::core::migration::{Migration, thirds};
+use crate::core::names::HostName;
 use crate::core::protocol::{REFUSAL, STOPPED};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::wire::{WireAbilities, WireTotals};
@@ -89,7 +89,7 @@ pub(crate) fn run<'a>(
     call.log = Some(format!("/run/xen-migrate/{domu}.log"));
 
     hotplug_script::watch_migration(context, here);
-    let mut monitor = TransferMonitor::new(context, here, progress);
+    let mut monitor = TransferMonitor::new(context, here, to, progress);
     let output = watch(context, &call, &mut monitor);
     monitor.progress.end();
     let output = output.map_err(Message::from)?;
@@ -164,6 +164,7 @@ const LOOK_EVERY: u32 = 5;
 struct TransferMonitor<'a, 'p> {
     context: Context<'a>,
     here: &'p DomuSnapshot,
+    to: &'p HostName,
     /// In bytes.
     memory: u64,
     /// Tenths of the memory that were printed.
@@ -183,12 +184,18 @@ struct TransferMonitor<'a, 'p> {
 }
 
 impl<'a, 'p> TransferMonitor<'a, 'p> {
-    fn new(context: Context<'a>, here: &'p DomuSnapshot, progress: &'p mut Progress<'a>) -> Self {
+    fn new(
+        context: Context<'a>,
+        here: &'p DomuSnapshot,
+        to: &'p HostName,
+        progress: &'p mut Progress<'a>,
+    ) -> Self {
         let memory = here.running().map_or(0, |c| c.domain.memory) << 20;
         progress.copying_since = context.system.clock();
         TransferMonitor {
             context,
             here,
+            to,
             memory,
             tenths: 0,
             sends_again: false,
@@ -251,10 +258,10 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             return None;
         }
         let seen = drbd::replicas(system, generation, &self.resources).ok()?;
-        let ours = |name: &ResourceName| self.resources.iter().any(|r| r.resource == *name);
-        let lost = seen
-            .iter()
-            .find(|r| ours(&r.resource) && !r.is_connected())?;
+        let lost = seen.iter().find(|now| {
+            let before = self.here.replica(&now.resource);
+            before.is_some_and(|before| thirds::has_lost_its_way(before, now, self.to))
+        })?;
         Some(msg!("DRBD resource {} lost its connection", lost.resource))
     }
 

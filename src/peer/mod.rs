@@ -518,6 +518,12 @@ impl<'a> RemoteHost<'a> {
         self.follow(console, domu, kind, &mut || ())
     }
 
+    /// Runs `recover` on the peer, whichever host the domU's migration was with.
+    pub(crate) fn recover(&self, console: &dyn Console, domu: &DomuName) -> Result<i32, PeerError> {
+        let kind = RequestKind::Recover { domu: domu.clone() };
+        self.follow(console, domu, kind, &mut || ())
+    }
+
     fn ask(&self, kind: RequestKind, seconds: u64) -> Result<Answer, PeerError> {
         self.ask_beside(kind, seconds, &mut || ())
     }

@@ -3,7 +3,7 @@
 //! DRBD 9 has them for each connection. With more than two hosts each connection is changed by
 //! itself, so that it keeps its own `fencing`.
 
-use crate::core::drbd::{Fencing, Options};
+use crate::core::drbd::{Connection, Fencing, Options, Role};
 use crate::core::names::HostName;
 use crate::core::snapshot::ReplicaSeen;
 
@@ -43,21 +43,33 @@ impl ReplicaSeen {
     ///
     /// DRBD needs the permission only between the two Primaries (`drbd_state.c`,
     /// `check_primaries_distances`). A third host may not be able to give it (protocol A), and would
-    /// not connect again if it kept it after a crash.
+    /// not connect again if it kept it after a crash. Fencing towards a third host that is away
+    /// would refuse the promotion, so a Secondary lifts it.
     pub(crate) fn changes_to_migrate(&self, partner: &HostName) -> Option<Vec<OptionChange>> {
         let partner = self.configured.peer_on(partner);
         self.changes(|connection, now| {
             let is_third = connection.is_some()
                 && partner.is_some_and(|partner| partner.name.as_deref() != connection);
-            Options {
-                two_primaries: now.two_primaries || !is_third,
-                fencing: if now.fencing.guards() {
-                    now.fencing.clone()
-                } else {
-                    Fencing::ResourceOnly
-                },
+            let mut wanted = now.clone();
+            if !is_third {
+                wanted.two_primaries = true;
+                if !now.fencing.guards() {
+                    wanted.fencing = Fencing::ResourceOnly;
+                }
+            } else if now.fencing == Fencing::ResourceOnly
+                && self.replica.role == Role::Secondary
+                && self.is_without(connection)
+            {
+                wanted.fencing = Fencing::DontCare;
             }
+            wanted
         })
+    }
+
+    fn is_without(&self, connection: Option<&str>) -> bool {
+        let mut peers = self.replica.peers.iter();
+        peers
+            .any(|peer| Some(&*peer.name) == connection && peer.connection != Connection::Connected)
     }
 
     /// What differs from the options that `wanted` gives for a connection and its options in force.
@@ -88,7 +100,7 @@ impl ReplicaSeen {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::{ConfiguredPeer, Role};
+    use crate::core::drbd::ConfiguredPeer;
     use crate::core::migration::testing::replica;
 
     fn options(two_primaries: bool, fencing: Fencing) -> Options {
@@ -128,16 +140,37 @@ mod tests {
         let changes = seen.changes_to_migrate(&"beta".parse().unwrap());
         apply(&mut seen, changes);
         assert_eq!(seen.connections["beta"], options(true, Fencing::Stonith));
-        assert_eq!(
-            seen.connections["gamma"],
-            options(false, Fencing::ResourceOnly)
-        );
+        assert_eq!(seen.connections["gamma"], options(false, Fencing::DontCare));
         assert!(seen.is_open());
 
         let changes = seen.changes_to_restore();
         apply(&mut seen, changes);
         assert_eq!(seen, three_hosts());
         assert!(!seen.is_changed() && !seen.is_open());
+    }
+
+    #[test]
+    fn only_a_secondary_lifts_fencing_and_only_towards_an_absent_host() {
+        for (role, connection, expected) in [
+            (Role::Secondary, Connection::Connecting, Fencing::DontCare),
+            (
+                Role::Secondary,
+                Connection::Connected,
+                Fencing::ResourceOnly,
+            ),
+            (Role::Primary, Connection::Connecting, Fencing::ResourceOnly),
+        ] {
+            let mut seen = three_hosts();
+            seen.replica.role = role;
+            seen.replica.peers[0].name = "gamma".into();
+            seen.replica.peers[0].connection = connection;
+            let fenced = options(false, Fencing::ResourceOnly);
+            seen.connections.insert("gamma".into(), fenced);
+            let changes = seen.changes_to_migrate(&"beta".parse().unwrap());
+            apply(&mut seen, changes);
+            assert_eq!(seen.connections["gamma"], options(false, expected));
+            assert_eq!(seen.connections["beta"], options(true, Fencing::Stonith));
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@ use crate::core::drbd::Role;
 use crate::core::fleet::DrbdLink;
 use crate::core::message::Message;
 use crate::core::migration::receive_checks::may_promote;
+use crate::core::migration::reunion;
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{CopyName, DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::{MigrationState, StatusRow};
@@ -45,6 +46,11 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
             is_disk(name) && here.replica(name).is_some_and(|seen| !is_both(seen))
         }
         Action::Connect(name) => row.is_some() && here.replica(name).is_some(),
+        Action::ConnectTo(name, host) => shared_with(here, name, peer).is_some_and(|seen| {
+            reunion::can_keep(seen) || reunion::has_nothing_to_lose(here, seen, host)
+        }),
+        Action::TakeDataOf(name, host) => shared_with(here, name, peer)
+            .is_some_and(|seen| reunion::has_nothing_to_lose(here, seen, host)),
         Action::EndReceiving => row.is_some(),
         // If there is none, it has been destroyed already.
         Action::Destroy {
@@ -92,6 +98,16 @@ fn situation(here: &DomuSnapshot) -> Message {
     facts.extend(holders.map(|holder| msg!("locked by {}", holder)));
     facts.extend(here.replicas.iter().map(|r| Message::plain(r.in_words())));
     Message::join(facts, "; ")
+}
+
+/// The resource, if drbd.conf has it on that host, too.
+fn shared_with<'a>(
+    here: &'a DomuSnapshot,
+    name: &ResourceName,
+    peer: &HostName,
+) -> Option<&'a ReplicaSeen> {
+    let seen = here.replica(name);
+    seen.filter(|seen| seen.links().iter().any(|link| link.may_lead_to(peer)))
 }
 
 fn is_primary(seen: &ReplicaSeen) -> bool {

@@ -3,7 +3,7 @@
 
 use crate::core::action::{Action, Side, Step};
 use crate::core::advice::Advice;
-use crate::core::drbd::{Connection, DrbdVersion, Role};
+use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::fleet::third_primary;
 use crate::core::message::Message;
 use crate::core::migration::Migration;
@@ -44,6 +44,7 @@ pub(crate) fn clean_up(
         Outcome::Nowhere(_) => cleanup.while_stopped(),
         Outcome::Moving(_) | Outcome::Undecided(_) => {}
     }
+    cleanup.call_thirds();
     cleanup.settlement.commands.extend(commands);
     cleanup.settlement
 }
@@ -141,6 +142,29 @@ impl Cleanup<'_> {
         let both_primary = primaries(there).any(|name| primaries(here).any(|other| other == name));
         if has_no_copy(there) || has_no_copy(here) || !both_primary {
             self.restore_options();
+        }
+    }
+
+    /// The options stay as they are while the peer is away. But this host may need a third one for
+    /// its quorum, so that is called again at once.
+    fn call_thirds(&mut self) {
+        let Some(row) = &self.here.row else { return };
+        if !matches!(self.peer, PeerView::Hidden(_))
+            || matches!(self.settlement.ending, Outcome::Moving(_))
+            || self.migration.has_called_thirds
+        {
+            return;
+        }
+        for seen in row.open.iter().filter_map(|name| self.here.replica(name)) {
+            if seen.replica.peer_is_primary() && seen.replica.role == Role::Primary {
+                continue;
+            }
+            for link in seen.thirds(&self.migration.to) {
+                if let Some(host) = link.host().filter(|_| link.is_standalone()) {
+                    let call = Action::ConnectTo(seen.replica.resource.clone(), host.clone());
+                    self.steps([Step::here(call)]);
+                }
+            }
         }
     }
 
@@ -270,10 +294,8 @@ impl Cleanup<'_> {
                 };
                 self.settlement.commands.push(advice);
             }
-            // The state file does not wait for a third host.
-            let third = third_apart(name, self.here, there, |link| {
-                *link != Connection::Connected
-            });
+            // The state file does not wait for a third host. One that is away connects by itself.
+            let third = third_apart(name, self.here, there);
             third.into_iter().for_each(|third| self.report(third));
         }
     }
@@ -352,7 +374,7 @@ fn destroy(copy: &CopySeen) -> Action {
 
 /// The resources whose options a migration has changed on that host and not restored yet. Options
 /// that differ from drbd.conf but are not in the state file were changed by a person. DRBD 8.3
-/// cannot change them at run time.
+/// cannot change them at run time. A third host that is no longer called counts as a change.
 pub(crate) fn changed_options(end: &DomuSnapshot) -> Vec<ResourceName> {
     let Some(row) = end.row.as_ref() else {
         return vec![];
@@ -361,7 +383,7 @@ pub(crate) fn changed_options(end: &DomuSnapshot) -> Vec<ResourceName> {
         row.open.contains(&seen.replica.resource)
             && end.generation != Some(DrbdVersion::V83)
             && seen.replica.is_up()
-            && seen.is_changed()
+            && (seen.is_changed() || !seen.standalone_thirds(&row.host).is_empty())
     })
 }
 

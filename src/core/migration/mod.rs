@@ -8,7 +8,9 @@
 //! * [`outcome`] and [`cleanup`]: where the domU is after a success, a failure, a crash or a cut
 //!   link, and the steps that clean up. A successful migration and a recovery are the same
 //!   decision.
+//! * [`reunion`]: the split brains that need no person.
 //! * [`split_brain`] and [`by_hand`]: the commands for what a person has to decide.
+//! * [`thirds`]: what changes while a third replica is away.
 //! * [`authorize`]: which steps a peer may request here.
 //! * [`stream`]: finds the end of the memory stream.
 
@@ -20,11 +22,13 @@ pub(crate) mod outcome;
 pub(crate) mod plan;
 pub(crate) mod precheck;
 pub(crate) mod receive_checks;
+pub(crate) mod reunion;
 pub(crate) mod route;
 pub(crate) mod split_brain;
 pub mod stream;
 #[cfg(test)]
 pub(crate) mod testing;
+pub(crate) mod thirds;
 
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
@@ -66,6 +70,9 @@ pub struct Migration {
     /// The resources that were connected again. If one is StandAlone afterwards, it is a split
     /// brain.
     pub reconnected: Vec<ResourceName>,
+    /// The third hosts were called again while the peer could not be looked at, which is tried only
+    /// once.
+    pub has_called_thirds: bool,
     /// The suspended copy was resumed, which is tried only once.
     pub resumed: bool,
     /// The source still had its suspended copy when recovery began. So the domU has written nothing
@@ -89,6 +96,7 @@ impl Migration {
             now,
             opened: vec![],
             reconnected: vec![],
+            has_called_thirds: false,
             resumed: false,
             was_suspended: false,
             waited: false,

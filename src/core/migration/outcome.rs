@@ -632,7 +632,11 @@ fn one_seen(
     commands.push(Advice::recover(domu).when(msg!("{} is reachable again", to)));
     // If DRBD is connected, the peer is not dead. `failover` starts the domU from its disk, and not
     // from a suspended copy: if the domU ran on the peer, the copy's memory is older than the disk.
-    if !here.replicas.iter().any(|r| r.replica.is_connected()) {
+    if !here
+        .replicas
+        .iter()
+        .any(|r| split_brain::is_connected(r, to))
+    {
         let failover = failover::advice_if_dead(here, to);
         commands.push(failover.on(&here.host));
     }

@@ -78,11 +78,13 @@ pub(crate) fn opening(here: &DomuSnapshot) -> Vec<ResourceName> {
 }
 
 /// Whether two Primaries are not allowed yet, or fencing is not set. DRBD 8.3 cannot change either
-/// at run time.
+/// at run time. A third host that is away needs a change, too.
 fn needs_opening(seen: &ReplicaSeen, generation: Option<DrbdVersion>) -> bool {
     let is_open = |options: &Options| options.two_primaries && options.fencing.guards();
-    generation != Some(DrbdVersion::V83)
-        && !(seen.options.as_ref().is_some_and(is_open) && seen.connections.values().all(is_open))
+    let is_ready = seen.options.as_ref().is_some_and(is_open)
+        && seen.connections.values().all(is_open)
+        && (seen.connections.is_empty() || seen.replica.is_connected());
+    generation != Some(DrbdVersion::V83) && !is_ready
 }
 
 #[cfg(test)]

@@ -7,13 +7,19 @@ use crate::core::snapshot::ReplicaSeen;
 use crate::msg;
 
 /// Whether the resource may be promoted here. It must be connected to a Primary, and fencing must
-/// be set: if the link is cut at this moment, DRBD then refuses.
+/// be set towards that host: if the link is cut at this moment, DRBD then refuses.
 pub(crate) fn may_promote(
     seen: &ReplicaSeen,
     generation: Option<DrbdVersion>,
 ) -> Result<(), Message> {
     let name = &seen.replica.resource;
-    let guarded = seen.options.as_ref().is_some_and(|o| o.fencing.guards())
+    let source = seen.replica.peers.iter().find(|peer| is_source(peer));
+    let towards_source = source.and_then(|peer| seen.connections.get(&peer.name));
+    // Without a source, that is what has to be said.
+    let guarded = towards_source
+        .or(seen.options.as_ref())
+        .is_some_and(|o| o.fencing.guards())
+        || source.is_none() && !seen.connections.is_empty()
         || generation == Some(DrbdVersion::V83);
     if !guarded {
         return Err(msg!(
@@ -21,7 +27,7 @@ pub(crate) fn may_promote(
             name
         ));
     }
-    if !seen.replica.is_connected() || !seen.replica.peer_is_primary() {
+    if source.is_none() {
         return Err(msg!(
             "{} is not connected to a Primary: {}",
             name,
@@ -35,7 +41,6 @@ pub(crate) fn may_promote(
 /// resource is still Primary on the source, so if it is Primary, UpToDate and connected here, it
 /// has every write of the domU.
 pub(crate) fn may_say_ready(r: &Replica) -> Result<(), Message> {
-    let is_source = |p: &Peer| p.connection == Connection::Connected && p.role == Role::Primary;
     let is_ready = r.role == Role::Primary && r.is_up_to_date() && r.peers.iter().any(is_source);
     if is_ready {
         Ok(())
@@ -46,6 +51,10 @@ pub(crate) fn may_say_ready(r: &Replica) -> Result<(), Message> {
             r.in_words()
         ))
     }
+}
+
+fn is_source(peer: &Peer) -> bool {
+    peer.connection == Connection::Connected && peer.role == Role::Primary
 }
 
 #[cfg(test)]

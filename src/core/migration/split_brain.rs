@@ -3,10 +3,10 @@
 //!
 //! DRBD 9 can have more than two replicas. If one of the two hosts of a migration is StandAlone
 //! towards a third host, that is no split brain of the two. It is reported separately, without
-//! commands that discard data.
+//! commands that discard data, unless the third host shows changes of its own.
 
 use crate::core::advice::Advice;
-use crate::core::drbd::{Configured, Connection, DrbdVersion, Peer};
+use crate::core::drbd::{Configured, Connection, DrbdVersion, Peer, Role};
 use crate::core::fleet::{DrbdLink, is_left_over};
 use crate::core::message::Message;
 use crate::core::migration::by_hand::recover;
@@ -63,22 +63,20 @@ pub(crate) fn is_connected(seen: &ReplicaSeen, host: &HostName) -> bool {
     !peers.is_empty() && peers.iter().all(|p| p.connection == Connection::Connected)
 }
 
-/// A third host that one of the two is apart from. DRBD passes the option that allows two Primaries
-/// on to every connected host. A host that is disconnected before the option is restored keeps it,
-/// and DRBD does not connect until `drbdadm adjust` has restored it there.
+/// A third host that one of the two is StandAlone towards.
+/// Earlier versions allow two Primaries towards every connected host. A host that is disconnected
+/// before the option is restored keeps it, and DRBD does not connect until `drbdadm adjust` has
+/// restored it there.
 pub(crate) fn third_apart(
     name: &ResourceName,
     here: &DomuSnapshot,
     there: &DomuSnapshot,
-    is_apart: impl Fn(&Connection) -> bool,
 ) -> Option<Split> {
     let mut ends = [(here, there), (there, here)].into_iter();
     ends.find_map(|(end, other)| {
         let seen = end.replica(name)?;
-        let to_other = towards(seen, &other.host);
-        let peers = seen.replica.peers.iter();
-        let thirds = peers.filter(|peer| !to_other.contains(peer) && is_apart(&peer.connection));
-        apart_from(seen, &end.host, thirds)
+        let thirds = seen.standalone_thirds(&other.host);
+        apart_from(seen, &end.host, thirds.into_iter())
     })
 }
 
@@ -92,8 +90,7 @@ pub(crate) fn apart(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Sp
             if is_either_standalone(name, here, there) {
                 found.push(of_two(seen, here, Some(there), None, &mut destroyed));
             }
-            let is_standalone = |link: &Connection| *link == Connection::StandAlone;
-            found.extend(third_apart(name, here, there, is_standalone));
+            found.extend(third_apart(name, here, there));
         } else if seen.replica.peers.len() > 1 {
             // It is unknown which of them the domU migrates to.
             found.extend(stray(seen, &here.host));
@@ -131,6 +128,7 @@ fn apart_from<'a>(
     for host in names.iter().map(String::as_str).chain([host.as_str()]) {
         commands.push(on(host, Advice::Fix(adjust.clone())));
     }
+    commands.extend(if_standalone_again(seen, host, &peers, &names));
     Some(Split {
         resource: name.clone(),
         what: msg!(
@@ -142,6 +140,42 @@ fn apart_from<'a>(
         ),
         commands,
     })
+}
+
+/// Connecting does not help a third replica that has changes of its own. Only its own host shows
+/// them.
+fn if_standalone_again(
+    seen: &ReplicaSeen,
+    host: &HostName,
+    peers: &[&Peer],
+    names: &[String],
+) -> Vec<Advice> {
+    let name = &seen.replica.resource;
+    let is_left_out =
+        seen.replica.role == Role::Secondary && !seen.links().iter().any(DrbdLink::is_connected);
+    if !is_left_out {
+        let recover = Advice::If(msg!("it is StandAlone again"), "xen-migrate recover".into());
+        return names
+            .iter()
+            .map(|third| on(third, recover.clone()))
+            .collect();
+    }
+    let mut volumes = peers.iter().flat_map(|peer| &peer.volumes);
+    if !volumes.any(|volume| volume.unsent.is_some_and(|kib| kib > 0)) {
+        return Vec::new();
+    }
+    let [disconnect, _, discard] = discarding(Some(DrbdVersion::V9), name);
+    let can_go = msg!("the changes of {} can be discarded", host);
+    let mut commands = vec![
+        Advice::Do(msg!(
+            "If it is StandAlone again, decide whose changes to discard for good."
+        )),
+        Advice::If(can_go, format!("{disconnect}; {discard}")).on(host),
+    ];
+    for other in names {
+        commands.push(on(other, Advice::Then(format!("drbdadm connect {name}"))));
+    }
+    commands
 }
 
 /// A resource that is Primary here although its domU is not here. No other host can start the domU
@@ -279,7 +313,7 @@ pub(crate) fn of_two(
         }
     }
     if let Some(there) = there {
-        commands.extend(discard_on_thirds(seen, &there.host));
+        commands.extend(discard_on_thirds(seen, &here.host, &there.host));
     }
     if there.is_none()
         && let Some(peer) = seen.replica.peers.first()
@@ -302,7 +336,7 @@ pub(crate) fn of_two(
 }
 
 /// A third replica may have the data of the host whose changes are discarded.
-fn discard_on_thirds(seen: &ReplicaSeen, partner: &HostName) -> Vec<Advice> {
+fn discard_on_thirds(seen: &ReplicaSeen, host: &HostName, partner: &HostName) -> Vec<Advice> {
     let [disconnect, _, discard] = discarding(Some(DrbdVersion::V9), &seen.replica.resource);
     let to_partner = seen.links_towards(partner);
     let mut commands = Vec::new();
@@ -314,6 +348,9 @@ fn discard_on_thirds(seen: &ReplicaSeen, partner: &HostName) -> Vec<Advice> {
                 &third,
                 Advice::If(condition, format!("{disconnect}; {discard}")),
             ));
+            // They have gone StandAlone when they met it.
+            let connect = Advice::Then(format!("drbdadm connect {}", seen.replica.resource));
+            commands.extend([connect.clone().on(host), connect.on(partner)]);
         }
     }
     commands
@@ -342,17 +379,9 @@ fn written_apart(name: &ResourceName, here: &DomuSnapshot, there: &DomuSnapshot)
     Some(Advice::Do(text))
 }
 
-/// How much a host has written without that peer, in KiB. DRBD marks it in the bitmap of the disk,
-/// which must be attached.
+/// In KiB.
 fn written_alone(end: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> Option<u64> {
-    let seen = end.replica(name)?;
-    let [peer] = towards(seen, peer)[..] else {
-        return None;
-    };
-    let mut volumes = seen.replica.volumes.iter();
-    let is_known = !peer.volumes.is_empty() && volumes.all(|v| !v.disk.is_lost());
-    let unsent = peer.volumes.iter().map(|volume| volume.unsent);
-    unsent.sum::<Option<u64>>().filter(|_| is_known)
+    end.replica(name)?.written_without(peer)
 }
 
 /// The target of a migration had all writes of the source when it took the domU over. DRBD 8.3
@@ -446,7 +475,7 @@ pub(super) fn discarding(generation: Option<DrbdVersion>, name: &ResourceName) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::{ConfiguredPeer, Disk, Role};
+    use crate::core::drbd::{ConfiguredPeer, Disk};
     use crate::core::message::ToMessage;
     use crate::core::migration::testing::*;
     use crate::core::xen::Toolstack;
@@ -624,7 +653,7 @@ mod tests {
                 said[0]
                     .commands
                     .iter()
-                    .all(|c| c.to_message().english().starts_with("Fix (on ")),
+                    .all(|c| !c.to_message().english().contains("discard")),
                 "{said:?}"
             );
         }

@@ -10,6 +10,7 @@ use crate::core::snapshot::ReplicaSeen;
 use crate::core::status_file::{MigrationState, Moment, StatusFile, StatusRow};
 use crate::core::xen::{DomainState, Toolstack};
 use crate::drbd::{self, DrbdCommandError, Why};
+use crate::host::act::connections;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, LookError, drbd_state};
 use crate::host::store::domu_lock::receive_lock_name;
@@ -20,7 +21,7 @@ use crate::xen::{self, XenError};
 use std::time::Duration;
 
 /// Why an attempt has failed, and whether the next one may succeed.
-type Refusal = (Message, bool);
+pub(super) type Refusal = (Message, bool);
 
 fn refusal(error: DrbdCommandError) -> Refusal {
     let may_pass = matches!(error.why, Why::Transient | Why::HeldOpen);
@@ -53,9 +54,11 @@ pub(crate) fn act(system: &dyn System, cause: &Cause, action: &Action) -> Result
         Action::AllowTwoPrimaries(resource) => {
             let wanted = WantedOptions::TwoPrimariesWith(&cause.peer);
             change_options(system, Some(cause), resource, wanted)?;
+            connections::hold_off_thirds(system, cause, resource)?;
         }
         Action::RestoreOptions(resource) => {
             change_options(system, Some(cause), resource, WantedOptions::DrbdConf)?;
+            connections::call_thirds(system, cause, resource)?;
             status_file::update(system, |rows| {
                 if let Some(mut row) = rows.row(domu).cloned() {
                     row.open.retain(|r| r != resource);
@@ -64,6 +67,8 @@ pub(crate) fn act(system: &dyn System, cause: &Cause, action: &Action) -> Result
             })?;
         }
         Action::Connect(resource) => connect(system, resource)?,
+        Action::ConnectTo(resource, host) => connections::connect_to(system, resource, host)?,
+        Action::TakeDataOf(resource, host) => connections::take_data_of(system, resource, host)?,
         Action::EndReceiving => end_receiving(system, domu)?,
         Action::Promote(resource) => promote(system, resource)?,
         Action::Demote(resource) => demote(system, resource)?,
@@ -387,7 +392,7 @@ pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(),
 }
 
 /// A resource that is up. drbd.conf and the roles are taken from `drbd`, if given.
-fn replica(
+pub(super) fn replica(
     system: &dyn System,
     drbd: Option<DrbdState>,
     resource: &ResourceName,

@@ -17,9 +17,16 @@ use crate::peer::ssh;
 /// The snapshots of the hosts that have its disks and answer. None is asked if it is clear which
 /// one matters: there is only one, or a migration is unfinished.
 pub(super) fn look_at_others(context: Context<'_>, here: &DomuSnapshot) -> Vec<DomuSnapshot> {
+    if here.row.as_ref().is_some_and(StatusRow::is_unfinished) {
+        return Vec::new();
+    }
+    look_at_replicas(context, here)
+}
+
+/// The same, also during a migration.
+pub(super) fn look_at_replicas(context: Context<'_>, here: &DomuSnapshot) -> Vec<DomuSnapshot> {
     let hosts = here.hosts_with_all_disks();
-    let is_unfinished = here.row.as_ref().is_some_and(StatusRow::is_unfinished);
-    if hosts.len() < 2 || is_unfinished || !ssh::has_key(context.system, &here.host) {
+    if hosts.len() < 2 || !ssh::has_key(context.system, &here.host) {
         return Vec::new();
     }
     let domus = [(here.domu.clone(), here.resources().cloned().collect())];

@@ -5,6 +5,7 @@
 
 mod hosts;
 pub(crate) mod on_neither_host;
+mod reunion;
 mod third_replicas;
 
 use crate::cli::common::Verbosity;
@@ -27,7 +28,7 @@ use crate::host::observe::inspect::HostState;
 use crate::host::store::domu_lock;
 use crate::host::store::history::Recording;
 use crate::migration::search;
-use crate::migration::session::{self, Session};
+use crate::migration::session::{self, Session, Settled};
 use crate::migration::{reverse, verbosity};
 use crate::msg;
 use crate::peer::{PeerFault, RemoteHost};
@@ -54,6 +55,16 @@ pub(crate) fn run(
             Some(domu) => Err(fleet::not_found(context, &host_state, domu)),
         }
     })
+}
+
+/// Recovers a domU for another host, which may name any.
+pub(crate) fn known(context: Context<'_>, domu: &DomuName) -> CommandResult {
+    let host_state = session::host_state(context)?;
+    if !host_state.knows(context.system, domu) {
+        let text = msg!("{} does not know {}.", host_state.host, domu);
+        return Err(Failure::new(Exit::Refused, text));
+    }
+    one(context, domu)
 }
 
 fn all(context: Context<'_>, host_state: &HostState) -> CommandResult {
@@ -149,7 +160,12 @@ pub(crate) fn one(context: Context<'_>, domu: &DomuName) -> CommandResult {
     }
     let Some(peer) = whole.recovery_peer() else {
         if is_in_order(&here, None) {
-            return nothing_to_recover(context, &here, None);
+            let is_apart = !split_brain::apart(&here, None).is_empty();
+            if is_apart && reunion::attempt(&mut session)? {
+                let here = session.look_here()?;
+                return nothing_to_recover(&session, &here, None);
+            }
+            return nothing_to_recover(&session, &here, None);
         }
         let copies = here.copies_in_words();
         let text = msg!("{}: {}, and its peer is unknown.", here.host, copies);
@@ -200,6 +216,15 @@ fn ask_peer(
         if is_source(there, here) {
             return ask_source(session, peer).map(Some);
         }
+        // After an unfinished migration, the options have to be restored first.
+        if !here.row.as_ref().is_some_and(StatusRow::is_unfinished)
+            && !session.changed.get()
+            && !split_brain::apart(here, Some(there)).is_empty()
+            && reunion::attempt(session)?
+        {
+            let here = session.look_here()?;
+            return ask_peer(session, &here, peer);
+        }
         if reverse::has_ended_away(here, there) {
             context.err(reverse::not_running(here, there).text);
             report_disconnected(context, us, &split_brain::apart(here, Some(there)));
@@ -213,7 +238,7 @@ fn ask_peer(
         }
     }
     if is_in_order(here, there.as_ref()) {
-        nothing_to_recover(context, here, there.as_ref()).map(Some)
+        nothing_to_recover(session, here, there.as_ref()).map(Some)
     } else {
         Ok(None)
     }
@@ -261,10 +286,11 @@ fn is_in_order(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> bool {
 }
 
 fn nothing_to_recover(
-    context: Context<'_>,
+    session: &Session<'_>,
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
 ) -> CommandResult {
+    let context = session.context;
     let exit = report_disconnected(context, &here.host, &split_brain::apart(here, there));
     if exit == Exit::Done {
         context.out(match only_paused(here, there) {
@@ -280,6 +306,7 @@ fn nothing_to_recover(
                 here.domu,
                 context.advice(&here.start_advice(), &here.host)
             ),
+            None if session.changed.get() => msg!("{}: nothing else to recover.", here.domu),
             None => msg!("{}: nothing to recover.", here.domu),
         });
         session::tell_unwatched(context, here);
@@ -329,10 +356,11 @@ fn settle(
             context.err(search::unreachable(context, us, error).text);
         }
     }
-    if !outcome.0.pending.is_empty()
-        && !outcome.0.waits
-        && third_replicas::connect(&mut session, &migration)?
-    {
+    let has_thirds = here.replicas.iter().any(|it| it.replica.peers.len() > 1);
+    if has_thirds && is_cleaned_up(&outcome) && third_replicas::connect(&mut session, &migration)? {
+        outcome = session.settle(&migration, false)?;
+    }
+    if !outcome.0.pending.is_empty() && is_cleaned_up(&outcome) && reunion::attempt(&mut session)? {
         outcome = session.settle(&migration, false)?;
     }
     if let Some(exit) = on_neither_host::close(&mut session, &migration, &mut outcome)? {
@@ -379,6 +407,15 @@ fn settle(
         Exit::Undecided if is_blind && is_elsewhere => Exit::Unreachable,
         exit => exit,
     })
+}
+
+/// Both hosts of the migration have their options back.
+fn is_cleaned_up((settlement, _): &Settled) -> bool {
+    let is_known = matches!(
+        settlement.ending,
+        Outcome::Arrived(_) | Outcome::Stayed(_) | Outcome::Nowhere(_)
+    );
+    is_known && !settlement.waits
 }
 
 /// Ends the migration on a target that still waits for a domU which runs on a third host. If that
@@ -437,7 +474,7 @@ fn has_ended_at_home(session: &Session<'_>, here: &DomuSnapshot) -> bool {
 }
 
 /// Prints the replicas that are StandAlone, and the commands for them. `recover` does not run these
-/// itself, because they may discard data.
+/// itself, because they may discard changes.
 fn report_disconnected(context: Context<'_>, us: &HostName, apart: &[Split]) -> Exit {
     for split in apart {
         context.err(msg!("{}.", split.what));

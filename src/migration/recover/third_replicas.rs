@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// DRBD needs a moment for its handshake.
-const HANDSHAKE: Duration = Duration::from_secs(5);
+pub(super) const HANDSHAKE: Duration = Duration::from_secs(5);
 
 /// Call this when both hosts of the migration have their options back. Returns whether a host has
 /// connected. One that refuses or does not answer is reported with the outcome.

@@ -3,10 +3,13 @@
 
 use crate::core::advice::Advice;
 use crate::core::drbd::verify;
-use crate::core::drbd::{Connection, Disk, DrbdVersion, Peer, PeerVolume, Role};
+use crate::core::drbd::{
+    Connection, Disk, DrbdVersion, Peer, PeerVolume, Replica, Role, Suspension,
+};
 use crate::core::fleet::is_resyncing;
 use crate::core::message::Message;
 use crate::core::migration::precheck::{Check, Checks};
+use crate::core::migration::thirds;
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, Promoter, ReplicaSeen};
 use crate::msg;
@@ -37,18 +40,24 @@ impl Checks<'_> {
             self.object(Check::Drbd, seen, advice);
         }
         for seen in &here.replicas {
-            self.replica(seen);
+            let there = self.there;
+            match there.and_then(|there| thirds::without_absent(seen, &here.host, there)) {
+                Some((ours, theirs)) => self.replica(&ours, Some(&theirs)),
+                None => self.replica(
+                    seen,
+                    there.and_then(|it| it.replica(&seen.replica.resource)),
+                ),
+            }
         }
     }
 
-    fn replica(&mut self, seen: &ReplicaSeen) {
+    fn replica(&mut self, seen: &ReplicaSeen, seen_there: Option<&ReplicaSeen>) {
         let (here, r, to) = (self.here, &seen.replica, &self.migration.to);
         let name = &r.resource;
         let partner = seen.configured.peer_towards(to);
         if partner.is_some_and(|partner| partner.diskless) {
             return self.problem(Check::Drbd, Some(no_disk(name, to)));
         }
-        let seen_there = self.there.and_then(|there| there.replica(name));
         let mut ends = [Some(seen), seen_there].into_iter().flatten();
         let link = if ends.any(|end| end.replica.is_standalone()) {
             Advice::recover(&here.domu)
@@ -236,6 +245,9 @@ fn condition(
     if let Some(problem) = link.and_then(connection) {
         return Some(problem);
     }
+    if let Some(problem) = standstill(r, host).filter(|_| link.is_some()) {
+        return Some(problem);
+    }
     // A disk may be Consistent while its peer is disconnected, and with `fencing` Outdated. That it is
     // disconnected is already reported.
     let is_well = |disk: &Disk| match disk {
@@ -252,6 +264,29 @@ fn condition(
     };
     let what = msg!("{}/{} is {} on {}", name, v.number, v.disk, host);
     Some((what, advice))
+}
+
+/// DRBD does not serve the guest there.
+fn standstill(replica: &Replica, host: &HostName) -> Option<DiskProblem> {
+    let name = &replica.resource;
+    if replica.volumes.iter().any(|v| v.quorum == Some(false)) {
+        let what = msg!("{} has no quorum on {}", name, host);
+        return Some((
+            what,
+            Advice::Do(msg!("Bring back the hosts that are away.")),
+        ));
+    }
+    let advice = match replica.suspended.first()? {
+        Suspension::User => Advice::If(
+            msg!("no snapshot is being taken"),
+            format!("drbdadm resume-io {name}"),
+        ),
+        _ => Advice::See(format!("drbdadm status {name}")),
+    };
+    Some((
+        msg!("I/O on {} is suspended on {}", name, host),
+        advice.on(host),
+    ))
 }
 
 /// Checks the connection to one peer, and the peer's disks.

@@ -1,0 +1,152 @@
+//! Two replicas that are apart, of which one provably has no changes. It can take the data of the
+//! other without a person.
+//!
+//! The only proof is DRBD's bitmap for the other host: empty, on an attached disk, and after the
+//! demotion. A crash marks blocks that were not written, so it leaves the choice to a person.
+
+use crate::core::drbd::{Disk, Peer, Role};
+use crate::core::migration::split_brain::is_either_standalone;
+use crate::core::names::{HostName, ResourceName};
+use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Reunion {
+    pub resource: ResourceName,
+    /// Its data stays.
+    pub keeper: HostName,
+    /// It has no changes.
+    pub taker: HostName,
+}
+
+/// For each two of these hosts that are apart. The first host has the resources.
+pub(crate) fn find(ends: &[DomuSnapshot]) -> Vec<Reunion> {
+    let mut found = Vec::new();
+    for name in ends.first().into_iter().flat_map(DomuSnapshot::resources) {
+        for (n, one) in ends.iter().enumerate() {
+            for other in &ends[n + 1..] {
+                if is_either_standalone(name, one, other) {
+                    found.extend(of(name, one, other).or_else(|| of(name, other, one)));
+                }
+            }
+        }
+    }
+    found
+}
+
+fn of(name: &ResourceName, keeper: &DomuSnapshot, taker: &DomuSnapshot) -> Option<Reunion> {
+    let (kept, taken) = (keeper.replica(name)?, taker.replica(name)?);
+    kept.peer_towards(&taker.host)?;
+    // A third host that is Primary may write to the taker at any moment.
+    let is_on_other_side = taken.replica.peer_is_primary() && !kept.replica.peer_is_primary();
+    let is_possible = keeper.unseen.is_empty()
+        && can_keep(kept)
+        && has_nothing_to_lose(taker, taken, &keeper.host)
+        && !is_on_other_side
+        // DRBD does not connect while one of them has the options of a migration.
+        && !kept.is_open()
+        && !taken.is_open();
+    is_possible.then(|| Reunion {
+        resource: name.clone(),
+        keeper: keeper.host.clone(),
+        taker: taker.host.clone(),
+    })
+}
+
+/// Its data is complete. It needs its quorum, too: DRBD settles a split brain for the side that has
+/// one, whatever it is told.
+pub(crate) fn can_keep(seen: &ReplicaSeen) -> bool {
+    let volumes = &seen.replica.volumes;
+    !volumes.is_empty()
+        && volumes.iter().all(|volume| {
+            matches!(volume.disk, Disk::UpToDate | Disk::Consistent) && volume.quorum != Some(false)
+        })
+}
+
+/// Neither a copy of the domU nor its disk here has anything that `keeper` lacks.
+pub(crate) fn has_nothing_to_lose(
+    end: &DomuSnapshot,
+    seen: &ReplicaSeen,
+    keeper: &HostName,
+) -> bool {
+    end.copies.is_empty() && end.unseen.is_empty() && is_unchanged(seen, keeper)
+}
+
+pub(crate) fn is_unchanged(seen: &ReplicaSeen, keeper: &HostName) -> bool {
+    seen.replica.role == Role::Secondary
+        && seen.replica.strange.is_none()
+        && seen.written_without(keeper) == Some(0)
+}
+
+impl ReplicaSeen {
+    /// The connection to that host, if it is certain which.
+    pub(crate) fn peer_towards(&self, host: &HostName) -> Option<&Peer> {
+        match &self.links_towards(host)[..] {
+            [link] if !link.is_named() || link.may_lead_to(host) => link.peer,
+            _ => None,
+        }
+    }
+
+    /// How much was written here without that host, in KiB. DRBD marks it in the bitmap of the
+    /// disk, which must be attached.
+    pub(crate) fn written_without(&self, host: &HostName) -> Option<u64> {
+        let peer = self.peer_towards(host)?;
+        let mut written = None;
+        for volume in &self.replica.volumes {
+            let theirs = peer.volumes.iter().find(|it| it.number == volume.number)?;
+            let has_bitmap = matches!(
+                volume.disk,
+                Disk::UpToDate | Disk::Consistent | Disk::Outdated | Disk::Inconsistent
+            );
+            *written.get_or_insert(0) += theirs.unsent.filter(|_| has_bitmap)?;
+        }
+        written
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::drbd::Connection;
+    use crate::core::migration::testing::pair;
+
+    /// The domU runs on dom0-a, and dom0-b has written nothing.
+    fn apart() -> [DomuSnapshot; 2] {
+        let mut ends = <[DomuSnapshot; 2]>::from(pair());
+        for (end, kib) in ends.iter_mut().zip([200, 0]) {
+            let peer = &mut end.replicas[0].replica.peers[0];
+            (peer.connection, peer.role) = (Connection::StandAlone, Role::Unknown);
+            peer.volumes[0].unsent = Some(kib);
+        }
+        ends
+    }
+
+    #[test]
+    fn the_unchanged_host_takes_the_data_whichever_asks() {
+        let mut ends = apart();
+        for _ in 0..2 {
+            let found = find(&ends);
+            assert_eq!((found.len(), found[0].taker.as_str()), (1, "dom0-b"));
+            ends.reverse();
+        }
+    }
+
+    #[test]
+    fn every_doubt_leaves_it_to_a_person() {
+        type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
+        let cases: [Spoil; 8] = [
+            |_, taker| taker.replicas[0].replica.peers[0].volumes[0].unsent = Some(4),
+            |_, taker| taker.replicas[0].replica.peers[0].volumes[0].unsent = None,
+            |_, taker| taker.replicas[0].replica.volumes[0].disk = Disk::Diskless,
+            |_, taker| taker.replicas[0].replica.role = Role::Primary,
+            |keeper, taker| taker.copies = keeper.copies.clone(),
+            |_, taker| taker.unseen = vec!["xl list failed".into()],
+            |keeper, _| keeper.replicas[0].replica.volumes[0].disk = Disk::Outdated,
+            |keeper, _| keeper.replicas[0].replica.volumes[0].quorum = Some(false),
+        ];
+        for (n, spoil) in cases.into_iter().enumerate() {
+            let [mut keeper, mut taker] = apart();
+            spoil(&mut keeper, &mut taker);
+            assert_eq!(find(&[keeper, taker]), [], "case {n}");
+        }
+    }
+}

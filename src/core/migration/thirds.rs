@@ -1,0 +1,95 @@
+//! A migration between two hosts while a third replica or a tiebreaker is away (DRBD 9).
+//!
+//! The domU runs on the source, so moving it adds no copy, whatever the absent host does. But
+//! fencing towards that host would refuse the target's promotion, so the target lifts it. And a host
+//! that came back while two are Primary would go StandAlone and stay so. So both hosts stop calling
+//! it for the time of the migration, and it finds them again afterwards.
+
+use crate::core::contact::Ability;
+use crate::core::drbd::{Connection, Disk, Fencing, Peer, Replica};
+use crate::core::fleet::DrbdLink;
+use crate::core::names::HostName;
+use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
+
+impl ReplicaSeen {
+    /// The peers other than `partner`. None if it is unknown which connection leads to `partner`.
+    pub(crate) fn thirds(&self, partner: &HostName) -> Vec<DrbdLink<'_>> {
+        let towards = self.links_towards(partner);
+        let mut links = self.links();
+        links.retain(|link| link.is_named() && !towards.contains(link));
+        links
+    }
+
+    /// The third hosts that DRBD does not call.
+    pub(crate) fn standalone_thirds(&self, partner: &HostName) -> Vec<&Peer> {
+        let thirds = self.thirds(partner).into_iter();
+        let standalone = thirds.filter(DrbdLink::is_standalone);
+        standalone.filter_map(|link| link.peer).collect()
+    }
+
+    /// The third hosts that DRBD calls in vain.
+    pub(crate) fn lost_thirds(&self, partner: &HostName) -> Vec<&Peer> {
+        let lost = self.thirds(partner).into_iter().filter(DrbdLink::is_lost);
+        lost.filter_map(|link| link.peer).collect()
+    }
+
+    /// The fencing of this connection can be set by itself, and no cluster has to fence the host.
+    fn can_go_without(&self, peer: &Peer) -> bool {
+        let is_outdated = peer.volumes.iter().all(|it| it.disk == Disk::Outdated);
+        let options = self.connections.get(&peer.name);
+        options.is_some_and(|options| match options.fencing {
+            Fencing::DontCare | Fencing::ResourceOnly => true,
+            Fencing::Stonith | Fencing::Other(_) => is_outdated,
+        })
+    }
+
+    /// The same resource as if it did not have the peer on that host.
+    fn remove_peer(&mut self, peer: &Peer) {
+        self.replica.peers.retain(|it| it.name != peer.name);
+        self.configured.peers.retain(|it| !it.is(peer));
+        self.connections.remove(&peer.name);
+    }
+}
+
+/// A resource on the source and on the target, without the third hosts that both have lost. One
+/// that only one of them has lost is not away: a link is broken.
+pub(crate) fn without_absent(
+    ours: &ReplicaSeen,
+    source: &HostName,
+    target: &DomuSnapshot,
+) -> Option<(ReplicaSeen, ReplicaSeen)> {
+    let theirs = target.replica(&ours.replica.resource)?;
+    if !target.contact().has(Ability::MigrationWithoutThirds) {
+        return None;
+    }
+    let mut both = (ours.clone(), theirs.clone());
+    for peer in ours.lost_thirds(&target.host) {
+        let link = DrbdLink::of(peer, Some(&ours.configured));
+        let is_same =
+            |other: &&Peer| DrbdLink::of(other, Some(&theirs.configured)).hosts == link.hosts;
+        let same = theirs.lost_thirds(source).into_iter().find(is_same);
+        if let Some(same) = same.filter(|it| theirs.can_go_without(it)) {
+            both.0.remove_peer(peer);
+            both.1.remove_peer(same);
+        }
+    }
+    Some(both)
+}
+
+/// Whether a migration that began in the state `before` has lost a peer that it needs: the target,
+/// or one without which the fencing of drbd.conf refuses the target's promotion.
+pub(crate) fn has_lost_its_way(before: &ReplicaSeen, now: &Replica, to: &HostName) -> bool {
+    let thirds = before.thirds(to);
+    let is_needed = |peer: &Peer| {
+        let is_this = |link: &&DrbdLink<'_>| link.peer.is_some_and(|it| it.name == peer.name);
+        let options = before.configured.options_of(&peer.name);
+        thirds.iter().find(is_this).is_none_or(|third| {
+            third.is_connected() && options.is_none_or(|options| options.fencing.guards())
+        })
+    };
+    let mut lost = now
+        .peers
+        .iter()
+        .filter(|peer| peer.connection != Connection::Connected);
+    now.peers.is_empty() || lost.any(is_needed)
+}

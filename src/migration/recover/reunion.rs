@@ -1,0 +1,118 @@
+//! Brings replicas together again if one of them provably has no changes.
+//!
+//! They are first connected as they are. Only if DRBD then finds a split brain is the unchanged one
+//! told to discard its data, so that option is never left waiting behind a broken link.
+
+use crate::core::action::{Action, Step};
+use crate::core::exit::CommandResult;
+use crate::core::message::Message;
+use crate::core::migration::reunion::{self, Reunion};
+use crate::core::migration::split_brain::is_connected;
+use crate::core::names::HostName;
+use crate::core::snapshot::DomuSnapshot;
+use crate::migration::recover::hosts;
+use crate::migration::recover::third_replicas::HANDSHAKE;
+use crate::migration::session::Session;
+use crate::msg;
+use crate::peer::RemoteHost;
+
+/// Returns whether it has tried anything. What is still apart afterwards is for the caller to report.
+pub(super) fn attempt(session: &mut Session<'_>) -> CommandResult<bool> {
+    let mut apart = reunion::find(&look(session)?);
+    if apart.is_empty() {
+        return Ok(false);
+    }
+    // A keeper that called a taker which does not answer would no longer show the split brain.
+    apart.retain(|it| {
+        let connect = Action::ConnectTo(it.resource.clone(), it.keeper.clone());
+        act(session, &it.taker, connect)
+    });
+    let mut ends = connect_keepers(session, &apart)?;
+    let mut split = reunion::find(&ends);
+    split.retain(|it| {
+        let take = Action::TakeDataOf(it.resource.clone(), it.keeper.clone());
+        apart.contains(it) && act(session, &it.taker, take)
+    });
+    if !split.is_empty() {
+        ends = connect_keepers(session, &split)?;
+    }
+    for it in apart.iter().filter(|it| has_worked(it, &ends)) {
+        session.context.out(in_words(it, split.contains(it)));
+    }
+    Ok(true)
+}
+
+/// Returns what the hosts show afterwards.
+fn connect_keepers(
+    session: &mut Session<'_>,
+    reunions: &[Reunion],
+) -> CommandResult<Vec<DomuSnapshot>> {
+    for it in reunions {
+        let connect = Action::ConnectTo(it.resource.clone(), it.taker.clone());
+        act(session, &it.keeper, connect);
+    }
+    session.context.system.sleep_uninterrupted(HANDSHAKE);
+    look(session)
+}
+
+/// This host, and the other hosts of the disks that answer.
+fn look(session: &mut Session<'_>) -> CommandResult<Vec<DomuSnapshot>> {
+    let here = session.look_here()?;
+    let mut others = hosts::look_at_replicas(session.context, &here);
+    if let Some(Ok(there)) = session.look_there() {
+        others.retain(|other| other.host != there.host);
+        others.push(there);
+    }
+    Ok([here].into_iter().chain(others).collect())
+}
+
+/// Returns whether it is done. An older version refuses these actions.
+fn act(session: &Session<'_>, host: &HostName, action: Action) -> bool {
+    let context = session.context;
+    let peer = session.peer.as_ref();
+    let done = if *host == session.us {
+        session.execute(host, &[Step::here(action)])
+    } else if peer.is_some_and(|peer| peer.host.same_host(host)) {
+        session.execute(host, &[Step::there(action)])
+    } else {
+        context.step(msg!("  {}: {}", host, action.message()));
+        session.changed.set(true);
+        let third = RemoteHost::new(context.system, &session.us, host);
+        third
+            .act(&session.domu, &[action])
+            .map_err(|error| error.message())
+    };
+    if let Err(why) = &done {
+        context.step(msg!("  {}: failed: {}", host, why));
+    }
+    done.is_ok()
+}
+
+fn has_worked(reunion: &Reunion, ends: &[DomuSnapshot]) -> bool {
+    let taker = ends.iter().find(|end| end.host == reunion.taker);
+    let seen = taker.and_then(|end| end.replica(&reunion.resource));
+    seen.is_some_and(|seen| is_connected(seen, &reunion.keeper))
+}
+
+fn in_words(reunion: &Reunion, was_split: bool) -> Message {
+    let Reunion {
+        resource,
+        keeper,
+        taker,
+    } = reunion;
+    if was_split {
+        msg!(
+            "DRBD {}: split brain resolved. {} had no changes, and gets the data of {}.",
+            resource,
+            taker,
+            keeper
+        )
+    } else {
+        msg!(
+            "DRBD {}: {} is connected to {} again.",
+            resource,
+            taker,
+            keeper
+        )
+    }
+}
