@@ -18,6 +18,7 @@
 //! toolstacks that lie, and the moment in which `xl create` runs while `xl list` does not show the
 //! domain yet.
 
+mod dead_host;
 mod drbd;
 mod failover;
 mod hotplug;
