@@ -50,6 +50,7 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         | "it should go home"
         | "its home is another host"
         | "its last writes may be lost"
+        | "the last writes may be lost"
         | "its console is of no more use"
         | "its memory need not be examined"
         | "it was not paused on purpose"
@@ -59,6 +60,7 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         "you can log in to HOST another way, look there"
         | "its home is here"
         | "it should be off"
+        | "that is wrong"
         | "a restart is acceptable"
         | "no other host lists it"
         | "it was removed on purpose" => false,
