@@ -16,7 +16,7 @@ Examples:
   xen-migrate migrate ALL            empty this host, or change nothing
   xen-migrate migrate ALL --except db --jobs 4
   xen-migrate migrate ALL --partial  migrate what can be migrated
-  xen-migrate migrate ALL --wait 2h && reboot
+  xen-migrate migrate ALL --wait 2h
 
 Ctrl-C or kill PID cancels it. A domU that is being copied stays where it is.";
 

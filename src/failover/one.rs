@@ -185,14 +185,16 @@ fn wait_for_turn(context: Context<'_>, earlier: &[DomuName]) {
 }
 
 /// A domU that was stopped on purpose and is started by name is wanted again. The hosts that cannot be
-/// told learn that when they boot.
+/// told learn that when they boot. A silent host may have a `stop` that it could not pass on, and that
+/// would keep the domU off after its return.
 fn take_back_stop(context: Context<'_>, fleet: &Fleet, domu: &DomuName) {
-    let Some(stop) = fleet.domu(domu).mark().filter(|mark| mark.off) else {
+    let newest = fleet.domu(domu).mark();
+    if !newest.is_some_and(|mark| mark.off) && fleet.missing().next().is_none() {
         return;
-    };
+    }
     let by = history::who(context).unwrap_or_else(|| fleet.here.host.to_string());
     let now = Moment::from(context.system.now());
-    let mark = StopMark::after(Some(stop), false, now, &by, context.reason);
+    let mark = StopMark::after(newest, false, now, &by, context.reason);
     if let Err(why) = domu_notes::save_mark(context.system, domu, &mark) {
         context.warn(msg!("Warning: {}", why));
     }

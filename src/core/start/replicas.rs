@@ -1,6 +1,7 @@
 //! Whether one DRBD resource allows a start: all its volumes and peers must be safe.
 
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::drbd::{
     Configured, Connection, Disk, Peer, PeerVolume, Replica, Replication, Role,
 };
@@ -148,7 +149,12 @@ fn proof_by_peers(
             })
         }
         Some(Proof::Quorum) if !facts.trust_quorum => {
-            let command = "xen-drbd-auto start --trust-quorum".to_string();
+            // `xen-drbd-auto` leaves alone a domU that was stopped.
+            let command = if matches!(&facts.mark, Ok(Some(mark)) if mark.off) {
+                OwnCommand::failover(facts.domu).to_string()
+            } else {
+                "xen-drbd-auto start --trust-quorum".to_string()
+            };
             let advice = Advice::If(msg!("{} is dead", missing), command);
             let what = msg!(
                 "DRBD {} has quorum without {}, which may be running it",

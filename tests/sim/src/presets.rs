@@ -280,7 +280,9 @@ impl Lab {
         );
         for host in hosts {
             self.put(host, &format!("/etc/xen/{name}.cfg"), &text);
-            self.put(host, "/root/domu/vmlinuz", "");
+        }
+        for host in self.with(|fleet| fleet.hosts.keys().cloned().collect::<Vec<_>>()) {
+            self.put(&host, "/root/domu/vmlinuz", "");
         }
         if let Some(home) = hosts.first() {
             self.put(home, &format!("/etc/xen/drbd-auto/{name}.cfg"), &text);

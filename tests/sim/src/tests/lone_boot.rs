@@ -110,7 +110,8 @@ fn after_force_on_both_each_takes_the_other_for_outdated() {
 
 #[test]
 fn the_flags_are_those_of_the_recordings() {
-    let recorded: [(fn(&Bare), [&str; 2]); 4] = [
+    type Event = fn(&Bare);
+    let recorded: [(Event, [&str; 2]); 4] = [
         (failover, ["1:1:0:0:0:1:1", "1:1:0:1:0:0:0:0:1:1:0:1"]),
         (standby_stops, ["1:1:0:0:0:1:1", "1:1:0:1:0:0:0:0:1:1:0:1"]),
         (
