@@ -27,18 +27,10 @@ pub struct DeadHost {
     /// The domUs that have another home, and are started here at boot in its place.
     #[serde(default)]
     pub taken_over: BTreeSet<DomuName>,
-}
-
-impl DeadHost {
-    /// For a forecast from a snapshot, whose host has compared the metadata. A start reads it itself.
-    pub(crate) fn as_checked(&self) -> impl Iterator<Item = DeadPeer> {
-        self.disks.iter().map(|(resource, uuids)| DeadPeer {
-            resource: resource.clone(),
-            host: self.host.clone(),
-            then: uuids.clone(),
-            now: Some(uuids.clone()),
-        })
-    }
+    /// It has responded, so it no longer counts as dead. Until DRBD is connected to it, it cannot start
+    /// the domUs that were taken over, and they must not be forgotten here.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_answered: bool,
 }
 
 /// For each volume of a resource, the last data generation that an absent peer has of it.

@@ -40,6 +40,7 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
             reason: context.reason.unwrap_or_default().to_string(),
             disks,
             taken_over: declaration.taken_over.iter().cloned().collect(),
+            has_answered: false,
         };
         if let Err(why) = dead_hosts::add(system, dead) {
             context.warn(msg!("Warning: {}", why));

@@ -42,7 +42,7 @@ impl LocalLook {
         let not_asked = PeerAnswers::default();
         let disks: Vec<_> = resources_of(&planned.disks).into_iter().cloned().collect();
         let mut ahead = disks.clone();
-        ahead.retain(|it| !cause.is_for_cluster() && host_state.drbd.is_ahead(context.system, it));
+        ahead.retain(|it| !cause.is_for_cluster() && host_state.drbd.is_newest(context.system, it));
         let facts = LocalFacts {
             disks,
             ahead,

@@ -17,7 +17,9 @@ use crate::fleet::{self, FleetRequest, KnownNames, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
 use crate::host::observe::inventory;
+use crate::host::store::autostart_files;
 use crate::migration::recover;
+use crate::migration::session;
 use crate::msg;
 use crate::system::{To, WorkerEvent, quoted};
 use std::collections::HashMap;
@@ -27,6 +29,35 @@ use std::collections::HashMap;
 const AT_ONCE: usize = 8;
 
 pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
+    let exit = start_orphans(context, args, dead)?;
+    Ok(if tell_broken_configs(context) && exit == Exit::Done {
+        Exit::Partly
+    } else {
+        exit
+    })
+}
+
+/// A domU whose config cannot be read is in no list, and may be one of the dead host. Returns whether
+/// there is such a config.
+fn tell_broken_configs(context: Context<'_>) -> bool {
+    let Ok(here) = session::host_state(context) else {
+        return false;
+    };
+    let mut is_any = false;
+    for (file, planned) in autostart_files::configs(context.system, &here).unwrap_or_default() {
+        if let Err(why) = planned {
+            context.err(msg!(
+                "The domU of {} may be down, and cannot be started:\n  {}",
+                file,
+                why
+            ));
+            is_any = true;
+        }
+    }
+    is_any
+}
+
+fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
     let console = context.console;
     let fleet = ask_about(context, dead)?;
     let us = &fleet.here.host;

@@ -1,8 +1,11 @@
 //! What the hosts that answer have against a failover.
 
+use super::LocalFacts;
 use super::{FailoverFacts, FailoverRefusal};
 use crate::core::fleet::{Activity, DiskOnHost, DomuOnHost, DrbdLink};
+use crate::core::names::ResourceName;
 use crate::core::snapshot::CopyName;
+use crate::core::start::Permit;
 
 /// Refuses if another host has a copy of the domU, uses its disks, has an unfinished migration of
 /// it, or cannot tell.
@@ -20,7 +23,11 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
         }
     }
     for there in others {
-        for disk in &there.disks {
+        for disk in there
+            .disks
+            .iter()
+            .filter(|disk| !is_only_read(facts.local, disk.name()))
+        {
             check_disk(here, there, disk)?;
         }
         if let Some(row) = there.row.filter(|row| row.state.in_flight()) {
@@ -41,6 +48,16 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
         }
     }
     Ok(())
+}
+
+/// The domU shares this disk with other guests, so the start does not claim it.
+fn is_only_read(local: &LocalFacts, name: &ResourceName) -> bool {
+    let is_claimed = |permit: &Permit| permit.proofs().iter().any(|(claimed, _)| claimed == name);
+    local.disks.contains(name)
+        && local
+            .permit
+            .as_ref()
+            .is_ok_and(|permit| !is_claimed(permit))
 }
 
 fn check_disk(

@@ -19,18 +19,28 @@ pub(crate) struct Reunion {
 }
 
 /// For each two of these hosts that are apart. The first host has the resources.
+///
+/// The disks of a guest belong together. So a host takes data only if it has no changes on any of
+/// them: else a person may still choose its disks, and needs them all.
 pub(crate) fn find(ends: &[DomuSnapshot]) -> Vec<Reunion> {
     let mut found = Vec::new();
-    for name in ends.first().into_iter().flat_map(DomuSnapshot::resources) {
-        for (n, one) in ends.iter().enumerate() {
-            for other in &ends[n + 1..] {
-                if is_either_standalone(name, one, other) {
-                    found.extend(of(name, one, other).or_else(|| of(name, other, one)));
-                }
-            }
+    for (n, one) in ends.iter().enumerate() {
+        for other in &ends[n + 1..] {
+            let mut apart: Vec<&ResourceName> = ends[0].resources().collect();
+            apart.retain(|name| is_either_standalone(name, one, other));
+            let all = of_all(&apart, one, other).or_else(|| of_all(&apart, other, one));
+            found.extend(all.unwrap_or_default());
         }
     }
     found
+}
+
+fn of_all(
+    names: &[&ResourceName],
+    keeper: &DomuSnapshot,
+    taker: &DomuSnapshot,
+) -> Option<Vec<Reunion>> {
+    names.iter().map(|name| of(name, keeper, taker)).collect()
 }
 
 fn of(name: &ResourceName, keeper: &DomuSnapshot, taker: &DomuSnapshot) -> Option<Reunion> {

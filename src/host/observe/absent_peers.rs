@@ -5,35 +5,53 @@ use crate::core::dead_host::{BitmapUuids, DeadHost, DeadPeer};
 use crate::core::drbd::{Disk, DrbdVersion, Role};
 use crate::core::fleet::{DrbdLink, connected_to, links};
 use crate::core::names::{HostName, ResourceName};
+use crate::core::status_file::StatusRow;
 use crate::drbd::get_gi;
+use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::dead_hosts;
+use crate::host::store::status_file;
 use crate::system::System;
 
 impl DrbdState {
     /// The hosts that were called dead here. For one that DRBD has met, that ends now.
     pub(crate) fn called_dead(&self, system: &dyn System) -> Vec<DeadHost> {
         let mut silent = Vec::new();
-        for dead in dead_hosts::read(system) {
-            match self.sign_of_life(&dead) {
-                Some(how) => dead_hosts::note_alive(system, &dead.host, &how),
-                None => silent.push(dead),
+        for dead in dead_hosts::read_all(system) {
+            if let Some(name) = connected_to(&self.replicas, &self.files.resources, &dead.host) {
+                dead_hosts::note_back(
+                    system,
+                    &dead.host,
+                    &format!("DRBD {name} is connected to it"),
+                );
+            } else if let Some(name) = self.failed_handshake(system, &dead) {
+                dead_hosts::note_alive(
+                    system,
+                    &dead.host,
+                    &format!("DRBD {name} has become StandAlone"),
+                );
+            } else if !dead.has_answered {
+                silent.push(dead);
             }
         }
         silent
     }
 
-    fn sign_of_life(&self, dead: &DeadHost) -> Option<String> {
-        if let Some(name) = connected_to(&self.replicas, &self.files.resources, &dead.host) {
-            return Some(format!("DRBD {name} is connected to it"));
-        }
-        // A handshake has failed. A Secondary is also StandAlone for a moment when it goes up or down.
+    /// A Secondary is also StandAlone for a moment when it goes up or down, and a migration makes an
+    /// absent host StandAlone while it lasts.
+    fn failed_handshake<'a>(
+        &self,
+        system: &dyn System,
+        dead: &'a DeadHost,
+    ) -> Option<&'a ResourceName> {
         let is_parted = |link: &DrbdLink<'_>| link.is_standalone() && link.leads_to(&dead.host);
         let name = dead.disks.keys().find(|name| {
             self.shown(name).is_some_and(|it| it.role == Role::Primary)
                 && self.absent_disks(name).iter().any(is_parted)
         })?;
-        Some(format!("DRBD {name} has become StandAlone"))
+        let file = hostname::host(system).and_then(|us| status_file::read(system, &us));
+        let is_migrating = file.is_ok_and(|file| file.rows.iter().any(StatusRow::is_unfinished));
+        (!is_migrating).then_some(name)
     }
 
     /// The hosts that were called dead, each with those of the wanted disks for which the word still counts. A host is left
@@ -115,7 +133,7 @@ impl DrbdState {
     }
 
     /// DRBD calls the disk only Consistent, as after a boot without a peer. But it has gone on without
-    /// each absent host, so none of them has newer data.
+    /// each absent host. In a split brain, both sides have.
     pub(crate) fn is_ahead(&self, system: &dyn System, name: &ResourceName) -> bool {
         let mut volumes = self.shown(name).into_iter().flat_map(|it| &it.volumes);
         if !volumes.clone().any(|it| it.disk == Disk::Consistent)
@@ -125,6 +143,20 @@ impl DrbdState {
         }
         let absent = self.absent_disks(name).len();
         absent > 0 && self.hosts_behind(system, name).len() == absent
+    }
+
+    /// The same, and each absent host was called dead and has not been connected since. Only then are
+    /// the data here known to be the ones that count.
+    pub(crate) fn is_newest(&self, system: &dyn System, name: &ResourceName) -> bool {
+        if !self.is_ahead(system, name) {
+            return false;
+        }
+        let peers = self.dead_peers(system, &self.called_dead(system), &[name]);
+        self.absent_disks(name).iter().all(|link| {
+            peers
+                .iter()
+                .any(|dead| link.leads_only_to(&dead.host) && dead.check().is_ok())
+        })
     }
 
     /// The absent hosts that the disk has gone on without.

@@ -18,6 +18,12 @@ type FoundConfig = (ConfigSeen, Vec<DiskSeen>);
 
 const ENDINGS: [&str; 3] = ["", ".cfg", ".conf"];
 
+/// `web.cfg`, or `10-web.cfg` for its place in the order of the boot.
+fn is_named_after(path: &str, domu: &DomuName) -> bool {
+    let unnumbered = stem(path).trim_start_matches(|c: char| c.is_ascii_digit());
+    stem(path) == domu.as_str() || unnumbered.strip_prefix(['-', '_']) == Some(domu.as_str())
+}
+
 impl HostState {
     /// The config file of a domU, and the disks in it. A file that the toolstack does not accept
     /// counts only if it is named like the domU.
@@ -34,7 +40,7 @@ impl HostState {
             let is_for_boot = path.starts_with(BOOT_FOLDER);
             match self.config_in(system, &path, domu) {
                 Ok(Some((config, disks))) => return (Some(config), disks),
-                Err(why) if broken.is_none() && stem(&path) == domu.as_str() => {
+                Err(why) if broken.is_none() && is_named_after(&path, domu) => {
                     broken = Some(ConfigSeen {
                         path,
                         digest: String::new(),

@@ -60,7 +60,7 @@ pub(crate) fn survey_of(
     let dead_hosts = host_state.drbd.still_dead(system, mine);
     let resources = host_state.drbd.replicas.iter().map(|it| &it.resource);
     let ahead = resources
-        .filter(|name| mine(name) && host_state.drbd.is_ahead(system, name))
+        .filter(|name| mine(name) && host_state.drbd.is_newest(system, name))
         .cloned()
         .collect();
     let HostState {

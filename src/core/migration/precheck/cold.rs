@@ -4,7 +4,6 @@
 use crate::core::advice::Advice;
 use crate::core::asked::Asked;
 use crate::core::contact::Ability;
-use crate::core::dead_host::{DeadHost, DeadPeer};
 use crate::core::drbd::{Disk, Role};
 use crate::core::fleet::DrbdLink;
 use crate::core::lifecycle::configs;
@@ -60,6 +59,9 @@ pub(super) fn objections(
         return checks.found;
     }
     checks.configs_can_boot(source, target);
+    if checks.found.iter().all(|it| it.check != Check::Drbd) {
+        checks.no_disk_is_absent(&booted);
+    }
     // What is wrong with the disks in use would be said a second time.
     if checks.found.iter().all(Objection::can_be_ignored) {
         checks.starts_are_permitted(source, target);
@@ -233,6 +235,26 @@ impl Checks<'_> {
         }
     }
 
+    /// A start without a host that has a disk depends on answers over ssh, which may fail or change
+    /// once the guest is down.
+    fn no_disk_is_absent(&mut self, source: &DomuSnapshot) {
+        for seen in &source.replicas {
+            if let Some(link) = seen
+                .links()
+                .iter()
+                .find(|it| !it.is_connected() && !it.is_diskless)
+            {
+                let what = msg!(
+                    "{} is not connected to {}, which a cold move needs",
+                    seen.replica.resource,
+                    link.called()
+                );
+                let advice = Advice::Do(msg!("Migrate it live, or wait until that host is back."));
+                return self.object(Check::Drbd, what, advice);
+            }
+        }
+    }
+
     /// Asks the gate of every start, for both hosts as they will be after the shutdown.
     fn starts_are_permitted(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         let leaving = StatusRow {
@@ -262,16 +284,15 @@ impl Checks<'_> {
         });
         let in_use = source.disks.iter().as_slice();
         let disks = config_disks(config_owner(source, target, self.migration)).unwrap_or(in_use);
-        if self.is_permitted(&released, source, disks, &arriving, StartCause::ColdArrival) {
+        if self.is_permitted(&released, disks, &arriving, StartCause::ColdArrival) {
             let disks = config_disks(source).unwrap_or(in_use);
-            self.is_permitted(source, target, disks, &leaving, StartCause::ColdRollback);
+            self.is_permitted(source, disks, &leaving, StartCause::ColdRollback);
         }
     }
 
     fn is_permitted(
         &mut self,
         host: &DomuSnapshot,
-        other: &DomuSnapshot,
         disks: &[DiskSeen],
         row: &StatusRow,
         cause: StartCause,
@@ -286,15 +307,6 @@ impl Checks<'_> {
             .chain(others)
             .map(|seen| (seen.replica.clone(), seen.configured.clone()))
             .unzip();
-        let said = host.dead_hosts.iter().chain(&other.dead_hosts);
-        let dead_peers: Vec<DeadPeer> = said.flat_map(DeadHost::as_checked).collect();
-        let answers = PeerAnswers {
-            seen: vec![DomuSnapshot {
-                copies: vec![],
-                ..other.clone()
-            }],
-            ..PeerAnswers::default()
-        };
         let permit = may_start(&StartFacts {
             cause,
             domu: &host.domu,
@@ -307,10 +319,10 @@ impl Checks<'_> {
             ours: &[],
             configured: &configured,
             trust_quorum: false,
-            dead_peers: &dead_peers,
+            dead_peers: &[],
             busy: None,
             unseen: &host.unseen,
-            answers: &answers,
+            answers: &PeerAnswers::default(),
         });
         let Err(decision) = permit else {
             return true;
