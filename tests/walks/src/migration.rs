@@ -135,25 +135,27 @@ fn recover_and_check(lab: &Lab, ran: Ran, power: bool) -> Result<(), String> {
         return Err(worst.join("; "));
     }
     // If the link is cut while both hosts are Primary, DRBD 8.4 begins a new data generation on
-    // each. No program can prevent that, and none may choose which data to discard. `recover` must
-    // report it with the commands, and the guest keeps running.
+    // each. No program can prevent that. Either `recover` reports it with the commands, or it
+    // resolves it because one side has no changes, and then all the checks below must hold.
     let split = lab.findings().iter().any(|f| f.kind == Kind::SplitBrain);
     if split {
         let said = answers.iter().any(|r| {
             r.code != 0 && r.err.contains("split brain") && r.err.contains("--discard-my-data")
         });
-        return match lab.runs_on("web").len() {
-            1 if said => Ok(()),
-            1 => Err("a split brain, and nobody says what to do about it".to_string()),
-            n => Err(format!("a split brain, and it runs on {n} hosts")),
-        };
+        let resolved = last == [0, 0] && lab.journal().contains("taking the data of web from");
+        match lab.runs_on("web").len() {
+            1 if resolved => {}
+            1 if said => return Ok(()),
+            1 => return Err("a split brain, and nobody says what to do about it".to_string()),
+            n => return Err(format!("a split brain, and it runs on {n} hosts")),
+        }
     }
 
     // After a kill during dual-primary mode, both hosts stay Primary until `recover` runs.
     let bad: Vec<String> = lab
         .findings()
         .iter()
-        .filter(|f| f.kind != Kind::TwoPrimaries)
+        .filter(|f| !matches!(f.kind, Kind::TwoPrimaries | Kind::SplitBrain))
         .map(|f| format!("{:?}: {}", f.kind, f.text))
         .collect();
     if !bad.is_empty() {
