@@ -616,10 +616,14 @@ fn the_state_file_does_not_wait_for_a_third_replica() {
             Advice::Fix("drbdadm adjust r0; drbdadm connect r0".to_string())
                 .on(&"dom0-c".parse().unwrap())
         );
+        let (fixes, last) = s.commands.split_at(s.commands.len() - 1);
         assert!(
-            s.commands.iter().all(|c| text(c).starts_with("Fix (on ")),
+            fixes.iter().all(|c| text(c).starts_with("Fix (on ")),
             "{s:?}"
         );
+        let last = text(&last[0]);
+        assert!(last.contains("it is StandAlone again"), "{last}");
+        assert!(last.contains("xen-migrate recover"), "{last}");
         assert!(
             words(&s.steps).contains(&"Here: write web away dom0-b".to_string()),
             "{:?}",

@@ -142,7 +142,8 @@ fn recover_and_check(lab: &Lab, ran: Ran, power: bool) -> Result<(), String> {
         let said = answers.iter().any(|r| {
             r.code != 0 && r.err.contains("split brain") && r.err.contains("--discard-my-data")
         });
-        let resolved = last == [0, 0] && lab.journal().contains("taking the data of web from");
+        let discard = "run drbdadm connect --discard-my-data web";
+        let resolved = last == [0, 0] && lab.journal().contains(discard);
         match lab.runs_on("web").len() {
             1 if resolved => {}
             1 if said => return Ok(()),
