@@ -121,7 +121,7 @@ impl ToMessage for &Message {
 
 impl Message {
     /// See [`msg!`](crate::msg).
-    pub(crate) fn sentence(sentence: &'static str, values: Vec<Message>) -> Message {
+    pub fn sentence(sentence: &'static str, values: Vec<Message>) -> Message {
         Message(vec![Part::Sentence(sentence, values)])
     }
 

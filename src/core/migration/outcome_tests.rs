@@ -606,30 +606,36 @@ fn the_state_file_does_not_wait_for_a_third_replica() {
     there.replicas[0].replica.role = Role::Primary;
     let s = settle(&here, PeerView::Seen(&there), &migration(), false);
     assert_eq!((s.pending.len(), s.waits), (0, false), "{s:?}");
-    for link in [Connection::StandAlone, Connection::Connecting] {
-        here.replicas[0].replica.peers[1].connection = link;
-        let s = settle(&here, PeerView::Seen(&there), &migration(), false);
-        assert_eq!(s.ending, Outcome::Arrived(None));
-        assert_eq!((s.pending.len(), s.waits), (1, false), "{s:?}");
-        assert_eq!(
-            s.commands[0],
-            Advice::Fix("drbdadm adjust r0; drbdadm connect r0".to_string())
-                .on(&"dom0-c".parse().unwrap())
-        );
-        let (fixes, last) = s.commands.split_at(s.commands.len() - 1);
-        assert!(
-            fixes.iter().all(|c| text(c).starts_with("Fix (on ")),
-            "{s:?}"
-        );
-        let last = text(&last[0]);
-        assert!(last.contains("it is StandAlone again"), "{last}");
-        assert!(last.contains("xen-migrate recover"), "{last}");
-        assert!(
-            words(&s.steps).contains(&"Here: write web away dom0-b".to_string()),
-            "{:?}",
-            words(&s.steps)
-        );
-    }
+
+    // A replica that is only away joins again by itself, so nothing is left to do.
+    here.replicas[0].replica.peers[1].connection = Connection::Connecting;
+    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
+    assert_eq!(s.ending, Outcome::Arrived(None));
+    assert_eq!((s.pending.len(), s.waits), (0, false), "{s:?}");
+    assert!(words(&s.steps).contains(&"Here: write web away dom0-b".to_string()));
+
+    here.replicas[0].replica.peers[1].connection = Connection::StandAlone;
+    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
+    assert_eq!(s.ending, Outcome::Arrived(None));
+    assert_eq!((s.pending.len(), s.waits), (1, false), "{s:?}");
+    assert_eq!(
+        s.commands[0],
+        Advice::Fix("drbdadm adjust r0; drbdadm connect r0".to_string())
+            .on(&"dom0-c".parse().unwrap())
+    );
+    let (fixes, last) = s.commands.split_at(s.commands.len() - 1);
+    assert!(
+        fixes.iter().all(|c| text(c).starts_with("Fix (on ")),
+        "{s:?}"
+    );
+    let last = text(&last[0]);
+    assert!(last.contains("it is StandAlone again"), "{last}");
+    assert!(last.contains("xen-migrate recover"), "{last}");
+    assert!(
+        words(&s.steps).contains(&"Here: write web away dom0-b".to_string()),
+        "{:?}",
+        words(&s.steps)
+    );
     // It does wait for the connection between source and target.
     here.replicas[0].replica.peers[0].connection = Connection::Connecting;
     let s = settle(&here, PeerView::Seen(&there), &migration(), false);
