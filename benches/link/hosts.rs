@@ -99,6 +99,7 @@ impl Hosts {
             abilities: Some(WireAbilities {
                 frames: true,
                 aes: system.has_aes(),
+                zstd: true,
             }),
         };
         let words = transport.command(context, WireOptions::default());

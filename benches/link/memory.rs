@@ -5,7 +5,7 @@ use rand::{Rng, RngExt, SeedableRng};
 use sim::programs::xl_stream;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use xen_drbd::core::wire::frames::{FrameEncoder, LARGEST};
+use xen_drbd::core::wire::frames::{FrameEncoder, LARGEST, Packing};
 
 const PAGE: usize = 4096;
 
@@ -58,10 +58,12 @@ impl Memory {
     }
 
     /// The share of it that is left when all is compressed.
-    pub fn compression_ratio(&self) -> f64 {
+    pub fn compression_ratio(&self, packing: Packing) -> f64 {
         let mut encoder = FrameEncoder::default();
         let pieces = self.pool.chunks(LARGEST);
-        let wire: usize = pieces.map(|piece| encoder.encode(piece, true).len()).sum();
+        let wire: usize = pieces
+            .map(|piece| encoder.encode(piece, packing).len())
+            .sum();
         wire as f64 / self.pool.len() as f64
     }
 

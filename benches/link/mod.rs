@@ -15,6 +15,7 @@ use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
+use xen_drbd::core::wire::frames::Packing;
 
 /// The first argument of the process in the namespace. The second names the namespace outside.
 const INSIDE: &str = "--link-in-namespace";
@@ -31,7 +32,9 @@ const MOST_MEMORY: f64 = 64.0;
 #[derive(Serialize, Deserialize)]
 struct Figures {
     mib: f64,
-    compression_ratio: f64,
+    /// The share that is left when all is compressed.
+    left_by_lz4: f64,
+    left_by_zstd: f64,
     gigabit: Times,
     unlimited: Times,
     /// Measured once and on the slow link: it takes minutes, and the processor is its limit.
@@ -83,11 +86,11 @@ pub fn rows() -> Vec<Row> {
     rows
 }
 
-fn rows_of(kind: Kind, figures: &Figures) -> [Row; 6] {
+fn rows_of(kind: Kind, figures: &Figures) -> [Row; 7] {
     let (gigabit, unlimited) = (&figures.gigabit, &figures.unlimited);
     let on_gigabit = Limit::AtMost(match kind {
-        Kind::FreshGuest => 0.4,
-        Kind::PageCache => 0.6,
+        Kind::FreshGuest => 0.30,
+        Kind::PageCache => 0.45,
         Kind::Random => 1.03,
     });
     let time = |link: &str, ours, other, beside, limit| Row {
@@ -109,7 +112,8 @@ fn rows_of(kind: Kind, figures: &Figures) -> [Row; 6] {
     let (plain, compressing) = ("plain ssh", figures.ssh_compressing);
     let on_unlimited = Limit::AtMost(0.9);
     [
-        size("all compressed", figures.mib * figures.compression_ratio),
+        size("all with LZ4", figures.mib * figures.left_by_lz4),
+        size("all with zstd", figures.mib * figures.left_by_zstd),
         time("1 Gbit/s", gigabit.ours, gigabit.plain, plain, on_gigabit),
         time("1 Gbit/s", gigabit.ours, compressing, "ssh -C", Limit::None),
         size("on the wire at 1 Gbit/s", gigabit.wire),
@@ -157,7 +161,8 @@ fn measure(hosts: &Hosts, kind: Kind) -> Figures {
     succeed(&mut qdisc("del"));
     Figures {
         mib: memory.mib as f64,
-        compression_ratio: memory.compression_ratio(),
+        left_by_lz4: memory.compression_ratio(Packing::Fast),
+        left_by_zstd: memory.compression_ratio(Packing::Strong),
         gigabit,
         unlimited,
         ssh_compressing,

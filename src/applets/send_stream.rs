@@ -1,6 +1,7 @@
 //! `xen-drbd send-stream`: the transport of `xl migrate`, which runs ssh and feeds it.
 
 use crate::cli::send_stream::SendStreamCli;
+use crate::core::wire::frames::Packing;
 use crate::host::context::Context;
 use crate::system::{Call, ExitStatus, Input, To};
 
@@ -15,7 +16,12 @@ pub(super) fn run(context: Context<'_>, cli: &SendStreamCli) -> i32 {
     let mut ssh = Call::new(program, args);
     ssh.stdin = Input::Inherited;
     ssh.limit = None;
-    match context.system.send_stream(&ssh, cli.wire.into()) {
+    let strongest = if cli.zstd {
+        Packing::Strong
+    } else {
+        Packing::Fast
+    };
+    match context.system.send_stream(&ssh, cli.wire.into(), strongest) {
         Ok(output) => match output.ended {
             ExitStatus::Exit(code) => code,
             ExitStatus::Signal(signal) => 128 + signal,

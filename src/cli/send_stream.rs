@@ -13,6 +13,9 @@ pub struct SendStreamCli {
     pub everywhere: Everywhere,
     #[command(flatten)]
     pub wire: WireFlags,
+    /// The target unpacks zstd
+    #[arg(long)]
+    pub zstd: bool,
     /// ssh and its arguments
     #[arg(last = true, required = true)]
     pub command: Vec<String>,

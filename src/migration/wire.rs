@@ -50,6 +50,9 @@ impl XlTransport<'_> {
         if has_frames || options.limit().is_some() {
             words.extend([system.own_program(), send_stream::VERB.to_string()]);
             words.extend(options.arguments());
+            if has_frames && self.abilities.is_some_and(|target| target.zstd) {
+                words.push("--zstd".to_string());
+            }
             words.extend(context.common_options());
             words.push("--".to_string());
         }
@@ -147,6 +150,7 @@ mod tests {
     const CURRENT: Option<WireAbilities> = Some(WireAbilities {
         frames: true,
         aes: true,
+        zstd: true,
     });
 
     #[derive(Default)]
@@ -186,7 +190,7 @@ mod tests {
         let system = FakeSystem::new();
         let (framed, _) = command(&system, CURRENT, "");
         assert!(
-            framed.starts_with("xen-drbd send-stream -- ssh "),
+            framed.starts_with("xen-drbd send-stream --zstd -- ssh "),
             "{framed}"
         );
         assert!(framed.ends_with(" receive web stream=frames"), "{framed}");
@@ -202,6 +206,14 @@ mod tests {
             );
             assert_eq!(said.contains("beta has an older xen-drbd"), warns);
         }
+    }
+
+    #[test]
+    fn only_a_target_that_announces_zstd_gets_it() {
+        let with_lz4 = CURRENT.map(|it| WireAbilities { zstd: false, ..it });
+        let (framed, _) = command(&FakeSystem::new(), with_lz4, "compress always");
+        let sender = "xen-drbd send-stream --compress=always -- ssh ";
+        assert!(framed.starts_with(sender), "{framed}");
     }
 
     #[test]

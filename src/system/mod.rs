@@ -25,6 +25,7 @@ mod wire;
 pub(crate) mod workers;
 
 pub use crate::core::lock_holder::{Holder, HolderState};
+use crate::core::wire::frames::Packing;
 use crate::core::wire::options::WireOptions;
 pub use console::{Console, To};
 use std::fmt;
@@ -111,9 +112,15 @@ pub trait System {
 
     /// Runs ssh between the standard streams of this process, which are those of a sending `xl`.
     /// The memory stream goes to ssh in frames, unless the options forbid compression, and within
-    /// their limit. Its totals go to standard error. SIGINT and SIGTERM end ssh.
-    fn send_stream(&self, ssh: &Call, options: WireOptions) -> Result<Output, CallError> {
-        let _ = options;
+    /// their limit. Its totals go to standard error. SIGINT and SIGTERM end ssh. `strongest`: what
+    /// the target can unpack.
+    fn send_stream(
+        &self,
+        ssh: &Call,
+        options: WireOptions,
+        strongest: Packing,
+    ) -> Result<Output, CallError> {
+        let _ = (options, strongest);
         self.run(ssh)
     }
 

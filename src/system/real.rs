@@ -6,6 +6,7 @@ pub(crate) use crate::system::service::{
 
 use crate::core::message::Message;
 use crate::core::status_file::Moment;
+use crate::core::wire::frames::Packing;
 use crate::core::wire::options::WireOptions;
 use crate::messages::Language;
 use crate::system::signals::{Signals, is_readable};
@@ -154,8 +155,13 @@ impl System for RealSystem {
         relay::relay_frames_between(self, call, input, answers, gate)
     }
 
-    fn send_stream(&self, ssh: &Call, options: WireOptions) -> Result<Output, CallError> {
-        wire::sender::send(self, ssh, options)
+    fn send_stream(
+        &self,
+        ssh: &Call,
+        options: WireOptions,
+        strongest: Packing,
+    ) -> Result<Output, CallError> {
+        wire::sender::send(self, ssh, options, strongest)
     }
 
     fn own_program(&self) -> String {

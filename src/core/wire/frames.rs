@@ -4,7 +4,8 @@
 //!
 //! 1. the length of the payload;
 //! 2. the length of the content, at most [`LARGEST`]. If the payload is shorter, it is the content
-//!    as one LZ4 block, and otherwise the content itself;
+//!    as one LZ4 block, and otherwise the content itself. With the highest bit set, the payload is
+//!    a frame of zstd;
 //! 3. the CRC-32 of all content from the beginning of the stream, so that a frame that is missing
 //!    or repeated is noticed as well;
 //! 4. the CRC-32 of these three words. With a damaged length the target would wait for bytes that
@@ -17,11 +18,28 @@ use crc32fast::Hasher;
 use lz4_flex::block;
 use std::io::{self, Read};
 use thiserror::Error;
+use zstd_safe::{CCtx, DCtx};
 
 /// The most content of a frame, in bytes. Larger frames compress no better.
 pub const LARGEST: usize = 128 * 1024;
 
 const HEADER: usize = 16;
+
+/// In the second word. A version that does not know it refuses the frame as too large.
+const IS_ZSTD: u32 = 1 << 31;
+
+/// Higher levels save a few percent, and no longer fill a link of 1 Gbit/s.
+const ZSTD_LEVEL: i32 = 1;
+
+/// How the content of a frame is compressed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Packing {
+    Plain,
+    /// LZ4.
+    Fast,
+    /// zstd: a quarter less than LZ4, at half its speed.
+    Strong,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum BadFrame {
@@ -36,14 +54,16 @@ pub enum BadFrame {
 struct FrameHeader {
     payload: usize,
     content: usize,
+    is_zstd: bool,
     checksum: u32,
 }
 
 impl FrameHeader {
     fn bytes(&self) -> [u8; HEADER] {
+        let flag = if self.is_zstd { IS_ZSTD } else { 0 };
         let mut bytes = [0; HEADER];
         bytes[0..4].copy_from_slice(&(self.payload as u32).to_le_bytes());
-        bytes[4..8].copy_from_slice(&(self.content as u32).to_le_bytes());
+        bytes[4..8].copy_from_slice(&(self.content as u32 | flag).to_le_bytes());
         bytes[8..12].copy_from_slice(&self.checksum.to_le_bytes());
         let own_checksum = crc32fast::hash(&bytes[..12]);
         bytes[12..].copy_from_slice(&own_checksum.to_le_bytes());
@@ -54,7 +74,8 @@ impl FrameHeader {
         let word = |at: usize| u32::from_le_bytes(std::array::from_fn(|n| bytes[at + n]));
         let header = FrameHeader {
             payload: word(0) as usize,
-            content: word(4) as usize,
+            content: (word(4) & !IS_ZSTD) as usize,
+            is_zstd: word(4) & IS_ZSTD != 0,
             checksum: word(8),
         };
         if header.bytes() != *bytes || header.payload == 0 {
@@ -72,6 +93,7 @@ pub struct FrameEncoder {
     /// Each of the two has room for a header first.
     plain: Vec<u8>,
     compressed: Vec<u8>,
+    zstd: CCtx<'static>,
 }
 
 impl Default for FrameEncoder {
@@ -80,6 +102,7 @@ impl Default for FrameEncoder {
             checksum: Hasher::new(),
             plain: vec![0; HEADER + LARGEST],
             compressed: vec![0; HEADER + block::get_maximum_output_size(LARGEST)],
+            zstd: CCtx::create(),
         }
     }
 }
@@ -91,25 +114,27 @@ impl FrameEncoder {
     }
 
     /// Like [`FrameEncoder::encode_in_place`], for content that is elsewhere.
-    pub fn encode(&mut self, content: &[u8], compress: bool) -> &[u8] {
+    pub fn encode(&mut self, content: &[u8], packing: Packing) -> &[u8] {
         self.room()[..content.len()].copy_from_slice(content);
-        self.encode_in_place(content.len(), compress)
+        self.encode_in_place(content.len(), packing)
     }
 
     /// The next frame, of the first 1 to [`LARGEST`] bytes of the room. They stay as they are if
     /// compressing does not make them shorter.
-    pub(crate) fn encode_in_place(&mut self, length: usize, compress: bool) -> &[u8] {
+    pub(crate) fn encode_in_place(&mut self, length: usize, packing: Packing) -> &[u8] {
         let content = &self.plain[HEADER..HEADER + length];
         self.checksum.update(content);
-        let mut payload = length;
-        if compress
-            && let Ok(shorter) = block::compress_into(content, &mut self.compressed[HEADER..])
-        {
-            payload = payload.min(shorter);
-        }
+        let room = &mut self.compressed[HEADER..];
+        let compressed = match packing {
+            Packing::Plain => None,
+            Packing::Fast => block::compress_into(content, room).ok(),
+            Packing::Strong => self.zstd.compress(room, content, ZSTD_LEVEL).ok(),
+        };
+        let payload = compressed.unwrap_or(length).min(length);
         let header = FrameHeader {
             payload,
             content: length,
+            is_zstd: packing == Packing::Strong && payload < length,
             checksum: self.checksum.clone().finalize(),
         };
         let frame = if payload < length {
@@ -122,12 +147,14 @@ impl FrameEncoder {
     }
 }
 
-/// Needs two buffers of [`LARGEST`] bytes, whatever it reads.
+/// Needs two buffers of [`LARGEST`] bytes and the tables of zstd, whatever it reads. zstd unpacks
+/// straight into the buffer, so it allocates no window of the size that a frame asks for.
 pub struct FrameDecoder<R> {
     from: R,
     checksum: Hasher,
     payload: Vec<u8>,
     content: Vec<u8>,
+    zstd: DCtx<'static>,
 }
 
 impl<R: Read> FrameDecoder<R> {
@@ -137,6 +164,7 @@ impl<R: Read> FrameDecoder<R> {
             checksum: Hasher::new(),
             payload: vec![0; LARGEST],
             content: vec![0; LARGEST],
+            zstd: DCtx::create(),
         }
     }
 
@@ -158,7 +186,12 @@ impl<R: Read> FrameDecoder<R> {
         } else {
             let payload = &mut self.payload[..header.payload];
             self.from.read_exact(payload).map_err(cut)?;
-            if block::decompress_into(payload, content).ok() != Some(header.content) {
+            let unpacked = if header.is_zstd {
+                self.zstd.decompress(content, payload).ok()
+            } else {
+                block::decompress_into(payload, content).ok()
+            };
+            if unpacked != Some(header.content) {
                 return Err(BadFrame::Damaged);
             }
         }
@@ -176,6 +209,8 @@ mod tests {
     use rand::rngs::SmallRng;
     use rand::{RngExt, SeedableRng};
 
+    const COMPRESSED: [Packing; 2] = [Packing::Fast, Packing::Strong];
+
     /// Runs of zeros, of text and of noise.
     fn memory(rng: &mut SmallRng, length: usize) -> Vec<u8> {
         let mut bytes = Vec::new();
@@ -191,14 +226,15 @@ mod tests {
         bytes
     }
 
-    /// The frames of pieces of any size, each compressed or not.
+    /// The frames of pieces of any size, each packed in any way.
     fn frames(rng: &mut SmallRng, mut rest: &[u8]) -> Vec<Vec<u8>> {
         let mut encoder = FrameEncoder::default();
         let mut frames = Vec::new();
         while !rest.is_empty() {
             let most = [1, 40, 700, LARGEST][rng.random_range(0..4)];
             let (piece, later) = rest.split_at(rng.random_range(1..=most).min(rest.len()));
-            frames.push(encoder.encode(piece, rng.random_bool(0.8)).to_vec());
+            let packing = [Packing::Plain, Packing::Fast, Packing::Strong][rng.random_range(0..3)];
+            frames.push(encoder.encode(piece, packing).to_vec());
             rest = later;
         }
         frames
@@ -240,7 +276,7 @@ mod tests {
     #[test]
     fn a_frame_is_delivered_without_reading_past_it() {
         let mut encoder = FrameEncoder::default();
-        let mut wire = encoder.encode(&[7; 500], true).to_vec();
+        let mut wire = encoder.encode(&[7; 500], Packing::Fast).to_vec();
         wire.extend(b"later");
         let mut rest = wire.as_slice();
         let mut decoder = FrameDecoder::new(&mut rest);
@@ -253,9 +289,12 @@ mod tests {
         let mut rng = SmallRng::seed_from_u64(1);
         let noise: Vec<u8> = (0..LARGEST).map(|_| rng.random()).collect();
         let mut encoder = FrameEncoder::default();
-        assert_eq!(encoder.encode(&noise, true).len(), HEADER + LARGEST);
-        assert!(encoder.encode(&[0; LARGEST], true).len() < LARGEST / 100);
-        assert_eq!(encoder.encode(&[0; LARGEST], false).len(), HEADER + LARGEST);
+        for packing in COMPRESSED {
+            assert_eq!(encoder.encode(&noise, packing).len(), HEADER + LARGEST);
+            assert!(encoder.encode(&[0; LARGEST], packing).len() < LARGEST / 100);
+        }
+        let plain = encoder.encode(&[0; LARGEST], Packing::Plain);
+        assert_eq!(plain.len(), HEADER + LARGEST);
     }
 
     #[test]
@@ -264,8 +303,8 @@ mod tests {
         let sent = memory(&mut rng, 900);
         let mut encoder = FrameEncoder::default();
         let (mut wire, mut ends) = (Vec::new(), vec![0]);
-        for piece in sent.chunks(100) {
-            wire.extend(encoder.encode(piece, true));
+        for (number, piece) in sent.chunks(100).enumerate() {
+            wire.extend(encoder.encode(piece, COMPRESSED[number % 2]));
             ends.push(wire.len());
         }
         for cut in 0..=wire.len() {
@@ -279,8 +318,15 @@ mod tests {
     #[test]
     fn no_flipped_bit_reaches_xl() {
         let mut rng = SmallRng::seed_from_u64(3);
-        let sent = memory(&mut rng, 300);
-        let wire = frames(&mut rng, &sent).concat();
+        let mut sent = memory(&mut rng, 300);
+        let mut wire = Vec::new();
+        let mut encoder = FrameEncoder::default();
+        for packing in [Packing::Plain, Packing::Fast, Packing::Strong] {
+            let frame = encoder.encode(&sent, packing);
+            assert_eq!(frame.len() < sent.len(), packing != Packing::Plain);
+            wire.extend(frame);
+        }
+        sent = sent.repeat(3);
         for bit in 0..wire.len() * 8 {
             let mut wire = wire.clone();
             wire[bit / 8] ^= 1 << (bit % 8);
@@ -298,7 +344,7 @@ mod tests {
     #[test]
     fn a_missing_or_repeated_frame_is_damage() {
         let mut encoder = FrameEncoder::default();
-        let frames = [b"a", b"b", b"c"].map(|piece| encoder.encode(piece, true).to_vec());
+        let frames = [b"a", b"b", b"c"].map(|piece| encoder.encode(piece, Packing::Fast).to_vec());
         for order in [[0, 2], [0, 0]] {
             let wire = order.map(|n| frames[n].clone()).concat();
             let expected = (b"a".to_vec(), Err(BadFrame::Damaged));
@@ -316,27 +362,51 @@ mod tests {
             (0, 0, BadFrame::Damaged),
             (0, 10, BadFrame::Damaged),
         ] {
-            let header = FrameHeader {
-                payload,
-                content,
-                checksum: 0,
-            };
-            assert_eq!(decoded(&header.bytes()[..]), (vec![], Err(bad)));
+            for is_zstd in [false, true] {
+                let header = FrameHeader {
+                    payload,
+                    content,
+                    is_zstd,
+                    checksum: 0,
+                };
+                assert_eq!(decoded(&header.bytes()[..]), (vec![], Err(bad)));
+            }
         }
     }
 
     #[test]
     fn a_block_that_unpacks_to_another_length_is_damage() {
-        let payload = block::compress(&[0; 2000]);
-        for content in [1999, 2001] {
-            let header = FrameHeader {
-                payload: payload.len(),
-                content,
-                checksum: crc32fast::hash(&vec![0; content]),
-            };
-            let wire = [&header.bytes()[..], &payload].concat();
-            assert_eq!(decoded(wire.as_slice()), (vec![], Err(BadFrame::Damaged)));
+        for (length, content) in [(2000, 1999), (2000, 2001), (16 << 20, LARGEST)] {
+            let mut by_zstd = vec![0; LARGEST];
+            let used = zstd_safe::compress(&mut by_zstd[..], &vec![0; length], 1).unwrap();
+            let by_lz4 = block::compress(&vec![0; length]);
+            for (payload, is_zstd) in [(&by_lz4[..], false), (&by_zstd[..used], true)] {
+                let header = FrameHeader {
+                    payload: payload.len(),
+                    content,
+                    is_zstd,
+                    checksum: crc32fast::hash(&vec![0; content]),
+                };
+                let wire = [&header.bytes()[..], payload].concat();
+                assert_eq!(decoded(wire.as_slice()), (vec![], Err(BadFrame::Damaged)));
+            }
         }
+    }
+
+    #[test]
+    fn a_frame_of_zstd_that_asks_for_a_large_window_gets_none() {
+        // The magic, a window of 1 GiB, and a last block of 100 times the byte 7 (RFC 8878).
+        let payload = b"\x28\xb5\x2f\xfd\0\xa0\x23\x03\0\x07";
+        let header = FrameHeader {
+            payload: payload.len(),
+            content: 100,
+            is_zstd: true,
+            checksum: crc32fast::hash(&[7; 100]),
+        };
+        let wire = [&header.bytes()[..], payload].concat();
+        let mut decoder = FrameDecoder::new(wire.as_slice());
+        assert_eq!(decoder.decode(), Ok(Some(&[7; 100][..])));
+        assert!(decoder.zstd.sizeof() < 1 << 20);
     }
 
     #[test]
@@ -349,9 +419,14 @@ mod tests {
     #[test]
     fn the_format_stays() {
         let mut encoder = FrameEncoder::default();
-        let frame = encoder.encode(b"123456789", true);
+        let frame = encoder.encode(b"123456789", Packing::Fast);
         assert_eq!(frame[..12], *b"\x09\0\0\0\x09\0\0\0\x26\x39\xf4\xcb");
         assert_eq!(frame[12..16], crc32fast::hash(&frame[..12]).to_le_bytes());
         assert_eq!(frame[16..], *b"123456789");
+        let frame = encoder.encode(&[7; 500], Packing::Fast);
+        assert_eq!(frame[4..8], *b"\xf4\x01\0\0");
+        let frame = encoder.encode(&[7; 500], Packing::Strong);
+        assert_eq!(frame[4..8], *b"\xf4\x01\0\x80");
+        assert_eq!(frame[16..20], *b"\x28\xb5\x2f\xfd");
     }
 }

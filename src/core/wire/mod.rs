@@ -1,9 +1,10 @@
 //! The memory stream of a migration on its way between two hosts.
 //!
-//! The source cuts it into [`frames`], compressed or not as [`pace`] decides, and the target sends
-//! [`receipts`] for what it has passed on to its `xl`. A peer that does not announce
-//! [`WireAbilities::frames`] gets the stream as `xl` writes it.
+//! The source cuts it into [`frames`], compressed as [`choice`] decides and sent when [`pace`]
+//! allows. The target sends [`receipts`] for what it has passed on to its `xl`. A peer that does not
+//! announce [`WireAbilities::frames`] gets the stream as `xl` writes it.
 
+pub(crate) mod choice;
 pub mod frames;
 pub mod options;
 pub(crate) mod pace;
@@ -19,6 +20,9 @@ pub struct WireAbilities {
     pub frames: bool,
     /// Its processor has instructions for AES.
     pub aes: bool,
+    /// It unpacks [`frames::Packing::Strong`].
+    #[serde(default)]
+    pub zstd: bool,
 }
 
 /// How many bytes `xl` has written, and how many went to ssh for them.
@@ -52,6 +56,12 @@ impl fmt::Display for WireTotals {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_peer_that_does_not_name_zstd_has_none() {
+        let said = r#"{"frames":true,"aes":true}"#;
+        assert!(!serde_json::from_str::<WireAbilities>(said).unwrap().zstd);
+    }
 
     #[test]
     fn totals_are_found_behind_a_part_of_another_line() {

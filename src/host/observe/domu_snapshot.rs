@@ -244,6 +244,7 @@ impl HostState {
             wire: Some(WireAbilities {
                 frames: true,
                 aes: system.has_aes(),
+                zstd: true,
             }),
             needs: Needs::default(),
             offers: None,

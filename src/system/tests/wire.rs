@@ -2,7 +2,7 @@
 
 use crate::core::migration::stream::{example, example_of};
 use crate::core::wire::WireTotals;
-use crate::core::wire::frames::{self, FrameEncoder};
+use crate::core::wire::frames::{self, FrameEncoder, Packing};
 use crate::core::wire::options::WireOptions;
 use crate::core::wire::pace::MOST_IN_FLIGHT;
 use crate::system::relay::relay_frames_between;
@@ -75,7 +75,7 @@ fn send(real: &RealSystem, ssh: &Call, options: &str, xl: impl FnOnce(Source) + 
         .wire;
     thread::scope(|scope| {
         scope.spawn(|| xl(source));
-        send_between(real, ssh, options, pipes).unwrap()
+        send_between(real, ssh, options, Packing::Strong, pipes).unwrap()
     })
 }
 
@@ -189,7 +189,7 @@ fn a_bad_frame_ends_the_stream_before_it_and_is_named() {
     let mut encoder = FrameEncoder::default();
     let pieces = sent.chunks(frames::LARGEST);
     let wire: Vec<u8> = pieces
-        .flat_map(|piece| encoder.encode(piece, true).to_vec())
+        .flat_map(|piece| encoder.encode(piece, Packing::Strong).to_vec())
         .collect();
     let mut damaged = wire.clone();
     *damaged.last_mut().unwrap() ^= 1;
@@ -306,7 +306,7 @@ fn sigterm_at_the_target_ends_the_copy_before_any_hold() {
     let sent = example(4 * frames::LARGEST);
     let mut encoder = FrameEncoder::default();
     let ((input, mut source), (_heard, answers)) = (pipe(), pipe());
-    let first = encoder.encode(&sent[..frames::LARGEST], true);
+    let first = encoder.encode(&sent[..frames::LARGEST], Packing::Fast);
     source.write_all(first).unwrap();
     real.signals.pretend();
     let call = receiver(root.path(), sent.len());

@@ -6,9 +6,10 @@
 
 use crate::core::migration::stream::{CopyRound, Mark, Stream};
 use crate::core::wire::WireTotals;
-use crate::core::wire::frames::FrameEncoder;
+use crate::core::wire::choice::{Backlog, Chooser};
+use crate::core::wire::frames::{FrameEncoder, Packing};
 use crate::core::wire::options::{Compression, WireOptions};
-use crate::core::wire::pace::{self, Backlog, Backoff};
+use crate::core::wire::pace;
 use crate::core::wire::receipts::ReceiptFilter;
 use crate::system::real::{RealSystem, now};
 use crate::system::signals::is_readable;
@@ -53,16 +54,18 @@ pub(crate) fn send(
     real: &RealSystem,
     ssh: &Call,
     options: WireOptions,
+    strongest: Packing,
 ) -> Result<Output, CallError> {
     let _ = rustix::thread::set_name(transport::SENDER);
     let xl = XlPipes::of_this_process().map_err(|why| process::not_started(ssh, &why))?;
-    send_between(real, ssh, options, xl)
+    send_between(real, ssh, options, strongest, xl)
 }
 
 pub(crate) fn send_between(
     real: &RealSystem,
     ssh: &Call,
     options: WireOptions,
+    strongest: Packing,
     xl: XlPipes,
 ) -> Result<Output, CallError> {
     let mut command = process::command(real, ssh)?;
@@ -82,6 +85,7 @@ pub(crate) fn send_between(
         from: xl.stream,
         to: to_ssh,
         compression,
+        chooser: Chooser::new(compression, strongest),
         bandwidth: options.limit().map(|rate| Bandwidth::new(real, rate)),
         receipts,
         confirmed: 0,
@@ -174,6 +178,7 @@ struct Pump {
     from: File,
     to: ChildStdin,
     compression: Compression,
+    chooser: Chooser,
     bandwidth: Option<Bandwidth>,
     receipts: Receiver<u64>,
     /// The bytes of the stream that the target has confirmed.
@@ -189,28 +194,20 @@ impl Pump {
         if self.bandwidth.is_none() {
             widen(&self.from);
         }
-        let mut backoff = Backoff::default();
         let mut encoder = FrameEncoder::default();
         let mut stream = Stream::default();
         let mut was_held_back = false;
         while let Some(piece) = read_some(&mut self.from, encoder.room()) {
-            let backlog = Backlog {
-                in_flight: self.wait_for_room(stream.round()),
-                was_held_back,
-            };
+            let mut backlog = self.wait_for_room(stream.round());
+            backlog.has_waited |= was_held_back;
             let length = piece.len();
             let (_, mark) = stream.feed(piece);
-            let compress = pace::should_compress(self.compression, backlog, piece)
-                && (self.compression == Compression::Always || backoff.should_try(piece));
+            let packing = self.chooser.choose(backlog, piece);
             let bytes = match self.compression {
                 Compression::Never => &encoder.room()[..length],
-                Compression::Auto | Compression::Always => {
-                    encoder.encode_in_place(length, compress)
-                }
+                Compression::Auto | Compression::Always => encoder.encode_in_place(length, packing),
             };
-            if compress {
-                backoff.note(length, bytes.len());
-            }
+            self.chooser.note(packing, length, bytes.len());
             lock(&self.tally).add(length, bytes.len());
             // Now, because xl does not wait for this process to end.
             if mark == Some(Mark::Complete) {
@@ -227,18 +224,19 @@ impl Pump {
     }
 
     /// Waits while the target is too far behind. Returns how far it is.
-    fn wait_for_room(&mut self, round: CopyRound) -> u64 {
+    fn wait_for_room(&mut self, round: CopyRound) -> Backlog {
         self.confirmed += self.receipts.try_iter().sum::<u64>();
         let sent = lock(&self.tally).totals.memory;
-        loop {
-            let in_flight = sent.saturating_sub(self.confirmed);
-            if in_flight < pace::window(round, self.confirmed) {
-                return in_flight;
-            }
-            match self.receipts.recv() {
-                Ok(bytes) => self.confirmed += bytes,
-                Err(_) => return in_flight,
-            }
+        let mut has_waited = false;
+        while sent.saturating_sub(self.confirmed) >= pace::window(round, self.confirmed)
+            && let Ok(bytes) = self.receipts.recv()
+        {
+            self.confirmed += bytes;
+            has_waited = true;
+        }
+        Backlog {
+            in_flight: sent.saturating_sub(self.confirmed),
+            has_waited,
         }
     }
 }

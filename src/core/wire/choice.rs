@@ -1,0 +1,316 @@
+//! Chooses for each piece of the memory stream how it is compressed.
+//!
+//! It compresses in time that would otherwise be spent waiting for the link. While the link has
+//! work, pieces get LZ4, and if it stays full even so, zstd. When the processor falls behind, the
+//! link runs empty and the choice goes back down. So no speed has to be known or measured.
+
+use crate::core::wire::frames::Packing;
+use crate::core::wire::options::Compression;
+use std::collections::VecDeque;
+
+const KIB: u64 = 1024;
+
+/// With so many bytes of the stream on their way, the link has work for longer than it takes to
+/// compress a piece. A slow link fills ssh's window of 2 MiB and the pipe before it. A fast one,
+/// where ssh itself is the limit and needs the processors, stays below.
+const BUSY_LINK: u64 = 2048 * KIB;
+
+/// The same for zstd, in bytes after compression.
+const FULL_LINK: u64 = 1536 * KIB;
+
+/// zstd is used only when so many pieces in a row have found the link busy. By then, LZ4 has had
+/// the time to empty it.
+const BUSY_PIECES: u32 = 16;
+
+/// After a wait the link counts as full for so many pieces, and as busy for [`BUSY_PIECES`].
+const FULL_PIECES: u32 = 4;
+
+/// The most pieces that are not tried after some that did not get shorter.
+const MOST_SKIPPED: u32 = 16;
+
+/// How far the source is ahead of the link.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Backlog {
+    /// Bytes of the stream without a receipt.
+    pub in_flight: u64,
+    /// This piece had to wait for a receipt, or for the bandwidth limit.
+    pub has_waited: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Chooser {
+    mode: Compression,
+    /// That the target can unpack.
+    strongest: Packing,
+    unconfirmed: Unconfirmed,
+    pieces_since_wait: u32,
+    /// How many pieces in a row have found the link busy.
+    busy_pieces: u32,
+    backoff: Backoff,
+}
+
+impl Chooser {
+    pub(crate) fn new(mode: Compression, strongest: Packing) -> Chooser {
+        Chooser {
+            mode,
+            strongest,
+            unconfirmed: Unconfirmed::default(),
+            pieces_since_wait: u32::MAX,
+            busy_pieces: 0,
+            backoff: Backoff::default(),
+        }
+    }
+
+    pub(crate) fn choose(&mut self, backlog: Backlog, piece: &[u8]) -> Packing {
+        let by_link = self.by_link(backlog);
+        let compressed = by_link.clamp(Packing::Fast, self.strongest.max(Packing::Fast));
+        match self.mode {
+            Compression::Never => Packing::Plain,
+            Compression::Always => compressed,
+            Compression::Auto if is_mostly_empty(piece) => compressed,
+            Compression::Auto if by_link > Packing::Plain && self.backoff.is_due() => compressed,
+            Compression::Auto => Packing::Plain,
+        }
+    }
+
+    /// Takes what was chosen for a piece, its length, and that of its frame.
+    pub(crate) fn note(&mut self, packing: Packing, before: usize, after: usize) {
+        if packing != Packing::Plain {
+            self.backoff.note(after < before);
+        }
+        // Without frames there are no receipts.
+        if self.mode != Compression::Never {
+            self.unconfirmed.add(before as u64, after as u64);
+        }
+    }
+
+    /// What the link leaves time for.
+    fn by_link(&mut self, backlog: Backlog) -> Packing {
+        self.unconfirmed.keep_last(backlog.in_flight);
+        self.pieces_since_wait = if backlog.has_waited {
+            0
+        } else {
+            self.pieces_since_wait.saturating_add(1)
+        };
+        if backlog.in_flight < BUSY_LINK && self.pieces_since_wait >= BUSY_PIECES {
+            self.busy_pieces = 0;
+            return Packing::Plain;
+        }
+        self.busy_pieces = self.busy_pieces.saturating_add(1);
+        let is_full = self.unconfirmed.wire >= FULL_LINK || self.pieces_since_wait < FULL_PIECES;
+        if is_full && self.busy_pieces > BUSY_PIECES {
+            Packing::Strong
+        } else {
+            Packing::Fast
+        }
+    }
+}
+
+/// The pieces without a receipt. Receipts count bytes of the stream, and the link carries frames.
+#[derive(Debug, Default)]
+struct Unconfirmed {
+    /// The length of each in the stream and on the wire, the oldest first.
+    pieces: VecDeque<(u64, u64)>,
+    stream: u64,
+    wire: u64,
+}
+
+impl Unconfirmed {
+    fn add(&mut self, stream: u64, wire: u64) {
+        self.pieces.push_back((stream, wire));
+        self.stream += stream;
+        self.wire += wire;
+    }
+
+    fn keep_last(&mut self, bytes_of_stream: u64) {
+        while self.stream > bytes_of_stream
+            && let Some((stream, wire)) = self.pieces.pop_front()
+        {
+            self.stream -= stream;
+            self.wire -= wire;
+        }
+    }
+}
+
+/// Spares the processor the attempts to compress memory that is encrypted or compressed already.
+#[derive(Debug, Default)]
+struct Backoff {
+    failures: u32,
+    to_skip: u32,
+}
+
+impl Backoff {
+    fn is_due(&mut self) -> bool {
+        let is_due = self.to_skip == 0;
+        self.to_skip = self.to_skip.saturating_sub(1);
+        is_due
+    }
+
+    fn note(&mut self, has_shrunk: bool) {
+        self.failures = if has_shrunk {
+            0
+        } else {
+            self.failures.saturating_add(1)
+        };
+        self.to_skip = (self.failures / 2).min(MOST_SKIPPED);
+    }
+}
+
+/// Empty pages take less time to compress than to encrypt. A sample tells.
+fn is_mostly_empty(piece: &[u8]) -> bool {
+    // A prime, so that it does not always meet the same field of a table.
+    let sample = piece.iter().step_by(509);
+    let size = sample.len();
+    sample.filter(|byte| **byte != 0).count() <= size / 16
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use Packing::{Fast, Plain, Strong};
+
+    const PIECE: usize = 128 * 1024;
+    const PIECES: usize = 6400;
+
+    const IDLE: Backlog = Backlog {
+        in_flight: 0,
+        has_waited: false,
+    };
+    const WAITED: Backlog = Backlog {
+        has_waited: true,
+        ..IDLE
+    };
+
+    /// A model. Speeds are in MiB/s. LZ4 leaves a half, and zstd three eighths at half its speed.
+    #[derive(Debug, Clone, Copy)]
+    struct Model {
+        link: f64,
+        lz4: f64,
+        /// In pieces.
+        window: usize,
+    }
+
+    impl Model {
+        /// The seconds that a piece takes in the processor, and the length of its frame.
+        fn cost(self, packing: Packing) -> (f64, usize) {
+            match packing {
+                Plain => (0.0, PIECE),
+                Fast => (mib(PIECE) / self.lz4, PIECE / 2),
+                Strong => (2.0 * mib(PIECE) / self.lz4, PIECE / 8 * 3),
+            }
+        }
+
+        fn seconds_with(self, packing: Packing) -> f64 {
+            let (work, frame) = self.cost(packing);
+            PIECES as f64 * work.max(mib(frame) / self.link)
+        }
+
+        /// The seconds that the copy takes, and what was chosen.
+        fn copy(self, strongest: Packing) -> (f64, Vec<Packing>) {
+            let mut chooser = Chooser::new(Compression::Auto, strongest);
+            let (mut now, mut link_is_free) = (0.0_f64, 0.0_f64);
+            let (mut arrivals, mut chosen) = (VecDeque::new(), Vec::new());
+            for _ in 0..PIECES {
+                arrivals.retain(|arrival| *arrival > now);
+                let has_waited = arrivals.len() >= self.window;
+                if has_waited {
+                    now = arrivals.pop_front().unwrap();
+                }
+                let backlog = Backlog {
+                    in_flight: (arrivals.len() * PIECE) as u64,
+                    has_waited,
+                };
+                let packing = chooser.choose(backlog, b"data");
+                let (work, frame) = self.cost(packing);
+                chooser.note(packing, PIECE, frame);
+                now += work;
+                link_is_free = link_is_free.max(now) + mib(frame) / self.link;
+                arrivals.push_back(link_is_free);
+                chosen.push(packing);
+            }
+            (link_is_free, chosen)
+        }
+
+        fn share_of(self, packing: Packing, strongest: Packing) -> f64 {
+            let (_, chosen) = self.copy(strongest);
+            chosen.iter().filter(|it| **it == packing).count() as f64 / PIECES as f64
+        }
+    }
+
+    fn mib(bytes: usize) -> f64 {
+        bytes as f64 / 1_048_576.0
+    }
+
+    fn link_of(link: f64) -> Model {
+        Model {
+            link,
+            lz4: 550.0,
+            window: 48,
+        }
+    }
+
+    #[test]
+    fn it_is_as_fast_as_the_best_fixed_choice_on_any_link() {
+        // The link includes ssh, and no processor encrypts ten times as fast as it compresses.
+        for lz4 in [50.0, 200.0, 550.0] {
+            for link in [1.0, 10.0, 112.0, 300.0, 10.0 * lz4] {
+                for window in [48, 192] {
+                    let model = Model { link, lz4, window };
+                    let [plain, fast, strong] =
+                        [Plain, Fast, Strong].map(|it| model.seconds_with(it));
+                    let (with_lz4, with_zstd) = (model.copy(Fast).0, model.copy(Strong).0);
+                    assert!(with_lz4 < plain.min(fast) * 1.02, "{model:?}");
+                    assert!(with_zstd < plain.min(fast).min(strong) * 1.02, "{model:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn the_slower_the_link_the_stronger_the_compression() {
+        assert!(link_of(50.0).share_of(Strong, Strong) > 0.99);
+        assert!(link_of(270.0).share_of(Fast, Strong) > 0.9);
+        assert!(link_of(5500.0).share_of(Plain, Strong) > 0.9);
+    }
+
+    #[test]
+    fn a_target_without_zstd_gets_lz4() {
+        assert_eq!(link_of(50.0).share_of(Strong, Fast), 0.0);
+        assert!(link_of(50.0).share_of(Fast, Fast) > 0.99);
+    }
+
+    #[test]
+    fn a_small_window_on_a_slow_link_is_no_idle_link() {
+        let model = Model {
+            window: 3,
+            ..link_of(1.0)
+        };
+        assert!(model.share_of(Strong, Strong) > 0.99);
+    }
+
+    #[test]
+    fn with_an_idle_link_only_empty_pages_and_a_wait_are_reasons() {
+        let first = |mode, backlog, piece: &[u8]| Chooser::new(mode, Strong).choose(backlog, piece);
+        let (empty, full) = ([0; 65536], [1; 65536]);
+        assert_eq!(first(Compression::Auto, IDLE, &empty), Fast);
+        assert_eq!(first(Compression::Auto, WAITED, &full), Fast);
+        assert_eq!(first(Compression::Auto, IDLE, &full), Plain);
+        assert_eq!(first(Compression::Always, IDLE, &full), Fast);
+        assert_eq!(first(Compression::Never, WAITED, &empty), Plain);
+    }
+
+    #[test]
+    fn noise_is_seldom_tried_and_what_follows_it_soon() {
+        let (mut chooser, mut attempts) = (Chooser::new(Compression::Auto, Strong), 0);
+        for _ in 0..1000 {
+            let packing = chooser.choose(WAITED, b"data");
+            chooser.note(packing, 100, 116);
+            attempts += u32::from(packing != Plain);
+        }
+        assert!((50..100).contains(&attempts), "{attempts}");
+        assert_eq!(chooser.choose(WAITED, &[0; 4096]), Strong);
+        assert!((0..=MOST_SKIPPED).any(|_| chooser.choose(WAITED, b"data") == Strong));
+        chooser.note(Strong, 100, 50);
+        assert_eq!(chooser.choose(WAITED, b"data"), Strong);
+    }
+}
