@@ -3,7 +3,7 @@
 //! drbdadm has limits of its own, but waits 121 s for a promotion on 8.3, and up to 600 s in later
 //! versions.
 
-use crate::core::drbd::{DrbdVersion, Options};
+use crate::core::drbd::{Configured, DrbdVersion, Options};
 use crate::core::names::ResourceName;
 use crate::drbd::command_error::{DrbdCommandError, Why};
 use crate::drbd::show::strength;
@@ -38,6 +38,20 @@ pub(super) fn change(args: &[&str], limit: Duration) -> Call {
     Call::new("drbdadm", args.iter().copied())
         .within(limit)
         .changing()
+}
+
+/// What `drbdadm primary` runs: one call on DRBD 9, and one for each volume on DRBD 8.
+pub(super) fn primary(generation: DrbdVersion, configured: &Configured) -> Vec<Call> {
+    let minors = configured.volumes.iter().map(|v| v.minor.to_string());
+    match generation {
+        DrbdVersion::V9 => vec![set_role(["primary", configured.resource.as_str()])],
+        DrbdVersion::V84 => minors.map(|minor| set_role(["primary", &minor])).collect(),
+        DrbdVersion::V83 => minors.map(|minor| set_role([&minor, "primary"])).collect(),
+    }
+}
+
+fn set_role(args: [&str; 2]) -> Call {
+    Call::new("drbdsetup", args).within(ROLE).changing()
 }
 
 /// The calls that change the options from `present` to `wanted`; none when they are the same.

@@ -214,6 +214,16 @@ pub fn promote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdC
     act(system, &["primary", resource.as_str()], ROLE)
 }
 
+/// The same without `drbdadm`, which would read all of drbd.conf to make these calls.
+pub(crate) fn promote_directly(
+    system: &dyn System,
+    generation: DrbdVersion,
+    configured: &Configured,
+) -> Result<(), DrbdCommandError> {
+    let calls = argv::primary(generation, configured);
+    calls.iter().try_for_each(|call| run(system, call))
+}
+
 /// Makes this host Primary although fencing, or the state of its disk, forbids it: only when a
 /// person demands it.
 pub(crate) fn promote_by_force(

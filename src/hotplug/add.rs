@@ -39,7 +39,11 @@ pub(super) fn add(context: Context<'_>, path: &str) -> Result<(), Message> {
 fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Message> {
     let system = context.system;
     let until = system.clock() + CONNECTING_TIME;
-    let (mut resource, minor) = LockedResource::of_disk(system, &backend.target)?;
+    let arriving = name
+        .strip_suffix("--incoming")
+        .and_then(|it| it.parse().ok());
+    let (mut resource, minor) =
+        LockedResource::of_disk(system, &backend.target, arriving.as_ref())?;
     let mut dead = resource.dead_peers();
     let mut decision = NewDisk::new(backend, name, &resource, minor).decide(&dead)?;
     let relies_on_word = decision == Attach::Claim(Proof::CalledDead);

@@ -55,7 +55,7 @@ fn release(system: &dyn System, name: &ResourceName) -> Result<Flow, Message> {
     if reservations.iter().any(|r| r.is_valid(system)) {
         return Ok(Flow::On);
     }
-    let resource = LockedResource::lock(system, name)?;
+    let resource = LockedResource::lock(system, name, None)?;
     if reservation::read(system, name) != reservations {
         return Ok(Flow::On);
     }

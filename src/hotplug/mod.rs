@@ -1,7 +1,8 @@
 //! `block-drbd`: Xen's hotplug script for `drbd:` disks (Xen's `docs/misc/block-scripts.txt`).
 //!
 //! Xen runs one process for each disk, all at once, and kills it after 40 seconds. During a
-//! migration the guest is paused meanwhile, so few programs are run, and no other host is asked.
+//! migration the guest is paused meanwhile, so few programs are run, no other host is asked, and
+//! drbd.conf is taken from `migrate2`.
 
 mod add;
 pub mod background;

@@ -18,7 +18,7 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
         return Ok(());
     };
     let backend = &listed.backend;
-    let (resource, minor) = LockedResource::of_disk(system, &backend.target)?;
+    let (resource, minor) = LockedResource::of_disk(system, &backend.target, None)?;
     if !resource.is_primary() {
         return Ok(());
     }

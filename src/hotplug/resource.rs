@@ -8,6 +8,7 @@ use crate::core::names::{DomuName, ResourceName};
 use crate::drbd::{self, DrbdCommandError, Why};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, DrbdState};
+use crate::host::store::arrival;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::{autostart_files, domu_lock};
 use crate::msg;
@@ -30,10 +31,21 @@ pub(super) struct LockedResource<'a> {
 }
 
 impl<'a> LockedResource<'a> {
-    pub(super) fn lock(system: &'a dyn System, name: &ResourceName) -> Result<Self, Message> {
+    /// `arriving`: the domU that needs it after a migration.
+    pub(super) fn lock(
+        system: &'a dyn System,
+        name: &ResourceName,
+        arriving: Option<&DomuName>,
+    ) -> Result<Self, Message> {
         let lock = brief_lock(system, &format!("disk-{name}"), "block-drbd", LOCK_LIMIT)
             .map_err(|why| msg!("the lock of {}: {}", name, why))?;
-        let drbd = inspect::drbd_state(system, &hostname::host(system)?);
+        let prepared = arriving.and_then(|domu| arrival::read(system, domu));
+        let drbd = match prepared {
+            Some(prepared) if prepared.resources.iter().any(|it| it.resource == *name) => {
+                DrbdState::from_prepared(system, prepared)
+            }
+            _ => inspect::drbd_state(system, &hostname::host(system)?),
+        };
         if !drbd.unseen.is_empty() {
             return Err(Message::plain(drbd.unseen.join("; ")));
         }
@@ -54,9 +66,13 @@ impl<'a> LockedResource<'a> {
     }
 
     /// The resource and the minor for `RES` or `RES/VOLUME`.
-    pub(crate) fn of_disk(system: &'a dyn System, target: &str) -> Result<(Self, u32), Message> {
+    pub(crate) fn of_disk(
+        system: &'a dyn System,
+        target: &str,
+        arriving: Option<&DomuName>,
+    ) -> Result<(Self, u32), Message> {
         let (name, volume) = domu_config::disks::script_target(target).map_err(Message::plain)?;
-        let resource = LockedResource::lock(system, &name)?;
+        let resource = LockedResource::lock(system, &name, arriving)?;
         let volumes = resource.file.volumes.iter();
         let meant = volumes.filter(|v| volume.is_none_or(|number| v.number == number));
         match meant.map(|volume| volume.minor).collect::<Vec<_>>()[..] {
@@ -88,7 +104,10 @@ impl<'a> LockedResource<'a> {
 
     /// Promotes the resource and looks at it again.
     pub(super) fn promote(&mut self, retry_for: Duration) -> Result<(), Message> {
-        self.retry(drbd::promote, retry_for)?;
+        let generation = self.drbd.generation;
+        let generation = generation.ok_or_else(|| msg!("cannot find out the version of DRBD"))?;
+        let promote = || drbd::promote_directly(self.system, generation, &self.file);
+        self.retry(promote, retry_for)?;
         self.look_again()
     }
 
@@ -115,17 +134,17 @@ impl<'a> LockedResource<'a> {
     }
 
     pub(super) fn demote(&self) -> Result<(), Message> {
-        self.retry(drbd::demote, CLOSING_TIME)
+        self.retry(|| drbd::demote(self.system, self.name()), CLOSING_TIME)
     }
 
     fn retry(
         &self,
-        change: fn(&dyn System, &ResourceName) -> Result<(), DrbdCommandError>,
+        change: impl Fn() -> Result<(), DrbdCommandError>,
         limit: Duration,
     ) -> Result<(), Message> {
         let until = self.system.clock() + limit;
         loop {
-            let Err(error) = change(self.system, self.name()) else {
+            let Err(error) = change() else {
                 return Ok(());
             };
             let may_pass = matches!(error.why, Why::Transient | Why::HeldOpen);

@@ -10,7 +10,6 @@
 //! Its lock shows other commands that the domU is being received.
 
 use crate::core::action::Action;
-use crate::core::drbd::DrbdVersion;
 use crate::core::message::Message;
 use crate::core::migration::authorize::permit;
 use crate::core::migration::receive_checks;
@@ -18,12 +17,12 @@ use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::{Coming, REFUSAL, STOPPED};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::StatusRow;
-use crate::drbd;
 use crate::host::act::actions::{self, Cause};
 use crate::host::act::login_scope;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, DrbdState, Purpose};
+use crate::host::store::arrival::{self, Prepared};
 use crate::host::store::{domu_lock, maintenance, status_file};
 use crate::msg;
 use crate::system::{Call, ExitStatus, Flow, Input, LockError, LockGuard, StreamStage, System, To};
@@ -97,14 +96,9 @@ fn admit<'a>(
         status_file::update(system, |file| file.put(StatusRow { never, ..row }))?;
     }
     let checks = &coming.checks;
-    // If a hotplug script promotes, the roles do not matter yet. Then DRBD 8 needs only the names of
-    // its minors, from drbd.conf, and DRBD 9 shows those itself.
+    // If a hotplug script promotes, the roles do not matter yet.
     let drbd = match (&checks.promote[..], &checks.primary[..]) {
         ([], []) => DrbdState::default(),
-        ([], _) if matches!(drbd::generation(system), Ok(Some(DrbdVersion::V9))) => DrbdState {
-            generation: Some(DrbdVersion::V9),
-            ..DrbdState::default()
-        },
         ([], _) => inspect::drbd_files(system, &us),
         _ => inspect::drbd_state(system, &us),
     };
@@ -125,6 +119,7 @@ fn admit<'a>(
     for name in &receiver.coming.checks.promote {
         receive_checks::may_promote(&receiver.seen(name)?, receiver.drbd.generation)?;
     }
+    receiver.prepare_block_drbd();
     Ok(Some(receiver))
 }
 
@@ -146,6 +141,9 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, words: &[Stri
     } else {
         system.relay(&call, &mut gate)
     };
+    if let Some(receiver) = receiver.as_ref().filter(|it| it.has_script_disks()) {
+        arrival::remove(system, &receiver.coming.domu);
+    }
     if let Ok(output) = &ended
         && !output.stderr.is_empty()
     {
@@ -188,6 +186,27 @@ struct Receiver<'a> {
 }
 
 impl Receiver<'_> {
+    fn has_script_disks(&self) -> bool {
+        let checks = &self.coming.checks;
+        checks
+            .primary
+            .iter()
+            .any(|name| !checks.promote.contains(name))
+    }
+
+    /// `block-drbd` runs while the domU is paused, and would spend much of that time on drbd.conf.
+    fn prepare_block_drbd(&self) {
+        if self.has_script_disks()
+            && let Some(generation) = self.drbd.generation
+        {
+            let prepared = Prepared {
+                generation,
+                resources: self.drbd.files.resources.clone(),
+            };
+            arrival::write(self.context.system, &self.coming.domu, prepared);
+        }
+    }
+
     fn on_stage(&mut self, stage: StreamStage) -> Flow {
         let domu = self.coming.domu.clone();
         if stage == StreamStage::Unknown && !self.coming.checks.promote.is_empty() {

@@ -4,6 +4,7 @@ use crate::core::drbd::{Configured, DrbdVersion, Replica};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::ReplicaSeen;
 use crate::drbd::{self, Configuration, DrbdError, Shown};
+use crate::host::store::arrival::Prepared;
 use crate::system::{CallError, Output, System};
 use std::collections::BTreeMap;
 
@@ -66,6 +67,19 @@ impl DrbdState {
             unseen: vec!["drbd.conf was not read".to_string()],
             ..DrbdState::default()
         }
+    }
+
+    /// Takes drbd.conf as `migrate2` has read it, and asks the kernel.
+    pub(crate) fn from_prepared(system: &dyn System, prepared: Prepared) -> DrbdState {
+        let files = DrbdState {
+            generation: Some(prepared.generation),
+            files: Configuration {
+                resources: prepared.resources,
+                ..Configuration::default()
+            },
+            ..DrbdState::default()
+        };
+        files.with_replicas(system)
     }
 
     pub(super) fn with_replicas(mut self, system: &dyn System) -> DrbdState {

@@ -1,5 +1,6 @@
 //! The files and locks that this host keeps, and the table that it reads.
 
+pub(crate) mod arrival;
 pub(crate) mod autostart_files;
 pub(crate) mod brief_lock;
 pub(crate) mod config_copies;

@@ -24,6 +24,8 @@ pub(super) struct ScriptSystem<'a> {
     /// For all that is no event.
     plain: SimSystem<'a>,
     deadline: Cell<Duration>,
+    /// The programs that it has started.
+    started: RefCell<Vec<String>>,
     /// What it has written to the keys of its disk.
     pub written: RefCell<Keys>,
 }
@@ -60,6 +62,7 @@ impl<'a> ScriptSystem<'a> {
             domain,
             plain: SimSystem::new(lab, host, 0),
             deadline: Cell::new(Duration::MAX),
+            started: RefCell::default(),
             written: RefCell::default(),
         }
     }
@@ -74,6 +77,9 @@ impl<'a> ScriptSystem<'a> {
         let began = self.lab.clock();
         let code = xen_drbd::applets::run(self, self, &argv, &environment);
         assert!(self.lab.clock() - began < 40_000, "xl kills block-drbd");
+        for program in self.started.take() {
+            self.log(&format!("{verb} started {program}"));
+        }
         self.log(&format!("{verb} {}: exit {code}", disk.target));
         code
     }
@@ -148,6 +154,7 @@ impl System for ScriptSystem<'_> {
     fn run(&self, call: &Call) -> Result<Output, CallError> {
         let argv = [std::slice::from_ref(&call.program), &call.args].concat();
         let command = format!("block-drbd {}", argv.join(" "));
+        self.started.borrow_mut().push(argv.join(" "));
         let left = self.deadline.get().saturating_sub(self.clock());
         let printed = match self.lab.with(|f| f.take_quirk(self.host, &command)) {
             Some(Quirk::Instead { code, err, .. }) => Some(Printed::fail(code, err)),

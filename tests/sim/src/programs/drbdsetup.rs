@@ -269,6 +269,15 @@ fn on_one(ctx: &Ctx<'_>, generation: DrbdVersion, command: &str, operands: &[&st
             ..Printed::default()
         };
     };
+    if command == "primary" {
+        let lost = ctx.lab.with(|f| {
+            let name = find(f, ctx.host, generation, word)?.name.clone();
+            Some(f.fenced_before_promotion(ctx.host, &name))
+        });
+        lost.iter()
+            .flatten()
+            .for_each(|call| ctx.lab.call_handler(call));
+    }
     ctx.lab.with(|f| {
         let Some(resource) = find(f, ctx.host, generation, word).cloned() else {
             return if generation == DrbdVersion::V9 {

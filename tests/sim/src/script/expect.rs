@@ -31,16 +31,21 @@ impl Player {
                 (log.contains(&text.join(" ")) != (*kind == "logged"))
                     .then(|| format!("its log is:\n{log}"))
             }
-            ["programs", most] => {
+            ["programs", most] | ["programs", most, "in", "block-drbd", _] => {
                 let (ran, journal) = (last()?, self.lab.journal());
                 let most: usize = most.parse().map_err(|_| "not a number")?;
                 let begin = format!(" {}# {}\n", ran.host, ran.command);
                 let journal = journal.rsplit_once(&begin).map_or("", |(_, of_it)| of_it);
+                let mark = match words.get(4) {
+                    Some(verb) => format!(" block-drbd: {verb} started "),
+                    None => "] run ".to_string(),
+                };
                 // xen-migrate tries `xm` if there is no `xl`, and the other way round.
-                let is_one = |line: &&str| line.contains("] run ") && !line.contains("] run xm ");
+                let is_one = |line: &&str| line.contains(&mark) && !line.contains("] run xm ");
                 let started: Vec<&str> = journal.lines().filter(is_one).collect();
                 let count = started.len();
-                (count > most).then(|| format!("it started {count}:\n{}", started.join("\n")))
+                (count > most || (count == 0 && most > 0))
+                    .then(|| format!("it started {count}:\n{}", started.join("\n")))
             }
             ["runs", guest, "nowhere"] => {
                 let on = self.lab.runs_on(guest);

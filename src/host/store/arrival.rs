@@ -1,0 +1,95 @@
+//! What `migrate2` has read for `block-drbd` while a domU still ran on its source.
+//!
+//! It is drbd.conf, never the state of a resource. It counts only while the `migrate2` that wrote
+//! it is receiving the domU.
+
+use crate::core::drbd::{Configured, DrbdVersion};
+use crate::core::lock_holder::HolderState;
+use crate::core::names::DomuName;
+use crate::host::store::domu_lock::receive_lock_name;
+use crate::system::System;
+use serde::{Deserialize, Serialize};
+use std::path::Path;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Prepared {
+    pub generation: DrbdVersion,
+    pub resources: Vec<Configured>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct ArrivalFile {
+    /// An upgrade may replace `block-drbd` during the migration.
+    version: String,
+    /// The holder of the lock, with its pid and since when it holds it.
+    receiver: String,
+    prepared: Prepared,
+}
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+fn path(domu: &DomuName) -> String {
+    format!("/run/xen-migrate/arrival-{domu}.json")
+}
+
+fn receiver(system: &dyn System, domu: &DomuName) -> Option<String> {
+    let holder = system.lock_holder(&receive_lock_name(domu))?;
+    (holder.state == HolderState::Awake).then(|| holder.to_string())
+}
+
+/// For the holder of the lock. If it fails, `block-drbd` reads drbd.conf itself.
+pub(crate) fn write(system: &dyn System, domu: &DomuName, prepared: Prepared) {
+    let Some(receiver) = receiver(system, domu) else {
+        return;
+    };
+    let file = ArrivalFile {
+        version: VERSION.to_string(),
+        receiver,
+        prepared,
+    };
+    let (path, text) = (path(domu), serde_json::to_vec(&file).unwrap_or_default());
+    if let Err(why) = system.replace(Path::new(&path), &text) {
+        system.log(&format!("{path}: {why}"));
+    }
+}
+
+pub(crate) fn read(system: &dyn System, domu: &DomuName) -> Option<Prepared> {
+    let text = system.read(Path::new(&path(domu))).ok()?;
+    let file: ArrivalFile = serde_json::from_slice(&text).ok()?;
+    let is_valid = file.version == VERSION && file.receiver == receiver(system, domu)?;
+    is_valid.then_some(file.prepared)
+}
+
+/// A file that is left does no harm.
+pub(crate) fn remove(system: &dyn System, domu: &DomuName) {
+    let _ = system.remove(Path::new(&path(domu)));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::real::RealSystem;
+
+    #[test]
+    fn it_counts_only_while_its_writer_receives_the_domu() {
+        let root = tempfile::tempdir().unwrap();
+        let system = RealSystem::new(Some(root.path().to_path_buf()));
+        let web: DomuName = "web".parse().unwrap();
+        let prepared = Prepared {
+            generation: DrbdVersion::V84,
+            resources: vec![],
+        };
+        let lock = system.lock(&receive_lock_name(&web), "one").unwrap();
+        write(&system, &web, prepared.clone());
+        assert_eq!(read(&system, &web), Some(prepared));
+        assert_eq!(read(&system, &"db".parse().unwrap()), None);
+        drop(lock);
+        // A child of another test may have the lock's file open for a moment.
+        let _lock = loop {
+            if let Ok(lock) = system.lock(&receive_lock_name(&web), "another") {
+                break lock;
+            }
+        };
+        assert_eq!(read(&system, &web), None);
+    }
+}
