@@ -4,6 +4,7 @@ pub(crate) mod checks;
 mod cold;
 pub(crate) mod cold_steps;
 mod crash;
+mod early_demotion;
 pub(crate) mod events;
 mod fetch;
 pub(crate) mod json;

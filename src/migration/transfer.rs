@@ -16,6 +16,7 @@ use crate::drbd;
 use crate::host::context::Context;
 use crate::host::observe::hotplug_script;
 use crate::host::store::domu_lock;
+use crate::migration::early_demotion::{self, EarlyDemotion};
 use crate::migration::progress::{self, Progress};
 use crate::migration::session::{self, Session};
 use crate::migration::wire::{self, XlTransport};
@@ -85,6 +86,7 @@ pub(crate) fn run<'a>(
     );
     call.quiet_limit = Some(STALLED);
     call.turn_limit = transport.is_some().then_some(QUEUED);
+    call.quiet_after = Some(early_demotion::quiet_while_freeing(here, STALLED));
     call.keeps_lock = Some(domu_lock::lock_name(domu));
     call.log = Some(format!("/run/xen-migrate/{domu}.log"));
 
@@ -180,6 +182,7 @@ struct TransferMonitor<'a, 'p> {
     /// Why the migration was cancelled.
     stopped: Option<Message>,
     resources: Vec<Configured>,
+    demotion: EarlyDemotion,
     progress: &'p mut Progress<'a>,
 }
 
@@ -204,6 +207,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             ticks: 0,
             stopped: None,
             resources: here.replicas.iter().map(|r| r.configured.clone()).collect(),
+            demotion: EarlyDemotion::new(here),
             progress,
         }
     }
@@ -222,6 +226,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             ProgramEvent::Tick => {}
         }
         if self.handed_over {
+            self.demotion.on_event(self.context.system, event);
             return Flow::On;
         }
         if self.stopped.is_none() {

@@ -289,6 +289,7 @@ pub struct Call {
     /// buffers hold, so until then the target may not have begun to read: it receives one domU
     /// after the other.
     pub turn_limit: Option<Duration>,
+    pub quiet_after: Option<QuietAfter>,
     /// The program keeps this lock, which this process must hold, as long as it runs, even if this
     /// process is killed. So do the children that it leaves behind, unless
     /// [`Call::keeps_lock_alone`] is set.
@@ -307,6 +308,13 @@ pub struct Call {
     /// program does not get SIGPIPE if this process dies. [`Output::stderr`] has the text, and
     /// [`Output::stdout`] is empty.
     pub log: Option<String>,
+}
+
+/// Replaces [`Call::quiet_limit`] once the program has printed a line with this text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct QuietAfter {
+    pub line: &'static str,
+    pub limit: Duration,
 }
 
 /// The standard input of a program.
@@ -332,6 +340,7 @@ impl Call {
             limit: Some(Duration::from_secs(30)),
             quiet_limit: None,
             turn_limit: None,
+            quiet_after: None,
             keeps_lock: None,
             keeps_lock_alone: false,
             dies_with_us: false,

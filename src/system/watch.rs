@@ -11,7 +11,7 @@ use crate::system::transport::Transport;
 use crate::system::{Call, CallError, Flow, Output, ProgramEvent, System, limit_of_silence};
 use rustix::process::Signal;
 use std::iter;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Less than this through the transport is no progress: keepalives and progress messages are not
 /// memory.
@@ -32,6 +32,7 @@ pub(crate) fn watch(
         flow: Flow::On,
         started: now(),
         last_progress: (now(), 0),
+        quiet_limit: call.quiet_limit,
         steps: 0,
         next_step: None,
     };
@@ -69,6 +70,7 @@ struct Watched<'a> {
     started: Instant,
     /// When it last made progress, and how much had gone through the transport then.
     last_progress: (Instant, u64),
+    quiet_limit: Option<Duration>,
     /// How many steps were taken to end it: SIGTERM and SIGKILL to its transport, then to the
     /// program itself. Its output is still read meanwhile.
     steps: usize,
@@ -82,6 +84,9 @@ impl Watched<'_> {
         let lines = [out, err].map(|printed| printed.lines(has_ended, MOST_OUTPUT / 4));
         for line in lines.iter().flatten().filter(|line| !line.is_empty()) {
             self.last_progress.0 = now();
+            if let Some(after) = self.call.quiet_after.filter(|it| line.contains(it.line)) {
+                self.quiet_limit = Some(after.limit);
+            }
             self.tell(ProgramEvent::Line(line));
         }
     }
@@ -141,7 +146,7 @@ impl Watched<'_> {
     /// When it breaks one of its limits, if nothing happens until then.
     fn limit(&self) -> Option<Instant> {
         let (call, (last, sent)) = (self.call, self.last_progress);
-        let quiet = limit_of_silence(call.quiet_limit, call.turn_limit, sent);
+        let quiet = limit_of_silence(self.quiet_limit, call.turn_limit, sent);
         let limits = [(call.limit, self.started), (quiet, last)].into_iter();
         let limits = limits.filter_map(|(limit, since)| since.checked_add(limit?));
         limits.min()

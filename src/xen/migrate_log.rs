@@ -14,6 +14,9 @@ pub(crate) mod tests;
 use crate::core::protocol::{REFUSAL, without_place};
 use crate::system::shortened;
 
+/// The domU runs on the target. Next, xl destroys the old domain.
+pub(crate) const TARGET_RUNS: &str = "migration sender: Target reports successful startup.";
+
 /// Whether xl reports a success.
 pub(crate) fn is_success(stderr: &str) -> bool {
     stderr.contains("Migration successful.")

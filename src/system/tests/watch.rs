@@ -222,6 +222,20 @@ fn limits_end_as_a_stop_does() {
 }
 
 #[test]
+fn a_line_can_change_the_limit_of_silence() {
+    let (_root, mut real) = system();
+    real.timeouts.resume = Duration::from_millis(20);
+    let mut call = sh("echo now; exec sleep 1000");
+    call.limit = None;
+    call.quiet_after = Some(crate::system::QuietAfter {
+        line: "now",
+        limit: Duration::from_millis(50),
+    });
+    let ended = real.watch(&call, &mut |_| Flow::On).unwrap().ended;
+    assert_eq!(ended, ExitStatus::Signal(15));
+}
+
+#[test]
 fn it_may_wait_longer_until_the_target_reads() {
     let (_root, mut real) = system();
     real.timeouts.resume = Duration::from_millis(20);

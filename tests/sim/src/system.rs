@@ -13,8 +13,8 @@ use xen_drbd::core::message::Message;
 use xen_drbd::messages::Language;
 use xen_drbd::system::{
     Access, Call, CallError, Console, ExitStatus, Flow, Holder, HolderState, Input, LockError,
-    LockGuard, LockSignal, Output, ProgramEvent, SleepEnd, StreamStage, System, To, WorkerEvent,
-    limit_of_silence,
+    LockGuard, LockSignal, Output, ProgramEvent, QuietAfter, SleepEnd, StreamStage, System, To,
+    WorkerEvent, limit_of_silence,
 };
 
 /// When simulated time begins: 2026-01-01 00:00:00 UTC.
@@ -221,7 +221,8 @@ impl<'a> SimSystem<'a> {
             pid: self.pid,
             seen: RefCell::new(seen),
             limit: call.limit,
-            quiet_limit: call.quiet_limit,
+            quiet_limit: Cell::new(call.quiet_limit),
+            quiet_after: call.quiet_after,
             turn_limit: call.turn_limit,
             sent_bytes: Cell::new(0),
             began: self.lab.clock(),
@@ -675,7 +676,8 @@ pub(crate) struct Watcher<'w> {
     pid: Pid,
     seen: RefCell<&'w mut dyn FnMut(ProgramEvent<'_>) -> Flow>,
     limit: Option<Duration>,
-    quiet_limit: Option<Duration>,
+    quiet_limit: Cell<Option<Duration>>,
+    quiet_after: Option<QuietAfter>,
     turn_limit: Option<Duration>,
     sent_bytes: Cell<u64>,
     began: Millis,
@@ -710,6 +712,9 @@ impl Watcher<'_> {
 impl Watching for Watcher<'_> {
     fn line(&self, line: &str) {
         self.last_event.set(self.clock());
+        if let Some(after) = self.quiet_after.filter(|it| line.contains(it.line)) {
+            self.quiet_limit.set(Some(after.limit));
+        }
         self.report(ProgramEvent::Line(line));
     }
 
@@ -728,7 +733,11 @@ impl Watching for Watcher<'_> {
         let over = |limit: Option<Duration>, since: Millis| {
             limit.is_some_and(|l| now - since >= l.as_millis() as Millis)
         };
-        let quiet = limit_of_silence(self.quiet_limit, self.turn_limit, self.sent_bytes.get());
+        let quiet = limit_of_silence(
+            self.quiet_limit.get(),
+            self.turn_limit,
+            self.sent_bytes.get(),
+        );
         if over(self.limit, self.began) || over(quiet, self.last_event.get()) {
             self.stopped.set(true);
         }

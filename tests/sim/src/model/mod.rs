@@ -116,6 +116,8 @@ pub enum Quirk {
     },
     /// The destroyed domain of this guest stays listed as `(null)`, dying, with its disks open.
     Zombie(String),
+    /// After a migration, xl needs this time to free the memory of this guest.
+    SlowFreeing(String, Millis),
     /// The resyncs of this resource stand still.
     StalledResync(String),
     /// DRBD's events on this host are lost (netlink's buffer overran).

@@ -23,6 +23,7 @@ pub(super) fn quirk(text: &str) -> Result<Quirk, String> {
         ["held-open", host, resource, time] => Quirk::HeldOpen(s(host), s(resource), millis(time)?),
         ["stalled-resync", resource] => Quirk::StalledResync(s(resource)),
         ["zombie", guest] => Quirk::Zombie(s(guest)),
+        ["slow-freeing", guest, time] => Quirk::SlowFreeing(s(guest), millis(time)?),
         ["disk-full", host, folder] => Quirk::DiskFull(s(host), s(folder)),
         ["no-events", host] => Quirk::NoEvents(s(host)),
         ["drops", percent] => Quirk::Drops(percent.parse().map_err(|_| "not a number")?),
