@@ -220,7 +220,7 @@ fn recover_interrupted(context: Context<'_>, domus: &[DomuName]) {
         ..context
     };
     for domu in domus {
-        let exit = recover::one(quiet, domu).unwrap_or_else(|failure| failure.exit);
+        let exit = recover::interrupted(quiet, domu).unwrap_or_else(|failure| failure.exit);
         let text = format!("xen-migrate recover {domu}: exit {}", exit.code());
         context.system.log(&text);
     }

@@ -98,7 +98,7 @@ impl Run<'_> {
         loop {
             let busy = match holder(context, row) {
                 Some(holder) => Err(holder),
-                None => match recover::one(context, &row.domu) {
+                None => match recover::interrupted(context, &row.domu) {
                     Ok(exit) => return Ok(exit),
                     Err(failure) => Ok(failure),
                 },

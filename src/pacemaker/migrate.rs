@@ -5,8 +5,7 @@ use crate::core::drbd::Replication;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fencing::{ClusterView, PeerInCluster};
 use crate::core::migrate_options;
-use crate::core::migration::split_brain;
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::DomuName;
 use crate::core::snapshot::resources_of;
 use crate::core::status_file::MigrationState;
 use crate::host::context::Context;
@@ -46,10 +45,7 @@ pub(super) fn migrate_to(context: Context<'_>, resource: &Resource) -> CommandRe
     let mut ended = attempt();
     // The target refuses if it died while it migrated the domU here. `recover` ends that migration.
     let is_refused = ended.as_ref().is_err_and(|why| why.exit == Exit::Refused);
-    if is_refused
-        && may_recover(context, &host_state.host, domu, target).unwrap_or(false)
-        && recover::one(context, domu).is_ok()
-    {
+    if is_refused && recover::interrupted(context, domu).is_ok() {
         ended = attempt();
     }
     if matches!(ended, Ok(Exit::Done)) {
@@ -69,23 +65,6 @@ pub(super) fn migrate_to(context: Context<'_>, resource: &Resource) -> CommandRe
         Err(why) => Err(why),
         Ok(_) => Err(failed(msg!("{} is still running here", domu))),
     }
-}
-
-/// `recover` also connects DRBD. Without an unfinished migration here, it may have been disconnected
-/// on purpose, and the agent must not undo that.
-fn may_recover(
-    context: Context<'_>,
-    us: &HostName,
-    domu: &DomuName,
-    target: &HostName,
-) -> CommandResult<bool> {
-    if saved(context, domu)?.is_some_and(|entry| entry.is_unfinished()) {
-        return Ok(true);
-    }
-    let command = format!("xen-migrate recover {domu}");
-    let here = session::Session::start(context, us, domu, &command)?.look_here()?;
-    let mut replicas = here.replicas.iter();
-    Ok(replicas.all(|seen| split_brain::is_connected(seen, target)))
 }
 
 /// Waits for a resync and for [`recover_soon`]. Pacemaker migrates a domU back as soon as its host
@@ -120,7 +99,7 @@ pub(super) fn migrate_from(context: Context<'_>, resource: &Resource) -> Command
         return Err(failed(msg!("{} is not running here", domu)));
     }
     if saved(context, domu)?.is_some_and(|entry| entry.is_unfinished()) {
-        recover::one(context, domu)?;
+        recover::interrupted(context, domu)?;
     }
     // If the source is lost, the entry stays for [`recover_soon`].
     if saved(context, domu)?.is_some_and(|entry| !entry.is_unfinished()) {

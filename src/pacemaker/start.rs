@@ -41,7 +41,7 @@ fn attempt(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
     match saved(context, domu)? {
         // A migration was interrupted.
         Some(entry) if entry.is_unfinished() => {
-            recover::one(context, domu)
+            recover::interrupted(context, domu)
                 .map_err(|why| context.system.log(&why.text.english()))
                 .ok();
         }

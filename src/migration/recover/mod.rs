@@ -146,7 +146,27 @@ pub(crate) fn of_several(exits: &[Exit]) -> Exit {
     }
 }
 
+/// What is put in order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Extent {
+    /// Only what a migration has left behind.
+    Migration,
+    /// Also replicas that are apart for any other reason.
+    Everything,
+}
+
+/// Recovers a domU for the operator.
 pub(crate) fn one(context: Context<'_>, domu: &DomuName) -> CommandResult {
+    recover(context, domu, Extent::Everything)
+}
+
+/// Ends an interrupted migration, unasked. DRBD may have been disconnected on purpose, so without
+/// such a migration it stays as it is.
+pub(crate) fn interrupted(context: Context<'_>, domu: &DomuName) -> CommandResult {
+    recover(context, domu, Extent::Migration)
+}
+
+fn recover(context: Context<'_>, domu: &DomuName, extent: Extent) -> CommandResult {
     let us = hostname::host(context.system)?;
     let mut session = Session::start(context, &us, domu, &format!("xen-migrate recover {domu}"))?;
     let here = session.look_here()?;
@@ -161,7 +181,7 @@ pub(crate) fn one(context: Context<'_>, domu: &DomuName) -> CommandResult {
     let Some(peer) = whole.recovery_peer() else {
         if is_in_order(&here, None) {
             let is_apart = !split_brain::apart(&here, None).is_empty();
-            if is_apart && reunion::attempt(&mut session)? {
+            if is_apart && extent == Extent::Everything && reunion::attempt(&mut session)? {
                 let here = session.look_here()?;
                 return nothing_to_recover(&session, &here, None);
             }
@@ -176,7 +196,7 @@ pub(crate) fn one(context: Context<'_>, domu: &DomuName) -> CommandResult {
     };
     session.connect_peer(&peer);
     let is_source = row.is_some_and(|row| row.state == MigrationState::Leaving);
-    if !is_source && let Some(exit) = ask_peer(&mut session, &here, &peer)? {
+    if !is_source && let Some(exit) = ask_peer(&mut session, &here, &peer, extent)? {
         return Ok(exit);
     }
     let migration = match row {
@@ -191,6 +211,7 @@ fn ask_peer(
     session: &mut Session<'_>,
     here: &DomuSnapshot,
     peer: &HostName,
+    extent: Extent,
 ) -> CommandResult<Option<Exit>> {
     let (context, domu, us) = (session.context, &here.domu, &here.host);
     let there = match session.look_there().transpose() {
@@ -217,13 +238,14 @@ fn ask_peer(
             return ask_source(session, peer).map(Some);
         }
         // After an unfinished migration, the options have to be restored first.
-        if !here.row.as_ref().is_some_and(StatusRow::is_unfinished)
+        if extent == Extent::Everything
+            && !here.row.as_ref().is_some_and(StatusRow::is_unfinished)
             && !session.changed.get()
             && !split_brain::apart(here, Some(there)).is_empty()
             && reunion::attempt(session)?
         {
             let here = session.look_here()?;
-            return ask_peer(session, &here, peer);
+            return ask_peer(session, &here, peer, extent);
         }
         if reverse::has_ended_away(here, there) {
             context.err(reverse::not_running(here, there).text);
