@@ -44,12 +44,7 @@ impl PeerSnapshots {
         }
         let asked = domus.iter().map(|(host, domus)| (host, &domus[..]));
         let asked: Vec<(&HostName, &[Meant])> = asked.collect();
-        let answers = if ssh::has_key(system, us) {
-            inventory::looks(system, us, &asked)
-        } else {
-            vec![]
-        };
-        let mut answers = answers.into_iter();
+        let mut answers = inventory::looks(system, us, &asked).into_iter();
         let mut all = PeerSnapshots {
             peers: vec![],
             targets: vec![],

@@ -4,7 +4,7 @@
 use crate::core::autostart::diary::Diary;
 use crate::core::dead_host::DeadHost;
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host, unique};
+use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen, resources_of};
 use crate::core::start::Decision;
 use crate::core::start::PeerAnswers;
@@ -46,7 +46,7 @@ impl Peers {
         called_dead.retain(|dead| !has_host(&self.alive, &dead.host));
         let mut silent = Vec::new();
         if ssh::has_key(system, &host_state.host) {
-            silent = other_hosts(host_state);
+            silent = inventory::peers(host_state);
             silent.retain(|host| !seen.iter().any(|there| there.host.same_host(host)));
         }
         PeerAnswers {
@@ -76,7 +76,7 @@ impl Peers {
             return;
         }
         wait_for_drbd(system, &host_state.drbd, resources);
-        let mut witnesses = other_hosts(host_state);
+        let mut witnesses = inventory::peers(host_state);
         witnesses.retain(|host| !has_host(&hosts, host) && !self.unreachable.contains(host));
         let alive = find_alive(system, &host_state.host, &hosts, &witnesses);
         let silent = hosts.iter().filter(|host| !has_host(&alive, host));
@@ -189,10 +189,10 @@ impl Peers {
     ) -> Vec<DomuSnapshot> {
         let us = &host_state.host;
         let domus: Vec<_> = domus.map(|domu| (domu.clone(), vec![])).collect();
-        let Some((first, _)) = domus.first().filter(|_| ssh::has_key(system, us)) else {
+        let Some((first, _)) = domus.first() else {
             return Vec::new();
         };
-        let mut hosts = other_hosts(host_state);
+        let mut hosts = inventory::peers(host_state);
         hosts.retain(|host| !self.unreachable.contains(host));
         let requests: Vec<_> = hosts.iter().map(|host| (host, &domus[..])).collect();
 
@@ -244,19 +244,4 @@ fn is_worth_asking_again(error: &PeerError) -> bool {
         error.fault,
         PeerFault::Refused | PeerFault::Unreachable(Trouble::NoSession)
     )
-}
-
-/// The hosts of the table and of drbd.conf. The domU's new disks may be shared with any of them.
-pub(crate) fn other_hosts(host_state: &HostState) -> Vec<HostName> {
-    let entries = &host_state.table.entries;
-    let mut hosts = unique(entries.iter().flat_map(|entry| entry.hosts.clone()));
-    for name in host_state.drbd.peer_names() {
-        if let Ok(host) = name.parse::<HostName>()
-            && !hosts.iter().any(|known| known.same_host(&host))
-        {
-            hosts.push(host);
-        }
-    }
-    hosts.retain(|host| !host.same_host(&host_state.host));
-    hosts
 }

@@ -162,7 +162,7 @@ fn locked_domus(
 }
 
 /// The other hosts of the table, of the state file and of drbd.conf.
-fn peers(host_state: &HostState) -> Vec<HostName> {
+pub(crate) fn peers(host_state: &HostState) -> Vec<HostName> {
     let mut hosts = Vec::new();
     for host in host_state.table.entries.iter().flat_map(|it| &it.hosts) {
         add_host(&mut hosts, host);
@@ -207,12 +207,16 @@ fn unshown(configured: &[Configured], replicas: &[Replica]) -> Vec<(ResourceName
     configured.iter().flat_map(of).collect()
 }
 
-/// Looks at domUs on several hosts, on all of them at the same time.
+/// Looks at domUs on several hosts, on all of them at the same time. Without a migration key nobody
+/// is asked, and there are no answers.
 pub(crate) fn looks(
     system: &dyn System,
     us: &HostName,
     wanted: &[(&HostName, &[Meant])],
 ) -> Vec<Result<Vec<DomuSnapshot>, PeerError>> {
+    if !peer::ssh::has_key(system, us) {
+        return Vec::new();
+    }
     let peers: Vec<RemoteHost<'_>> = wanted
         .iter()
         .map(|(host, _)| RemoteHost::new(system, us, host))

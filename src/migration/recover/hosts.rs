@@ -12,7 +12,6 @@ use crate::host::context::Context;
 use crate::host::observe::inventory;
 use crate::migration::session::{self, Session};
 use crate::msg;
-use crate::peer::ssh;
 
 /// The snapshots of the hosts that have its disks and answer. None is asked if it is clear which
 /// one matters: there is only one, or a migration is unfinished.
@@ -26,7 +25,7 @@ pub(super) fn look_at_others(context: Context<'_>, here: &DomuSnapshot) -> Vec<D
 /// The same, also during a migration.
 pub(super) fn look_at_replicas(context: Context<'_>, here: &DomuSnapshot) -> Vec<DomuSnapshot> {
     let hosts = here.hosts_with_all_disks();
-    if hosts.len() < 2 || !ssh::has_key(context.system, &here.host) {
+    if hosts.len() < 2 {
         return Vec::new();
     }
     let domus = [(here.domu.clone(), here.resources().cloned().collect())];
