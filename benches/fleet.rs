@@ -279,6 +279,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         domu: domu.parse().expect("a name"),
         path: format!("/etc/xen/{domu}.cfg"),
         resources: vec![domu.parse().expect("a name")],
+        read_only: vec![],
         also: vec![],
     };
     Inventory {

@@ -122,6 +122,9 @@ pub struct Config {
     /// The file that is used, if several define the domU.
     pub path: String,
     pub resources: Vec<ResourceName>,
+    /// Those of them that it only reads.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub read_only: Vec<ResourceName>,
     /// The other files that define it.
     #[serde(default)]
     pub also: Vec<String>,

@@ -290,7 +290,7 @@ impl<'a> Domu<'a> {
     }
 
     fn is_only_on(&self, on: &DomuOnHost<'a>) -> bool {
-        on.disks.iter().all(DiskOnHost::is_secondary_elsewhere)
+        on.own_disks().all(DiskOnHost::is_secondary_elsewhere)
             && self
                 .hosts
                 .iter()
@@ -302,7 +302,9 @@ impl<'a> Domu<'a> {
         let with_copies = self.hosts.iter().filter(|on| !on.copies.is_empty());
         with_copies.count() == 1
             && !self.is_in_migration()
-            && on.links().all(|link| link.is_secondary() || link.is_lost())
+            && on
+                .own_links()
+                .all(|link| link.is_secondary() || link.is_lost())
     }
 
     fn of_disk(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Vec<Problem> {
@@ -350,7 +352,8 @@ impl<'a> Domu<'a> {
         if on.lacks(disk) {
             return Some(Problem::WithoutDisk(name));
         }
-        if !disk.is_primary() {
+        let may_serve_another = disk.is_shareable && (disk.user.is_some() || !on.copies.is_empty());
+        if !disk.is_primary() || may_serve_another {
             return None;
         }
         let is_dual = disk.replica.peer_is_primary();
@@ -470,7 +473,7 @@ impl<'a> Domu<'a> {
         let is_home = on.is_home() && self.home().is_none_or(|home| home.same_host(on.host));
         match self.location {
             Location::On(..) | Location::Primary(_) if is_home => on
-                .links()
+                .own_links()
                 .any(DrbdLink::is_primary)
                 .then_some(Problem::StartedElsewhere),
             Location::NotFound if is_home => Some(Problem::NotFound),
@@ -546,7 +549,7 @@ fn interruption(on: &DomuOnHost<'_>, row: &StatusRow) -> Interruption {
         };
     }
     let is_handed_over = on
-        .links()
+        .own_links()
         .any(|link| link.is_primary() && link.leads_to(&row.host));
     if is_running {
         Interruption::RunningOnSource
@@ -562,7 +565,8 @@ fn interruption(on: &DomuOnHost<'_>, row: &StatusRow) -> Interruption {
 
 /// Another domU that runs on this host with the domU's disks.
 fn user_of_disks<'a>(on: &DomuOnHost<'a>) -> Option<&'a DomuName> {
-    let (_, user) = on.snapshot?.shared.iter().next()?;
+    let mut shared = on.snapshot?.shared.iter();
+    let (_, user) = shared.find(|(name, _)| on.disk(name).is_none_or(|it| !it.is_shareable))?;
     Some(user)
 }
 

@@ -69,12 +69,15 @@ impl Fleet {
         let mut hosts: Vec<DomuOnHost<'a>> = indexes.iter().map(|it| it.on_host(domu)).collect();
         // A host without a config, or with an old one, does not know which disks are the domU's.
         let known: Vec<DiskOnHost<'a>> = hosts.iter().flat_map(|on| on.disks.clone()).collect();
+        let mut read_only: Vec<&ResourceName> = known.iter().map(DiskOnHost::name).collect();
+        read_only.retain(|name| known.iter().all(|it| it.name() != *name || it.is_shareable));
         for (on, index) in hosts.iter_mut().zip(indexes) {
             for disk in &known {
                 if on.disk(disk.name()).is_none() && disk.may_be_on(on.host) {
                     on.disks.extend(index.disk(disk.name()));
                 }
             }
+            on.mark_shareable(&read_only);
             for disk in &mut on.disks {
                 let (name, inventory) = (disk.name(), index.inventory);
                 disk.user = index.users.get(name).copied();
@@ -204,7 +207,7 @@ impl<'a> InventoryIndex<'a> {
             };
         }
         let config = self.configs.get(domu);
-        DomuOnHost {
+        let mut on = DomuOnHost {
             host: &inventory.host,
             toolstack: inventory.toolstack,
             copies: self.copies.get(domu).cloned().unwrap_or_default(),
@@ -223,7 +226,10 @@ impl<'a> InventoryIndex<'a> {
             release: inventory.release(),
             unseen: &inventory.unseen,
             snapshot: None,
-        }
+        };
+        let read_only: Vec<_> = config.iter().flat_map(|it| &it.read_only).collect();
+        on.mark_shareable(&read_only);
+        on
     }
 
     fn disk(&self, name: &ResourceName) -> Option<DiskOnHost<'a>> {

@@ -154,7 +154,7 @@ impl<'a> Domu<'a> {
 
     /// DRBD here shows that another host uses its disks.
     pub(crate) fn is_used_elsewhere(&self) -> bool {
-        self.here().links().any(DrbdLink::is_primary)
+        self.here().own_links().any(DrbdLink::is_primary)
     }
 
     /// DRBD shows its disks Primary on a host that has not answered.
@@ -250,7 +250,7 @@ impl<'a> Domu<'a> {
     /// operator's word that they are dead.
     pub(super) fn suspect_links(&self) -> Vec<&DrbdLink<'a>> {
         let mut suspects = Vec::new();
-        for disk in self.disks() {
+        for disk in self.disks().filter(|disk| !disk.is_shareable) {
             for link in &disk.links {
                 if self.is_hidden(disk, link)
                     && !self.is_seen_secondary(disk, link)
@@ -401,7 +401,7 @@ impl<'a> Domu<'a> {
         if !here.copies.is_empty() || here.home().is_some() {
             return None;
         }
-        let link = here.links().find(|link| link.is_primary())?;
+        let link = here.own_links().find(|link| link.is_primary())?;
         Some(link.called())
     }
 }

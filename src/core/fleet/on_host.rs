@@ -6,7 +6,7 @@ use crate::core::drbd::{Configured, NO_DISK, Replica, Role, Suspension};
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::lock_holder::Holder;
 use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::{CopyName, DomuSnapshot, ReplicaSeen};
+use crate::core::snapshot::{CopyName, DomuSnapshot, ReplicaSeen, resources_of};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::core::xen::{Domain, Toolstack};
 
@@ -57,6 +57,9 @@ pub struct DiskOnHost<'a> {
     pub dead: Vec<&'a HostName>,
     /// It is only Consistent, although no absent host has newer data.
     pub is_ahead: bool,
+    /// The domU only reads it, and writes to another. Other domUs may use it at the same time, so
+    /// its roles do not tell where this one is.
+    pub is_shareable: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,7 +78,10 @@ impl<'a> DomuOnHost<'a> {
             (None, Some(_)) => Activity::Receiving,
             (None, None) => Activity::Idle,
         };
-        DomuOnHost {
+        let written = resources_of(snapshot.disks.iter().filter(|disk| disk.writable));
+        let mut read_only = resources_of(snapshot.disks.iter());
+        read_only.retain(|name| !written.contains(name));
+        let mut on = DomuOnHost {
             host: &snapshot.host,
             toolstack: snapshot.toolstack,
             copies: snapshot
@@ -101,6 +107,16 @@ impl<'a> DomuOnHost<'a> {
             release: snapshot.contact().release,
             unseen: &[],
             snapshot: Some(snapshot),
+        };
+        on.mark_shareable(&read_only);
+        on
+    }
+
+    /// If the domU writes to none of its disks, they all have to tell where it is.
+    pub(super) fn mark_shareable(&mut self, read_only: &[&ResourceName]) {
+        let writes = self.disks.iter().any(|it| !read_only.contains(&it.name()));
+        for disk in &mut self.disks {
+            disk.is_shareable = writes && read_only.contains(&disk.name());
         }
     }
 
@@ -170,11 +186,20 @@ impl<'a> DomuOnHost<'a> {
         self.disks.iter().flat_map(|disk| &disk.links)
     }
 
+    /// The disks whose roles tell where the domU is.
+    pub(crate) fn own_disks(&self) -> impl Iterator<Item = &DiskOnHost<'a>> {
+        self.disks.iter().filter(|disk| !disk.is_shareable)
+    }
+
+    pub(crate) fn own_links(&self) -> impl Iterator<Item = &DrbdLink<'a>> {
+        self.own_disks().flat_map(|disk| &disk.links)
+    }
+
     /// No domain is here, and DRBD shows that no host is Primary.
     pub(crate) fn is_stopped_everywhere(&self) -> bool {
         self.copies.is_empty()
             && !self.disks.is_empty()
-            && self.disks.iter().all(DiskOnHost::is_secondary_everywhere)
+            && self.own_disks().all(DiskOnHost::is_secondary_everywhere)
     }
 
     /// Something could not be found out, so there may be more of the domU than is shown.
@@ -196,6 +221,7 @@ impl<'a> DiskOnHost<'a> {
             stalled_since: None,
             dead: Vec::new(),
             is_ahead: false,
+            is_shareable: false,
             file,
             links: links(replica, file),
         }

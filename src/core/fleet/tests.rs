@@ -347,6 +347,7 @@ fn only_domus_that_may_be_on_drbd_or_were_named_are_listed() {
         domu: "scratch".parse().unwrap(),
         path: "/etc/xen/scratch.cfg".to_string(),
         resources: vec![],
+        read_only: vec![],
         also: vec![],
     });
     assert_eq!(names(&hosts.local("alpha"), &[]), ["web"]);

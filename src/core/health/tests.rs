@@ -373,6 +373,7 @@ fn auto(fixture: &mut Fixture, also: &[&str]) {
         domu: "web".parse().unwrap(),
         path: "/etc/xen/drbd-auto/web.cfg".into(),
         resources: vec!["r0".parse().unwrap()],
+        read_only: vec![],
         also: also.iter().map(|p| p.to_string()).collect(),
     });
 }

@@ -105,15 +105,19 @@ impl HostState {
             return None;
         }
         // `all_configs` leaves out a file with an error.
-        let is_for_boot = |end: &str| {
-            system
-                .read(Path::new(&format!("{BOOT_FOLDER}/{domu}{end}")))
-                .is_ok()
-        };
-        if !path.starts_with(BOOT_FOLDER) && ENDINGS.into_iter().any(is_for_boot) {
+        if self.has_other_file_for_boot(system, domu, path) {
             return None;
         }
         self.config_in(system, path, domu).ok()?
+    }
+
+    fn has_other_file_for_boot(&self, system: &dyn System, domu: &DomuName, path: &str) -> bool {
+        let names = self
+            .boot_files
+            .get_or_init(|| system.list(Path::new(BOOT_FOLDER)).unwrap_or_default());
+        names
+            .iter()
+            .any(|name| is_named_after(name, domu) && format!("{BOOT_FOLDER}/{name}") != path)
     }
 
     /// `None` if this file defines another domU.
@@ -173,10 +177,18 @@ impl HostState {
                 first.also.extend((!is_copy).then_some(file.path));
                 continue;
             }
+            let configured = &self.drbd.files.resources;
+            let resources = domu_config::resources(&config.disks, configured);
+            let mut writable = config.disks.clone();
+            writable.retain(|disk| disk.writable);
+            let written = domu_config::resources(&writable, configured);
+            let mut read_only = resources.clone();
+            read_only.retain(|name| !written.contains(name));
             found.push(Config {
                 domu,
                 path: file.path,
-                resources: domu_config::resources(&config.disks, &self.drbd.files.resources),
+                resources,
+                read_only,
                 also: Vec::new(),
             });
         }
@@ -189,7 +201,7 @@ impl HostState {
         paths.retain(|path| {
             let defines = match self.config_in(system, path, domu) {
                 Ok(found) => found.is_some(),
-                Err(_) => stem(path) == domu.as_str(),
+                Err(_) => is_named_after(path, domu),
             };
             defines && !path.starts_with(domu_config::COPIES)
         });

@@ -98,6 +98,8 @@ pub(crate) struct HostState {
     // The cells are filled when a value is needed for the first time.
     pub(super) fqdn: Rc<OnceCell<String>>,
     pub(super) all_configs: Rc<OnceCell<Vec<Config>>>,
+    /// The names in `/etc/xen/drbd-auto`.
+    pub(super) boot_files: Rc<OnceCell<Vec<String>>>,
     pub(super) info: Rc<OnceCell<xen::Info>>,
     pub(super) offers: OnceCell<Offers>,
     /// What Domain-0 can give up, in MiB.
@@ -214,6 +216,7 @@ impl KnownHost {
             info: self.info,
             configs: self.configs,
             all_configs: Rc::default(),
+            boot_files: Rc::default(),
             fqdn: Rc::default(),
             offers: OnceCell::new(),
             balloon: OnceCell::new(),
