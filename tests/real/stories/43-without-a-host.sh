@@ -22,5 +22,5 @@ gives 0 "web is now running on dom0-a"
 on b 'test ! -e /var/lib/xen-migrate/dead-hosts.json'
 gives 0
 expect_runs_on a
-options_shut
+two_primaries forbidden
 beats_go_on a
