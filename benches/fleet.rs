@@ -286,6 +286,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         marks: Default::default(),
         damaged_marks: Default::default(),
         may_go_down: false,
+        taken_over: Default::default(),
         stalled: Default::default(),
         protocol: PROTOCOL,
         version: env!("CARGO_PKG_VERSION").into(),

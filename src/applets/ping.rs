@@ -5,7 +5,7 @@ use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
-use crate::host::store::migrate_tab;
+use crate::host::store::{dead_hosts, migrate_tab};
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::system::{System, To};
@@ -55,6 +55,7 @@ pub(crate) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
         let check = msg!("Check its address: getent hosts {}", host);
         return Err(Failure::new(Exit::Refused, text).advise(Advice::Do(check)));
     }
+    dead_hosts::note_alive(system, host, "it answers");
     console.tell(To::Out, &msg!("PONG from {} ...", there.fqdn));
     let ours = env!("CARGO_PKG_VERSION");
     if there.version != ours {

@@ -26,6 +26,8 @@ pub(super) struct Candidates {
     /// Further lines for `--verbose` and `--dry-run`.
     pub notes: Vec<String>,
     pub delays: Vec<Delay>,
+    /// The possible targets that `migrate ALL` has emptied, so that they may go down.
+    pub emptied: Vec<HostName>,
 }
 
 /// A migration that is not possible now, and may become so without a person.

@@ -271,7 +271,7 @@ impl Run<'_> {
     /// Neither here nor on its way from or to this host.
     fn is_elsewhere(&self, domu: &DomuName) -> bool {
         let row = self.here.status_file.row(domu);
-        let here = remaining::all(&self.here, &[]);
+        let here = remaining::all(self.context.system, &self.here, &[]);
         !row.is_some_and(|row| row.state.in_flight())
             && !here.iter().any(|here| here.name == domu.as_str())
     }

@@ -51,7 +51,7 @@ impl Run<'_> {
             }
         }
         if args.which.all() {
-            candidates.staying = remaining::not_selected(here, &args.which.except);
+            candidates.staying = remaining::not_selected(context.system, here, &args.which.except);
             let excepted = args.which.except.iter();
             let excepted = excepted.filter(|domu| here.has_domain(domu));
             let notes = excepted.map(|domu| format!("{domu} stays (--except)."));
@@ -105,6 +105,7 @@ impl Run<'_> {
                 }
             };
             let mut choices: Vec<Choice> = hosts.iter().map(to).collect();
+            choices.sort_by_key(|choice| peers.may_go_down(&choice.host));
             if args.shutdown {
                 overlook_configs(&mut choices);
                 candidates.delays.extend(delays(&source, &choices, &peers));
@@ -114,6 +115,7 @@ impl Run<'_> {
                 .requests
                 .push(request(&source, memory, choices, &options.ignored));
         }
+        candidates.emptied = peers.emptied();
         candidates.targets = peers.targets;
         Ok(candidates)
     }

@@ -106,6 +106,23 @@ impl PeerSnapshots {
         }
     }
 
+    pub(super) fn may_go_down(&self, host: &HostName) -> bool {
+        let mut snapshots = self
+            .peer(host)
+            .into_iter()
+            .flat_map(|it| &it.answer)
+            .flatten();
+        snapshots.any(|there| there.may_go_down)
+    }
+
+    pub(super) fn emptied(&self) -> Vec<HostName> {
+        let hosts = self.peers.iter().map(|peer| &peer.host);
+        hosts
+            .filter(|host| self.may_go_down(host))
+            .cloned()
+            .collect()
+    }
+
     /// The index of this host in [`PeerSnapshots::targets`].
     pub(super) fn target(&self, host: &HostName) -> usize {
         self.peer(host).map_or(0, |peer| peer.target)

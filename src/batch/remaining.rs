@@ -6,6 +6,7 @@ use crate::core::snapshot::{CopyName, copy_name};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
+use crate::system::System;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Here {
@@ -15,7 +16,7 @@ pub(super) struct Here {
     pub state: Option<&'static str>,
     /// A migration to this host is running.
     pub is_arriving: bool,
-    /// `migrate ALL` includes it: it has an entry in the table, or is visiting.
+    /// `migrate ALL` includes it: it has an entry in the table, is visiting, or was taken over.
     pub is_selected: bool,
 }
 
@@ -40,11 +41,12 @@ impl Here {
 
 /// All domains but Dom0, stub domains, those being destroyed, the old copies that a migration
 /// leaves, and `except`.
-pub(super) fn all(host_state: &HostState, except: &[DomuName]) -> Vec<Here> {
+pub(super) fn all(system: &dyn System, host_state: &HostState, except: &[DomuName]) -> Vec<Here> {
     let rows = &host_state.status_file.rows;
     let table = &host_state.table;
     let entries = table.entries.iter().map(|entry| entry.domu.clone());
-    let listed: Vec<DomuName> = entries.chain(table.faulty_domus()).collect();
+    let mut listed: Vec<DomuName> = entries.chain(table.faulty_domus()).collect();
+    listed.extend(host_state.taken_over(system).into_keys());
     let domains = host_state.domains.iter();
     let mut found: Vec<Here> = domains
         .filter(|d| d.id != 0 && !d.state.dying && d.name != "(null)")
@@ -93,9 +95,13 @@ fn here(domain: &Domain, rows: &[StatusRow], listed: &[DomuName]) -> Option<Here
 }
 
 /// The domains that `migrate ALL` does not include, each with the reason.
-pub(super) fn not_selected(host_state: &HostState, except: &[DomuName]) -> Vec<(String, String)> {
+pub(super) fn not_selected(
+    system: &dyn System,
+    host_state: &HostState,
+    except: &[DomuName],
+) -> Vec<(String, String)> {
     let why = |name: &str| format!("{name} has no entry in {} and stays.", migrate_tab::PATH);
-    all(host_state, except)
+    all(system, host_state, except)
         .into_iter()
         .filter(|here| !here.is_selected)
         .map(|here| (here.name.clone(), why(&here.name)))

@@ -52,6 +52,14 @@ impl Run<'_> {
             context.console.say(detail, &format!("{domu} {why}."));
         }
         self.warn_of_unreachable_hosts(candidates, plan);
+        for host in &candidates.emptied {
+            if plan.moves.iter().any(|it| it.to == *host) {
+                context.warn(msg!(
+                    "WARNING: {} was emptied, and gets domUs now. Make sure that nobody reboots it.",
+                    host
+                ));
+            }
+        }
         let staying = candidates.staying.iter().map(|(_, why)| why);
         for line in staying.chain(&candidates.notes) {
             context.console.say(detail, line);

@@ -19,8 +19,9 @@ impl Run<'_> {
         domus
     }
 
-    /// The domUs that were named; for `migrate ALL` those of the table and the visiting ones, for
-    /// `reverse ALL` those that are away. `ALL` includes every interrupted migration.
+    /// The domUs that were named; for `migrate ALL` those of the table, the visiting ones and
+    /// those that were taken over; for `reverse ALL` those that are away. `ALL` includes every
+    /// interrupted migration.
     fn selected(&self) -> Vec<DomuName> {
         let (table, rows) = (&self.here.table, &self.here.status_file.rows);
         let in_state = |state: MigrationState| {
@@ -32,7 +33,9 @@ impl Run<'_> {
             BatchRequest::Migrate(_) => {
                 let entries = table.entries.iter().map(|entry| entry.domu.clone());
                 let listed = entries.chain(table.faulty_domus());
-                which.meant(listed.chain(in_state(MigrationState::Visiting)))
+                let taken_over = self.here.taken_over(self.context.system).into_keys();
+                let guests = in_state(MigrationState::Visiting).chain(taken_over);
+                which.meant(listed.chain(guests))
             }
             BatchRequest::Reverse(_) => which.meant(in_state(MigrationState::Away)),
         }
@@ -89,7 +92,7 @@ impl Run<'_> {
     pub(crate) fn remaining(&self) -> Vec<Here> {
         match self.request {
             BatchRequest::Migrate(args) if args.which.all() => {
-                remaining::all(&self.here, &args.which.except)
+                remaining::all(self.context.system, &self.here, &args.which.except)
             }
             _ => vec![],
         }

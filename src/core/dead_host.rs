@@ -9,11 +9,11 @@
 //! guest and be cut off again without a trace in the metadata here.
 
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::names::{HostName, ResourceName};
 use crate::core::status_file::Moment;
 use crate::msg;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// A host that an operator has called dead, by a failover on this one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,13 +24,6 @@ pub struct DeadHost {
     pub reason: String,
     /// The disks for which it was said.
     pub disks: BTreeMap<ResourceName, BitmapUuids>,
-    /// The domUs that have another home, and are started here at boot in its place.
-    #[serde(default)]
-    pub taken_over: BTreeSet<DomuName>,
-    /// It has responded, so it no longer counts as dead. Until DRBD is connected to it, it cannot start
-    /// the domUs that were taken over, and they must not be forgotten here.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_answered: bool,
 }
 
 /// For each volume of a resource, the last data generation that an absent peer has of it.

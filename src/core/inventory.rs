@@ -93,6 +93,9 @@ pub struct Inventory {
     /// The host was emptied by `migrate ALL`, or shuts down.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_go_down: bool,
+    /// The domUs that this host starts in place of their homes, which were dead.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub taken_over: BTreeMap<DomuName, HostName>,
     /// The hosts that count as dead here, each with the disks for which that still holds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dead_hosts: Vec<DeadHost>,
@@ -248,6 +251,7 @@ impl Inventory {
     /// With another answer of the same host, about other domUs.
     pub(crate) fn joined_with(mut self, more: Inventory) -> Inventory {
         self.rows.extend(more.rows);
+        self.taken_over.extend(more.taken_over);
         self.configs.extend(more.configs);
         self.listed.extend(more.listed);
         self.domains.extend(more.domains);

@@ -67,6 +67,9 @@ pub struct DomuSnapshot {
     /// The host is shutting down and accepts no domU.
     #[serde(default)]
     pub shutting_down: bool,
+    /// The same, or `migrate ALL` has emptied the host.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_go_down: bool,
     /// The entry in the state file.
     pub row: Option<StatusRow>,
     /// The hosts of its entry in the table.

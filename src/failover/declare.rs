@@ -5,7 +5,8 @@ use crate::core::autostart::diary::Diary;
 use crate::core::dead_host::{BitmapUuids, DeadHost};
 use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::exit::{CommandResult, Exit, failed};
-use crate::core::failover::Declaration;
+use crate::core::failover::{Declaration, Takeover};
+use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::start::StartCause;
@@ -13,9 +14,10 @@ use crate::core::status_file::Moment;
 use crate::drbd::get_gi;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, DrbdState};
-use crate::host::store::{autostart_files, dead_hosts, history};
+use crate::host::store::{autostart_files, dead_hosts, domu_notes, history};
 use crate::migration::session::{self, Session};
 use crate::msg;
+use crate::peer::RemoteHost;
 use crate::start::claim::Claim;
 use crate::start::lock::lock_round;
 use crate::start::single;
@@ -30,17 +32,21 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
             context.warn(msg!("Warning: {}: {}", domu, failure.text));
         }
     }
+    for takeover in &declaration.takeovers {
+        note_takeover(context, us, takeover);
+    }
     let drbd = inspect::drbd_state(system, us);
     for host in &declaration.hosts {
-        let (disks, unproved) = uuids_of(system, &drbd, &declaration.disks, host);
+        let (disks, mut unproved) = uuids_of(system, &drbd, &declaration.disks, host);
+        unproved.extend(not_yet_said(system, &drbd, &declaration.doubtful, host));
+        // Two domUs may read the same disk.
+        unproved.retain(|name| !disks.contains_key(name));
         let dead = DeadHost {
             host: host.clone(),
             since: Moment::from(system.now()),
             by: history::who(context).unwrap_or_else(|| us.to_string()),
             reason: context.reason.unwrap_or_default().to_string(),
             disks,
-            taken_over: declaration.taken_over.iter().cloned().collect(),
-            has_answered: false,
         };
         if let Err(why) = dead_hosts::add(system, dead) {
             context.warn(msg!("Warning: {}", why));
@@ -58,6 +64,42 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
         };
         context.console.tell(To::Warning, &text);
     }
+}
+
+fn note_takeover(context: Context<'_>, us: &HostName, takeover: &Takeover) {
+    let Takeover { domu, home, by } = takeover;
+    let noted = if by == us {
+        domu_notes::take_over(context.system, domu, home)
+    } else {
+        let request = LifecycleRequest::TakeOver(home.clone());
+        let answer = RemoteHost::new(context.system, us, by).lifecycle(domu, &request);
+        answer.map_err(|error| error.message())
+    };
+    if let Err(why) = noted {
+        context.warn(msg!(
+            "Warning: {} will not start at boot on {}: {}",
+            domu,
+            by,
+            why
+        ));
+    }
+}
+
+/// Those of these disks that are shared with the host, and for which it does not count as dead.
+fn not_yet_said<'a>(
+    system: &dyn System,
+    drbd: &DrbdState,
+    names: &'a [ResourceName],
+    host: &HostName,
+) -> Vec<&'a ResourceName> {
+    let mut names: Vec<&ResourceName> = names.iter().collect();
+    names.retain(|name| drbd.absent_disks(name).iter().any(|it| it.leads_to(host)));
+    for dead in drbd.dead_peers(system, &dead_hosts::read(system), &names) {
+        if dead.host.same_host(host) && dead.check().is_ok() {
+            names.retain(|name| **name != dead.resource);
+        }
+    }
+    names
 }
 
 /// The disks that are ahead of the host, and the other ones that are shared with it.

@@ -10,7 +10,7 @@ use crate::core::autostart::diary::LookResult;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::failover::check_confirmed;
-use crate::core::failover::{Declaration, FailoverPlan, LocalCopies, local_copies};
+use crate::core::failover::{Declaration, FailoverPlan, LocalCopies, Takeover, local_copies};
 use crate::core::fleet::Fleet;
 use crate::core::history::Operation;
 use crate::core::lifecycle::notes::StopMark;
@@ -147,12 +147,20 @@ fn attempt(
     };
     recording.end(Exit::Done);
     if !cause.is_for_cluster() && !plan.by_force.is_empty() {
-        let is_home = fleet.domu(domu).here().is_home();
+        // If no host that answers is its home, a dead one is.
+        let home = fleet.domu(domu).home().or(plan.dead.first());
+        let takeover = home
+            .filter(|home| !home.same_host(&us))
+            .map(|home| Takeover {
+                domu: domu.clone(),
+                home: home.clone(),
+                by: us.clone(),
+            });
         let declaration = Declaration {
             hosts: plan.dead.clone(),
             disks: plan.by_force.clone(),
-            taken_over: Vec::from_iter((!is_home).then(|| domu.clone())),
-            stopped: Vec::new(),
+            takeovers: Vec::from_iter(takeover),
+            ..Declaration::default()
         };
         declare(context, &us, &declaration);
     }

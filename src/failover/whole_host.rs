@@ -101,11 +101,14 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
             accept_old_data: !accepted.is_empty(),
             ..args.clone()
         };
-        exit = match start(context, args, dead, us, &ready, all) {
-            Exit::Done if ready.len() < all => Exit::Partly,
-            exit => exit,
-        };
-        declare_with_reason(context, args, us, &declaration);
+        exit = start(context, args, dead, us, &ready, all);
+        // A start may have been refused because the host has answered.
+        if exit == Exit::Done || args.dry_run || is_still_silent(context, dead) {
+            declare_with_reason(context, args, us, &declaration);
+        }
+        if exit == Exit::Done && ready.len() < all {
+            exit = Exit::Partly;
+        }
     }
     if !clustered.is_empty() {
         let domus = join(clustered.names(), ", ");
@@ -140,8 +143,17 @@ fn declare_if_confirmed(
     }
     let hosts = join(&declaration.hosts, ", ");
     let question = msg!("Is {} dead, and shall domUs start without it? [y/N]", hosts);
-    if args.yes || context.console.confirm(&question) == Some(true) {
+    if args.yes {
         declare_with_reason(context, args, us, declaration);
+    } else if context.console.confirm(&question) == Some(true) {
+        // The answer may have taken long.
+        if declaration
+            .hosts
+            .iter()
+            .all(|host| is_still_silent(context, host))
+        {
+            declare_with_reason(context, args, us, declaration);
+        }
     } else if !context.console.is_attended() {
         context.warn(msg!(
             "To start domUs without {} from now on, add: --yes",
@@ -160,6 +172,17 @@ fn declare_with_reason(
         let reason = Some(args.reason.trim());
         declare(Context { reason, ..context }, us, declaration);
     }
+}
+
+fn is_still_silent(context: Context<'_>, dead: &HostName) -> bool {
+    let is_silent = ask_about(context, dead).is_ok_and(|fleet| fleet.may_be_dead(dead));
+    if !is_silent {
+        context.warn(msg!(
+            "{} has responded, so it does not count as dead.",
+            dead
+        ));
+    }
+    is_silent
 }
 
 /// Asks all hosts, and refuses if the dead one shows a sign of life.

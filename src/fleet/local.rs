@@ -13,7 +13,6 @@ use crate::core::status_file::MigrationState;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState, LookError, Purpose};
 use crate::host::observe::inventory;
-use crate::host::store::dead_hosts;
 use crate::msg;
 use crate::system::{SleepEnd, System};
 use std::collections::{BTreeMap, HashSet};
@@ -244,7 +243,7 @@ pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<D
     let mut domus: Vec<DomuName> = table.entries.iter().map(|it| it.domu.clone()).collect();
     domus.extend(table.faulty_domus());
     domus.extend(status_file.rows.iter().map(|row| row.domu.clone()));
-    domus.extend(dead_hosts::taken_over(context.system));
+    domus.extend(host_state.taken_over(context.system).into_keys());
     let with_entry: HashSet<DomuName> = domus.iter().cloned().collect();
     for domain in &host_state.domains {
         if let Some(domu) = domu_of(&domain.name)

@@ -185,7 +185,7 @@ fn notes_to_keep(host: &DomuSnapshot) -> DomuNotes {
     let is_needed = host.is_kept_off() && own_config(host).is_some();
     DomuNotes {
         mark: host.mark().filter(|_| is_needed).cloned(),
-        config: None,
+        ..DomuNotes::default()
     }
 }
 

@@ -93,6 +93,7 @@ fn act(
             recording(Operation::Forget),
             forget::forget_here(system, here),
         ),
+        LifecycleRequest::TakeOver(home) => domu_notes::take_over(system, &here.domu, home),
         LifecycleRequest::HideConfig => config_copies::hide(system, &here.domu),
         LifecycleRequest::Halt(timeout) => cold_steps::halt(context, here, peer, *timeout),
         LifecycleRequest::Boot(used) => {

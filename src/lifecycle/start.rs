@@ -78,13 +78,13 @@ fn send_config(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
     }
 }
 
-/// A domU that has ended while it was away is taken out of the state files, if DRBD proves that it
-/// runs nowhere. The start would otherwise leave it to its last host.
+/// A domU that has ended while it was away is taken out of the state files. The start would otherwise
+/// leave it to its last host.
 fn end_visit(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) -> CommandResult<()> {
     let here = domu.here();
     let is_stopped = domu.location == Location::Stopped && here.is_stopped_everywhere();
     if !here.is_home()
-        || !is_stopped
+        || !(is_stopped || domu.has_ended_on_last_host())
         || domu.is_busy()
         || domu.hosts.iter().any(DomuOnHost::in_flight)
     {

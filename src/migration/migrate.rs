@@ -19,7 +19,7 @@ use crate::host::context::Context;
 use crate::host::observe::inspect;
 use crate::host::observe::inspect::Purpose;
 use crate::host::observe::{conflicts, hostname};
-use crate::host::store::{domu_lock, status_file};
+use crate::host::store::{domu_lock, domu_notes, status_file};
 use crate::migration::session;
 use crate::migration::session::{SeenHosts, Session};
 use crate::migration::{checks, events, route, send};
@@ -41,7 +41,12 @@ pub(crate) fn run(
     let status_file = status_file::read(system, &us)?;
     // The same live `migrate` on both hosts must not send a domU there and back.
     let is_meant = table.entry(domu).is_some() || to.is_some() || how.cold;
-    let route = Route::of(&us, table.entry(domu), status_file.row(domu));
+    // The usual migration looks at this host only later, together with the target.
+    let refuges = match domu_notes::taken_over_from(system, domu) {
+        Some(_) => session::host_state(context)?.refuges(system, domu),
+        None => Vec::new(),
+    };
+    let route = Route::of(&us, table.entry(domu), status_file.row(domu), &refuges);
     let Some(mut route) = route.filter(|_| is_meant) else {
         return Err(not_in_table(context, &session::host_state(context)?, domu));
     };

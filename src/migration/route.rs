@@ -24,6 +24,7 @@ pub(crate) fn of(
         &here.host,
         here.table.entry(domu),
         here.status_file.row(domu),
+        &here.refuges(system, domu),
     );
     let mut route = route.ok_or_else(|| no_entry(system, here, domu))?;
     let options = route

@@ -19,7 +19,8 @@ use crate::core::status_file::{Moment, StatusRow};
 use crate::host::act::actions::{self, Cause};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, DrbdState, HostState, KnownHost, LookError, Purpose};
-use crate::host::store::domu_lock;
+use crate::host::store::{dead_hosts, domu_lock};
+use crate::migration::takeover;
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost, ssh};
 use crate::system::{Holder, HolderState, LockError, LockGuard, SleepEnd, System, To};
@@ -280,6 +281,9 @@ impl<'a> Session<'a> {
         let is_unreachable = |error: &PeerError| matches!(error.fault, PeerFault::Unreachable(_));
         self.peer_unreachable
             .set(there.as_ref().is_err_and(is_unreachable));
+        if let Ok(there) = there {
+            dead_hosts::note_alive(self.context.system, &there.host, "it answers");
+        }
     }
 
     /// The peer could not be reached, and nothing was changed.
@@ -354,6 +358,14 @@ impl<'a> Session<'a> {
         migration: &Migration,
         reported: bool,
     ) -> Result<Settled, Failure> {
+        let settled = self.look_and_act(migration, reported)?;
+        if matches!(settled.0.ending, Outcome::Arrived(_)) {
+            takeover::pass_on(self, migration);
+        }
+        Ok(settled)
+    }
+
+    fn look_and_act(&mut self, migration: &Migration, reported: bool) -> Result<Settled, Failure> {
         let system = self.context.system;
         let start = system.clock();
         // After SIGINT or SIGTERM the outcome is still needed, and a domU that is on the target

@@ -11,7 +11,7 @@ use crate::core::start::PeerAnswers;
 use crate::host::observe::inspect::{HostState, Purpose};
 use crate::host::observe::inventory;
 use crate::host::store::autostart_files::PlannedStart;
-use crate::host::store::{dead_hosts, domu_notes};
+use crate::host::store::domu_notes;
 use crate::peer::ssh::{self, Trouble};
 use crate::peer::{PeerError, PeerFault};
 use crate::start::dead_hosts::{find_alive, wait_for_drbd};
@@ -199,10 +199,7 @@ impl Peers {
         let mut snapshots = Vec::new();
         for (host, answer) in hosts.iter().zip(inventory::looks(system, us, &requests)) {
             match answer {
-                Ok(found) => {
-                    dead_hosts::note_alive(system, host, "it answers");
-                    snapshots.extend(found);
-                }
+                Ok(found) => snapshots.extend(found),
                 Err(error) => {
                     let why = error.reason();
                     system.log(&format!("{first}: cannot ask whether it runs there: {why}"));

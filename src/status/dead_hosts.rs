@@ -8,7 +8,6 @@ use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
 use serde::Serialize;
-use std::collections::BTreeSet;
 
 /// `reader`: the host on which it is printed.
 pub(super) fn print(context: Context<'_>, inventory: &Inventory, reader: &HostName) {
@@ -37,7 +36,7 @@ pub(super) struct DeadHostJson<'a> {
     reason: &'a str,
     /// Those for which it counts.
     resources: Vec<&'a ResourceName>,
-    taken_over: &'a BTreeSet<DomuName>,
+    taken_over: Vec<&'a DomuName>,
 }
 
 pub(super) fn json(inventory: &Inventory) -> Vec<DeadHostJson<'_>> {
@@ -49,7 +48,12 @@ pub(super) fn json(inventory: &Inventory) -> Vec<DeadHostJson<'_>> {
             by: &dead.by,
             reason: &dead.reason,
             resources: dead.disks.keys().collect(),
-            taken_over: &dead.taken_over,
+            taken_over: inventory
+                .taken_over
+                .iter()
+                .filter(|(_, home)| home.same_host(&dead.host))
+                .map(|(domu, _)| domu)
+                .collect(),
         });
     }
     all

@@ -8,10 +8,21 @@ pub(crate) struct Declaration {
     pub hosts: Vec<HostName>,
     /// The word is for those of them that are ahead of one of the hosts.
     pub disks: Vec<ResourceName>,
-    /// The domUs that run here in place of those hosts.
-    pub taken_over: Vec<DomuName>,
+    /// The disks of the domUs that are down, and whose data here may be old. Only a failover of such
+    /// a domU may speak for them: the daemon would start it on the word alone.
+    pub doubtful: Vec<ResourceName>,
+    /// The domUs that run in place of their dead homes.
+    pub takeovers: Vec<Takeover>,
     /// Stopped domUs. Their disks must begin a data generation before the word can count for them.
     pub stopped: Vec<DomuName>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Takeover {
+    pub domu: DomuName,
+    pub home: HostName,
+    /// The host that runs it.
+    pub by: HostName,
 }
 
 impl Declaration {
@@ -25,17 +36,28 @@ impl Declaration {
         let mut declaration = Declaration::default();
         for domu in domus {
             let here = domu.here();
-            let disks = here.disks.iter().map(DiskOnHost::name);
-            declaration.disks.extend(disks.cloned());
-            let has_dead_home = domu.home().is_some_and(|home| has_host(&hosts, home));
-            if has_dead_home && here.running().is_some() {
-                declaration.taken_over.push(domu.name.clone());
+            let is_stopped = orphans.has_as_stopped(&domu.name);
+            let is_sound = is_stopped && is_newest_here(domu, &hosts);
+            let is_down = is_stopped || orphans.names().any(|name| *name == domu.name);
+            let disks = here.disks.iter().map(DiskOnHost::name).cloned();
+            if is_down && !is_sound {
+                declaration.doubtful.extend(disks);
+            } else {
+                declaration.disks.extend(disks);
+            }
+            if let Some(home) = domu.home().filter(|home| has_host(&hosts, home))
+                && let Some(runner) = domu.runner()
+            {
+                declaration.takeovers.push(Takeover {
+                    domu: domu.name.clone(),
+                    home: home.clone(),
+                    by: runner.host.clone(),
+                });
             }
             let has_other_home = domu
                 .home()
                 .is_some_and(|home| !here.is_home() && fleet.has_answered(home));
-            if orphans.has_as_stopped(&domu.name) && !has_other_home && is_newest_here(domu, &hosts)
-            {
+            if is_sound && !has_other_home {
                 declaration.stopped.push(domu.name.clone());
             }
         }

@@ -2,7 +2,7 @@
 //!
 //! A third host counts only if it was asked, so answers can only shorten the list.
 
-use super::hosts::{Fleet, NoAnswer, Reach};
+use super::hosts::{Fleet, NoAnswer, NoAnswerKind, Reach};
 use super::links::{DrbdLink, links};
 use super::resync::is_in_resync;
 use crate::core::advice::{Advice, Note};
@@ -131,7 +131,7 @@ impl DependencyFacts<'_> {
             return Some(Absence::MayGoDown(inventory.host.clone()));
         }
         // A tiebreaker need not be a Dom0, nor have an sshd.
-        let is_unknown = self.is_silent(used.user) || !third.is_diskless && self.is_silent(third);
+        let is_unknown = self.is_silent(used.user) || !third.is_diskless && self.is_unread(third);
         is_unknown.then_some(Absence::NoAnswer)
     }
 
@@ -147,6 +147,15 @@ impl DependencyFacts<'_> {
             fleet.reach(host) == Reach::NotAsked
                 || fleet.no_answer(host).is_some_and(NoAnswer::is_silence)
         })
+    }
+
+    /// A host that only refuses the login, or gives an error, may be half way through its shutdown.
+    fn is_unread(&self, link: &DrbdLink<'_>) -> bool {
+        let no_answer = self
+            .fleet
+            .zip(link.host())
+            .and_then(|(fleet, host)| fleet.no_answer(host));
+        self.is_silent(link) || no_answer.is_some_and(|it| it.kind != NoAnswerKind::NoKey)
     }
 
     fn name_of(&self, used: &Use<'_>) -> String {

@@ -244,7 +244,7 @@ impl<'a> Domu<'a> {
     fn is_stopped_away(&self, home: &DomuOnHost<'a>) -> bool {
         home.row_is(MigrationState::Away)
             && self.location == Location::Stopped
-            && (home.is_stopped_everywhere() || self.disks().next().is_none())
+            && (self.is_stopped_for(home) || self.disks().next().is_none())
     }
 
     /// The entry leads to a host that neither has the domU nor has forwarded it.
@@ -328,6 +328,17 @@ impl<'a> Domu<'a> {
                     problems.push(Problem::OutOfSync(Note::new(what, [advice])));
                 }
             }
+        }
+        // A host that runs the domU reports the disks of all.
+        if self.runner().is_none() && disk.file.is_some() && disk.has_failed() {
+            problems.push(Problem::PeerDiskFailed {
+                resource: name.clone(),
+                peer: PeerName {
+                    host: Some(on.host.clone()),
+                    called: on.host.to_string(),
+                },
+                is_replicated: disk.second_copy().is_some(),
+            });
         }
         for link in &disk.links {
             if link.is_lost() {
@@ -493,7 +504,7 @@ impl<'a> Domu<'a> {
         let is_wanted = |on: &&DomuOnHost<'a>| on.listed.is_some() || on.snapshot.is_some();
         let home = self.home().and_then(|home| self.on(home));
         home.or_else(|| self.hosts.iter().find(is_wanted))
-            .filter(|on| on.has_config && on.is_stopped_everywhere())
+            .filter(|on| on.has_config && self.is_stopped_for(on))
     }
 }
 
@@ -578,21 +589,24 @@ fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
         .iter()
         .filter(|link| link.is_connected())
         .filter_map(|link| Some((link, link.peer?)));
+    let mut problems = Vec::new();
     if disk.file.is_some() && disk.has_failed() {
         let substitute = connected
-            .into_iter()
+            .clone()
             .find(|(_, peer)| peer.volumes.iter().any(|it| it.disk == Disk::UpToDate))
             .map(|(link, _)| peer_name(link));
         let mut away = disk
             .links
             .iter()
             .filter(|link| link.is_lost() && !link.is_diskless);
-        return match (substitute, away.next()) {
-            (None, Some(link)) => vec![Problem::OnlyDiskAway(name.clone(), peer_name(link))],
-            (substitute, _) => vec![Problem::LocalDiskFailed(name.clone(), substitute)],
-        };
+        match (substitute, away.next()) {
+            (None, Some(link)) => {
+                return vec![Problem::OnlyDiskAway(name.clone(), peer_name(link))];
+            }
+            (None, None) => return vec![Problem::LocalDiskFailed(name.clone(), None)],
+            (substitute, _) => problems.push(Problem::LocalDiskFailed(name.clone(), substitute)),
+        }
     }
-    let mut problems = Vec::new();
     for (link, peer) in connected {
         let volumes = || peer.volumes.iter().filter(|volume| !volume.client);
         if volumes().any(|volume| volume.replication == Replication::Ahead) {

@@ -4,6 +4,7 @@ use super::hosts::{Fleet, NoAnswer, Reach};
 use super::links::DrbdLink;
 use super::on_host::{Activity, DiskOnHost, DomuOnHost};
 use crate::core::contact::Ability;
+use crate::core::drbd::Role;
 use crate::core::lifecycle::notes::{self, StopMark};
 use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::snapshot::DomuSnapshot;
@@ -152,6 +153,21 @@ impl<'a> Domu<'a> {
             .collect()
     }
 
+    /// The host that it was visiting has answered, and does not have it any more. Another host with its
+    /// disks may be absent, so this does not permit a start.
+    pub(crate) fn has_ended_on_last_host(&self) -> bool {
+        let here = self.here();
+        let was_last = |on: &DomuOnHost<'_>| {
+            on.row_is(MigrationState::Visiting)
+                && here
+                    .own_disks()
+                    .all(|disk| disk.link_to(on.host).is_some_and(DrbdLink::is_secondary))
+        };
+        matches!(self.location, Location::Stopped | Location::Unknown(_))
+            && !here.disks.is_empty()
+            && self.hosts.iter().any(was_last)
+    }
+
     /// DRBD here shows that another host uses its disks.
     pub(crate) fn is_used_elsewhere(&self) -> bool {
         self.here().own_links().any(DrbdLink::is_primary)
@@ -261,6 +277,21 @@ impl<'a> Domu<'a> {
             }
         }
         suspects
+    }
+
+    /// This host has no domain of it, and sees that only hosts which count as dead could be using its
+    /// disks.
+    pub(super) fn is_stopped_for(&self, on: &DomuOnHost<'_>) -> bool {
+        let is_unused = |disk: &DiskOnHost<'_>| {
+            disk.replica.role == Role::Secondary
+                && disk.is_fully_shown()
+                && !disk.links.is_empty()
+                && disk
+                    .links
+                    .iter()
+                    .all(|link| link.is_secondary() || self.is_dead(disk, link))
+        };
+        on.copies.is_empty() && !on.disks.is_empty() && on.own_disks().all(is_unused)
     }
 
     fn is_dead(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {

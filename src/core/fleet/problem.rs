@@ -519,6 +519,9 @@ impl DomuProblem {
                 let hosts = join(missing.iter().map(|peer| &peer.called), ", ");
                 vec![
                     Advice::Do(msg!("Restore the connection to {}.", hosts)),
+                    Advice::Do(msg!(
+                        "If that cannot be done, destroy the domU, and start it with a failover."
+                    )),
                     look,
                 ]
             }

@@ -61,9 +61,8 @@ fn one(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot, found: &mut 
         if wanted.line.is_some() {
             return;
         }
-        let mut dead = facts.here.dead_hosts.iter();
-        if let Some(dead) = dead.find(|dead| dead.taken_over.contains(domu)) {
-            let what = msg!("taken over from {}", dead.host);
+        if let Some(home) = facts.here.taken_over.get(domu) {
+            let what = msg!("taken over from {}", home);
             return found.push(Finding::ok(domu, "domu", what));
         }
         let path = migrate_tab::PATH;

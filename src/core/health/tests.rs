@@ -53,6 +53,7 @@ fn survey(end: DomuSnapshot) -> Inventory {
         marks: Default::default(),
         damaged_marks: Default::default(),
         may_go_down: false,
+        taken_over: Default::default(),
         stalled: Default::default(),
         protocol: PROTOCOL,
         version: "1".into(),

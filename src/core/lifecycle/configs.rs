@@ -228,8 +228,8 @@ mod tests {
             digest: "a".to_string(),
         };
         there.notes = Some(DomuNotes {
-            mark: None,
             config: Some(received),
+            ..DomuNotes::default()
         });
         assert_eq!(update(&here, &there), None);
         assert_eq!(

@@ -14,6 +14,9 @@ pub struct DomuNotes {
     /// The last config that a peer has sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config: Option<ReceivedConfig>,
+    /// Its home, in whose place this host starts it at boot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub taken_over_from: Option<HostName>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,6 +98,10 @@ pub(crate) fn newest<'a>(marks: impl IntoIterator<Item = &'a StopMark>) -> Optio
 impl DomuSnapshot {
     pub fn mark(&self) -> Option<&StopMark> {
         self.notes.as_ref()?.mark.as_ref()
+    }
+
+    pub(crate) fn taken_over_from(&self) -> Option<&HostName> {
+        self.notes.as_ref()?.taken_over_from.as_ref()
     }
 
     /// This host was told to keep the domU off.

@@ -2,7 +2,7 @@
 //! versions refuse them as unknown.
 
 use crate::core::lifecycle::notes::StopMark;
-use crate::core::names::{ResourceName, join};
+use crate::core::names::{HostName, ResourceName, join};
 use crate::core::protocol::{bytes, hex};
 use std::time::Duration;
 
@@ -30,6 +30,8 @@ pub enum LifecycleRequest {
     Boot(Vec<ResourceName>),
     /// On the source of a cold move: save that the domU runs on the target.
     Left,
+    /// The domU runs here, and this home of it is dead: start it at boot.
+    TakeOver(HostName),
 }
 
 impl LifecycleRequest {
@@ -48,6 +50,7 @@ impl LifecycleRequest {
             LifecycleRequest::Boot(used) if used.is_empty() => "boot".to_string(),
             LifecycleRequest::Boot(used) => format!("boot-with {}", join(used, " ")),
             LifecycleRequest::Left => "left".to_string(),
+            LifecycleRequest::TakeOver(home) => format!("take-over {home}"),
         }
     }
 
@@ -72,6 +75,7 @@ impl LifecycleRequest {
                 LifecycleRequest::Boot(used.collect::<Option<_>>()?)
             }
             ["left"] => LifecycleRequest::Left,
+            ["take-over", home] => LifecycleRequest::TakeOver(home.parse().ok()?),
             _ => return None,
         })
     }
@@ -114,6 +118,7 @@ mod tests {
             LifecycleRequest::Boot(vec![]),
             LifecycleRequest::Boot(vec!["r0".parse().unwrap(), "r1".parse().unwrap()]),
             LifecycleRequest::Left,
+            LifecycleRequest::TakeOver("dom0-a".parse().unwrap()),
         ] {
             assert!(request.words().len() < LONGEST - 600);
             assert_eq!(parsed(&request.words()), Some(request));

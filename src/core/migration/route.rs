@@ -20,16 +20,20 @@ pub(crate) struct Route<'a> {
 
 impl<'a> Route<'a> {
     /// By the domU's entry in the table; a visitor without one goes back. `None`: it has nowhere to
-    /// go.
+    /// go. `refuges`: the hosts for a domU that was taken over.
     pub(crate) fn of(
         us: &HostName,
         entry: Option<&'a TableEntry>,
         row: Option<&StatusRow>,
+        refuges: &[HostName],
     ) -> Option<Route<'a>> {
         let mut way_back = Vec::new();
         if let Some(visit) = row.filter(|row| row.state == MigrationState::Visiting) {
             way_back.push(visit.home_seen_from(us).clone());
             add_host(&mut way_back, &visit.host);
+        }
+        for host in refuges {
+            add_host(&mut way_back, host);
         }
         // A visitor can have an entry that was copied from its home, and that names this host.
         let names_us = |entry: &TableEntry| entry.hosts.iter().any(|host| host.same_host(us));
@@ -89,10 +93,15 @@ impl Migration {
         // A host that asks for the domU is its home, even if this host's state file has no row that
         // says so: the domU may have been started here at boot or by hand.
         let home = visit.map(|row| row.home_seen_from(&source.host));
+        let guessed_home = if is_fetched {
+            Some(to)
+        } else {
+            source.taken_over_from()
+        };
         Migration {
             transfer,
             is_fetched,
-            home: home.or(is_fetched.then_some(to)).cloned(),
+            home: home.or(guessed_home).cloned(),
             from: visit.map(|row| row.host.clone()),
             opened: match transfer {
                 Transfer::Live => plan::opening(source),
@@ -142,7 +151,7 @@ mod tests {
     }
 
     fn hosts(entry: Option<&TableEntry>, row: Option<&StatusRow>) -> Option<String> {
-        Route::of(&host("us"), entry, row).map(|route| join(route.hosts, " "))
+        Route::of(&host("us"), entry, row, &[]).map(|route| join(route.hosts, " "))
     }
 
     #[test]
@@ -174,7 +183,7 @@ mod tests {
     #[test]
     fn a_visitor_may_be_sent_back_although_its_entry_forwards_it() {
         let entry = entry(&["a"]);
-        let route = Route::of(&host("us"), Some(&entry), Some(&visit())).unwrap();
+        let route = Route::of(&host("us"), Some(&entry), Some(&visit()), &[]).unwrap();
         assert_eq!(route.only_to(&host("home")).unwrap().hosts, [host("home")]);
         assert_eq!(route.only_to(&host("other")), None);
     }

@@ -170,6 +170,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         interfaces: vec!["xenbr0".into()],
         no_block_drbd: false,
         shutting_down: false,
+        may_go_down: false,
         row: None,
         listed: None,
         busy: None,

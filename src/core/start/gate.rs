@@ -10,9 +10,9 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, Promoter, resources_of};
 use crate::core::start::claim::{self, Proof};
-use crate::core::start::replicas::{self, demote, is_secondary};
+use crate::core::start::replicas::{self, demote};
 use crate::core::start::{
-    Decision, Evidence, LeftAlone, Residence, StartCause, elsewhere, local_disks,
+    Decision, Evidence, LeftAlone, Residence, StartCause, absent, elsewhere, local_disks,
 };
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::Domain;
@@ -255,8 +255,12 @@ fn migrated(facts: &StartFacts<'_>, row: &StatusRow, replicas: &Replicas<'_>) ->
     let is_away = row.state == MigrationState::Away;
     let is_unused = |replica: &Replica| {
         let file = facts.file(&replica.resource);
-        replica.is_connected()
-            && replica.peers.iter().all(is_secondary)
+        let cannot_run_it = |link: &DrbdLink<'_>| {
+            let is_out = link.is_diskless || absent::is_called_dead(facts, &replica.resource, link);
+            link.is_secondary() || is_out && link.is_lost() && !link.may_lead_to(host)
+        };
+        replica.has_connected_peer()
+            && links(replica, file).iter().all(cannot_run_it)
             && file.is_some_and(|file| file.unshown(replica).is_none())
     };
     let is_stopped = replicas.iter().all(|(_, r)| r.is_some_and(is_unused));

@@ -149,8 +149,10 @@ fn proof_by_peers(
             })
         }
         Some(Proof::Quorum) if !facts.trust_quorum => {
-            // `xen-drbd-auto` leaves alone a domU that was stopped.
-            let command = if matches!(&facts.mark, Ok(Some(mark)) if mark.off) {
+            // `xen-drbd-auto` leaves alone a domU that was stopped, and may not have the config of one
+            // that is created by hand.
+            let is_stopped = matches!(&facts.mark, Ok(Some(mark)) if mark.off);
+            let command = if is_stopped || facts.cause == StartCause::Hotplug {
                 OwnCommand::failover(facts.domu).to_string()
             } else {
                 "xen-drbd-auto start --trust-quorum".to_string()

@@ -17,9 +17,9 @@ impl DrbdState {
     /// The hosts that were called dead here. For one that DRBD has met, that ends now.
     pub(crate) fn called_dead(&self, system: &dyn System) -> Vec<DeadHost> {
         let mut silent = Vec::new();
-        for dead in dead_hosts::read_all(system) {
+        for dead in dead_hosts::read(system) {
             if let Some(name) = connected_to(&self.replicas, &self.files.resources, &dead.host) {
-                dead_hosts::note_back(
+                dead_hosts::note_alive(
                     system,
                     &dead.host,
                     &format!("DRBD {name} is connected to it"),
@@ -30,7 +30,7 @@ impl DrbdState {
                     &dead.host,
                     &format!("DRBD {name} has become StandAlone"),
                 );
-            } else if !dead.has_answered {
+            } else {
                 silent.push(dead);
             }
         }

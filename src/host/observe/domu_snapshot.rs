@@ -231,6 +231,7 @@ impl HostState {
             interfaces: self.interfaces.clone(),
             no_block_drbd: system.access(Path::new(inventory::BLOCK_DRBD)).is_err(),
             shutting_down: shutdown_mark::goes_down(system).is_some(),
+            may_go_down: shutdown_mark::may_go_down(system),
             listed: self.table.entry(domu).map(|e| e.hosts.clone()),
             busy: system.lock_holder(&lock_name(domu)),
             receiving: system.lock_holder(&receive_lock_name(domu)),

@@ -11,7 +11,7 @@ use crate::host::observe::health;
 use crate::host::observe::inspect::{self, HostState, LookError};
 use crate::host::store::domu_lock;
 use crate::host::store::domu_notes;
-use crate::host::store::{autostart_files, maintenance, resyncs, shutdown_mark};
+use crate::host::store::{autostart_files, dead_hosts, maintenance, resyncs, shutdown_mark};
 use crate::peer::{self, Meant, PeerError, RemoteHost};
 use crate::system::System;
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -58,6 +58,8 @@ pub(crate) fn survey_of(
     let peers = peers(&host_state);
     let stalled = resyncs::watch(system, &host_state.drbd.replicas);
     let dead_hosts = host_state.drbd.still_dead(system, mine);
+    let mut taken_over = host_state.taken_over(system);
+    taken_over.retain(|domu, _| asked(domu));
     let resources = host_state.drbd.replicas.iter().map(|it| &it.resource);
     let ahead = resources
         .filter(|name| mine(name) && host_state.drbd.is_newest(system, name))
@@ -97,6 +99,7 @@ pub(crate) fn survey_of(
         stalled,
         damaged_marks: domu_notes::damaged(system, configs.iter().map(|config| &config.domu)),
         dead_hosts,
+        taken_over,
         ahead,
         working,
         receiving,
@@ -240,6 +243,11 @@ pub(crate) fn looks(
         match peers[n].looked(part, answer) {
             Ok(more) => ends.extend(more),
             Err(error) => found[n] = Err(error),
+        }
+    }
+    for ((host, _), answer) in wanted.iter().zip(&found) {
+        if answer.is_ok() {
+            dead_hosts::note_alive(system, host, "it answers");
         }
     }
     found

@@ -16,3 +16,4 @@ pub(crate) mod hotplug_script;
 pub(crate) mod inspect;
 pub(crate) mod inventory;
 pub(crate) mod reachability;
+mod takeovers;

@@ -10,7 +10,6 @@ use crate::core::snapshot::DiskSeen;
 use crate::core::xen::Toolstack;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::dead_hosts;
 use crate::msg;
 use crate::system::{Console, System, To};
 use crate::xen::{self, ConfigError, XenError};
@@ -103,7 +102,7 @@ pub(crate) fn configs(
         }
     }
     let mut configs: Vec<NamedConfig> = files.into_iter().zip(found).collect();
-    for domu in dead_hosts::taken_over(system) {
+    for domu in host_state.taken_over(system).into_keys() {
         if !first.contains_key(&domu)
             && let Some(config) = host_state.config(system, &domu).0
             && !config.path.starts_with(FOLDER)

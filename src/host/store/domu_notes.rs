@@ -2,7 +2,7 @@
 
 use crate::core::lifecycle::notes::{DomuNotes, StopMark};
 use crate::core::message::Message;
-use crate::core::names::DomuName;
+use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::status_file;
@@ -30,17 +30,45 @@ pub(crate) fn read(system: &dyn System, domu: &DomuName) -> Result<DomuNotes, Me
     }
 }
 
-/// The marks of all domUs, as far as they can be read.
-pub(crate) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
-    let mut marks = BTreeMap::new();
+/// Those of all domUs, as far as they can be read.
+pub(crate) fn all(system: &dyn System) -> BTreeMap<DomuName, DomuNotes> {
+    let mut all = BTreeMap::new();
     for name in system.list(Path::new(FOLDER)).unwrap_or_default() {
         if let Some(Ok(domu)) = name.strip_suffix(".json").map(str::parse)
-            && let Some(mark) = read(system, &domu).ok().and_then(|notes| notes.mark)
+            && let Ok(notes) = read(system, &domu)
         {
-            marks.insert(domu, mark);
+            all.insert(domu, notes);
         }
     }
-    marks
+    all
+}
+
+pub(crate) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
+    all(system)
+        .into_iter()
+        .filter_map(|(domu, notes)| Some((domu, notes.mark?)))
+        .collect()
+}
+
+pub(crate) fn taken_over_from(system: &dyn System, domu: &DomuName) -> Option<HostName> {
+    read(system, domu).ok()?.taken_over_from
+}
+
+pub(crate) fn take_over(
+    system: &dyn System,
+    domu: &DomuName,
+    home: &HostName,
+) -> Result<(), Message> {
+    update(system, domu, |notes| {
+        notes.taken_over_from = Some(home.clone())
+    })
+}
+
+/// If this fails, the domU is only looked at once more at boot.
+pub(crate) fn end_takeover(system: &dyn System, domu: &DomuName) {
+    if let Err(why) = update(system, domu, |notes| notes.taken_over_from = None) {
+        system.log(&why.english());
+    }
 }
 
 /// Those of these domUs whose notes cannot be read, and why.
