@@ -4,6 +4,8 @@
 //! DRBD can be read. An unknown word never counts as permission.
 
 mod options;
+#[cfg(test)]
+pub(crate) mod testing;
 pub(crate) mod verify;
 
 pub(crate) use options::OptionChange;

@@ -3,12 +3,15 @@
 
 use crate::core::action::{Action, Step};
 use crate::core::asked::Asked;
+use crate::core::drbd::testing::{configured, healthy};
 use crate::core::drbd::*;
 use crate::core::migration::Migration;
 use crate::core::names::join;
 use crate::core::snapshot::*;
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::core::xen::*;
+
+pub(crate) use crate::core::drbd::testing::volume;
 
 pub(crate) fn migration() -> Migration {
     Migration {
@@ -74,44 +77,13 @@ pub(crate) fn row(state: MigrationState) -> StatusRow {
 }
 
 pub(crate) fn replica(role: Role, peer_role: Role) -> ReplicaSeen {
-    let volumes = vec![Volume {
-        number: 0,
-        minor: Some(0),
-        disk: Disk::UpToDate,
-        quorum: None,
-    }];
-    let peer_volumes = vec![PeerVolume {
-        number: 0,
-        disk: Disk::UpToDate,
-        replication: Replication::Established,
-        client: false,
-        unsent: None,
-        done: None,
-    }];
-    let peer = Peer {
-        name: "peer".into(),
-        connection: Connection::Connected,
-        role: peer_role,
-        volumes: peer_volumes,
-    };
-    let resource: crate::core::names::ResourceName = "r0".parse().unwrap();
+    let mut replica = healthy("r0", UNNAMED);
+    (replica.role, replica.peers[0].role) = (role, peer_role);
     ReplicaSeen {
-        replica: Replica {
-            role,
-            volumes,
-            peers: vec![peer],
-            ..Replica::unseen(&resource)
-        },
+        replica,
         options: Some(Options::default()),
         connections: Default::default(),
-        configured: Configured {
-            resource,
-            volumes: vec![volume(0)],
-            options: Options::default(),
-            peers: vec![],
-            auto_promote: false,
-            quorum: false,
-        },
+        configured: configured("r0", &[]),
     }
 }
 
@@ -129,17 +101,6 @@ pub(crate) fn three_replicas() -> (DomuSnapshot, DomuSnapshot) {
         end.generation = Some(DrbdVersion::V9);
     }
     (here, there)
-}
-
-pub(crate) fn volume(number: u32) -> ConfiguredVolume {
-    let device = format!("/dev/drbd{number}");
-    ConfiguredVolume {
-        number,
-        minor: number,
-        device,
-        disk: "/dev/vg0/web".into(),
-        implicit: false,
-    }
 }
 
 pub(crate) fn end(host: &str) -> DomuSnapshot {

@@ -323,60 +323,21 @@ pub fn stands(domain: Option<&Domain>, disks: &[BlockDevice]) -> Stands {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::{ConfiguredPeer, ConfiguredVolume, PeerVolume, Replication, Volume};
+    use crate::core::drbd::UNNAMED;
+    use crate::core::drbd::testing::{configured, healthy};
     use crate::core::xen::DomainState;
 
     fn promoted() -> Replica {
-        let peer_volumes = vec![PeerVolume {
-            number: 0,
-            disk: Disk::UpToDate,
-            replication: Replication::Established,
-            client: false,
-            unsent: None,
-            done: None,
-        }];
         Replica {
-            resource: "r0".parse().unwrap(),
             role: Role::Primary,
-            volumes: vec![Volume {
-                number: 0,
-                minor: Some(0),
-                disk: Disk::UpToDate,
-                quorum: None,
-            }],
-            peers: vec![Peer {
-                name: "peer".into(),
-                connection: Connection::Connected,
-                role: Role::Secondary,
-                volumes: peer_volumes,
-            }],
-            may_promote: None,
-            suspended: vec![],
-            strange: None,
+            ..healthy("r0", UNNAMED)
         }
     }
 
     fn file(peers: &[&str], quorum: bool) -> Configured {
-        let peer = |name: &&str| ConfiguredPeer {
-            name: Some(name.to_string()),
-            hosts: vec![],
-            connected: true,
-            ..ConfiguredPeer::default()
-        };
-        let volume = ConfiguredVolume {
-            number: 0,
-            minor: 0,
-            device: "/dev/drbd0".into(),
-            disk: "/dev/vg/r0".into(),
-            implicit: true,
-        };
         Configured {
-            resource: "r0".parse().unwrap(),
-            volumes: vec![volume],
-            options: Options::default(),
-            peers: peers.iter().map(peer).collect(),
-            auto_promote: false,
             quorum,
+            ..configured("r0", peers)
         }
     }
 

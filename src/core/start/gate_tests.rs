@@ -1,6 +1,6 @@
 use super::*;
-use crate::core::drbd::{ConfiguredPeer, ConfiguredVolume, Options, PeerVolume, UNNAMED, Volume};
-use crate::core::drbd::{Connection, Disk, Peer, Replication};
+use crate::core::drbd::{ConfiguredPeer, ConfiguredVolume, UNNAMED, Volume};
+use crate::core::drbd::{Connection, Disk, Peer, Replication, testing};
 use crate::core::message::ToMessage;
 use crate::core::snapshot::Promoter;
 use crate::core::status_file::Moment;
@@ -21,59 +21,12 @@ fn disk(resource: Option<&str>) -> DiskSeen {
     }
 }
 
-/// Connected, Secondary on both hosts, UpToDate.
 fn healthy(resource: &str) -> Replica {
-    let peer_volumes = vec![PeerVolume {
-        number: 0,
-        disk: Disk::UpToDate,
-        replication: Replication::Established,
-        client: false,
-        unsent: None,
-        done: None,
-    }];
-    Replica {
-        resource: name(resource),
-        role: Role::Secondary,
-        volumes: vec![Volume {
-            number: 0,
-            minor: Some(1),
-            disk: Disk::UpToDate,
-            quorum: None,
-        }],
-        peers: vec![Peer {
-            name: "beta".into(),
-            connection: Connection::Connected,
-            role: Role::Secondary,
-            volumes: peer_volumes,
-        }],
-        may_promote: None,
-        suspended: vec![],
-        strange: None,
-    }
+    testing::healthy(resource, "beta")
 }
 
-/// The drbd.conf that matches [`healthy`].
 fn file(resource: &str) -> Configured {
-    let volume = ConfiguredVolume {
-        number: 0,
-        minor: 1,
-        device: "/dev/drbd1".into(),
-        disk: "/dev/vg/x".into(),
-        implicit: true,
-    };
-    Configured {
-        resource: name(resource),
-        volumes: vec![volume],
-        options: Options::default(),
-        peers: vec![ConfiguredPeer {
-            name: Some("beta".into()),
-            hosts: vec!["beta".into()],
-            connected: true,
-            ..ConfiguredPeer::default()
-        }],
-        auto_promote: false,
-        quorum: false,
-    }
+    testing::configured(resource, &["beta"])
 }
 
 fn domain(called: &str) -> Domain {
