@@ -430,6 +430,19 @@ impl Configured {
         Some(peer.options.as_ref().unwrap_or(&self.options))
     }
 
+    /// `RESOURCE:HOST`, by which drbdadm finds a connection of DRBD 9. It crashes if it is given the
+    /// name of the connection, and that is not the name of a host (`ctx_by_name`).
+    pub(crate) fn operand_for(&self, connection: &str) -> String {
+        let mut peers = self.peers.iter();
+        let peer = peers.find(|peer| peer.name.as_deref() == Some(connection));
+        let host = peer.and_then(|peer| peer.hosts.first());
+        format!(
+            "{}:{}",
+            self.resource,
+            host.map_or(connection, String::as_str)
+        )
+    }
+
     /// The peers of the file that the kernel does not show. One without a name, in the file
     /// (`floating`) or in the kernel (DRBD 8), can only be counted.
     pub(crate) fn unshown_peers(&self, replica: &Replica) -> Vec<&ConfiguredPeer> {

@@ -106,7 +106,7 @@ pub fn set_options(
     }
 }
 
-/// DRBD 9. `target` is `RESOURCE` or `RESOURCE:CONNECTION`. Both options are in one call, because
+/// DRBD 9. `target` is `RESOURCE` or `RESOURCE:HOST`. Both options are in one call, because
 /// each call of drbdadm also resets the other options to those of drbd.conf.
 pub(super) fn net_options(target: &str, wanted: &Options) -> Call {
     let (fencing, two_primaries) = flags(wanted);

@@ -267,7 +267,10 @@ impl<'a, 'i> OurResource<'a, 'i> {
             }
             let mut ours = self.our_connections.iter();
             let connection = ours.find(|c| joins(**c, &names)).copied();
-            let name = connection.and_then(|c| c.attribute("name"));
+            let name = connection.and_then(|c| {
+                c.attribute("name")
+                    .or_else(|| self.option(&[c], "net", "_name"))
+            });
             // `_remote_host` stands for any other host.
             let hosts = names.iter().filter(|name| !name.starts_with('_'));
             ConfiguredPeer {

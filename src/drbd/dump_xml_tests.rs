@@ -235,6 +235,10 @@ fn a_host_without_a_connection_is_told_and_a_connection_may_have_a_name() {
     // c and d share a section of drbd.conf, so DRBD has no connection between them.
     assert_eq!(one("c", line), ["r: (a) bc[b] (d)"]);
     assert_eq!(one("d", ""), ["r: a b (c)"]);
+    // drbd-utils 9.22 take the name only as an option.
+    let by_option = "<connection><host name=\"a\"/><host name=\"b\"/>\
+        <section name=\"net\"><option name=\"_name\" value=\"ab\"/></section></connection>";
+    assert_eq!(one("a", by_option), ["r: ab[b] (c_d[c d])"]);
 }
 
 #[test]

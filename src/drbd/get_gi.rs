@@ -16,7 +16,7 @@ pub(crate) fn uuids(
     peer: &Peer,
 ) -> Result<Vec<VolumeUuids>, DrbdError> {
     let target = if file.peers.len() > 1 {
-        format!("{}:{}", file.resource, peer.name)
+        file.operand_for(&peer.name)
     } else {
         file.resource.to_string()
     };
@@ -66,10 +66,20 @@ pub(crate) fn begin_generation(system: &dyn System, file: &Configured) -> Result
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::drbd::testing::configured;
 
     const OF_84: &str =
         "3B19B502320B655B:E6EF99E1006FBCC6:0000000000000000:0000000000000000:1:1:1:0:0:1:0";
     const OF_9: &str = "C54E9BF00C4DD730:11FA3CA5E7B57DC4:0000000000000000:0000000000000000:1:1:0:1:0:0:0:0:1:1:0:1";
+
+    #[test]
+    fn a_peer_is_named_by_its_host_and_not_by_its_connection() {
+        let mut file = configured("r0", &["beta", "gamma"]);
+        file.peers[1].name = Some("gamma_delta".into());
+        file.peers[1].hosts.push("delta".into());
+        assert_eq!(file.operand_for("beta"), "r0:beta");
+        assert_eq!(file.operand_for("gamma_delta"), "r0:gamma");
+    }
 
     #[test]
     fn recorded_lines_are_read() {

@@ -271,13 +271,14 @@ fn set_options(
 pub(crate) fn change_options(
     system: &dyn System,
     generation: DrbdVersion,
-    resource: &ResourceName,
+    file: &Configured,
     changes: &[OptionChange],
 ) -> Result<(), DrbdCommandError> {
+    let resource = &file.resource;
     for change in changes {
         match &change.connection {
             Some(name) => {
-                let target = format!("{resource}:{name}");
+                let target = file.operand_for(name);
                 run(system, &argv::net_options(&target, &change.wanted))?;
             }
             None => set_options(system, generation, resource, &change.wanted, &change.now)?,
@@ -296,7 +297,7 @@ pub fn connect(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdC
 
 /// One connection of a resource.
 pub(crate) struct PeerConnection<'a> {
-    pub resource: &'a ResourceName,
+    pub file: &'a Configured,
     pub peer: &'a Peer,
 }
 
@@ -325,9 +326,9 @@ impl PeerConnection<'_> {
 
     fn target(&self) -> String {
         if self.peer.is_named() {
-            format!("{}:{}", self.resource, self.peer.name)
+            self.file.operand_for(&self.peer.name)
         } else {
-            self.resource.to_string()
+            self.file.resource.to_string()
         }
     }
 }

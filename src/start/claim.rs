@@ -431,7 +431,7 @@ pub(crate) fn set_fencing(
     if changes.is_empty() {
         return Ok(());
     }
-    drbd::change_options(system, generation, name, &changes)?;
+    drbd::change_options(system, generation, &seen.configured, &changes)?;
     let after = drbd.replica(system, name);
     match after
         .and_then(|seen| option_changes(&seen, proof))

@@ -27,10 +27,8 @@ pub(crate) fn differences(
         DrbdLink::of(peer, Some(&seen.configured)).called()
     );
     let command = if peer.is_named() {
-        format!(
-            "drbdadm invalidate-remote --reset-bitmap=no {name}:{}",
-            peer.name
-        )
+        let operand = seen.configured.operand_for(&peer.name);
+        format!("drbdadm invalidate-remote --reset-bitmap=no {operand}")
     } else if seen.replica.role == Role::Primary {
         // DRBD 8 copies the marked blocks from the Primary when it connects again.
         format!("drbdadm disconnect {name} && drbdadm connect {name}")

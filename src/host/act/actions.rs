@@ -316,7 +316,7 @@ fn change_options(
         if changes.is_empty() && !is_assumed {
             return Ok(());
         }
-        drbd::change_options(system, generation, resource, &changes).map_err(refusal)?;
+        drbd::change_options(system, generation, &seen.configured, &changes).map_err(refusal)?;
         let after = drbd.replica(system, resource);
         match after.as_ref().and_then(changes_for).as_deref() {
             Some([]) => Ok(()),

@@ -23,7 +23,7 @@ pub(super) fn hold_off_thirds(
     }
     let (_, seen) = look(system, resource)?;
     for peer in seen.lost_thirds(&cause.peer) {
-        PeerConnection { resource, peer }.disconnect(system)?;
+        connection(&seen, peer).disconnect(system)?;
     }
     Ok(())
 }
@@ -46,7 +46,7 @@ pub(super) fn call_thirds(
     };
     let (_, seen) = look(system, resource)?;
     for peer in seen.standalone_thirds(&row.host) {
-        PeerConnection { resource, peer }.connect(system)?;
+        connection(&seen, peer).connect(system)?;
     }
     Ok(())
 }
@@ -59,7 +59,7 @@ pub(super) fn connect_to(
     let (_, seen) = look(system, resource)?;
     let peer = peer_on(&seen, host)?;
     if peer.connection == Connection::StandAlone {
-        PeerConnection { resource, peer }.connect(system)?;
+        connection(&seen, peer).connect(system)?;
     }
     Ok(())
 }
@@ -78,11 +78,16 @@ pub(super) fn take_data_of(
     if !reunion::is_unchanged(&seen, host) {
         return Err(msg!("{} has changes here that {} lacks", resource, host));
     }
-    let connection = PeerConnection { resource, peer };
+    let connection = connection(&seen, peer);
     if peer.connection != Connection::StandAlone {
         connection.disconnect(system)?;
     }
     Ok(connection.connect_and_discard(system, generation)?)
+}
+
+fn connection<'a>(seen: &'a ReplicaSeen, peer: &'a Peer) -> PeerConnection<'a> {
+    let file = &seen.configured;
+    PeerConnection { file, peer }
 }
 
 /// It saves a look at DRBD.

@@ -199,10 +199,18 @@ fn target(
     let (name, peer) = name
         .split_once(':')
         .map_or((name, None), |(n, p)| (n, Some(p.to_string())));
+    let operand = word;
     let word = word.split(':').next().unwrap_or(word);
     let takes_volumes = command.starts_with("sh-") || command.ends_with("-gi");
     let resource = all.iter().find(|r| r.name == name);
     let resource = resource.ok_or_else(|| not_defined(generation, word))?;
+    if peer
+        .as_ref()
+        .is_some_and(|it| !resource.on.contains_key(it))
+    {
+        let why = format!("Not a valid connection ({operand}) for this host\n");
+        return Err(Printed::fail(1, why));
+    }
     let volume = match number {
         None => None,
         Some(_) if generation == DrbdVersion::V83 => return Err(not_defined(generation, word)),
