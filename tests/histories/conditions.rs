@@ -58,6 +58,7 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         | "a start was interrupted"
         | "nothing uses it" => true,
         "you can log in to HOST another way, look there"
+        | "it should run on a good disk meanwhile"
         | "its home is here"
         | "it should be off"
         | "that is wrong"

@@ -3,7 +3,7 @@
 //! DRBD 9 has them for each connection. With more than two hosts each connection is changed by
 //! itself, so that it keeps its own `fencing`.
 
-use crate::core::drbd::{Connection, Fencing, Options, Role};
+use crate::core::drbd::{Connection, Fencing, Options, Peer, Role};
 use crate::core::names::HostName;
 use crate::core::snapshot::ReplicaSeen;
 
@@ -92,8 +92,21 @@ impl ReplicaSeen {
         if changes.is_empty() {
             changes.push(change(None, whole));
         }
+        if self.has_lost_its_fencing() {
+            for change in &mut changes {
+                change.wanted.fencing = change.now.fencing.clone();
+            }
+        }
         changes.retain(|change| change.now != change.wanted);
         Some(changes)
+    }
+
+    /// In DRBD 8 `fencing` is an option of the disk, and can be neither read nor set without one. It
+    /// is not needed then: such a host cannot be promoted without its peer.
+    fn has_lost_its_fencing(&self) -> bool {
+        let replica = &self.replica;
+        !replica.peers.iter().any(Peer::is_named)
+            && replica.volumes.iter().any(|volume| volume.disk.is_lost())
     }
 }
 

@@ -502,13 +502,15 @@ impl DomuProblem {
             },
             Problem::LocalDiskFailed(name, peer) => {
                 let attach = format!("drbdadm attach {name}");
-                let otherwise = match peer {
-                    Some(_) => Advice::replace_disk(name),
-                    None => Advice::Do(msg!(
-                        "Else shut the domU down, and restore its disk from a backup."
-                    )),
-                };
-                vec![Advice::If(msg!("the disk is in order"), attach), otherwise]
+                let attach = Advice::If(msg!("the disk is in order"), attach);
+                if peer.is_none() {
+                    let restore =
+                        msg!("Else shut the domU down, and restore its disk from a backup.");
+                    return vec![attach, Advice::Do(restore)];
+                }
+                let migrate = format!("xen-migrate migrate {domu}");
+                let migrate = Advice::If(msg!("it should run on a good disk meanwhile"), migrate);
+                vec![attach, Advice::replace_disk(name), migrate]
             }
             Problem::OnlyDiskAway(_, peer) => vec![Advice::Do(msg!(
                 "Bring {} back: it may have the only good copy.",

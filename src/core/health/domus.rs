@@ -34,6 +34,10 @@ fn one(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot, found: &mut 
         let advice = note.advice.into_iter().next();
         match problem.problem {
             Problem::TwoHomes(..) => found.push(Finding::warning(domu, "table", note.what, advice)),
+            // It stops no migration away from here.
+            Problem::LocalDiskFailed(_, Some(_)) if problem.host == here.host => {
+                found.push(Finding::fault(domu, "drbd", note.what, advice));
+            }
             // The checks of a migration would only show its consequences.
             Problem::WithoutDisk(_) => {
                 return found.push(Finding::fault(domu, "drbd", note.what, advice));

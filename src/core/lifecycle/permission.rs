@@ -83,7 +83,7 @@ fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
     }
 }
 
-/// The peer has the domU's disks, and could have run it. If the domU comes to its home, the table
+/// The peer has the domU's resources, and could have run it. If the domU comes to its home, the table
 /// must not send it elsewhere; the entry of a visitor only forwards it.
 fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
     let row = here.row.as_ref();
@@ -91,7 +91,7 @@ fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
     let home = row.and_then(|row| row.home.as_ref());
     let is_visitor = home.is_some_and(|home| !home.same_host(&here.host));
     !here.is_kept_off()
-        && has_disks(here, peer)
+        && has_resources(here, peer)
         && (returns || is_visitor || !lists_for_others(here, peer))
 }
 
@@ -113,7 +113,7 @@ pub(crate) fn refusal_to_boot(
         return None;
     }
     let seen = msg!("{} would not start {} for {}", to, domu, from);
-    let advice = if has_disks(target, from) {
+    let advice = if has_resources(target, from) {
         msg!("Add {} to its entry on {}.", from, to)
     } else {
         msg!("Run the domU only on hosts that have its disks.")
@@ -144,6 +144,12 @@ fn lists_for_others(here: &DomuSnapshot, peer: &HostName) -> bool {
 fn has_disks(here: &DomuSnapshot, peer: &HostName) -> bool {
     let hosts = here.hosts_with_all_disks();
     hosts.iter().any(|host| host.same_host(peer))
+}
+
+/// With or without a disk of its own.
+fn has_resources(here: &DomuSnapshot, peer: &HostName) -> bool {
+    let mut files = here.replicas.iter().map(|seen| &seen.configured);
+    !here.replicas.is_empty() && files.all(|file| file.has_host(peer))
 }
 
 /// DRBD shows that the peer is Primary.

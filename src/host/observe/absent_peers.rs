@@ -119,6 +119,10 @@ impl DrbdState {
         if !matches!(self.generation, Some(DrbdVersion::V84 | DrbdVersion::V9)) {
             return None;
         }
+        // For a disk that is detached, drbdadm prints what it last had.
+        if self.shown(name)?.volumes.iter().any(|it| it.disk.is_lost()) {
+            return None;
+        }
         let absent = self.absent_disks(name);
         let link = absent
             .iter()

@@ -4,7 +4,7 @@
 use crate::core::advice::Advice;
 use crate::core::asked::Asked;
 use crate::core::contact::Ability;
-use crate::core::drbd::{Disk, Role};
+use crate::core::drbd::Role;
 use crate::core::fleet::DrbdLink;
 use crate::core::lifecycle::configs;
 use crate::core::lifecycle::permission;
@@ -12,7 +12,6 @@ use crate::core::migration::precheck::{self, Check, Checks, Objection, fix_that}
 use crate::core::migration::{Migration, Transfer};
 use crate::core::names::join;
 use crate::core::snapshot::{BootSeen, DiskSeen, DomuSnapshot, resources_of};
-use crate::core::start::claim::with_data_of_peers;
 use crate::core::start::{PeerAnswers, Residence, StartCause, StartFacts, may_start};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::Toolstack;
@@ -44,9 +43,8 @@ pub(super) fn objections(
         ));
         return vec![Objection::new(Check::Disks, seen, advice).certain()];
     }
-    let (booted, healthy_target) =
-        without_failed_source_disks(&as_it_will_boot(source, target, migration), target);
-    let mut checks = Checks::of_every_migration(&booted, Some(&healthy_target), migration);
+    let booted = as_it_will_boot(source, target, migration);
+    let mut checks = Checks::of_every_migration(&booted, Some(target), migration);
     checks
         .found
         .retain(|objection| !ONLY_LIVE.contains(&objection.check));
@@ -370,32 +368,10 @@ fn disks_missing_in_config(
     missing
 }
 
-/// Both hosts as they would be if the disks of the source had not failed. The target has the data,
-/// and the checks of its own disks prove that.
-fn without_failed_source_disks(
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
-) -> (DomuSnapshot, DomuSnapshot) {
-    let (mut source, mut target) = (source.clone(), target.clone());
-    for seen in &mut source.replicas {
-        seen.replica = with_data_of_peers(&seen.replica);
-    }
-    for seen in &mut target.replicas {
-        for peer in &mut seen.replica.peers {
-            if DrbdLink::of(peer, Some(&seen.configured)).is_to_partner(&source.host) {
-                for volume in peer.volumes.iter_mut().filter(|v| v.disk.is_lost()) {
-                    volume.disk = Disk::UpToDate;
-                }
-            }
-        }
-    }
-    (source, target)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::{ConfiguredPeer, Connection};
+    use crate::core::drbd::{ConfiguredPeer, Connection, Disk};
     use crate::core::migration::testing::{disk, migration, pair};
 
     fn hosts() -> (DomuSnapshot, DomuSnapshot) {
@@ -433,13 +409,9 @@ mod tests {
 
     #[test]
     fn what_only_a_live_migration_needs_is_not_checked() {
-        let cases: [Spoil; 3] = [
+        let cases: [Spoil; 2] = [
             |here, _| here.copies[0].kind = Some("pv".to_string()),
             |_, there| there.xen = "4.14.0".to_string(),
-            |here, there| {
-                here.replicas[0].replica.volumes[0].disk = Disk::Diskless;
-                there.replicas[0].replica.peers[0].volumes[0].disk = Disk::Diskless;
-            },
         ];
         for spoil in cases {
             let mut both = hosts();
@@ -450,6 +422,16 @@ mod tests {
             );
             assert_eq!(failed_checks(&both), []);
         }
+    }
+
+    #[test]
+    fn a_failed_disk_on_the_source_stops_no_migration() {
+        let mut both = hosts();
+        both.0.replicas[0].replica.volumes[0].disk = Disk::Diskless;
+        both.1.replicas[0].replica.peers[0].volumes[0].disk = Disk::Diskless;
+        let live = precheck::objections(&both.0, Some(&both.1), &migration(), &[]);
+        assert_eq!(live, []);
+        assert_eq!(failed_checks(&both), []);
     }
 
     #[test]

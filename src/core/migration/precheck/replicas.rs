@@ -1,5 +1,5 @@
-//! Checks of the domU's disks: each is a DRBD resource, UpToDate and connected on both hosts, and
-//! DRBD can allow two Primaries.
+//! Checks of the domU's disks: each is a DRBD resource, connected, and UpToDate on the target, and
+//! DRBD can allow two Primaries. The source may have no disk: its guest then uses that of the target.
 
 use crate::core::advice::Advice;
 use crate::core::drbd::verify;
@@ -12,6 +12,7 @@ use crate::core::migration::precheck::{Check, Checks};
 use crate::core::migration::thirds;
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, Promoter, ReplicaSeen};
+use crate::core::start::claim::with_data_of_peers;
 use crate::msg;
 
 /// What is wrong, and what to do.
@@ -40,14 +41,25 @@ impl Checks<'_> {
             self.object(Check::Drbd, seen, advice);
         }
         for seen in &here.replicas {
-            let there = self.there;
-            match there.and_then(|there| thirds::without_absent(seen, &here.host, there)) {
-                Some((ours, theirs)) => self.replica(&ours, Some(&theirs)),
-                None => self.replica(
-                    seen,
-                    there.and_then(|it| it.replica(&seen.replica.resource)),
-                ),
+            let (mut ours, mut theirs) = match self.there {
+                Some(there) => as_pair(seen, &here.host, there),
+                None => (seen.clone(), None),
+            };
+            ours.replica = with_data_of_peers(&ours.replica);
+            for third in seen.thirds(&self.migration.to) {
+                let peers = ours.replica.peers.iter_mut();
+                peers
+                    .filter(|peer| third.peer.is_some_and(|it| it.name == peer.name))
+                    .for_each(overlook_lost_disks);
             }
+            if let Some(theirs) = &mut theirs {
+                theirs
+                    .replica
+                    .peers
+                    .iter_mut()
+                    .for_each(overlook_lost_disks);
+            }
+            self.replica(&ours, theirs.as_ref());
         }
     }
 
@@ -55,8 +67,13 @@ impl Checks<'_> {
         let (here, r, to) = (self.here, &seen.replica, &self.migration.to);
         let name = &r.resource;
         let partner = seen.configured.peer_towards(to);
-        if partner.is_some_and(|partner| partner.diskless) {
+        if partner.is_some_and(|partner| partner.diskless)
+            || seen_there.is_some_and(|seen| seen.configured.is_diskless())
+        {
             return self.problem(Check::Drbd, Some(no_disk(name, to)));
+        }
+        if let Some(problem) = failed_disk(seen, to) {
+            return self.problem(Check::Drbd, Some(problem));
         }
         let mut ends = [Some(seen), seen_there].into_iter().flatten();
         let link = if ends.any(|end| end.replica.is_standalone()) {
@@ -119,6 +136,42 @@ impl Checks<'_> {
             self.object(Check::Drbd, what, setup.on(&self.here.host));
         }
     }
+}
+
+/// A resource on the source and on the target, without the third hosts that are away.
+fn as_pair(
+    ours: &ReplicaSeen,
+    source: &HostName,
+    target: &DomuSnapshot,
+) -> (ReplicaSeen, Option<ReplicaSeen>) {
+    match thirds::without_absent(ours, source, target) {
+        Some((ours, theirs)) => (ours, Some(theirs)),
+        None => (
+            ours.clone(),
+            target.replica(&ours.replica.resource).cloned(),
+        ),
+    }
+}
+
+/// Only the target needs a disk. The check of that one proves that it has the data.
+fn overlook_lost_disks(peer: &mut Peer) {
+    for volume in peer.volumes.iter_mut().filter(|v| v.disk.is_lost()) {
+        volume.disk = Disk::UpToDate;
+    }
+}
+
+/// DRBD would let the target work on the disk of the source, and so depend on that host.
+fn failed_disk(seen: &ReplicaSeen, to: &HostName) -> Option<DiskProblem> {
+    let name = &seen.replica.resource;
+    let mut volumes = seen.peer_towards(to)?.volumes.iter();
+    let lost = volumes.find(|volume| !volume.client && volume.disk.is_lost())?;
+    let what = msg!(
+        "the disk of {} on {} has failed or is detached ({})",
+        name,
+        to,
+        lost.disk
+    );
+    Some((what, Advice::replace_disk(name).on(to)))
 }
 
 fn restore_link() -> Advice {
@@ -201,9 +254,6 @@ fn condition(
     let fix = |command: &str| Advice::Fix(format!("drbdadm {command} {name}")).on(host);
     if !r.is_up() {
         return Some((msg!("{} is down on {}", name, host), fix("up")));
-    }
-    if seen.configured.is_diskless() {
-        return Some(no_disk(name, host));
     }
     if let Some(role) = role.filter(|role| &r.role != role) {
         let what = msg!("{} is {} on {}, not {}", name, r.role, host, role);

@@ -156,7 +156,7 @@ fn drbd_must_be_healthy_on_both_hosts() {
         },
         |r: &mut ReplicaSeen| r.replica.peers[0].volumes[0].replication = Replication::SyncSource,
         |r: &mut ReplicaSeen| r.replica.peers[0].volumes[0].disk = Disk::Inconsistent,
-        |r: &mut ReplicaSeen| r.replica.volumes[0].disk = Disk::Diskless,
+        |r: &mut ReplicaSeen| r.replica.volumes[0].disk = Disk::Inconsistent,
         |r: &mut ReplicaSeen| r.replica.volumes.clear(),
         |r: &mut ReplicaSeen| r.replica.peers.clear(),
         |r: &mut ReplicaSeen| r.replica.role = Role::Other("Tertiary".into()),
@@ -170,6 +170,8 @@ fn drbd_must_be_healthy_on_both_hosts() {
         assert!(checks(&here, Some(&there)).contains(&Check::Drbd));
     }
     let (here, mut there) = pair();
+    there.replicas[0].replica.volumes[0].disk = Disk::Diskless;
+    assert!(checks(&here, Some(&there)).contains(&Check::Drbd));
     there.replicas.clear();
     assert!(checks(&here, Some(&there)).contains(&Check::Drbd));
 }

@@ -32,7 +32,10 @@ pub struct MetaData<'a> {
 impl MetaData<'_> {
     /// `command` is `get-gi` or `show-gi`.
     pub fn print(&self, command: &str) -> Printed {
-        if self.replica.disks[self.volume] == Disk::Diskless {
+        // Of a disk that is only detached, drbdadm 8.4 reads the meta data itself.
+        let replica = self.replica;
+        let is_readable = self.version != DrbdVersion::V9 && !replica.broken && !replica.blank;
+        if replica.disks[self.volume] == Disk::Diskless && !is_readable {
             return Printed::fail(1, "Device has no disk\n");
         }
         let flags = self.flags();

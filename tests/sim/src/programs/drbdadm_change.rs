@@ -410,6 +410,13 @@ fn disk_options(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, name: &str
             1,
             "drbdadm: unrecognized option '--fencing'\ntry 'drbdadm help'\n",
         ),
+        Some(fencing) if f.replica(host, name).is_some_and(|r| r.is_diskless()) => {
+            let minor = minor(f, name);
+            let operand = format!("{minor} --fencing={fencing}");
+            let ended = terminated(arguments.generation, "disk-options", &operand, 10);
+            let why = "Failure: (138) Device does not have a disk-config";
+            Printed::fail(10, format!("{minor}: {why}\n{ended}"))
+        }
         Some(fencing) => {
             f.set_fencing(host, name, Fencing::from(fencing));
             Printed::ok("")
@@ -524,6 +531,11 @@ fn adjust(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, name: &str) -> P
     let Some(configured) = f.replica(host, name).map(|r| r.configured.clone()) else {
         return Printed::default();
     };
+    if f.replica(host, name)
+        .is_some_and(|r| r.is_diskless() && !r.broken)
+    {
+        f.attach_backing_disk(host, name);
+    }
     f.learn_peers(host, name);
     let mut refused = None;
     for peer in f.other_hosts(host, name) {

@@ -485,6 +485,14 @@ fn show84(f: &Fleet, host: &str, resource: &Resource) -> String {
         );
     }
     for volume in &resource.volumes {
+        // The options of a disk go with it.
+        if replica.is_diskless() {
+            out += &format!(
+                "        volume {} {{\n            device\t\t\tminor {};\n        }}\n",
+                volume.number, volume.minor
+            );
+            continue;
+        }
         out += &format!(
             "        volume {} {{\n            device\t\t\tminor {};\n            disk\t\t\t\"{}\";\n            meta-disk\t\t\tinternal;\n            disk {{\n",
             volume.number, volume.minor, volume.disk
