@@ -447,6 +447,7 @@ fn resources(action: &Action) -> Vec<ResourceName> {
     match action {
         Action::ExpectIncoming { open, .. } => open.clone(),
         Action::AllowTwoPrimaries(r)
+        | Action::HoldOff(r)
         | Action::RestoreOptions(r)
         | Action::Connect(r)
         | Action::ConnectTo(r, _)

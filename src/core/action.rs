@@ -43,6 +43,8 @@ pub enum Action {
     /// Allow two Primaries, with fencing: DRBD does not promote while the peer is unreachable. Stop
     /// calling the third hosts that are away.
     AllowTwoPrimaries(ResourceName),
+    /// Before a cold move: stop calling the third hosts, which must be away.
+    HoldOff(ResourceName),
     /// Restore the options of drbd.conf, and call the third hosts again.
     RestoreOptions(ResourceName),
     /// Leave StandAlone, with the options of drbd.conf.
@@ -112,6 +114,7 @@ impl Action {
                 format!("expect={}{home}", join(open, ","))
             }
             Action::AllowTwoPrimaries(r) => format!("open={r}"),
+            Action::HoldOff(r) => format!("hold-off={r}"),
             Action::RestoreOptions(r) => format!("close={r}"),
             Action::Connect(r) => format!("connect={r}"),
             Action::ConnectTo(r, host) => format!("connect-to={r}@{host}"),
@@ -154,6 +157,7 @@ impl Action {
                 Action::ExpectIncoming { open, home }
             }
             (_, Some(("open", r))) => Action::AllowTwoPrimaries(r.parse().ok()?),
+            (_, Some(("hold-off", r))) => Action::HoldOff(r.parse().ok()?),
             (_, Some(("close", r))) => Action::RestoreOptions(r.parse().ok()?),
             (_, Some(("connect", r))) => Action::Connect(r.parse().ok()?),
             (_, Some(("connect-to", link))) => {
@@ -190,6 +194,7 @@ impl Action {
             Action::Arrived => msg!("saving that the domU has arrived"),
             Action::ClearStatus | Action::CancelIncoming => msg!("clearing migration state"),
             Action::AllowTwoPrimaries(r) => msg!("enabling dual-primary mode on {}", r),
+            Action::HoldOff(r) => msg!("disconnecting {} from the hosts that are away", r),
             Action::RestoreOptions(r) => msg!("disabling dual-primary mode on {}", r),
             Action::Connect(r) => msg!("reconnecting DRBD resource {}", r),
             Action::ConnectTo(r, host) => msg!("connecting DRBD resource {} to {}", r, host),
@@ -234,6 +239,7 @@ mod tests {
                 home: None,
             },
             Action::AllowTwoPrimaries(r.clone()),
+            Action::HoldOff(r.clone()),
             Action::RestoreOptions(r.clone()),
             Action::Connect(r.clone()),
             Action::ConnectTo(r.clone(), "alpha".parse().unwrap()),

@@ -95,7 +95,9 @@ fn act(
         ),
         LifecycleRequest::TakeOver(home) => domu_notes::take_over(system, &here.domu, home),
         LifecycleRequest::HideConfig => config_copies::hide(system, &here.domu),
-        LifecycleRequest::Halt(timeout) => cold_steps::halt(context, here, peer, *timeout),
+        LifecycleRequest::Halt(timeout, held) => {
+            cold_steps::halt(context, here, peer, *timeout, held)
+        }
         LifecycleRequest::Boot(used) => {
             let recording = if here.row.as_ref().is_some_and(|row| row.state.comes()) {
                 recording(Operation::Receive).source(peer)

@@ -13,8 +13,8 @@ use crate::core::history::Operation;
 use crate::core::lifecycle::request::{DEFAULT_TIMEOUT, LifecycleRequest};
 use crate::core::message::Message;
 use crate::core::migration::outcome::Outcome;
-use crate::core::migration::{Migration, Transfer, precheck};
-use crate::core::names::{DomuName, HostName};
+use crate::core::migration::{Migration, Transfer, plan, precheck, thirds};
+use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::host::act::shutdown::{OnSignal, end_guest, release_disks};
@@ -30,6 +30,8 @@ use std::time::Duration;
 
 /// The step at which a cold move has failed, and why.
 enum ColdFailure {
+    /// The guest was not asked to shut down.
+    Preparation(Message),
     /// The guest may still be running, and may shut down later.
     Shutdown(Message),
     /// The guest is down.
@@ -49,7 +51,8 @@ pub(super) fn send(
     if source.copies_config_to(target) {
         copy_config(session, source, target, migration, how)?;
     }
-    announce(session, source, migration)?;
+    let held = thirds::to_hold_off(source, target);
+    announce(session, source, migration, &held)?;
     shutdown_list::went_for_another_reason(context, domu);
     events::begin(context, source, to);
     let recording = Recording::begin(context, Operation::MigrateCold, domu)
@@ -67,7 +70,10 @@ pub(super) fn send(
         Err(error) if is_open(&error) && runs_on(&peer, source) => Ok(()),
         answer => answer.map_err(|error| error.message()),
     };
-    let moved = transfer(context, source, migration, &halt, &boot);
+    let moved = session
+        .execute(to, &plan::holding_off(&held))
+        .map_err(ColdFailure::Preparation)
+        .and_then(|()| transfer(context, source, migration, &halt, &boot));
     let arrived = now_running(context, migration, source, began);
     if let Err(failure) = &moved {
         failure.report(context);
@@ -90,7 +96,11 @@ pub(super) fn fetch(
 ) -> CommandResult {
     let (context, domu, us) = (session.context, &source.domu, &target.host);
     not_cancelled(context)?;
-    let returning = StatusRow::new(domu, MigrationState::Returning, &peer.host, migration.now);
+    let held = thirds::to_hold_off(source, target);
+    let returning = StatusRow {
+        open: held.clone(),
+        ..StatusRow::new(domu, MigrationState::Returning, &peer.host, migration.now)
+    };
     cold_steps::write_row(context, domu, Some(returning)).map_err(failed)?;
     events::begin(context, source, us);
     let recording = Recording::begin(context, Operation::ReverseCold, domu)
@@ -98,10 +108,13 @@ pub(super) fn fetch(
         .target(us);
 
     let began = context.system.clock();
-    let halt =
-        || ask(peer, source, &LifecycleRequest::Halt(timeout(how))).map_err(ColdFailure::Shutdown);
+    let request = LifecycleRequest::Halt(timeout(how), held.clone());
+    let halt = || ask(peer, source, &request).map_err(ColdFailure::Shutdown);
     let boot = || cold_steps::boot(context, domu, &migration.opened);
-    if let Err(failure) = transfer(context, source, migration, &halt, &boot) {
+    let moved = cold_steps::hold_off(context, domu, &peer.host, &held)
+        .map_err(ColdFailure::Preparation)
+        .and_then(|()| transfer(context, source, migration, &halt, &boot));
+    if let Err(failure) = moved {
         failure.report(context);
         return recording.end_with(Err(roll_back_on_peer(
             context, peer, source, target, migration, &failure,
@@ -182,12 +195,13 @@ fn announce(
     session: &Session<'_>,
     source: &DomuSnapshot,
     migration: &Migration,
+    held: &[ResourceName],
 ) -> CommandResult<()> {
     let (context, domu, to) = (session.context, &source.domu, &migration.to);
-    let leaving = Step::here(Action::WriteStatus(migration.row_when_leaving(domu)));
+    let leaving = Step::here(Action::WriteStatus(migration.row_when_leaving(domu, held)));
     session.execute(to, &[leaving]).map_err(failed)?;
     let expect = Action::ExpectIncoming {
-        open: vec![],
+        open: held.to_vec(),
         home: Some(migration.home.as_ref().unwrap_or(&source.host).clone()),
     };
     match RemoteHost::new(context.system, &session.us, to).act(domu, &[expect]) {
@@ -239,7 +253,10 @@ fn roll_back_on_peer(
         return Failure::new(Exit::Undecided, text).advise(Advice::recover(domu));
     }
     let mut failure = failed(stayed(domu, &source.host, Some(cause)));
-    if let Err(why) = cold_steps::write_row(context, domu, target.row.clone()) {
+    let held = thirds::to_hold_off(source, target);
+    let cleaned = cold_steps::call_again(context, domu, &peer.host, &held)
+        .and_then(|()| cold_steps::write_row(context, domu, target.row.clone()));
+    if let Err(why) = cleaned {
         failure.text += msg!("\n{}", cleanup_pending(source, why).text);
     }
     failure
@@ -263,7 +280,7 @@ fn start_on_source(
 
 impl ColdFailure {
     fn report(&self, context: Context<'_>) {
-        let (ColdFailure::Shutdown(why) | ColdFailure::Handover(why)) = self;
+        let (Self::Preparation(why) | Self::Shutdown(why) | Self::Handover(why)) = self;
         context.err(msg!("Migration failed: {}", why));
     }
 }
@@ -327,7 +344,7 @@ fn stayed(domu: &DomuName, host: &HostName, cause: Option<&ColdFailure>) -> Mess
             msg!("{}\n  {}", text, start)
         }
         Some(ColdFailure::Handover(_)) => msg!("{} It was restarted.", text),
-        None => text,
+        Some(ColdFailure::Preparation(_)) | None => text,
     }
 }
 

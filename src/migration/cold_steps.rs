@@ -27,12 +27,14 @@ use crate::start::peers::Peers;
 use crate::start::single;
 use std::time::Duration;
 
-/// On the source, for a peer that asks for the domU: saves that it leaves, and shuts it down.
+/// On the source, for a peer that asks for the domU: saves that it leaves, and shuts it down. `held`:
+/// the resources whose third hosts are held off before.
 pub(crate) fn halt(
     context: Context<'_>,
     here: &DomuSnapshot,
     to: &HostName,
     timeout: Duration,
+    held: &[ResourceName],
 ) -> Result<(), Message> {
     let domu = &here.domu;
     if here.running().is_none() {
@@ -41,8 +43,35 @@ pub(crate) fn halt(
     shutdown_list::went_for_another_reason(context, domu);
     let now = Moment::from(context.system.now());
     let migration = Migration::planned(here, to, true, Transfer::Cold, now);
-    write_row(context, domu, Some(migration.row_when_leaving(domu)))?;
+    write_row(context, domu, Some(migration.row_when_leaving(domu, held)))?;
+    hold_off(context, domu, to, held)?;
     shut_down(context, here, timeout, OnSignal::KeepWaiting)
+}
+
+/// Stops calling the third hosts of these resources, which the row of the move must have.
+pub(super) fn hold_off(
+    context: Context<'_>,
+    domu: &DomuName,
+    peer: &HostName,
+    held: &[ResourceName],
+) -> Result<(), Message> {
+    for name in held {
+        act(context, domu, peer, &Action::HoldOff(name.clone()))?;
+    }
+    Ok(())
+}
+
+/// Calls them again, once the domU runs.
+pub(super) fn call_again(
+    context: Context<'_>,
+    domu: &DomuName,
+    peer: &HostName,
+    held: &[ResourceName],
+) -> Result<(), Message> {
+    for name in held {
+        act(context, domu, peer, &Action::RestoreOptions(name.clone()))?;
+    }
+    Ok(())
 }
 
 /// Starts the domU unless it is running here, and saves that it has arrived or stayed.
@@ -55,6 +84,10 @@ pub(crate) fn boot(
     // By this lock `recover` on the other host knows that it has to wait.
     let _receiving = system.lock(&domu_lock::receive_lock_name(domu), "xen-migrate --cold")?;
     let row = start(context, domu, used)?;
+    // The domU runs, so this is no failure of the start. `status` reports what stays StandAlone.
+    if let Err(why) = call_again(context, domu, &row.host, &row.open) {
+        system.log(&why.english());
+    }
     if row.state == MigrationState::Leaving {
         let migration = Migration::of_row(&row, Moment::from(system.now()));
         write_row(context, domu, migration.row_when_stayed(domu))
@@ -70,6 +103,7 @@ pub(crate) fn left(context: Context<'_>, domu: &DomuName) -> Result<(), Message>
     let Some(row) = file.row(domu) else {
         return Ok(());
     };
+    call_again(context, domu, &row.host, &row.open)?;
     let migration = Migration::of_row(row, Moment::from(system.now()));
     write_row(context, domu, migration.row_when_arrived(domu))
 }
@@ -131,13 +165,14 @@ pub(super) fn start(
         cause,
         trust_quorum: false,
     };
-    // The gate reads the disks in use from the row.
+    // So far the row has the resources that are held off. The gate reads the disks in use from it.
+    let peers = &mut Peers::holding_off(&host_state, &row.open);
     let mut claiming = StatusRow {
         open: used.to_vec(),
         ..row.clone()
     };
     write_row(context, domu, Some(claiming.clone()))?;
-    let claim = Claim::decide(system, &host_state, wanted, &diary, &mut Peers::default());
+    let claim = Claim::decide(system, &host_state, wanted, &diary, peers);
     let claim = claim.map_err(|ended| ended.evidence().to_message())?;
     // The start changes options of DRBD for a moment, which `recover` has to know after a crash.
     claiming.open = unique(used.iter().chain(claim.resources()).cloned());

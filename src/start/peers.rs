@@ -26,9 +26,26 @@ pub(crate) struct Peers {
     /// The hosts that were called dead and have been looked for, and those of them that respond.
     sought: Vec<HostName>,
     alive: Vec<HostName>,
+    /// See [`PeerAnswers::held_off`].
+    held_off: Vec<ResourceName>,
 }
 
 impl Peers {
+    /// For a cold move. Its guest is down, so it does not wait for the hosts that it has held off.
+    pub(crate) fn holding_off(host_state: &HostState, resources: &[ResourceName]) -> Peers {
+        let mut unreachable = Vec::new();
+        for name in resources {
+            let absent = host_state.drbd.absent_disks(name).into_iter();
+            let parted = absent.filter(|link| link.is_standalone());
+            unreachable.extend(parted.flat_map(|link| link.hosts));
+        }
+        Peers {
+            unreachable,
+            held_off: resources.to_vec(),
+            ..Peers::default()
+        }
+    }
+
     /// What the other hosts say of the domU. Their stop marks are saved here.
     pub(crate) fn ask(
         &mut self,
@@ -54,6 +71,7 @@ impl Peers {
             seen,
             silent,
             called_dead,
+            held_off: self.held_off.clone(),
         }
     }
 

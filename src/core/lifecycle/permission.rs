@@ -27,7 +27,7 @@ pub(crate) fn permit(
     let is_permitted = match request {
         LifecycleRequest::Mark(mark) => !mark.replaces(here.mark()) || belongs_to(here, peer),
         LifecycleRequest::Stop(_) => belongs_to(here, peer) && here.is_kept_off(),
-        LifecycleRequest::Halt(_) => belongs_to(here, peer),
+        LifecycleRequest::Halt(..) => belongs_to(here, peer),
         LifecycleRequest::Forget | LifecycleRequest::HideConfig => {
             if !here.copies.is_empty() {
                 return Err(here.copies_in_words());
@@ -185,7 +185,7 @@ mod tests {
         let requests = [
             LifecycleRequest::Mark(later),
             LifecycleRequest::Stop(DEFAULT_TIMEOUT),
-            LifecycleRequest::Halt(DEFAULT_TIMEOUT),
+            LifecycleRequest::Halt(DEFAULT_TIMEOUT, vec![]),
             LifecycleRequest::Forget,
             LifecycleRequest::HideConfig,
             LifecycleRequest::Boot(vec![]),

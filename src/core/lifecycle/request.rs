@@ -23,8 +23,9 @@ pub enum LifecycleRequest {
     Forget,
     /// Hide the copy of its config: its home has none any more.
     HideConfig,
-    /// On the source of a cold move: save that the domU leaves, and shut it down within this time.
-    Halt(Duration),
+    /// On the source of a cold move: save that the domU leaves, hold off the third hosts of these
+    /// resources, and shut it down within this time.
+    Halt(Duration, Vec<ResourceName>),
     /// On the target of a cold move, or on its source after a failure: start the domU, from a config
     /// that has these resources. An older release names none.
     Boot(Vec<ResourceName>),
@@ -46,7 +47,12 @@ impl LifecycleRequest {
             LifecycleRequest::Stop(time) => format!("stop {}", seconds(time)),
             LifecycleRequest::Forget => "forget".to_string(),
             LifecycleRequest::HideConfig => "hide-config".to_string(),
-            LifecycleRequest::Halt(time) => format!("halt {}", seconds(time)),
+            LifecycleRequest::Halt(time, held) if held.is_empty() => {
+                format!("halt {}", seconds(time))
+            }
+            LifecycleRequest::Halt(time, held) => {
+                format!("halt-holding-off {} {}", seconds(time), join(held, " "))
+            }
             LifecycleRequest::Boot(used) if used.is_empty() => "boot".to_string(),
             LifecycleRequest::Boot(used) => format!("boot-with {}", join(used, " ")),
             LifecycleRequest::Left => "left".to_string(),
@@ -68,12 +74,12 @@ impl LifecycleRequest {
             ["stop", seconds] => LifecycleRequest::Stop(time(seconds)?),
             ["forget"] => LifecycleRequest::Forget,
             ["hide-config"] => LifecycleRequest::HideConfig,
-            ["halt", seconds] => LifecycleRequest::Halt(time(seconds)?),
-            ["boot"] => LifecycleRequest::Boot(Vec::new()),
-            ["boot-with", used @ ..] if !used.is_empty() => {
-                let used = used.iter().map(|word| word.parse().ok());
-                LifecycleRequest::Boot(used.collect::<Option<_>>()?)
+            ["halt", seconds] => LifecycleRequest::Halt(time(seconds)?, Vec::new()),
+            ["halt-holding-off", seconds, held @ ..] => {
+                LifecycleRequest::Halt(time(seconds)?, resources(held)?)
             }
+            ["boot"] => LifecycleRequest::Boot(Vec::new()),
+            ["boot-with", used @ ..] => LifecycleRequest::Boot(resources(used)?),
             ["left"] => LifecycleRequest::Left,
             ["take-over", home] => LifecycleRequest::TakeOver(home.parse().ok()?),
             _ => return None,
@@ -84,7 +90,7 @@ impl LifecycleRequest {
     pub fn limit(&self) -> u64 {
         match self {
             // Each disk is demoted afterwards.
-            LifecycleRequest::Stop(time) | LifecycleRequest::Halt(time) => {
+            LifecycleRequest::Stop(time) | LifecycleRequest::Halt(time, _) => {
                 time.as_secs().min(LONGEST_TIMEOUT) + 300
             }
             // It may wait five minutes for other starts, and `xl create` takes longer the larger
@@ -93,6 +99,12 @@ impl LifecycleRequest {
             _ => 90,
         }
     }
+}
+
+/// At least one.
+fn resources(words: &[&str]) -> Option<Vec<ResourceName>> {
+    let names: Option<Vec<_>> = words.iter().map(|word| word.parse().ok()).collect();
+    names.filter(|names| !names.is_empty())
 }
 
 #[cfg(test)]
@@ -114,7 +126,8 @@ mod tests {
             LifecycleRequest::Stop(DEFAULT_TIMEOUT),
             LifecycleRequest::Forget,
             LifecycleRequest::HideConfig,
-            LifecycleRequest::Halt(Duration::ZERO),
+            LifecycleRequest::Halt(Duration::ZERO, vec![]),
+            LifecycleRequest::Halt(DEFAULT_TIMEOUT, vec!["r0".parse().unwrap()]),
             LifecycleRequest::Boot(vec![]),
             LifecycleRequest::Boot(vec!["r0".parse().unwrap(), "r1".parse().unwrap()]),
             LifecycleRequest::Left,
@@ -138,6 +151,7 @@ mod tests {
             "stop",
             "stop -1",
             "halt 86401",
+            "halt-holding-off 300",
             "boot web",
             "destroy",
         ] {

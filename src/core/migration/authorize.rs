@@ -28,7 +28,7 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
     let incoming = here.copy(CopyName::Incoming);
     let is_permitted = match action {
         Action::ExpectIncoming { open, .. } => may_come(here, open, peer),
-        Action::AllowTwoPrimaries(name) => is_coming && is_disk(name),
+        Action::AllowTwoPrimaries(name) | Action::HoldOff(name) => is_coming && is_disk(name),
         Action::Promote(name) => match here.replica(name) {
             Some(seen) if is_coming && is_disk(name) => return may_promote(seen, here.generation),
             _ => false,
@@ -278,6 +278,7 @@ mod tests {
             spoil(&mut end);
             for action in [
                 Action::AllowTwoPrimaries(r0()),
+                Action::HoldOff(r0()),
                 Action::RestoreOptions(r0()),
                 Action::Connect(r0()),
                 Action::EndReceiving,

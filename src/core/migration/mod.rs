@@ -137,9 +137,12 @@ impl Migration {
         !is_fetched_cold && source.copies_config_to(target)
     }
 
-    /// The row on the source before a cold move, which changes no options.
-    pub(crate) fn row_when_leaving(&self, domu: &DomuName) -> StatusRow {
-        self.row(domu, MigrationState::Leaving, &self.to)
+    /// The row on the source before a cold move. `open`: the resources that `recover` has to look at.
+    pub(crate) fn row_when_leaving(&self, domu: &DomuName, open: &[ResourceName]) -> StatusRow {
+        StatusRow {
+            open: open.to_vec(),
+            ..self.row(domu, MigrationState::Leaving, &self.to)
+        }
     }
 
     /// The row on the source when the domU is on the target. `None`: the target is its home.

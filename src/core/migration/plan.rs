@@ -66,6 +66,14 @@ pub(crate) fn plan(
     steps
 }
 
+/// The steps before the shutdown of a cold move, for the resources of
+/// [`to_hold_off`](crate::core::migration::thirds::to_hold_off).
+pub(crate) fn holding_off(held: &[ResourceName]) -> Vec<Step> {
+    let actions = held.iter().cloned().map(Action::HoldOff);
+    let there = actions.clone().map(Step::there);
+    there.chain(actions.map(Step::here)).collect()
+}
+
 /// The resources of the disks that have a property.
 fn resources_with(here: &DomuSnapshot, has: impl Fn(&DiskSeen) -> bool) -> Vec<ResourceName> {
     let resources = resources_of(here.disks.iter().filter(|disk| has(disk)));

@@ -4,12 +4,16 @@
 //! fencing towards that host would refuse the target's promotion, so the target lifts it. And a host
 //! that came back while two are Primary would go StandAlone and stay so. So both hosts stop calling
 //! it for the time of the migration, and it finds them again afterwards.
+//!
+//! In a cold move there is a moment in which no host is Primary. A third host that connected then could
+//! start the domU, be cut off again, and look as before. So both hosts stop calling it while the guest
+//! still runs. As long as they are StandAlone it has not met them since, and cannot have started it.
 
 use crate::core::contact::Ability;
 use crate::core::drbd::{Connection, Disk, Fencing, Peer, Replica};
 use crate::core::fleet::DrbdLink;
-use crate::core::names::HostName;
-use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
+use crate::core::names::{HostName, ResourceName};
+use crate::core::snapshot::{DomuSnapshot, ReplicaSeen, resources_of};
 
 impl ReplicaSeen {
     /// The peers other than `partner`. None if it is unknown which connection leads to `partner`.
@@ -31,6 +35,24 @@ impl ReplicaSeen {
     pub(crate) fn lost_thirds(&self, partner: &HostName) -> Vec<&Peer> {
         let lost = self.thirds(partner).into_iter().filter(DrbdLink::is_lost);
         lost.filter_map(|link| link.peer).collect()
+    }
+
+    /// The third hosts that have a disk.
+    fn thirds_with_disks(&self, partner: &HostName) -> Vec<DrbdLink<'_>> {
+        let mut thirds = self.thirds(partner);
+        thirds.retain(|link| !link.is_diskless);
+        thirds
+    }
+
+    /// The resource as it will be when the third hosts that are away are no longer called.
+    pub(crate) fn hold_off_thirds(&mut self, partner: &HostName) {
+        let lost = self.lost_thirds(partner).into_iter();
+        let lost: Vec<String> = lost.map(|peer| peer.name.clone()).collect();
+        for peer in &mut self.replica.peers {
+            if lost.contains(&peer.name) {
+                peer.connection = Connection::StandAlone;
+            }
+        }
     }
 
     /// The fencing of this connection can be set by itself, and no cluster has to fence the host.
@@ -74,6 +96,43 @@ pub(crate) fn without_absent(
         }
     }
     Some(both)
+}
+
+/// The resources for which a cold move has to hold off third hosts, and can. A third host with a disk
+/// that is connected could pass the data on to the absent one.
+pub(crate) fn to_hold_off(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<ResourceName> {
+    if !source.contact().has(Ability::MigrationWithoutThirds) {
+        return Vec::new();
+    }
+    let in_use = resources_of(&source.disks);
+    source.resources_where(|seen| {
+        in_use.contains(&&seen.replica.resource)
+            && !seen.thirds_with_disks(&target.host).is_empty()
+            && without_absent(seen, &source.host, target)
+                .is_some_and(|(ours, _)| ours.thirds_with_disks(&target.host).is_empty())
+    })
+}
+
+/// Whether `partner` is connected, and DRBD does not call any other host that has a disk.
+pub(crate) fn are_held_off(links: &[DrbdLink<'_>], partner: &HostName) -> bool {
+    let (towards, thirds): (Vec<_>, Vec<_>) = links.iter().partition(|it| it.leads_to(partner));
+    towards.iter().any(|link| link.is_connected())
+        && thirds.iter().any(|link| link.is_standalone())
+        && thirds
+            .iter()
+            .all(|link| link.is_standalone() || link.is_diskless)
+}
+
+/// The snapshot as if the third hosts that it has lost did not exist.
+pub(crate) fn without_lost(end: &DomuSnapshot, partner: &HostName) -> DomuSnapshot {
+    let mut end = end.clone();
+    for seen in &mut end.replicas {
+        let lost: Vec<Peer> = seen.lost_thirds(partner).into_iter().cloned().collect();
+        for peer in &lost {
+            seen.remove_peer(peer);
+        }
+    }
+    end
 }
 
 /// Whether a migration that began in the state `before` has lost a peer that it needs: the target,

@@ -3,6 +3,7 @@
 use crate::core::drbd::{Configured, Connection, Disk, Replica};
 use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::Message;
+use crate::core::migration::thirds;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartFacts;
@@ -10,6 +11,9 @@ use crate::core::start::claim::Proof;
 
 /// `None` if no peer is absent, or one of them may be using the resource.
 pub(super) fn proof(facts: &StartFacts<'_>, replica: &Replica, file: &Configured) -> Option<Proof> {
+    if is_held_off(facts, replica, file) {
+        return Some(Proof::HeldOff);
+    }
     let name = &replica.resource;
     let (connected, mut absent): (Vec<_>, Vec<_>) = links(replica, Some(file))
         .into_iter()
@@ -47,6 +51,21 @@ pub(super) fn proof(facts: &StartFacts<'_>, replica: &Replica, file: &Configured
         .iter()
         .all(is_outdated_everywhere)
         .then_some(Proof::PeersWithoutData)
+}
+
+/// [`thirds`] explains why the absent hosts cannot have started the domU. DRBD decides between the two
+/// ends of the move.
+fn is_held_off(facts: &StartFacts<'_>, replica: &Replica, file: &Configured) -> bool {
+    let Some(row) = facts.row.filter(|_| facts.cause.is_cold_move()) else {
+        return false;
+    };
+    let links = links(replica, Some(file));
+    facts.answers.held_off.contains(&replica.resource)
+        && thirds::are_held_off(&links, &row.host)
+        && links
+            .iter()
+            .all(|link| link.is_secondary() || !link.is_connected())
+        && !file.lacks_quorum(replica)
 }
 
 /// For a peer that does not count as dead: why not, if it was called so.

@@ -47,6 +47,8 @@ pub enum Proof {
     CalledDead,
     /// The missing peers have no disk, or every host with a disk shows them as Outdated.
     PeersWithoutData,
+    /// Both ends of a cold move have disconnected the missing peers while the guest still ran.
+    HeldOff,
 }
 
 impl Proof {
@@ -57,7 +59,7 @@ impl Proof {
 
     /// It is about certain peers, so no further one may be lost: see [`lost_no_peer`].
     pub(crate) fn names_peers(self) -> bool {
-        self.allows_force() || self == Proof::PeersWithoutData
+        self.allows_force() || matches!(self, Proof::PeersWithoutData | Proof::HeldOff)
     }
 }
 
@@ -184,7 +186,7 @@ pub(crate) fn option_changes(seen: &ReplicaSeen, proof: Proof) -> Option<Vec<Opt
     missing.retain(|link| !link.is_connected());
     let covers_missing = matches!(
         proof,
-        Proof::Quorum | Proof::CalledDead | Proof::PeersWithoutData
+        Proof::Quorum | Proof::CalledDead | Proof::PeersWithoutData | Proof::HeldOff
     );
     seen.changes(|connection, now| {
         let link = missing.iter().find(|link| {
@@ -256,6 +258,9 @@ fn is_still_proved(replica: &Replica, file: &Configured, claimed_on: Proof) -> b
         Proof::CalledDead => others.all(DrbdLink::is_lost),
         Proof::PeersWithoutData => {
             others.all(|link| link.is_lost() && (link.is_diskless || link.is_outdated()))
+        }
+        Proof::HeldOff => {
+            others.all(|link| link.is_standalone() || link.is_lost() && link.is_diskless)
         }
         _ => proof(replica, file).is_some_and(|by| by == Proof::EveryPeer || by == claimed_on),
     }

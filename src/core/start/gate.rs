@@ -58,6 +58,8 @@ pub struct PeerAnswers {
     pub silent: Vec<HostName>,
     /// The hosts that count as dead on one of those that have answered, and do not respond here either.
     pub called_dead: Vec<DeadHost>,
+    /// In a cold move: the resources whose absent hosts both ends have disconnected before the shutdown.
+    pub held_off: Vec<ResourceName>,
 }
 
 /// The permission for one start. Only [`may_start`] makes one.
@@ -281,6 +283,16 @@ fn migrated(facts: &StartFacts<'_>, row: &StatusRow, replicas: &Replicas<'_>) ->
     } else if is_away && is_cut_off && primary.is_none() {
         // A disconnected peer may be dead, so failover is offered.
         Evidence::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
+    } else if let Some(third) = all_links.iter().find(|link| link.is_lost())
+        && is_away
+        && primary.is_none()
+    {
+        let what = msg!(
+            "on {}, where it is stopped; {} is not connected",
+            host,
+            third.called()
+        );
+        Evidence::new(what, [Advice::failover_if_dead(third.called(), domu)])
     } else {
         msg!("on {}", primary.and_then(DrbdLink::host).unwrap_or(host)).into()
     };

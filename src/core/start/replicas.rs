@@ -78,6 +78,11 @@ pub(super) fn in_words(replica: &Replica, proof: Proof) -> Message {
             "the missing peers of DRBD {} were called dead, and have not been connected since",
             name
         ),
+        Proof::HeldOff => msg!(
+            "DRBD {} has been disconnected from {} since the guest ran",
+            name,
+            missing_peers(replica)
+        ),
         Proof::PeersWithoutData => msg!(
             "DRBD {} is Outdated or has no disk on {}",
             name,

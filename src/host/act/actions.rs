@@ -56,6 +56,7 @@ pub(crate) fn act(system: &dyn System, cause: &Cause, action: &Action) -> Result
             change_options(system, Some(cause), resource, wanted)?;
             connections::hold_off_thirds(system, cause, resource)?;
         }
+        Action::HoldOff(resource) => connections::hold_off_all_thirds(system, cause, resource)?,
         Action::RestoreOptions(resource) => {
             change_options(system, Some(cause), resource, WantedOptions::DrbdConf)?;
             connections::call_thirds(system, cause, resource)?;

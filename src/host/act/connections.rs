@@ -2,7 +2,7 @@
 
 use crate::core::drbd::{Connection, DrbdVersion, Peer};
 use crate::core::message::Message;
-use crate::core::migration::reunion;
+use crate::core::migration::{reunion, thirds};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::ReplicaSeen;
 use crate::drbd::PeerConnection;
@@ -26,6 +26,23 @@ pub(super) fn hold_off_thirds(
         connection(&seen, peer).disconnect(system)?;
     }
     Ok(())
+}
+
+/// The same for a cold move, which has planned without them. It fails if one has come back.
+pub(super) fn hold_off_all_thirds(
+    system: &dyn System,
+    cause: &Cause,
+    resource: &ResourceName,
+) -> Result<(), Message> {
+    hold_off_thirds(system, cause, resource)?;
+    let (_, seen) = look(system, resource)?;
+    if thirds::are_held_off(&seen.links(), &cause.peer) {
+        return Ok(());
+    }
+    Err(msg!(
+        "the connections of {} have changed; try again",
+        resource
+    ))
 }
 
 /// Calls them again. No migration begins beside a third host that a person has disconnected.

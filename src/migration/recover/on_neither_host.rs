@@ -4,9 +4,9 @@ use crate::core::action::{Action, Step};
 use crate::core::autostart::diary::REBOOTS_WITHIN;
 use crate::core::drbd::Replica;
 use crate::core::exit::{CommandResult, Exit, failed};
-use crate::core::migration::Migration;
 use crate::core::migration::authorize::nobody_else_is_at_work;
 use crate::core::migration::outcome::Outcome;
+use crate::core::migration::{Migration, thirds};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::StatusRow;
 use crate::migration::session::{Session, Settled};
@@ -14,13 +14,15 @@ use crate::msg;
 use crate::system::SleepEnd;
 use std::time::Duration;
 
-/// Snapshots of both hosts, if neither has a copy of the domU and DRBD shows that no host uses its
-/// disks.
+/// Snapshots of both hosts, if neither has a copy of the domU and DRBD shows that no connected host uses
+/// its disks. A third host that is away does not keep the migration open: the next start asks about it.
 fn both_without_it(session: &mut Session<'_>) -> CommandResult<Option<[DomuSnapshot; 2]>> {
     let here = session.look_here()?;
     let Some(Ok(there)) = session.look_there() else {
         return Ok(None);
     };
+    let here = thirds::without_lost(&here, &there.host);
+    let there = thirds::without_lost(&there, &here.host);
     let without = |snapshot: &DomuSnapshot, other: &DomuSnapshot| {
         // While two Primaries are allowed, the domU could be started on two hosts.
         let is_changed = snapshot.replicas.iter().any(ReplicaSeen::is_changed);

@@ -9,8 +9,8 @@ use crate::core::fleet::DrbdLink;
 use crate::core::lifecycle::configs;
 use crate::core::lifecycle::permission;
 use crate::core::migration::precheck::{self, Check, Checks, Objection, fix_that};
-use crate::core::migration::{Migration, Transfer};
-use crate::core::names::join;
+use crate::core::migration::{Migration, Transfer, thirds};
+use crate::core::names::{ResourceName, join};
 use crate::core::snapshot::{BootSeen, DiskSeen, DomuSnapshot, resources_of};
 use crate::core::start::{PeerAnswers, Residence, StartCause, StartFacts, may_start};
 use crate::core::status_file::{MigrationState, StatusRow};
@@ -58,7 +58,7 @@ pub(super) fn objections(
     }
     checks.configs_can_boot(source, target);
     if checks.found.iter().all(|it| it.check != Check::Drbd) {
-        checks.no_disk_is_absent(&booted);
+        checks.absent_disks_can_be_held_off(source, target);
     }
     // What is wrong with the disks in use would be said a second time.
     if checks.found.iter().all(Objection::can_be_ignored) {
@@ -233,15 +233,16 @@ impl Checks<'_> {
         }
     }
 
-    /// A start without a host that has a disk depends on answers over ssh, which may fail or change
-    /// once the guest is down.
-    fn no_disk_is_absent(&mut self, source: &DomuSnapshot) {
+    /// Any other start without a host that has a disk depends on answers over ssh, which may fail or
+    /// change once the guest is down.
+    fn absent_disks_can_be_held_off(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+        let held = thirds::to_hold_off(source, target);
         for seen in &source.replicas {
-            if let Some(link) = seen
-                .links()
+            let links = seen.links();
+            let absent = links
                 .iter()
-                .find(|it| !it.is_connected() && !it.is_diskless)
-            {
+                .find(|it| !it.is_connected() && !it.is_diskless);
+            if let Some(link) = absent.filter(|_| !held.contains(&seen.replica.resource)) {
                 let what = msg!(
                     "{} is not connected to {}, which a cold move needs",
                     seen.replica.resource,
@@ -255,10 +256,9 @@ impl Checks<'_> {
 
     /// Asks the gate of every start, for both hosts as they will be after the shutdown.
     fn starts_are_permitted(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
-        let leaving = StatusRow {
-            open: self.migration.opened.clone(),
-            ..self.migration.row_when_leaving(&source.domu)
-        };
+        let leaving = self
+            .migration
+            .row_when_leaving(&source.domu, &self.migration.opened);
         let arriving = StatusRow {
             state: MigrationState::Arriving,
             host: source.host.clone(),
@@ -282,9 +282,10 @@ impl Checks<'_> {
         });
         let in_use = source.disks.iter().as_slice();
         let disks = config_disks(config_owner(source, target, self.migration)).unwrap_or(in_use);
-        if self.is_permitted(&released, disks, &arriving, StartCause::ColdArrival) {
+        let held = thirds::to_hold_off(source, target);
+        if self.is_permitted(&released, disks, &arriving, StartCause::ColdArrival, &held) {
             let disks = config_disks(source).unwrap_or(in_use);
-            self.is_permitted(source, disks, &leaving, StartCause::ColdRollback);
+            self.is_permitted(source, disks, &leaving, StartCause::ColdRollback, &held);
         }
     }
 
@@ -294,13 +295,19 @@ impl Checks<'_> {
         disks: &[DiskSeen],
         row: &StatusRow,
         cause: StartCause,
+        held: &[ResourceName],
     ) -> bool {
+        let mut own = host.replicas.clone();
+        for seen in &mut own {
+            if held.contains(&seen.replica.resource) {
+                seen.hold_off_thirds(&row.host);
+            }
+        }
         let others = host
             .boot()
             .into_iter()
             .flat_map(|boot: &BootSeen| &boot.other_replicas);
-        let (replicas, configured): (Vec<_>, Vec<_>) = host
-            .replicas
+        let (replicas, configured): (Vec<_>, Vec<_>) = own
             .iter()
             .chain(others)
             .map(|seen| (seen.replica.clone(), seen.configured.clone()))
@@ -320,7 +327,10 @@ impl Checks<'_> {
             dead_peers: &[],
             busy: None,
             unseen: &host.unseen,
-            answers: &PeerAnswers::default(),
+            answers: &PeerAnswers {
+                held_off: held.to_vec(),
+                ..PeerAnswers::default()
+            },
         });
         let Err(decision) = permit else {
             return true;
