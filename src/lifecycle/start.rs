@@ -11,6 +11,7 @@ use crate::host::context::Context;
 use crate::host::store::{config_copies, domu_notes, status_file};
 use crate::lifecycle::{LockedDomu, marks, peer};
 use crate::migration::verbosity;
+use crate::start::peers::Peers;
 use crate::start::single;
 use crate::{fleet, msg};
 
@@ -37,7 +38,9 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         end_visit(context, &fleet, &domu)?;
         // The start takes the lock itself, and decides again under it.
         drop(locked);
-        single::start(context, name, StartCause::Operator, false)?;
+        let answering = domu.hosts[1..].iter().map(|on| on.host.clone());
+        let peers = Peers::after_answers_of(answering.collect());
+        single::start_with(context, name, StartCause::Operator, false, peers)?;
     }
 
     // The mark is changed last: a start that was refused leaves the domU off.

@@ -28,9 +28,18 @@ pub(crate) struct Peers {
     alive: Vec<HostName>,
     /// See [`PeerAnswers::held_off`].
     held_off: Vec<ResourceName>,
+    /// The hosts that have answered earlier in this command.
+    answering: Vec<HostName>,
 }
 
 impl Peers {
+    pub(crate) fn after_answers_of(answering: Vec<HostName>) -> Peers {
+        Peers {
+            answering,
+            ..Peers::default()
+        }
+    }
+
     /// For a cold move. Its guest is down, so it does not wait for the hosts that it has held off.
     pub(crate) fn holding_off(host_state: &HostState, resources: &[ResourceName]) -> Peers {
         let mut unreachable = Vec::new();
@@ -115,7 +124,10 @@ impl Peers {
         let domu = &wanted.planned.domu;
         let not_asked = PeerAnswers::default();
         let decision = wanted.decision(system, host_state, diary, &not_asked);
-        if matches!(decision, Decision::Wait(_)) && has_witness(host_state, wanted.planned) {
+        if matches!(decision, Decision::Wait(_))
+            && (has_witness(host_state, wanted.planned)
+                || self.absent_host_answers(host_state, wanted.planned))
+        {
             let answers = self.ask(system, host_state, wanted.planned);
             return wanted.decision(system, host_state, diary, &answers);
         }
@@ -131,6 +143,13 @@ impl Peers {
             log_error(system, domu, domu_notes::end_visit(system, &here));
         }
         decision
+    }
+
+    /// DRBD misses a host that is up. Its answer tells why.
+    fn absent_host_answers(&self, host_state: &HostState, planned: &PlannedStart) -> bool {
+        let resources = resources_of(&planned.disks).into_iter();
+        let mut absent = resources.flat_map(|name| host_state.drbd.absent_disks(name));
+        absent.any(|link| self.answering.iter().any(|host| link.leads_to(host)))
     }
 
     /// Learns what became of the domUs that are not started at boot, but by a failover.

@@ -31,6 +31,17 @@ pub(crate) fn start(
     cause: StartCause,
     trust_quorum: bool,
 ) -> CommandResult<i32> {
+    start_with(context, domu, cause, trust_quorum, Peers::default())
+}
+
+/// The same for a caller that knows something of the other hosts.
+pub(crate) fn start_with(
+    context: Context<'_>,
+    domu: &DomuName,
+    cause: StartCause,
+    trust_quorum: bool,
+    mut peers: Peers,
+) -> CommandResult<i32> {
     let system = context.system;
     let _lock = lock_round(context, "xen-drbd-auto start")?;
     let host_state = inspect::host_state(system, context.toolstack)
@@ -44,7 +55,7 @@ pub(crate) fn start(
         cause,
         trust_quorum,
     };
-    let result = check_and_start(context, &host_state, wanted, &mut diary)?;
+    let result = check_and_start(context, &host_state, wanted, &mut diary, &mut peers)?;
     // The domU may also be waiting for a start by the daemon, which must see that it runs.
     if let (LookResult::Started(_), Some(file)) = (&result, planned.file()) {
         let now = Moment::from(system.now());
@@ -110,10 +121,10 @@ fn check_and_start(
     host_state: &HostState,
     wanted: WantedStart<'_>,
     diary: &mut Diary,
+    peers: &mut Peers,
 ) -> Result<LookResult, Failure> {
     let (system, planned) = (context.system, wanted.planned);
     let file = planned.file().unwrap_or(&planned.path);
-    let peers = &mut Peers::default();
     let claim = match check_domu(system, host_state, wanted, diary, peers) {
         Err(LookResult::Decided(Decision::Wait(why))) if diary.rebooting.remove(file) => {
             let text = msg!("Waiting a minute ({}) ...", why);

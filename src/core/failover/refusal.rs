@@ -221,9 +221,14 @@ impl FailoverRefusal {
             Self::HomeIsUp(home) => {
                 vec![again(domu, named_dead, &[], msg!("its host is dead")).on(home)]
             }
-            Self::DownElsewhere(host, name) => {
-                vec![Advice::Fix(format!("drbdadm up {name}")).on(host)]
-            }
+            Self::DownElsewhere(host, name) => vec![
+                Advice::Fix(format!("drbdadm up {name}")).on(host),
+                again(domu, named_dead, &[], msg!("{} is switched off", host)),
+            ],
+            Self::CannotSee(host, _) => vec![
+                Advice::Do(msg!("Fix that on {}, or switch that host off.", host)),
+                again(domu, named_dead, &[], msg!("{} is switched off", host)),
+            ],
             Self::OnlyCutOff { resource, .. } => vec![Advice::Do(msg!(
                 "Restore the link, then on both hosts: drbdadm adjust {}",
                 resource
@@ -250,7 +255,6 @@ impl FailoverRefusal {
             Self::Changed
             | Self::CopyElsewhere { .. }
             | Self::SeesPrimary { .. }
-            | Self::CannotSee(..)
             | Self::NoDeadHost
             | Self::Answers(_)
             | Self::NamelessPeer(..) => Vec::new(),

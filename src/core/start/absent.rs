@@ -138,7 +138,10 @@ fn is_ahead_there(
     ahead_of.any(|(resource, host)| resource == name && absent.leads_only_to(host))
 }
 
-fn answer_of<'a>(facts: &StartFacts<'a>, witness: &DrbdLink<'_>) -> Option<&'a DomuSnapshot> {
+pub(super) fn answer_of<'a>(
+    facts: &StartFacts<'a>,
+    link: &DrbdLink<'_>,
+) -> Option<&'a DomuSnapshot> {
     let mut answers = facts.answers.seen.iter();
-    answers.find(|there| witness.leads_only_to(&there.host))
+    answers.find(|there| link.leads_only_to(&there.host))
 }

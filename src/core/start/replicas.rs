@@ -8,6 +8,7 @@ use crate::core::drbd::{
 use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::Message;
 use crate::core::names::{ResourceName, join};
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent};
 use crate::msg;
@@ -217,11 +218,31 @@ fn objection_to_peer(facts: &StartFacts<'_>, file: &Configured, peer: &Peer) -> 
             (what, Some(advice))
         }
         state => {
+            if let Some(there) = absent::answer_of(facts, &link) {
+                return objection_to_answer(there, name);
+            }
             let what = absent::lapsed_word(facts, name, &link)
                 .unwrap_or_else(|| msg!("{} unreachable (DRBD {} {})", host, name, state));
             (what, Some(Advice::failover_if_dead(host, domu)))
         }
     }
+}
+
+/// The host answers over ssh, so `failover` would refuse to call it dead.
+fn objection_to_answer(there: &DomuSnapshot, name: &ResourceName) -> StartObjection {
+    let host = &there.host;
+    let what = msg!("{} is up, but DRBD {} is not connected to it", host, name);
+    let advice = match there.replica(name) {
+        Some(seen) if seen.replica.is_standalone() => Advice::recover(&there.domu),
+        Some(seen) if seen.replica.is_up() => {
+            Advice::Do(msg!("Restore the network link between the hosts."))
+        }
+        _ => Advice::Do(msg!(
+            "Get DRBD running on {}, or switch that host off and use failover.",
+            host
+        )),
+    };
+    (what, Some(advice))
 }
 
 /// Why the data on this host may be old or incomplete.
