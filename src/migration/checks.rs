@@ -2,6 +2,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::batch::Left;
+use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::message::Message;
@@ -13,6 +14,7 @@ use crate::core::names::{DomuName, HostName, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
+use crate::host::observe::inspect::Purpose;
 use crate::migration::{events, session};
 use crate::msg;
 
@@ -37,23 +39,78 @@ pub(crate) fn check(
         let is_older_home = context.asked_by.is_some()
             && there.is_some_and(|there| !there.contact().has(Ability::IgnoreOnReverse));
         if !is_older_home {
-            failure.text += precheck::ignoring(&found);
+            failure.text += if migration.is_fetched {
+                ignoring_by_reverse(&here.domu, migration, &ignored, &found)
+            } else {
+                precheck::ignoring(&found)
+            };
         }
         if let Some(there) = there {
             precheck::note_if_cold_works(&mut found, here, there, migration, &ignored);
         }
         if found.iter().any(|objection| objection.can_move_cold) {
-            failure.text += msg!("\nTo shut it down and start it on {}, add: --cold", to);
+            failure.text += if migration.is_fetched {
+                let command = format!("{} --cold", OwnCommand::Reverse(&here.domu));
+                msg!(
+                    "\nTo shut it down and start it on {}, run there:\n  {}",
+                    to,
+                    command
+                )
+            } else {
+                msg!("\nTo shut it down and start it on {}, add: --cold", to)
+            };
         }
         return Err(failure);
     }
     if migration.transfer == Transfer::Cold {
+        if let Some(what) = no_room_for_rollback(context, here, migration) {
+            context.warn(msg!("Warning: {}", what));
+        }
         return Ok(());
     }
     for warning in warnings(context, here, there, to) {
         context.warn(warning);
     }
     Ok(())
+}
+
+/// A source looks at its own free memory only if the config asks for more than the guest has.
+fn no_room_for_rollback(
+    context: Context<'_>,
+    source: &DomuSnapshot,
+    migration: &Migration,
+) -> Option<Message> {
+    let what = precheck::no_room_for_rollback(source)?;
+    if migration.is_fetched {
+        return Some(what);
+    }
+    let host_state = session::host_state(context).ok()?;
+    let source = host_state.snapshot(context.system, &source.domu, &[], Purpose::General);
+    precheck::no_room_for_rollback(&source.ok()?)
+}
+
+/// The whole command, because the reader may have typed `rebalance`, which has no `--ignore`.
+fn ignoring_by_reverse(
+    domu: &DomuName,
+    migration: &Migration,
+    ignored: &[Check],
+    found: &[Objection],
+) -> Message {
+    let Some(checks) = precheck::to_ignore(found) else {
+        return Message::default();
+    };
+    let mut command = OwnCommand::Reverse(domu).to_string();
+    if migration.transfer == Transfer::Cold {
+        command += " --cold";
+    }
+    for check in unique(ignored.iter().chain(&checks)) {
+        command += &format!(" --ignore {check}");
+    }
+    msg!(
+        "\nTo migrate anyway, run on {}:\n  {}",
+        migration.to,
+        command
+    )
 }
 
 /// What a person should know of a migration that is not refused.

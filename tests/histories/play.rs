@@ -204,7 +204,7 @@ fn type_command(game: &mut Game<'_>, command: Command, accident: Option<Accident
         return Ok(());
     };
     let ran = run(game, command, &typed, accident)?;
-    let advice = "anyway, add: --ignore config";
+    let advice = " --ignore config";
     if ran.code == 3 && ran.err.lines().any(|line| line.ends_with(advice)) {
         typed.text += " --ignore config";
         if game.is_on(typed.host) {

@@ -8,6 +8,7 @@ use crate::core::drbd::Role;
 use crate::core::fleet::DrbdLink;
 use crate::core::lifecycle::configs;
 use crate::core::lifecycle::permission;
+use crate::core::message::Message;
 use crate::core::migration::precheck::{self, Check, Checks, Objection, fix_that};
 use crate::core::migration::{Migration, Transfer, thirds};
 use crate::core::names::{ResourceName, join};
@@ -94,6 +95,23 @@ pub(crate) fn note_if_cold_works(
     for objection in found {
         objection.can_move_cold = works;
     }
+}
+
+/// The config may ask for more memory than the guest has. That does not refuse the move, for which it
+/// may be the very reason.
+pub(crate) fn no_room_for_rollback(source: &DomuSnapshot) -> Option<Message> {
+    let wanted = source.config.found()?.settings.as_ref()?.memory()?;
+    let freed = source.running()?.domain.memory;
+    let room = source.memory_available().saturating_add(freed);
+    (wanted > room).then(|| {
+        msg!(
+            "{} stays down if its start fails: it needs {} MiB, and {} has room for {} MiB",
+            source.domu,
+            wanted,
+            source.host,
+            room
+        )
+    })
 }
 
 /// The source as if its domU ran with the config that the target will start.

@@ -7,7 +7,7 @@ mod replicas;
 mod source;
 mod target;
 
-pub(crate) use cold::note_if_cold_works;
+pub(crate) use cold::{no_room_for_rollback, note_if_cold_works};
 pub(crate) use guest::cautions;
 
 use crate::core::advice::Advice;
@@ -291,12 +291,17 @@ pub(crate) fn passed(there: Option<&DomuSnapshot>, ignored: &[Check]) -> Vec<Che
         .collect()
 }
 
+/// The checks that have failed; `None` if one of them cannot be ignored.
+pub(crate) fn to_ignore(objections: &[Objection]) -> Option<Vec<Check>> {
+    let can_be_ignored = objections.iter().all(Objection::can_be_ignored);
+    can_be_ignored.then(|| unique(objections.iter().map(|o| o.check)))
+}
+
 /// The options that ignore these checks; empty if one of them cannot be ignored.
 pub(crate) fn ignoring(objections: &[Objection]) -> Message {
-    if !objections.iter().all(Objection::can_be_ignored) {
+    let Some(checks) = to_ignore(objections) else {
         return Message::default();
-    }
-    let checks = unique(objections.iter().map(|o| o.check));
+    };
     let options = checks.iter().map(|check| format!("--ignore {check}"));
     msg!("\nTo migrate anyway, add: {}", join(options, " "))
 }
