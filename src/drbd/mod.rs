@@ -247,8 +247,20 @@ pub fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdCo
 
 /// Marks the disk here as Outdated: it cannot become Primary before a resync. DRBD refuses this on
 /// a Primary and while connected.
-pub fn outdate(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdCommandError> {
-    act(system, &["outdate", resource.as_str()], CHANGE)
+pub fn outdate(
+    system: &dyn System,
+    generation: Option<DrbdVersion>,
+    file: &Configured,
+) -> Result<(), DrbdCommandError> {
+    if generation != Some(DrbdVersion::V9) {
+        return act(system, &["outdate", file.resource.as_str()], CHANGE);
+    }
+    // The drbdadm of 9 runs `drbdsetup outdate RESOURCE MINOR`, but drbdsetup takes only a minor.
+    for volume in &file.volumes {
+        let call = Call::new("drbdsetup", ["outdate", &volume.minor.to_string()]);
+        run(system, &call.within(CHANGE).changing())?;
+    }
+    Ok(())
 }
 
 /// Changes the options from `present` to `wanted`, if they differ.

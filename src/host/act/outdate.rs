@@ -36,7 +36,7 @@ pub(crate) fn outdate(
             return Ok(state);
         }
         if !is_connected_to_partner(replica, file, asker) {
-            drbd::outdate(system, resource)?;
+            drbd::outdate(system, seen.generation, file)?;
             system.log(&format!("{resource}: outdated, {asker} goes on alone"));
         }
         let pause = Duration::from_secs(1);

@@ -123,7 +123,11 @@ fn action(
         "connect" => connect(f, host, arguments, target),
         "disconnect" => disconnect(f, host, arguments, target),
         "adjust" => adjust(f, host, arguments, name),
-        "outdate" if up && !may_be_outdated(f, host, name) => {
+        // On 9 it calls drbdsetup with one word too many, and then falls back on drbdmeta.
+        "outdate"
+            if up
+                && (arguments.generation == DrbdVersion::V9 || !may_be_outdated(f, host, name)) =>
+        {
             let minor = minor(f, name);
             Printed::fail(20, format!("Device '{minor}' is configured!\n"))
         }
@@ -166,7 +170,7 @@ fn action(
     }
 }
 
-fn outdate(f: &mut Fleet, host: &str, name: &str) -> Printed {
+pub fn outdate(f: &mut Fleet, host: &str, name: &str) -> Printed {
     if let Some(replica) = f.replica_mut(host, name) {
         replace(&mut replica.disks, &Disk::UpToDate, &Disk::Outdated);
         replace(&mut replica.disks, &Disk::Consistent, &Disk::Outdated);
@@ -176,7 +180,7 @@ fn outdate(f: &mut Fleet, host: &str, name: &str) -> Printed {
 }
 
 /// DRBD refuses to outdate a Primary or a connected replica.
-fn may_be_outdated(f: &Fleet, host: &str, name: &str) -> bool {
+pub fn may_be_outdated(f: &Fleet, host: &str, name: &str) -> bool {
     let replica = f.replica(host, name);
     replica.is_some_and(|r| r.role != Role::Primary && r.connected().count() == 0)
 }

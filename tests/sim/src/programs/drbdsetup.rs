@@ -2,7 +2,7 @@
 
 use crate::model::{Fleet, Resource};
 use crate::programs::drbdadm::{Target, generations};
-use crate::programs::drbdadm_change::{net_error, set_role};
+use crate::programs::drbdadm_change::{may_be_outdated, net_error, outdate, set_role};
 use crate::programs::{Ctx, Printed, drbd_text};
 use serde_json::Value;
 use xen_drbd::core::drbd::{Connection, DrbdVersion, Fencing, Protocol};
@@ -48,6 +48,7 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
             .lab
             .with(|f| meta_data(f, ctx.host, command, operands))
             .unwrap_or_else(|| Printed::fail(10, "No such peer device\n")),
+        "outdate" => ctx.lab.with(|f| outdate_minor(f, ctx.host, operands)),
         "net-options" if generation == DrbdVersion::V9 => net_options(ctx, operands, &options),
         _ => Printed {
             code: 20,
@@ -55,6 +56,20 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
             err: format!("drbdsetup: invalid command '{command}'\n"),
             signal: None,
         },
+    }
+}
+
+/// `outdate MINOR`. The model outdates all volumes of the resource.
+fn outdate_minor(f: &mut Fleet, host: &str, operands: &[&str]) -> Printed {
+    let minor = operands.first().copied().unwrap_or_default();
+    let Some(name) = find(f, host, DrbdVersion::V84, minor).map(|r| r.name.clone()) else {
+        let why = format!("Cannot determine minor device number of device '{minor}'\n");
+        return Printed::fail(20, why);
+    };
+    if may_be_outdated(f, host, &name) {
+        outdate(f, host, &name)
+    } else {
+        Printed::fail(11, format!("{minor}: State change failed\n"))
     }
 }
 
