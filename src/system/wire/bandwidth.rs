@@ -1,7 +1,8 @@
-//! Keeps all migrations of this host together within the bandwidth limit.
+//! Keeps the migrations of this host that have the same bandwidth limit within it together.
 //!
 //! They share one file, which holds the time until which the link is booked. A migration that waits
-//! for its target books nothing, so the others get its share.
+//! for its target books nothing, so the others get its share. Another limit has another file, or
+//! the lowest would hold for all.
 
 use crate::core::wire::options::Rate;
 use crate::core::wire::pace;
@@ -16,7 +17,9 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::Duration;
 
-const PATH: &str = "/run/xen-migrate/bandwidth";
+fn path(rate: Rate) -> String {
+    format!("/run/xen-migrate/bandwidth-{rate}")
+}
 
 pub(super) struct Bandwidth {
     rate: Rate,
@@ -27,7 +30,7 @@ pub(super) struct Bandwidth {
 
 impl Bandwidth {
     pub(super) fn new(real: &RealSystem, rate: Rate) -> Bandwidth {
-        let shared = OpenedFolder::made(real, Path::new(PATH))
+        let shared = OpenedFolder::made(real, Path::new(&path(rate)))
             .and_then(|folder| folder.open(OFlags::RDWR | OFlags::CREATE));
         Bandwidth {
             rate,
@@ -90,11 +93,24 @@ mod tests {
     }
 
     #[test]
+    fn a_low_limit_does_not_slow_a_migration_with_a_higher_one() {
+        let root = tempfile::tempdir().unwrap();
+        let real = RealSystem::new(Some(root.path().to_path_buf()));
+        let now = Duration::from_secs(1000);
+        let waits = ["1M", "50M"].map(|rate| {
+            let mut bandwidth = Bandwidth::new(&real, rate.parse().unwrap());
+            bandwidth.book(50 << 20, now).as_secs_f64().round()
+        });
+        assert_eq!(waits, [50.0, 1.0]);
+    }
+
+    #[test]
     fn a_planted_link_is_not_followed_and_each_keeps_the_limit_alone() {
         let root = tempfile::tempdir().unwrap();
         let victim = root.path().join("victim");
         std::fs::create_dir_all(root.path().join("run/xen-migrate")).unwrap();
-        std::os::unix::fs::symlink(&victim, root.path().join(&PATH[1..])).unwrap();
+        let link = root.path().join(&path("1M".parse().unwrap())[1..]);
+        std::os::unix::fs::symlink(&victim, link).unwrap();
         assert_eq!(waits(root.path()), [1.0, 1.0, 2.0, 2.0]);
         assert!(!victim.exists());
     }
