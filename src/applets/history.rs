@@ -10,6 +10,7 @@ use crate::core::table_cell::{Color, TableCell};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::store::history::{PATH, read};
+use crate::migration::progress;
 use crate::msg;
 use crate::system::To;
 use serde::Serialize;
@@ -89,6 +90,7 @@ fn details(record: &HistoryRecord) -> Message {
     let hosts = join(record.from.iter().chain(&record.to), " -> ");
     let mut parts = Vec::from_iter((!hosts.is_empty()).then(|| Message::plain(hosts)));
     parts.push(msg!("by {}, {} s", record.who, record.seconds));
+    parts.extend(record.pause_ms.map(progress::paused));
     let mut text = Message::join(parts, ", ");
     if let Some(reason) = &record.reason {
         text += msg!(": {}", reason);

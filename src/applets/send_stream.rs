@@ -3,7 +3,8 @@
 use crate::cli::send_stream::SendStreamCli;
 use crate::core::wire::frames::Packing;
 use crate::host::context::Context;
-use crate::system::{Call, ExitStatus, Input, To};
+use crate::migration::governor::Governor;
+use crate::system::{Call, ExitStatus, Input, StreamFollower, To};
 
 /// The exit code of ssh for its own errors.
 const NOT_RUN: i32 = 255;
@@ -21,7 +22,17 @@ pub(super) fn run(context: Context<'_>, cli: &SendStreamCli) -> i32 {
     } else {
         Packing::Fast
     };
-    match context.system.send_stream(&ssh, cli.wire.into(), strongest) {
+    let log = |line: &str| context.console.say(To::Err, line);
+    let mut governor = Governor::new(context.system, &log, cli);
+    let follower = StreamFollower {
+        steers: governor.has_limit(),
+        on_event: &mut |event| governor.on_event(event),
+    };
+    let sent = context
+        .system
+        .send_stream(&ssh, cli.wire.into(), strongest, follower);
+    governor.finish();
+    match sent {
         Ok(output) => match output.ended {
             ExitStatus::Exit(code) => code,
             ExitStatus::Signal(signal) => 128 + signal,

@@ -14,6 +14,7 @@ use crate::host::observe::{hostname, inspect};
 use crate::host::store::last_migration::{self, Took};
 use crate::host::store::{autostart_files, status_file};
 use crate::system::{Holder, HolderState, To};
+use std::fmt::Display;
 
 /// Prints the metrics. The exit code is always 0, because alerts are the job of Prometheus.
 pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
@@ -109,6 +110,12 @@ impl MetricsInput {
                 "How long the last migration from this host took.",
                 [(of.clone(), took.seconds)],
             );
+            let pause = took.pause_ms.map(|time| f64::from(time) / 1000.0);
+            output.metric(
+                "xen_drbd_last_migration_pause_seconds",
+                "How long the guest stood still in the last migration from this host.",
+                pause.map(|seconds| (of.clone(), seconds)),
+            );
             output.metric(
                 "xen_drbd_last_migration_timestamp_seconds",
                 "When the last migration from this host ended.",
@@ -198,7 +205,12 @@ struct MetricsText(String);
 impl MetricsText {
     /// Adds a metric with its samples: the labels and the value of each. Without samples it is left
     /// out.
-    fn metric(&mut self, name: &str, help: &str, samples: impl IntoIterator<Item = (String, u64)>) {
+    fn metric<V: Display>(
+        &mut self,
+        name: &str,
+        help: &str,
+        samples: impl IntoIterator<Item = (String, V)>,
+    ) {
         let mut samples = samples.into_iter().peekable();
         if samples.peek().is_some() {
             self.0 += &format!("# HELP {name} {help}\n# TYPE {name} gauge\n");
@@ -274,6 +286,7 @@ mod tests {
             domu: "db".parse().unwrap(),
             host: "dom0-beta".parse().unwrap(),
             seconds: 42,
+            pause_ms: Some(812),
             ended: Moment(50),
         };
         MetricsInput {
@@ -304,6 +317,7 @@ mod tests {
             "xen_drbd_record_domus{state=\"away\"} 2",
             "xen_drbd_open_windows 2",
             "xen_drbd_last_migration_duration_seconds{domu=\"db\",host=\"dom0-beta\"} 42",
+            "xen_drbd_last_migration_pause_seconds{domu=\"db\",host=\"dom0-beta\"} 0.812",
             "xen_drbd_domu{domu=\"web\",state=\"running\",drbd=\"ok\"} 1",
         ] {
             assert!(text.lines().any(|l| l == line), "{line}\n{text}");

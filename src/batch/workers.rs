@@ -8,6 +8,7 @@ use crate::core::batch::{Move, Plan};
 use crate::core::event::Event;
 use crate::core::exit::Exit;
 use crate::core::migration::precheck::Check;
+use crate::core::pause::MaxPause;
 use crate::core::wire::options::WireOptions;
 use crate::host::context::Context;
 use crate::host::store::domu_lock;
@@ -142,6 +143,10 @@ impl Run<'_> {
         }
         if let Some(timeout) = request.flags().timeout {
             option("--timeout", format!("{}s", timeout.as_secs().max(1)));
+        }
+        words.extend(request.flags().max_pause.map(MaxPause::argument));
+        if matches!(request, BatchRequest::Migrate(args) if args.shutdown) {
+            words.push("--never-cancel".to_string());
         }
         if request.flags().cold {
             words.push("--cold".to_string());

@@ -116,6 +116,6 @@ impl From<WireFlags> for WireOptions {
 }
 
 /// For clap, where the error of a type says what is expected.
-fn expected<T: FromStr<Err = &'static str>>(word: &str) -> Result<T, String> {
+pub(crate) fn expected<T: FromStr<Err = &'static str>>(word: &str) -> Result<T, String> {
     word.parse().map_err(|what| format!("expected {what}"))
 }

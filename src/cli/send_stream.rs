@@ -1,6 +1,8 @@
 //! The command line of the transport that `xen-migrate` gives to `xl migrate -s`.
 
-use crate::cli::common::{Everywhere, WireFlags};
+use crate::cli::common::{Everywhere, WireFlags, domu, expected};
+use crate::core::names::DomuName;
+use crate::core::pause::MaxPause;
 use clap::Parser;
 
 /// The first argument, under any name of the executable.
@@ -16,6 +18,18 @@ pub struct SendStreamCli {
     /// The target unpacks zstd
     #[arg(long)]
     pub zstd: bool,
+    /// The longest time for the last copy
+    #[arg(long, value_parser = expected::<MaxPause>, requires_all = ["domu", "domid"])]
+    pub max_pause: Option<MaxPause>,
+    /// Only slow the guest
+    #[arg(long)]
+    pub never_cancel: bool,
+    /// The domU that migrates
+    #[arg(long, value_parser = domu)]
+    pub domu: Option<DomuName>,
+    /// The id of its domain
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+    pub domid: Option<u32>,
     /// ssh and its arguments
     #[arg(last = true, required = true)]
     pub command: Vec<String>,

@@ -1,6 +1,6 @@
 //! The command line of xen-migrate.
 
-use crate::cli::common::{Everywhere, Verbosity, all_or_names, domu, host, reason, time};
+use crate::cli::common::{Everywhere, Verbosity, all_or_names, domu, expected, host, reason, time};
 use crate::cli::lifecycle::{
     FORGET_HELP, ForgetArgs, HISTORY_HELP, HistoryArgs, START_HELP, STOP_HELP, StartArgs, StopArgs,
 };
@@ -10,6 +10,7 @@ use crate::core::exit::Failure;
 use crate::core::migration::Transfer;
 use crate::core::migration::precheck::Check as Ignored;
 use crate::core::names::{DomuName, HostName};
+use crate::core::pause::MaxPause;
 use clap::{Args, Parser, Subcommand};
 use std::time::Duration;
 
@@ -262,9 +263,15 @@ pub struct MigrateFlags {
     /// Not live: shut the domU down, and start it on the other host
     #[arg(long, conflicts_with = "jobs")]
     pub cold: bool,
-    /// How long to wait for the guest to shut down [default: 5m]
-    #[arg(long, value_name = "TIME", value_parser = time, requires = "cold")]
+    /// Cancel a migration after TIME; with --cold, how long the guest has to shut down (5m)
+    #[arg(long, value_name = "TIME", value_parser = time)]
     pub timeout: Option<Duration>,
+    /// Slow a busy guest, or cancel, so that the last copy takes at most TIME; 0: no limit
+    #[arg(long, value_name = "TIME", value_parser = expected::<MaxPause>, conflicts_with = "cold")]
+    pub max_pause: Option<MaxPause>,
+    /// A pause above the limit does not cancel: the domU has to leave
+    #[arg(long, hide = true)]
+    pub never_cancel: bool,
     /// Why, for the history
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     pub reason: Option<String>,

@@ -32,6 +32,8 @@ pub(crate) enum Ability {
     TaggedLines,
     /// As a target it lifts the fencing towards a third replica that is away.
     MigrationWithoutThirds,
+    /// `--max-pause` with `reverse`.
+    MaxPause,
 }
 
 /// How a host sends a domU.
@@ -71,7 +73,8 @@ impl Release {
             Ability::BootWithDisks
             | Ability::ColdVisitWithEntry
             | Ability::TaggedLines
-            | Ability::MigrationWithoutThirds => Release::Current,
+            | Ability::MigrationWithoutThirds
+            | Ability::MaxPause => Release::Current,
         };
         self >= since
     }

@@ -46,6 +46,11 @@ pub enum Event {
     Handed {
         domu: DomuName,
     },
+    /// The guest runs on the target, and has stood still for so long.
+    Paused {
+        domu: DomuName,
+        pause_ms: u32,
+    },
     /// The guest has crashed as soon as it ran on the target.
     Crashed {
         domu: DomuName,

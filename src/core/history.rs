@@ -58,17 +58,20 @@ pub(crate) struct HistoryRecord {
     /// A user, a peer, `boot`, `Pacemaker` or `system`.
     pub who: String,
     pub seconds: u64,
+    /// How long the guest stood still in a live migration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pause_ms: Option<u32>,
     /// [`outcome`].
     pub outcome: String,
     pub exit: i32,
     pub reason: Option<String>,
 }
 
-/// `is_stopping`: the command has received SIGINT or SIGTERM.
-pub(crate) fn outcome(exit: Exit, is_stopping: bool) -> &'static str {
+/// `is_cancelled`: by a signal, or because of a limit.
+pub(crate) fn outcome(exit: Exit, is_cancelled: bool) -> &'static str {
     match exit {
         Exit::Done => "ok",
-        Exit::Failed if is_stopping => "cancelled",
+        Exit::Failed if is_cancelled => "cancelled",
         Exit::Failed => "failed",
         Exit::Usage | Exit::Refused => "refused",
         Exit::Unreachable => "unreachable",
@@ -172,6 +175,7 @@ mod tests {
             to: Some("dom0-b".parse().unwrap()),
             who: "admin (sudo)".to_string(),
             seconds,
+            pause_ms: None,
             outcome: outcome(Exit::Done, false).to_string(),
             exit: 0,
             reason: Some("new \"fan\" $(id) é".to_string()),

@@ -4,13 +4,15 @@
 //! in `xl`), `xl` up to 4.6 ignores unknown options, and both take a surplus word for the domU. So
 //! every word is checked before anything is done.
 //!
-//! One option is our own, and is not passed on: `--ignore CHECK`.
+//! Two options are our own, and are not passed on: `--ignore CHECK` and `--max-pause TIME`.
 
 use crate::core::migration::precheck::Check;
+use crate::core::pause::MaxPause;
 use crate::core::xen::Toolstack;
 use thiserror::Error;
 
 const IGNORE: &str = "--ignore";
+const MAX_PAUSE: &str = "--max-pause";
 
 /// Options that the toolstack understands.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,6 +29,8 @@ pub(crate) struct Checked {
     pub live: bool,
     /// `--ignore`, which is not among `words`.
     pub ignored: Vec<Check>,
+    /// `--max-pause`, likewise.
+    pub max_pause: Option<MaxPause>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -124,6 +128,7 @@ fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, B
     let mut checked = Checked {
         words: Vec::new(),
         ignored: Vec::new(),
+        max_pause: None,
         leave_paused: false,
         own_transport: false,
         config: None,
@@ -141,7 +146,13 @@ fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, B
             toolstack,
             why: why.to_string(),
         };
-        if let Some(inline) = ignore_option(word) {
+        if let Some(inline) = own_option(MAX_PAUSE, word) {
+            let time = inline.or_else(|| rest.next().map(|(_, next)| next.as_str()));
+            let time = time.unwrap_or_default().parse();
+            checked.max_pause = Some(time.map_err(|what| bad(&format!("expected {what}")))?);
+            continue;
+        }
+        if let Some(inline) = own_option(IGNORE, word) {
             let list = inline.or_else(|| rest.next().map(|(_, next)| next.as_str()));
             for name in list.unwrap_or_default().split(',') {
                 checked
@@ -185,9 +196,9 @@ fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, B
     Ok(checked)
 }
 
-/// `None`: this word is not `--ignore`. Else the value after its `=`.
-fn ignore_option(word: &str) -> Option<Option<&str>> {
-    match word.strip_prefix(IGNORE)? {
+/// `None`: this word is not that option. Else the value after its `=`.
+fn own_option<'a>(name: &str, word: &'a str) -> Option<Option<&'a str>> {
+    match word.strip_prefix(name)? {
         "" => Some(None),
         rest => rest.strip_prefix('=').map(Some),
     }

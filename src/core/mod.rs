@@ -41,6 +41,7 @@ pub mod migrate_tab;
 pub mod migration;
 pub mod names;
 pub(crate) mod needs;
+pub mod pause;
 pub mod plain_text;
 #[cfg(test)]
 pub(crate) mod property;

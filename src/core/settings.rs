@@ -7,6 +7,7 @@
 //! ```
 
 use crate::core::file_error::{Fault, quoted};
+use crate::core::pause::MaxPause;
 use crate::core::plain_text;
 use crate::core::wire::options::WireOptions;
 use std::time::Duration;
@@ -29,6 +30,7 @@ pub(crate) enum SettingsFile {
 pub(crate) struct HostSettings {
     /// For the migrations that this host sends.
     pub wire: WireOptions,
+    pub max_pause: Option<MaxPause>,
     /// Between the starts of two domUs.
     pub pause: Duration,
 }
@@ -59,7 +61,7 @@ impl SettingsFile {
 
     fn names(self) -> &'static [&'static str] {
         match self {
-            SettingsFile::Migrate => &["BWLIMIT", "COMPRESS"],
+            SettingsFile::Migrate => &["BWLIMIT", "COMPRESS", "MAX_PAUSE"],
             SettingsFile::Autostart => &["PAUSE"],
             SettingsFile::Evacuation => &["DEADLINE", "WAIT"],
         }
@@ -95,7 +97,8 @@ impl SettingsFile {
         let Some(assignment) = Assignment::of(line) else {
             return Ok(());
         };
-        let name = assignment.name.trim_start_matches('-').to_ascii_uppercase();
+        let name = assignment.name.trim_start_matches('-').replace('-', "_");
+        let name = name.to_ascii_uppercase();
         if !self.names().contains(&name.as_str()) {
             return Err(self.unknown(&assignment, &name, number));
         }
@@ -134,6 +137,8 @@ impl HostSettings {
             "BWLIMIT" => self.wire.bwlimit = Some(value.parse()?),
             "COMPRESS" if value.is_empty() => self.wire.compress = None,
             "COMPRESS" => self.wire.compress = Some(value.parse()?),
+            "MAX_PAUSE" if value.is_empty() => self.max_pause = None,
+            "MAX_PAUSE" => self.max_pause = Some(value.parse()?),
             "PAUSE" => self.pause = pause(value).ok_or("a time of at most 5m, e.g. 10s")?,
             _ => {
                 humantime::parse_duration(value).map_err(|_| "a time, e.g. 90s, 4m or 2h")?;
@@ -238,7 +243,7 @@ mod tests {
             faults,
             [
                 "1:11: BWLIMIT is `50`, expected e.g. 50M or 400Mbit",
-                "2:3: unknown setting `bwlimt`, expected BWLIMIT or COMPRESS",
+                "2:3: unknown setting `bwlimt`, expected BWLIMIT or COMPRESS or MAX_PAUSE",
                 "4:1: PAUSE belongs in /etc/default/xen-drbd-auto",
             ]
         );

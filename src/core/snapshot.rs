@@ -179,6 +179,9 @@ pub struct CopySeen {
     /// The `xl` process that restarts the domU when it reboots has ended.
     #[serde(default)]
     pub unwatched: bool,
+    /// It has a cap that a migration has set.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub slowed: bool,
 }
 
 /// What promotes a resource when a domU starts.

@@ -3,6 +3,7 @@
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::contact::Sending;
+use crate::core::event::Event;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::{Domu, Problem};
 use crate::core::message::Message;
@@ -13,22 +14,33 @@ use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::host::act::login_scope;
 use crate::host::context::Context;
 use crate::host::store::domu_lock;
+use crate::host::store::history::Recording;
 use crate::migration::progress::Progress;
 use crate::migration::search::Found;
 use crate::migration::session::{self, Session};
-use crate::migration::{crash, events, wire};
+use crate::migration::{crash, events, transfer, wire};
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
 use crate::system::console::Redirected;
 use crate::system::{LockSignal, To};
 use std::cell::RefCell;
+use std::time::Duration;
+
+#[derive(Clone, Copy)]
+pub(super) struct FetchRequest<'r> {
+    /// For the peer.
+    pub options: &'r [String],
+    /// This host keeps it, so the peer need not know of it.
+    pub timeout: Option<Duration>,
+}
 
 /// Asks the host that has the domU to send it, and prints what came of it.
 pub(super) fn live(
     session: &mut Session<'_>,
     here: &DomuSnapshot,
     found: &Found<'_>,
-    options: &[String],
+    request: FetchRequest<'_>,
+    recording: &mut Recording<'_>,
 ) -> CommandResult {
     let (context, host) = (session.context, &found.peer.host);
     let (us, domu, before) = (&here.host, &here.domu, here.row.as_ref());
@@ -37,9 +49,10 @@ pub(super) fn live(
     let sending = found.there.contact().sending;
     prepare(session, sending, here, host)?;
 
-    let mut options = options.to_vec();
+    let mut options = request.options.to_vec();
     options.extend(wire::options_for(context, &found.there).arguments());
-    let reply = ask_to_send(session, &found.peer, &options);
+    let reply = ask_to_send(session, &found.peer, &options, request.timeout);
+    recording.note_pause(reply.pause);
     let (after, has_crashed) = match sending {
         // The peer has cleaned up here, and has watched for a crash.
         Sending::WithKey => {
@@ -79,6 +92,9 @@ pub(super) fn live(
         return Ok(Exit::Done);
     }
 
+    if reply.has_timed_out {
+        recording.note_cancelled();
+    }
     for line in &reply.said {
         context.console.say(To::Err, line);
     }
@@ -198,9 +214,16 @@ struct Reply {
     /// What it has printed about the result. That is printed here only if the domU has not arrived.
     said: Vec<String>,
     took: Message,
+    pause: Option<Duration>,
+    has_timed_out: bool,
 }
 
-fn ask_to_send(session: &Session<'_>, peer: &RemoteHost<'_>, options: &[String]) -> Reply {
+fn ask_to_send(
+    session: &Session<'_>,
+    peer: &RemoteHost<'_>,
+    options: &[String],
+    timeout: Option<Duration>,
+) -> Reply {
     let (console, domu) = (session.context.console, &session.domu);
     let progress = RefCell::new(Progress::new(session.context, domu));
     let said = RefCell::new(Vec::new());
@@ -220,20 +243,38 @@ fn ask_to_send(session: &Session<'_>, peer: &RemoteHost<'_>, options: &[String])
             console.say(to, line);
             wire::tell_event(session.context, domu, sent_mib, wire_mib);
         }
+        To::Paused { pause_ms } => {
+            progress.borrow_mut().pause = Some(Duration::from_millis(pause_ms.into()));
+            if let Some(events) = session.context.events {
+                let domu = domu.clone();
+                events(&Event::Paused { domu, pause_ms });
+            }
+        }
+        To::Notice => progress.borrow().above_bar(|| console.say(to, line)),
         _ => said.borrow_mut().push(line.to_string()),
     };
     let redirected = Redirected::new(console, &say);
-    let mut is_cancelled = false;
+    let system = session.context.system;
+    let until = timeout.map(|time| system.clock() + time);
+    let (mut is_cancelled, mut has_timed_out) = (false, false);
     let answer = peer.send(&redirected, domu, options, &mut || {
-        if session.context.stopping() && !is_cancelled {
+        let is_late = until.is_some_and(|until| system.clock() >= until);
+        if (session.context.stopping() || is_late) && !is_cancelled {
             is_cancelled = stop_receiver(session.context, domu);
+            has_timed_out = is_cancelled && is_late;
         }
     });
+    if has_timed_out {
+        let text = msg!("{}: {}", domu, transfer::timed_out());
+        said.borrow_mut().insert(0, console.language().text(&text));
+    }
     let progress = progress.borrow();
     progress.end();
     Reply {
         answer,
         took: progress.took(),
+        pause: progress.pause,
+        has_timed_out,
         said: said.take(),
     }
 }

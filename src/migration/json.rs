@@ -56,7 +56,7 @@ pub(crate) fn line_event(domu: Option<&DomuName>, to: To, line: &str) -> Event {
         domu: domu.cloned(),
         to: if to == To::Out { "out" } else { "err" }.to_string(),
         text: line.to_string(),
-        warning: to == To::Warning,
+        warning: matches!(to, To::Warning | To::Notice),
         step: matches!(to, To::Step | To::Copied { .. }),
     }
 }

@@ -3,8 +3,10 @@
 use crate::core::event::Event;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
+use crate::core::pause::millis;
 use crate::host::context::Context;
 use crate::host::store::last_migration;
+use crate::migration::pause;
 use crate::msg;
 use crate::system::progress_bar;
 use indicatif::{MultiProgress, ProgressBar};
@@ -16,6 +18,8 @@ pub(crate) struct Progress<'a> {
     began: Duration,
     /// When `xl` began to copy the memory, if it runs on this host.
     pub copying_since: Duration,
+    /// How long the guest stood still, if that is known.
+    pub pause: Option<Duration>,
     /// Bytes of the last report.
     sent: Option<u64>,
     meter: RateMeter,
@@ -33,6 +37,7 @@ impl<'a> Progress<'a> {
             domu: domu.clone(),
             began,
             copying_since: began,
+            pause: None,
             sent: None,
             meter: RateMeter::default(),
             bar: progress_bar::bar(domu.as_str(), 0),
@@ -78,14 +83,25 @@ impl<'a> Progress<'a> {
         self.bar.finish_and_clear();
     }
 
-    /// `14 s, 61 MiB/s`.
+    /// Takes the bar away while lines are printed.
+    pub(crate) fn above_bar(&self, print: impl FnOnce()) {
+        self.bars.suspend(print);
+    }
+
+    /// `14 s, 61 MiB/s, paused 0.8 s`.
     pub(crate) fn took(&self) -> Message {
         let time = time(self.context.system.clock().saturating_sub(self.began));
-        match self.meter.rate() {
+        let copy = match self.meter.rate() {
             Some(rate) => msg!("{}, {} MiB/s", time, rate),
             None => time,
-        }
+        };
+        let pause = self.pause.map(millis).map(paused);
+        Message::join([copy].into_iter().chain(pause), ", ")
     }
+}
+
+pub(crate) fn paused(milliseconds: u32) -> Message {
+    msg!("paused {}", pause::seconds(milliseconds))
 }
 
 /// Measures the copy from its first tenth to its last. That leaves out the waits before and after

@@ -13,6 +13,7 @@ use crate::core::migration::Transfer;
 use crate::core::migration::by_hand::go_on;
 use crate::core::migration::precheck::{self, Check};
 use crate::core::names::{DomuName, HostName, unique};
+use crate::core::pause::MaxPause;
 use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::core::{migrate_options, migrate_tab};
@@ -23,12 +24,12 @@ use crate::host::observe::{conflicts, details, hostname, inventory};
 use crate::host::store::history::Recording;
 use crate::host::store::maintenance;
 use crate::host::store::{domu_notes, status_file};
-use crate::migration::fetch;
+use crate::migration::fetch::{self, FetchRequest};
 use crate::migration::search::{Depth, Found, PeerLook, find};
 use crate::migration::session::{self, Session};
 use crate::migration::verbosity;
 use crate::migration::{self, events, migrate};
-use crate::migration::{checks, cold};
+use crate::migration::{checks, cold, wire};
 use crate::msg;
 
 pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> CommandResult {
@@ -75,7 +76,7 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
         checks::check(context, &source, Some(&target), &migration, &ignored)?;
         cold::fetch(&session, &found.peer, &source, &target, &migration, how)?
     } else {
-        let options = options(context, &host_state, there, &ignored);
+        let options = options(context, &host_state, there, &ignored, how.max_pause);
         if is_checked_here {
             let options = migrate_options::check_from_peer(there.toolstack, &options)
                 .map_err(|bad| Failure::new(Exit::Usage, bad.to_string()))?;
@@ -90,10 +91,15 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
             events::plan(context, there, us, &[]);
         }
         migration::not_cancelled(context)?;
-        let recording = Recording::begin(context, Operation::Reverse, domu)
+        let mut recording = Recording::begin(context, Operation::Reverse, domu)
             .source(&there.host)
             .target(us);
-        recording.end_with(fetch::live(&mut session, &here, &found, &options))?
+        let request = FetchRequest {
+            options: &options,
+            timeout: how.timeout,
+        };
+        let fetched = fetch::live(&mut session, &here, &found, request, &mut recording);
+        recording.end_with(fetched)?
     };
     if exit != Exit::Done {
         return Ok(exit);
@@ -246,18 +252,27 @@ fn options(
     host_state: &HostState,
     there: &DomuSnapshot,
     ignored: &[Check],
+    mut max_pause: Option<MaxPause>,
 ) -> Vec<String> {
     let (domu, toolstack) = (&there.domu, host_state.toolstack);
     let entry = host_state.table.entry(domu);
     let checked = entry.map(|entry| migrate_options::check_from_peer(toolstack, &entry.options));
     let mut words = match checked {
-        Some(Ok(checked)) => checked.words,
+        Some(Ok(checked)) => {
+            max_pause = max_pause.or(checked.max_pause);
+            checked.words
+        }
         Some(Err(bad)) => {
             context.step(msg!("options of the entry are ignored: {}", bad));
             migrate_options::live(toolstack)
         }
         None => migrate_options::live(toolstack),
     };
+    if there.contact().has(Ability::MaxPause) {
+        words.extend(max_pause.map(MaxPause::argument));
+    } else if max_pause.and_then(MaxPause::limit).is_some() {
+        wire::warn_of_older_version(context, &there.host, "max-pause");
+    }
     if there.contact().has(Ability::IgnoreOnReverse) {
         words.extend(ignored.iter().copied().map(migrate_options::ignore_word));
         return words;

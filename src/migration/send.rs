@@ -19,9 +19,9 @@ use crate::host::store::history::Recording;
 use crate::host::store::{config_copies, last_migration, shutdown_list};
 use crate::migration::progress::Progress;
 use crate::migration::session::{SeenHosts, Session, Settled};
-use crate::migration::transfer::TransferFailure;
+use crate::migration::transfer::{TransferFailure, TransferOrder};
 use crate::migration::{
-    checks, cold, crash, events, not_cancelled, reverse, search, session, transfer,
+    checks, cold, crash, events, not_cancelled, pause, reverse, search, session, transfer,
 };
 use crate::msg;
 use crate::peer::PeerError;
@@ -152,7 +152,14 @@ pub(super) fn send_seen(
         failure.text += precheck::ignoring(&missing);
         return Err(failure);
     }
-    send_live(&mut session, &here, there.as_ref(), &migration, options)
+    send_live(
+        &mut session,
+        &here,
+        there.as_ref(),
+        &migration,
+        options,
+        how,
+    )
 }
 
 fn send_live(
@@ -161,28 +168,36 @@ fn send_live(
     there: Option<&DomuSnapshot>,
     migration: &Migration,
     options: &Checked,
+    how: &MigrateFlags,
 ) -> CommandResult {
     let (context, us, domu, to) = (session.context, &here.host, &here.domu, &migration.to);
     let plan = plan::plan(here, there, migration);
     not_cancelled(context)?;
+    pause::lift_left_cap(context, domu)?;
 
     shutdown_list::went_for_another_reason(context, domu);
     context.step(msg!("{}: {} -> {}", domu, us, to));
     let began = context.system.clock();
-    let recording = Recording::begin(context, Operation::Migrate, domu)
+    let mut recording = Recording::begin(context, Operation::Migrate, domu)
         .source(us)
         .target(to);
     let mut progress = Progress::new(context, domu);
-    let abilities = there.and_then(|there| there.wire);
-    let sent = transfer::run(
-        session,
-        here,
-        abilities,
+    let order = TransferOrder {
         migration,
+        plan: &plan,
+        abilities: there.and_then(|there| there.wire),
         options,
-        &plan,
-        &mut progress,
-    );
+        how,
+    };
+    let sent = transfer::run(session, here, &order, &mut progress);
+    // The transport has lifted its cap, unless it was killed.
+    if let Err(failure) = pause::lift_left_cap(context, domu) {
+        context.err(failure.text);
+    }
+    recording.note_pause(progress.pause);
+    if sent.as_ref().is_err_and(|failure| failure.is_over_limit) {
+        recording.note_cancelled();
+    }
     let outcome = match settle(session, migration, &sent) {
         Ok(outcome) => outcome,
         Err(failure) => return recording.end_with(Err(failure)),
@@ -211,7 +226,7 @@ fn send_live(
     };
     let exit = session.report(migration, &outcome, Some(place));
     if arrived {
-        last_migration::note(context.system, domu, to, began);
+        last_migration::note(context.system, domu, to, began, progress.pause);
     } else if sent.is_err_and(|failure| failure.has_log) {
         context.err(msg!("Log on {}: /run/xen-migrate/{}.log", us, domu));
         session::tell_unwatched(context, &session.look_here()?);

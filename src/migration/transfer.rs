@@ -1,6 +1,7 @@
 //! Runs `xl migrate` or `xm migrate`, shows its progress, and cancels it if DRBD loses its
 //! connection or the user wants it, as long as that is safe.
 
+use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::action::{Action, Step};
 use crate::core::drbd::{Configured, DrbdVersion};
 use crate::core::event::Event;
@@ -9,14 +10,16 @@ use crate::core::migrate_options::Checked;
 use crate::core::migration::{Migration, thirds};
 use crate::core::names::HostName;
 use crate::core::protocol::{REFUSAL, STOPPED};
+use crate::core::settings::SettingsFile;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::wire::{WireAbilities, WireTotals};
 use crate::core::xen::Toolstack;
 use crate::drbd;
 use crate::host::context::Context;
 use crate::host::observe::hotplug_script;
-use crate::host::store::domu_lock;
+use crate::host::store::{domu_lock, settings};
 use crate::migration::early_demotion::{self, EarlyDemotion};
+use crate::migration::pause::{self, PauseBound, PauseWatch};
 use crate::migration::progress::{self, Progress};
 use crate::migration::session::{self, Session};
 use crate::migration::wire::{self, XlTransport};
@@ -35,19 +38,27 @@ const STALLED: Duration = Duration::from_secs(120);
 /// dies meanwhile, ssh notices it within 15 seconds.
 const QUEUED: Duration = Duration::from_secs(4 * 3600);
 
+/// One live migration, as it was planned and asked for.
+pub(crate) struct TransferOrder<'o> {
+    pub migration: &'o Migration,
+    pub plan: &'o [Step],
+    /// Those of the target. `None`: it has an older version.
+    pub abilities: Option<WireAbilities>,
+    pub options: &'o Checked,
+    pub how: &'o MigrateFlags,
+}
+
 /// Does the steps of the plan, the last of which is `xl migrate` or `xm migrate`. `Ok(true)`: it
 /// says that it succeeded. Where the domU is after a failure, only a look at both hosts can tell.
 pub(crate) fn run<'a>(
     session: &Session<'a>,
     here: &DomuSnapshot,
-    abilities: Option<WireAbilities>,
-    migration: &Migration,
-    options: &Checked,
-    plan: &[Step],
+    order: &TransferOrder<'_>,
     progress: &mut Progress<'a>,
 ) -> Result<bool, TransferFailure> {
-    let (context, domu, to) = (session.context, &here.domu, &migration.to);
-    let [before @ .., last] = plan else {
+    let (context, domu, to) = (session.context, &here.domu, &order.migration.to);
+    let (options, how) = (order.options, order.how);
+    let [before @ .., last] = order.plan else {
         return Ok(false);
     };
     let Action::Send(checks) = &last.action else {
@@ -63,18 +74,27 @@ pub(crate) fn run<'a>(
     context.step(session::line(last, &here.host, to));
 
     let is_xl = here.toolstack == Toolstack::Xl;
-    let wire_options = wire::options(context);
+    let settings = settings::read(context, SettingsFile::Migrate);
+    let wire_options = context.wire.or(settings.wire);
+    let domid = here.running().map(|copy| copy.domain.id);
+    let max_pause = how.max_pause.or(options.max_pause).or(settings.max_pause);
+    let max_pause = max_pause.filter(|it| it.limit().is_some());
+    let bound = max_pause.zip(domid).map(|(max_pause, domid)| PauseBound {
+        max_pause,
+        never_cancel: how.never_cancel,
+        domid,
+    });
     let transport = if session.peer.is_some() && is_xl && !options.own_transport {
         let transport = XlTransport {
             from: &here.host,
             to,
             domu,
             checks,
-            abilities,
+            abilities: order.abilities,
         };
-        Some(transport.command(context, wire_options))
+        Some(transport.command_with(context, wire_options, bound))
     } else {
-        wire::warn_if_bypassed(context, wire_options);
+        wire::warn_if_bypassed(context, wire_options, bound.is_some());
         None
     };
     let mut call = xen::argv::migrate(
@@ -89,9 +109,12 @@ pub(crate) fn run<'a>(
     call.quiet_after = Some(early_demotion::quiet_while_freeing(here, STALLED));
     call.keeps_lock = Some(domu_lock::lock_name(domu));
     call.log = Some(format!("/run/xen-migrate/{domu}.log"));
+    let watch_for_suspend = domid.filter(|_| is_xl).map(xen::argv::watch_for_suspend);
+    call.beside = watch_for_suspend.map(Box::new);
 
     hotplug_script::watch_migration(context, here);
     let mut monitor = TransferMonitor::new(context, here, to, progress);
+    monitor.timeout = how.timeout;
     let output = watch(context, &call, &mut monitor);
     monitor.progress.end();
     let output = output.map_err(Message::from)?;
@@ -100,23 +123,34 @@ pub(crate) fn run<'a>(
         if let Some(totals) = monitor.totals {
             wire::tell_totals(context, &here.host, domu, totals);
         }
+        if let Some(time) = monitor.pause.pause.filter(|_| !options.leave_paused) {
+            monitor.progress.pause = Some(time);
+            pause::report(context, here, time);
+        }
         return Ok(successful);
     }
     let is_stopped_there = |line: &str| line.contains(REFUSAL) && line.ends_with(STOPPED);
     if output.stderr.lines().any(is_stopped_there) {
         monitor.stopped.get_or_insert(msg!("stopped on request"));
     }
+    let is_over_limit = monitor.pause.cancelled.is_some() || monitor.has_timed_out;
     // After a cancellation xl only reports that its ssh has ended, which is not the reason.
-    let cancelled = monitor.stopped.is_some();
-    let why = monitor.stopped.unwrap_or_else(|| {
+    let stopped = monitor.stopped.or(monitor.pause.cancelled);
+    let cancelled = stopped.is_some();
+    let why = stopped.unwrap_or_else(|| {
         let why = xen::why(&output.stderr).map(Message::plain);
         why.unwrap_or_else(|| msg!("{} migrate: {}", here.toolstack, output.ended))
     });
     Err(TransferFailure {
         why,
         cancelled,
+        is_over_limit,
         has_log: !cancelled,
     })
+}
+
+pub(super) fn timed_out() -> Message {
+    msg!("not finished within --timeout")
 }
 
 /// Starts the command again while the target's sshd refuses connections for the moment.
@@ -143,6 +177,8 @@ pub(crate) struct TransferFailure {
     pub why: Message,
     /// xen-migrate itself ended it.
     pub cancelled: bool,
+    /// It did so because of `--max-pause` or `--timeout`.
+    pub is_over_limit: bool,
     /// The log of `xl migrate` says more.
     pub has_log: bool,
 }
@@ -153,6 +189,7 @@ impl From<Message> for TransferFailure {
         TransferFailure {
             why,
             cancelled: false,
+            is_over_limit: false,
             has_log: false,
         }
     }
@@ -181,6 +218,9 @@ struct TransferMonitor<'a, 'p> {
     ticks: u32,
     /// Why the migration was cancelled.
     stopped: Option<Message>,
+    timeout: Option<Duration>,
+    has_timed_out: bool,
+    pause: PauseWatch<'a, 'p>,
     resources: Vec<Configured>,
     demotion: EarlyDemotion,
     progress: &'p mut Progress<'a>,
@@ -206,6 +246,9 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             totals: None,
             ticks: 0,
             stopped: None,
+            timeout: None,
+            has_timed_out: false,
+            pause: PauseWatch::new(context, here),
             resources: here.replicas.iter().map(|r| r.configured.clone()).collect(),
             demotion: EarlyDemotion::new(here),
             progress,
@@ -221,9 +264,13 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
                 }
                 self.handed_over = true;
             }
-            ProgramEvent::Line(line) => self.totals = WireTotals::of_line(line).or(self.totals),
+            ProgramEvent::Line(line) => {
+                self.totals = WireTotals::of_line(line).or(self.totals);
+                self.pause.on_line(line, self.progress);
+            }
+            ProgramEvent::LinesBeside(2) => self.pause.suspend_is_asked(),
             ProgramEvent::Sent(bytes) => self.sent(bytes),
-            ProgramEvent::Tick => {}
+            ProgramEvent::LinesBeside(_) | ProgramEvent::Tick => {}
         }
         if self.handed_over {
             self.demotion.on_event(self.context.system, event);
@@ -232,6 +279,10 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
         if self.stopped.is_none() {
             self.stopped = match event {
                 _ if self.context.stopping() => Some(msg!("stopped on request")),
+                ProgramEvent::Tick if self.is_late() => {
+                    self.has_timed_out = true;
+                    Some(timed_out())
+                }
                 ProgramEvent::Tick => {
                     self.ticks += 1;
                     self.lost_replication()
@@ -252,6 +303,12 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             Some(_) => Flow::Stop,
             None => Flow::On,
         }
+    }
+
+    fn is_late(&self) -> bool {
+        let now = self.context.system.clock();
+        self.timeout
+            .is_some_and(|timeout| now >= self.progress.copying_since + timeout)
     }
 
     /// Without its connection DRBD writes to this host only. On the target the domU would go on

@@ -37,8 +37,10 @@ impl Console for Chosen<'_> {
     fn say(&self, to: To, text: &str) {
         let chosen = match to {
             To::Err | To::Machine => true,
-            To::Out | To::Warning => !self.verbosity.quiet,
-            To::Step | To::Progress { .. } | To::Copied { .. } => self.verbosity.verbose,
+            To::Out | To::Warning | To::Notice => !self.verbosity.quiet,
+            To::Step | To::Progress { .. } | To::Copied { .. } | To::Paused { .. } => {
+                self.verbosity.verbose
+            }
         };
         if chosen {
             self.console.say(to, text);

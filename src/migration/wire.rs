@@ -6,22 +6,15 @@ use crate::core::contact::Ability;
 use crate::core::event::Event;
 use crate::core::names::{DomuName, HostName};
 use crate::core::protocol;
-use crate::core::settings::SettingsFile;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::wire::options::{Compression, WireOptions};
 use crate::core::wire::{WireAbilities, WireTotals};
 use crate::host::context::Context;
-use crate::host::store::settings;
+use crate::migration::pause::PauseBound;
 use crate::msg;
 use crate::peer::ssh;
 use crate::system::To;
 use crate::xen;
-
-/// The options of the command line, and for the rest the settings of this host.
-pub fn options(context: Context<'_>) -> WireOptions {
-    let settings = settings::read(context, SettingsFile::Migrate);
-    context.wire.or(settings.wire)
-}
 
 /// One migration through `migrate2` on the target.
 pub struct XlTransport<'a> {
@@ -36,7 +29,16 @@ pub struct XlTransport<'a> {
 impl XlTransport<'_> {
     /// The argument of `xl migrate -s`. xl appends the host and its own command, which completes
     /// the request: `... receive DOMU` `HOST` `xl migrate-receive`.
-    pub fn command(&self, context: Context<'_>, mut options: WireOptions) -> String {
+    pub fn command(&self, context: Context<'_>, options: WireOptions) -> String {
+        self.command_with(context, options, None)
+    }
+
+    pub(super) fn command_with(
+        &self,
+        context: Context<'_>,
+        mut options: WireOptions,
+        bound: Option<PauseBound>,
+    ) -> String {
         let system = context.system;
         if !self.abilities.is_some_and(|target| target.frames) {
             if options.compress == Some(Compression::Always) {
@@ -47,12 +49,13 @@ impl XlTransport<'_> {
         let has_frames = options.compress != Some(Compression::Never);
 
         let mut words = Vec::new();
-        if has_frames || options.limit().is_some() {
+        if has_frames || options.limit().is_some() || bound.is_some() {
             words.extend([system.own_program(), send_stream::VERB.to_string()]);
             words.extend(options.arguments());
             if has_frames && self.abilities.is_some_and(|target| target.zstd) {
                 words.push("--zstd".to_string());
             }
+            words.extend(bound.iter().flat_map(|bound| bound.arguments(self.domu)));
             words.extend(context.common_options());
             words.push("--".to_string());
         }
@@ -72,8 +75,8 @@ impl XlTransport<'_> {
 }
 
 /// Warns of the options that cannot be kept, because the stream does not pass through this program.
-pub(super) fn warn_if_bypassed(context: Context<'_>, options: WireOptions) {
-    for name in demands(options) {
+pub(super) fn warn_if_bypassed(context: Context<'_>, options: WireOptions, has_max_pause: bool) {
+    for name in demands(options).chain(has_max_pause.then_some("max-pause")) {
         context.warn(msg!(
             "Warning: {} has no effect with xm, with xl's option -s, or without a migration key.",
             name
@@ -99,7 +102,7 @@ fn demands(options: WireOptions) -> impl Iterator<Item = &'static str> {
     compress.into_iter().chain(bwlimit)
 }
 
-fn warn_of_older_version(context: Context<'_>, host: &HostName, option: &str) {
+pub(super) fn warn_of_older_version(context: Context<'_>, host: &HostName, option: &str) {
     context.warn(msg!(
         "Warning: {} has no effect, because {} has an older xen-drbd.",
         option,
@@ -142,7 +145,9 @@ pub(super) fn tell_event(context: Context<'_>, domu: &DomuName, sent_mib: u64, w
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::settings::SettingsFile;
     use crate::host::context::Environment;
+    use crate::host::store::settings;
     use crate::system::Console;
     use crate::system::fake::FakeSystem;
     use std::cell::RefCell;
@@ -181,7 +186,8 @@ mod tests {
             checks: &ReceiveChecks::default(),
             abilities,
         };
-        let command = transport.command(context, options(context));
+        let settings = settings::read(context, SettingsFile::Migrate);
+        let command = transport.command(context, context.wire.or(settings.wire));
         (command, said.0.take())
     }
 

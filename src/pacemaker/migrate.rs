@@ -32,7 +32,10 @@ pub(super) fn migrate_to(context: Context<'_>, resource: &Resource) -> CommandRe
     let options = migrate_options::check(host_state.toolstack, &options)
         .map_err(|why| failed(why.to_string()))?;
     let attempt = || {
-        let how = MigrateFlags::default();
+        let how = MigrateFlags {
+            never_cancel: true,
+            ..MigrateFlags::default()
+        };
         send::send(
             context,
             host_state.known_with_drbd(),

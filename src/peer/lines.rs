@@ -14,6 +14,8 @@ pub(crate) fn tagged(to: To, text: &str) -> String {
             memory_bytes,
         } => format!("@progress,{sent_bytes},{memory_bytes}"),
         To::Copied { sent_mib, wire_mib } => format!("@copied,{sent_mib},{wire_mib}"),
+        To::Paused { pause_ms } => format!("@paused,{pause_ms}"),
+        To::Notice => "@notice".to_string(),
         To::Out | To::Machine | To::Err | To::Warning => return text.to_string(),
     };
     join(text.lines().map(|line| format!("{tag} {line}")), "\n")
@@ -40,6 +42,10 @@ fn of_tag(tag: &str) -> Option<To> {
             sent_mib: number(sent)?,
             wire_mib: number(wire)?,
         },
+        ["@paused", time] => To::Paused {
+            pause_ms: time.parse().ok()?,
+        },
+        ["@notice"] => To::Notice,
         _ => return None,
     })
 }
@@ -146,6 +152,8 @@ mod tests {
         let kinds = [
             To::Step,
             To::Err,
+            To::Notice,
+            To::Paused { pause_ms: 800 },
             To::Progress {
                 sent_bytes: 3,
                 memory_bytes: 7,

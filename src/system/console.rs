@@ -145,6 +145,10 @@ pub enum To {
     Progress { sent_bytes: u64, memory_bytes: u64 },
     /// A step that tells how much memory a migration has sent, and how much of that was on the wire.
     Copied { sent_mib: u64, wire_mib: u64 },
+    /// A step that tells how long the guest has stood still.
+    Paused { pause_ms: u32 },
+    /// A warning during a migration, which a peer that has asked for it shows at once.
+    Notice,
 }
 
 /// A console whose lines go to a function.

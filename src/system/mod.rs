@@ -25,6 +25,7 @@ mod wire;
 pub(crate) mod workers;
 
 pub use crate::core::lock_holder::{Holder, HolderState};
+use crate::core::pause::{CopyEvent, Steering};
 use crate::core::wire::frames::Packing;
 use crate::core::wire::options::WireOptions;
 pub use console::{Console, To};
@@ -119,8 +120,9 @@ pub trait System {
         ssh: &Call,
         options: WireOptions,
         strongest: Packing,
+        follower: StreamFollower<'_>,
     ) -> Result<Output, CallError> {
-        let _ = (options, strongest);
+        let _ = (options, strongest, follower);
         self.run(ssh)
     }
 
@@ -297,7 +299,7 @@ pub struct Call {
     /// [`System::run`] only: the program's children do not keep the lock. For `xl create`, whose
     /// monitor runs as long as the domU.
     pub keeps_lock_alone: bool,
-    /// [`System::run`] only: the program is killed when this process dies, because it must not run
+    /// Not for a watched program: it is killed when this process dies, because it must not run
     /// without the lock that this process holds.
     pub dies_with_us: bool,
     /// The program changes something, so it keeps all locks of this process as long as it runs.
@@ -308,6 +310,9 @@ pub struct Call {
     /// program does not get SIGPIPE if this process dies. [`Output::stderr`] has the text, and
     /// [`Output::stdout`] is empty.
     pub log: Option<String>,
+    /// [`System::watch`] only: another program that runs as long as this one at most. It is no
+    /// error if it cannot be started.
+    pub beside: Option<Box<Call>>,
 }
 
 /// Replaces [`Call::quiet_limit`] once the program has printed a line with this text.
@@ -346,6 +351,7 @@ impl Call {
             dies_with_us: false,
             is_change: false,
             log: None,
+            beside: None,
         }
     }
 
@@ -434,8 +440,18 @@ pub enum ProgramEvent<'a> {
     /// So many bytes have gone through its transport so far. Reported before a tick, if the kernel
     /// counts them.
     Sent(u64),
+    /// The program of [`Call::beside`] has printed so many lines now.
+    LinesBeside(usize),
     /// A second is over, or SIGINT or SIGTERM was received.
     Tick,
+}
+
+/// Is told of the rounds of a memory stream.
+pub struct StreamFollower<'a> {
+    /// The end of each round waits for it, and it gets a tick often enough to keep a deadline.
+    pub steers: bool,
+    /// Only its answer to a tick counts.
+    pub on_event: &'a mut dyn FnMut(CopyEvent) -> Steering,
 }
 
 /// Whether a program goes on.

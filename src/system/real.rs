@@ -9,6 +9,7 @@ use crate::core::status_file::Moment;
 use crate::core::wire::frames::Packing;
 use crate::core::wire::options::WireOptions;
 use crate::messages::Language;
+use crate::system::StreamFollower;
 use crate::system::signals::{Signals, is_readable};
 use crate::system::{
     Access, Call, CallError, Console, Flow, Holder, LockError, LockGuard, LockSignal, Output,
@@ -160,8 +161,9 @@ impl System for RealSystem {
         ssh: &Call,
         options: WireOptions,
         strongest: Packing,
+        follower: StreamFollower<'_>,
     ) -> Result<Output, CallError> {
-        wire::sender::send(self, ssh, options, strongest)
+        wire::sender::send(self, ssh, options, strongest, follower)
     }
 
     fn own_program(&self) -> String {

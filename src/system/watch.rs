@@ -7,6 +7,7 @@
 use crate::system::process;
 use crate::system::real::{RealSystem, Timeouts, now};
 use crate::system::running::{self, MOST_OUTPUT, Running};
+use crate::system::service;
 use crate::system::transport::Transport;
 use crate::system::{Call, CallError, Flow, Output, ProgramEvent, System, limit_of_silence};
 use rustix::process::Signal;
@@ -24,6 +25,10 @@ pub(crate) fn watch(
     on_event: &mut dyn FnMut(ProgramEvent<'_>) -> Flow,
 ) -> Result<Output, CallError> {
     let program = Running::start(real, call, process::command(real, call)?)?;
+    let mut beside = call
+        .beside
+        .as_ref()
+        .and_then(|call| Beside::start(real, call));
     let mut watched = Watched {
         call,
         transport: Transport::of(program.pid()),
@@ -39,6 +44,7 @@ pub(crate) fn watch(
     let mut next_tick = now() + real.timeouts.tick;
     let mut was_stopping = real.stopping();
     let status = loop {
+        beside.take_if(|beside| !beside.follow(&mut watched));
         watched.program.read();
         watched.tell_lines(false);
         if let Some(status) = watched.program.status()? {
@@ -53,11 +59,53 @@ pub(crate) fn watch(
         let next_step = watched.end_if_due(real.timeouts)?;
         let next = next_step.map_or(next_tick, |step| step.min(next_tick));
         let left = next.saturating_duration_since(now());
-        running::wait_for(real, iter::once(&watched.program), left);
+        let others = beside.iter().map(|beside| &beside.program);
+        running::wait_for(real, iter::once(&watched.program).chain(others), left);
     };
     watched.program.read_rest(real);
     watched.tell_lines(true);
     Ok(watched.program.output(status))
+}
+
+/// The program of [`Call::beside`], which is ended when this is dropped.
+struct Beside<'a> {
+    real: &'a RealSystem,
+    program: Running,
+    lines: usize,
+}
+
+impl<'a> Beside<'a> {
+    fn start(real: &'a RealSystem, call: &Call) -> Option<Beside<'a>> {
+        let command = if call.dies_with_us {
+            service::helper_command(real, &service::bound(call))
+        } else {
+            process::command(real, call)
+        };
+        Some(Beside {
+            real,
+            program: Running::start(real, call, command.ok()?).ok()?,
+            lines: 0,
+        })
+    }
+
+    /// False: it has ended.
+    fn follow(&mut self, watched: &mut Watched<'_>) -> bool {
+        let is_running = matches!(self.program.status(), Ok(None));
+        self.program.read();
+        for _ in self.program.out.lines(false, 0) {
+            self.lines += 1;
+            watched.tell(ProgramEvent::LinesBeside(self.lines));
+        }
+        is_running
+    }
+}
+
+impl Drop for Beside<'_> {
+    fn drop(&mut self) {
+        if matches!(self.program.status(), Ok(None)) {
+            self.program.end(self.real);
+        }
+    }
 }
 
 struct Watched<'a> {

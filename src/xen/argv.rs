@@ -52,6 +52,14 @@ pub(crate) fn migrate(
     call
 }
 
+/// Prints a line at once, and a second one when `xl` asks the guest to suspend.
+pub(crate) fn watch_for_suspend(id: u32) -> Call {
+    let key = format!("/local/domain/{id}/control/shutdown");
+    let mut call = Call::new("xenstore-watch", ["-n", "2", &key]);
+    call.dies_with_us = true;
+    call
+}
+
 /// The argument of `xl migrate -s`.
 ///
 /// `xl` passes it to a shell: `sh -c "exec TRANSPORT HOST xl … migrate-receive …"` (`xl_migrate.c`,

@@ -29,6 +29,12 @@ pub(crate) fn hands_over(line: &str) -> bool {
         || line.contains("migration sender: Giving target permission to start.")
 }
 
+/// The target has unpaused its copy. Its own line comes first, unless ssh holds it up.
+pub(crate) fn runs_on_target(line: &str) -> bool {
+    line.contains("migration target: Domain started success")
+        || line.contains("migration sender: Target reports successful startup.")
+}
+
 /// Whether the target's sshd closed the connection before the login, so that no xl was started
 /// there.
 pub(crate) fn was_turned_away(stderr: &str) -> bool {

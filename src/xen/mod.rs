@@ -10,6 +10,7 @@ pub(crate) mod error;
 pub(crate) mod migrate_log;
 mod monitor;
 pub mod parse;
+pub(crate) mod scheduler;
 pub(crate) mod store;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -20,7 +21,7 @@ pub(crate) use crate::xen::balloon::spare_memory;
 pub(crate) use crate::xen::disks::vital_block_devices;
 pub(crate) use crate::xen::error::{ConfigError, XenError};
 pub use crate::xen::migrate_log::why;
-pub(crate) use crate::xen::migrate_log::{hands_over, is_success, was_turned_away};
+pub(crate) use crate::xen::migrate_log::{hands_over, is_success, runs_on_target, was_turned_away};
 pub(crate) use crate::xen::monitor::{
     MonitorState, crash_after_arrival, is_restarting, is_unwatched, monitor_pids, monitor_state,
 };

@@ -113,6 +113,8 @@ fn migrations_use_the_plain_stream_and_are_in_the_history() {
     pair.expect("xen-migrate migrate web --compress always", 0, "no effect");
     pair.expect("xen-migrate reverse web --bwlimit 50M", 0, "no effect");
     assert_eq!(pair.hosts_of_web(), ["dom0-alpha"]);
+    pair.expect("xen-migrate migrate web --max-pause 1m", 0, "now running");
+    pair.expect("xen-migrate reverse web --max-pause 1m", 0, "no effect");
     pair.expect("xen-migrate history web", 0, "reverse ok");
     pair.expect("xen-migrate check", 0, "0.1.0");
 }

@@ -161,6 +161,10 @@ impl<'a> Domu<'a> {
         for copy in &on.copies {
             problems.extend(self.of_copy(on, copy));
         }
+        let mut copies = on.snapshot.iter().flat_map(|snapshot| &snapshot.copies);
+        if copies.any(|copy| copy.slowed) {
+            problems.push(Problem::Slowed);
+        }
         for disk in &on.disks {
             problems.extend(self.of_disk(on, disk));
         }

@@ -84,6 +84,8 @@ pub enum Problem {
     Frozen,
     /// Up to Xen 4.19 this follows a migration that failed at its end.
     Unwatched,
+    /// It has the cap of a migration that was killed.
+    Slowed,
     WorkerSuspended(Holder, u32),
     WorkerKilled,
 
@@ -204,7 +206,7 @@ impl Problem {
     /// `recover` solves it, or says how; a migration would be refused before that.
     pub(crate) fn is_for_recover(&self) -> bool {
         match self {
-            Problem::CleanupPending { .. } | Problem::PeerNotTold(_) => true,
+            Problem::CleanupPending { .. } | Problem::PeerNotTold(_) | Problem::Slowed => true,
             Problem::ProbablyRunningTwice(_) | Problem::MayRunTwice(_) => true,
             problem => problem.only_needs_recover(),
         }
@@ -350,6 +352,7 @@ impl DomuProblem {
                 msg!("its xl process has ended, so it will not restart when it reboots")
             }
             Problem::WorkerSuspended(holder, _) => msg!("{} is suspended", holder),
+            Problem::Slowed => msg!("still slowed by the CPU cap of a migration"),
             Problem::WorkerKilled => msg!("xen-migrate was killed, and xl continues the migration"),
             Problem::DrbdDown(name) => msg!("DRBD {} is down", name),
             Problem::WithoutDisk(name) => {
@@ -478,6 +481,7 @@ impl DomuProblem {
                 msg!("it is not being saved or migrated by hand"),
                 format!("{tool} destroy {domu}"),
             )],
+            Problem::Slowed => vec![recover],
             Problem::Unwatched => vec![Advice::Do(msg!(
                 "Migrate it once, or shut it down and start it again."
             ))],

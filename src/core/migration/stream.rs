@@ -22,6 +22,10 @@ const LIBXC_PAGE_DATA: u32 = 1;
 
 /// A batch of pages begins with their count and the number of the first.
 const BATCH_HEADER: u64 = 16;
+/// `MAX_BATCH_SIZE`. Only the last batch of a round has fewer pages.
+const FULL_BATCH: u64 = 1024;
+/// A page and its number.
+const PAGE_ENTRY: u64 = 4096 + 8;
 /// The bits above a page's number are its type.
 const PAGE_NUMBER: u64 = (1 << 52) - 1;
 
@@ -54,6 +58,8 @@ pub struct Stream {
     round: CopyRound,
     /// The first page of the last batch.
     page: u64,
+    /// The last batch is the last of its round.
+    ends_round: bool,
 }
 
 /// The header that comes next.
@@ -82,6 +88,7 @@ impl Default for Stream {
                 bytes: 0,
             },
             page: u64::MAX,
+            ends_round: false,
         }
     }
 }
@@ -89,6 +96,12 @@ impl Default for Stream {
 impl Stream {
     pub fn round(&self) -> CopyRound {
         self.round
+    }
+
+    /// How many bytes are missing of the round, if its last batch has begun. A round that ends with
+    /// a full batch does not tell.
+    pub(crate) fn rest_of_round(&self) -> Option<u64> {
+        (self.ends_round && self.round != CopyRound::Over).then_some(self.skip)
     }
 
     /// How many bytes come before the next header. They need not be fed.
@@ -147,11 +160,14 @@ impl Stream {
         };
         if let (StreamPart::PageBatch(length), Some(first)) = (self.part, header.last_chunk()) {
             let page = u64::from_le_bytes(*first) & PAGE_NUMBER;
-            if page <= self.page {
+            if page <= self.page || self.ends_round {
                 (*number, *bytes) = (number.saturating_add(1), 0);
             }
             *bytes += length;
             self.page = page;
+            let count = header.first_chunk().map_or(0, |it| u32::from_le_bytes(*it));
+            let count = u64::from(count);
+            self.ends_round = count < FULL_BATCH && length <= 8 + count * PAGE_ENTRY;
         } else if *number > 0 && !header.starts_with(&LIBXC_PAGE_DATA.to_le_bytes()) {
             self.round = CopyRound::Over;
         }
@@ -301,7 +317,7 @@ mod tests {
     #[test]
     fn a_round_begins_where_the_pages_start_over() {
         let page_table = 1 << 60;
-        let batch = |first: u64| [[1, 0, 0, 0, 0, 0, 0, 0], first.to_le_bytes(), [9; 8]].concat();
+        let batch = |first: u64| [[0, 4, 0, 0, 0, 0, 0, 0], first.to_le_bytes(), [9; 8]].concat();
         let bytes = example_of(&[0, 1024 | page_table, 2048, 7, 3000, 3000].map(batch));
         let mut stream = Stream::default();
         let mut rounds = Vec::new();
@@ -313,6 +329,17 @@ mod tests {
         let pages = [(0, 0), (1, 24), (1, 48), (1, 72), (2, 24), (2, 48), (3, 24)];
         let pages = pages.map(|(number, bytes)| CopyRound::Pages { number, bytes });
         assert_eq!(rounds, [&pages[..], &[CopyRound::Over]].concat());
+    }
+
+    #[test]
+    fn a_round_ends_with_a_batch_that_is_not_full() {
+        let batch = |first: u64| [1, first].map(u64::to_le_bytes).concat();
+        let batches = [7, 8, 9].map(|first| [batch(first), vec![0; 4096]].concat());
+        let bytes = example_of(&batches);
+        let mut stream = Stream::default();
+        stream.feed(&bytes[..bytes.len() - 1000]);
+        assert!(matches!(stream.round(), CopyRound::Pages { number: 3, .. }));
+        assert_eq!(stream.rest_of_round(), Some(1000 - 56));
     }
 
     #[test]

@@ -54,6 +54,7 @@ pub(crate) fn copy(called: CopyName, letters: &str) -> CopySeen {
         blocks,
         kind: Some("pvh".into()),
         unwatched: false,
+        slowed: false,
     }
 }
 

@@ -6,11 +6,44 @@
 //! They travel with the answers of `xl`, which is silent between its banner, one line, and the word
 //! that it is ready.
 
+use std::collections::VecDeque;
+use std::time::Duration;
+
 /// One receipt. The answer that follows the banner never begins with it.
 pub(crate) const RECEIPT: u8 = 0x06;
 
 /// How many bytes of the stream a receipt stands for.
 pub(crate) const PER_RECEIPT: u64 = 256 * 1024;
+
+/// How long the link may have to work on what is on its way. That adds to the guest's pause.
+const TIME_IN_FLIGHT: Duration = Duration::from_millis(250);
+
+/// Enough to keep the link busy until the next receipt.
+const LEAST_IN_FLIGHT: u64 = PER_RECEIPT * 3 / 2;
+
+/// The receipts of the last [`TIME_IN_FLIGHT`], each with its time and its bytes.
+#[derive(Debug, Default)]
+pub(crate) struct RecentReceipts(VecDeque<(Duration, u64)>);
+
+impl RecentReceipts {
+    pub(crate) fn add(&mut self, now: Duration, bytes: u64) {
+        self.forget_old(now);
+        self.0.push_back((now, bytes));
+    }
+
+    /// How many bytes may be without a receipt.
+    pub(crate) fn window(&mut self, now: Duration) -> u64 {
+        self.forget_old(now);
+        LEAST_IN_FLIGHT.max(self.0.iter().map(|(_, bytes)| bytes).sum())
+    }
+
+    fn forget_old(&mut self, now: Duration) {
+        let old = self
+            .0
+            .partition_point(|(time, _)| *time + TIME_IN_FLIGHT < now);
+        self.0.drain(..old);
+    }
+}
 
 /// Takes the receipts out of what the target answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,6 +77,20 @@ impl ReceiptFilter {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_window_is_what_the_link_carries_in_a_quarter_of_a_second() {
+        let window = |receipts_a_second: u32| {
+            let (mut recent, step) = (RecentReceipts::default(), Duration::from_secs(1));
+            for n in 0..=3 * receipts_a_second {
+                recent.add(step * n / receipts_a_second, PER_RECEIPT);
+            }
+            recent.window(3 * step)
+        };
+        assert_eq!(window(1), LEAST_IN_FLIGHT);
+        assert_eq!(window(40), 11 * PER_RECEIPT);
+        assert_eq!(window(400), 101 * PER_RECEIPT);
+    }
 
     #[test]
     fn only_what_stands_between_banner_and_ready_is_a_receipt() {

@@ -15,6 +15,7 @@ use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
 use crate::host::observe::inspect::{HostState, LookError};
 use crate::host::observe::{details, hostname, inventory};
+use crate::host::store::caps;
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
 use crate::host::store::{autostart_files, domu_notes};
 use crate::host::store::{maintenance, shutdown_mark};
@@ -200,6 +201,7 @@ impl HostState {
                 blocks: None,
                 kind: None,
                 unwatched: false,
+                slowed: false,
             })
         };
         let open = row.iter().flat_map(|row| &row.open);
@@ -284,6 +286,7 @@ impl HostState {
                 copy.blocks = blocks.ok();
             }
             copy.unwatched = ts == Toolstack::Xl && xen::is_unwatched(system, &copy.domain);
+            copy.slowed = caps::is_set(system, &seen.domu, copy.domain.id);
             // It is only to tell an HVM guest, which need not connect its block devices, and a
             // resource that the domU does not use.
             let mut blocks = copy.blocks.iter().flatten();

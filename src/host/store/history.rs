@@ -4,6 +4,7 @@
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::history::{self, HistoryRecord, Operation};
 use crate::core::names::{DomuName, HostName};
+use crate::core::pause::millis;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::store::brief_lock::brief_lock;
@@ -20,6 +21,7 @@ pub(crate) struct Recording<'a> {
     system: &'a dyn System,
     record: HistoryRecord,
     began: Duration,
+    is_cancelled: bool,
 }
 
 impl<'a> Recording<'a> {
@@ -36,6 +38,7 @@ impl<'a> Recording<'a> {
             to: None,
             who: who(context).unwrap_or_else(|| "system".to_string()),
             seconds: 0,
+            pause_ms: None,
             outcome: String::new(),
             exit: 0,
             reason: context.reason.map(String::from),
@@ -44,6 +47,7 @@ impl<'a> Recording<'a> {
             system: context.system,
             record,
             began: context.system.clock(),
+            is_cancelled: false,
         }
     }
 
@@ -72,10 +76,20 @@ impl<'a> Recording<'a> {
         self
     }
 
+    pub(crate) fn note_pause(&mut self, pause: Option<Duration>) {
+        self.record.pause_ms = pause.map(millis);
+    }
+
+    /// A failure is a cancellation, although there was no signal.
+    pub(crate) fn note_cancelled(&mut self) {
+        self.is_cancelled = true;
+    }
+
     pub(crate) fn end(mut self, exit: Exit) {
         let system = self.system;
         self.record.seconds += system.clock().saturating_sub(self.began).as_secs();
-        self.record.outcome = history::outcome(exit, system.stopping()).to_string();
+        let is_cancelled = self.is_cancelled || system.stopping();
+        self.record.outcome = history::outcome(exit, is_cancelled).to_string();
         self.record.exit = exit.code();
         system.log(&self.record.to_string());
         if let Err(why) = append(system, &self.record) {

@@ -2,6 +2,7 @@
 //! metrics. No decision depends on these files.
 
 use crate::core::names::{DomuName, HostName};
+use crate::core::pause::millis;
 use crate::core::status_file::Moment;
 use crate::system::System;
 use serde::{Deserialize, Serialize};
@@ -18,17 +19,27 @@ pub(crate) struct Took {
     pub host: HostName,
     /// From the first action to the last, in whole seconds.
     pub seconds: u64,
+    /// How long the guest stood still.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pause_ms: Option<u32>,
     /// When it ended.
     pub ended: Moment,
 }
 
 /// Writes the duration. An error is only logged, the migration has succeeded all the same.
-pub(crate) fn note(system: &dyn System, domu: &DomuName, host: &HostName, began: Duration) {
+pub(crate) fn note(
+    system: &dyn System,
+    domu: &DomuName,
+    host: &HostName,
+    began: Duration,
+    pause: Option<Duration>,
+) {
     let seconds = system.clock().saturating_sub(began).as_secs();
     let took = Took {
         domu: domu.clone(),
         host: host.clone(),
         seconds,
+        pause_ms: pause.map(millis),
         ended: Moment::from(system.now()),
     };
     let text = serde_json::to_string(&took).unwrap_or_default();

@@ -3,6 +3,7 @@
 pub(crate) mod arrival;
 pub(crate) mod autostart_files;
 pub(crate) mod brief_lock;
+pub(crate) mod caps;
 pub(crate) mod config_copies;
 pub(crate) mod dead_hosts;
 pub(crate) mod domu_lock;

@@ -29,7 +29,7 @@ use crate::host::store::domu_lock;
 use crate::host::store::history::Recording;
 use crate::migration::search;
 use crate::migration::session::{self, Session, Settled};
-use crate::migration::{reverse, verbosity};
+use crate::migration::{pause, reverse, verbosity};
 use crate::msg;
 use crate::peer::{PeerFault, RemoteHost};
 use crate::system::{SleepEnd, To};
@@ -168,7 +168,15 @@ pub(crate) fn interrupted(context: Context<'_>, domu: &DomuName) -> CommandResul
 
 fn recover(context: Context<'_>, domu: &DomuName, extent: Extent) -> CommandResult {
     let us = hostname::host(context.system)?;
-    let mut session = Session::start(context, &us, domu, &format!("xen-migrate recover {domu}"))?;
+    let session = Session::start(context, &us, domu, &format!("xen-migrate recover {domu}"))?;
+    let lifted = pause::lift_left_cap(context, domu);
+    let recovered = in_session(session, domu, extent);
+    // A cap that cannot be lifted must not keep the domU from being recovered.
+    recovered.and_then(|exit| lifted.map(|()| exit))
+}
+
+fn in_session(mut session: Session<'_>, domu: &DomuName, extent: Extent) -> CommandResult {
+    let context = session.context;
     let here = session.look_here()?;
     let now = Moment::from(context.system.now());
     let row = here.row.as_ref();

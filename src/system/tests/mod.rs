@@ -268,6 +268,7 @@ impl WatchLog {
         match sign {
             ProgramEvent::Line(line) => self.lines.push(line.to_string()),
             ProgramEvent::Sent(bytes) => self.sent.push(bytes),
+            ProgramEvent::LinesBeside(_) => {}
             ProgramEvent::Tick => self.ticks += 1,
         }
     }

@@ -283,7 +283,7 @@ fn what_goes_through_the_transport_is_counted_and_is_progress() {
                 Flow::On
             }
         }
-        ProgramEvent::Tick => Flow::On,
+        ProgramEvent::LinesBeside(_) | ProgramEvent::Tick => Flow::On,
     })
     .unwrap();
     assert!(most >= 3_000_000);
@@ -354,4 +354,28 @@ fn it_waits_for_events_without_polling() {
             waits_so_far() - before
         );
     }
+}
+
+#[test]
+fn the_lines_of_a_program_beside_are_counted_and_it_ends_with_the_watch() {
+    let (root, real) = system();
+    let (seen, pid) = (root.path().join("seen"), root.path().join("pid"));
+    let mut call = sh(&format!(
+        "until [ -e '{}' ]; do sleep 0.01; done",
+        seen.display()
+    ));
+    let beside = format!(
+        "echo $$ >'{}'; echo a; echo b; exec sleep 600",
+        pid.display()
+    );
+    call.beside = Some(Box::new(sh(&beside)));
+    let output = real.watch(&call, &mut |event| {
+        if event == ProgramEvent::LinesBeside(2) {
+            fs::write(&seen, "").unwrap();
+        }
+        Flow::On
+    });
+    assert!(output.unwrap().ok());
+    let pid = fs::read_to_string(pid).unwrap();
+    assert!(!fs::exists(format!("/proc/{}", pid.trim())).unwrap());
 }

@@ -1,6 +1,7 @@
 //! Both ends of the wire, with two named pipes in place of the connection.
 
 use crate::core::migration::stream::{example, example_of};
+use crate::core::pause::{CopyEvent, Steering};
 use crate::core::wire::WireTotals;
 use crate::core::wire::frames::{self, FrameEncoder, Packing};
 use crate::core::wire::options::WireOptions;
@@ -8,13 +9,14 @@ use crate::core::wire::pace::MOST_IN_FLIGHT;
 use crate::system::relay::relay_frames_between;
 use crate::system::tests::*;
 use crate::system::wire::sender::{XlPipes, send_between};
-use crate::system::{ExitStatus, Input, Output, StreamStage, limit_of_silence};
+use crate::system::{ExitStatus, Input, Output, StreamFollower, StreamStage, limit_of_silence};
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
 use rustix::fs::{CWD, Mode, mkfifoat};
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 fn pipe() -> (File, File) {
@@ -59,6 +61,20 @@ impl Source {
 
 /// Runs `ssh` behind the source's end of the wire, while `xl` plays its part.
 fn send(real: &RealSystem, ssh: &Call, options: &str, xl: impl FnOnce(Source) + Send) -> Output {
+    let follower = StreamFollower {
+        steers: false,
+        on_event: &mut |_| Steering::On,
+    };
+    send_followed(real, ssh, options, follower, xl)
+}
+
+fn send_followed(
+    real: &RealSystem,
+    ssh: &Call,
+    options: &str,
+    follower: StreamFollower<'_>,
+    xl: impl FnOnce(Source) + Send,
+) -> Output {
     let ((stream, to_stream), (answers, to_answers)) = (pipe(), pipe());
     let pipes = XlPipes {
         stream,
@@ -75,7 +91,7 @@ fn send(real: &RealSystem, ssh: &Call, options: &str, xl: impl FnOnce(Source) + 
         .wire;
     thread::scope(|scope| {
         scope.spawn(|| xl(source));
-        send_between(real, ssh, options, Packing::Strong, pipes).unwrap()
+        send_between(real, ssh, options, Packing::Strong, pipes, follower).unwrap()
     })
 }
 
@@ -316,4 +332,35 @@ fn sigterm_at_the_target_ends_the_copy_before_any_hold() {
     let ended = ended.unwrap();
     assert_eq!(ended.ended, ExitStatus::Exit(1));
     assert_eq!(ended.stderr, "stopped as asked");
+}
+
+#[test]
+fn xl_cannot_finish_a_round_that_is_held_back_and_sees_the_stream_end_at_a_stop() {
+    let (root, real) = system();
+    let mut pages = vec![0; 8 + 500 * 4104];
+    pages[..8].copy_from_slice(&500_u64.to_le_bytes());
+    let whole = example_of(&[pages.clone()]);
+    let round = &whole[..whole.len() - 56];
+    let (is_written, mut ticks) = (AtomicBool::new(false), None);
+    let follower = StreamFollower {
+        steers: true,
+        on_event: &mut |event| {
+            if matches!(event, CopyEvent::RoundEnds { .. }) {
+                ticks = Some(0);
+            }
+            ticks = ticks.map(|count| count + 1);
+            match ticks {
+                None => Steering::On,
+                Some(..20) => Steering::Hold,
+                Some(_) => Steering::Stop,
+            }
+        },
+    };
+    let ssh = script_in(root.path(), "exec cat 3>&1 >/dev/null");
+    let ended = send_followed(&real, &ssh, "compress never", follower, |mut xl| {
+        is_written.store(xl.stream.write_all(round).is_ok(), Ordering::SeqCst);
+        xl.hears_the_end();
+    });
+    assert!(matches!(ended.ended, ExitStatus::Signal(_)), "{ended:?}");
+    assert!(!is_written.into_inner());
 }

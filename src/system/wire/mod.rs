@@ -2,6 +2,7 @@
 //! [`crate::core::wire`] has the format and the decisions.
 
 mod bandwidth;
+mod events;
 pub(crate) mod receiver;
 pub(crate) mod sender;
 

@@ -10,12 +10,13 @@ use crate::core::wire::choice::{Backlog, Chooser};
 use crate::core::wire::frames::{FrameEncoder, Packing};
 use crate::core::wire::options::{Compression, WireOptions};
 use crate::core::wire::pace;
-use crate::core::wire::receipts::ReceiptFilter;
+use crate::core::wire::receipts::{ReceiptFilter, RecentReceipts};
 use crate::system::real::{RealSystem, now};
 use crate::system::signals::is_readable;
 use crate::system::wire::bandwidth::Bandwidth;
+use crate::system::wire::events::{self, Listener, Reporter};
 use crate::system::wire::widen;
-use crate::system::{Call, CallError, Output, System};
+use crate::system::{Call, CallError, Flow, Output, StreamFollower, System};
 use crate::system::{process, transport};
 use rustix::process::{Pid, Signal};
 use std::fs::File;
@@ -26,7 +27,7 @@ use std::process::{Child, ChildStdin, ChildStdout, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// What connects this process with `xl migrate`.
 pub(crate) struct XlPipes {
@@ -55,10 +56,11 @@ pub(crate) fn send(
     ssh: &Call,
     options: WireOptions,
     strongest: Packing,
+    follower: StreamFollower<'_>,
 ) -> Result<Output, CallError> {
     let _ = rustix::thread::set_name(transport::SENDER);
     let xl = XlPipes::of_this_process().map_err(|why| process::not_started(ssh, &why))?;
-    send_between(real, ssh, options, strongest, xl)
+    send_between(real, ssh, options, strongest, xl, follower)
 }
 
 pub(crate) fn send_between(
@@ -67,15 +69,18 @@ pub(crate) fn send_between(
     options: WireOptions,
     strongest: Packing,
     xl: XlPipes,
+    follower: StreamFollower<'_>,
 ) -> Result<Output, CallError> {
+    let compression = options.compress.unwrap_or_default();
+    let has_frames = compression != Compression::Never;
+    let (reporter, listener) =
+        events::connect(follower, has_frames).map_err(|why| process::not_started(ssh, &why))?;
     let mut command = process::command(real, ssh)?;
     command.stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = process::spawn(real, ssh, &mut command)?;
     let (Some(to_ssh), Some(from_ssh)) = (child.stdin.take(), child.stdout.take()) else {
         return Err(process::not_started(ssh, &"it has no pipes"));
     };
-    let compression = options.compress.unwrap_or_default();
-    let has_frames = compression != Compression::Never;
     let (confirm, receipts) = channel();
     let tally = Arc::new(Mutex::new(Tally {
         totals: WireTotals::default(),
@@ -89,6 +94,9 @@ pub(crate) fn send_between(
         bandwidth: options.limit().map(|rate| Bandwidth::new(real, rate)),
         receipts,
         confirmed: 0,
+        recent: RecentReceipts::default(),
+        began: now(),
+        reporter,
         tally: Arc::clone(&tally),
     };
     // It is not waited for: after the end of ssh it may still wait for xl.
@@ -100,19 +108,21 @@ pub(crate) fn send_between(
         to: xl.answers,
         filter: ReceiptFilter::Banner,
         confirm: has_frames.then_some(confirm),
+        confirmed: 0,
     };
-    let status = supervise(real, ssh, &mut child, answers)?;
+    let status = supervise(real, ssh, &mut child, answers, listener)?;
     // The end of a stream of an unknown format is known only now.
     lock(&tally).report();
     Ok(process::output(status, Vec::new(), Vec::new()))
 }
 
-/// Copies the answers until ssh has ended. SIGTERM ends it.
+/// Copies the answers until ssh has ended. SIGTERM ends it, and so does the listener.
 fn supervise(
     real: &RealSystem,
     ssh: &Call,
     child: &mut Child,
     answers: ReturnPath,
+    mut listener: Listener<'_>,
 ) -> Result<ExitStatus, CallError> {
     let exit = process::exit_fd(child);
     let mut answers = Some(answers);
@@ -124,7 +134,12 @@ fn supervise(
         if let Some(status) = status {
             return Ok(status);
         }
-        if real.stopping() && kill_at.is_none() {
+        // Once xl may have heard that the target is ready, it is too late to end the stream.
+        let given_up = answers.take_if(|answers| {
+            listener.follow(answers.confirmed) == Flow::Stop
+                && answers.filter != ReceiptFilter::Over
+        });
+        if (given_up.is_some() || real.stopping()) && kill_at.is_none() {
             let _ = rustix::process::kill_process(Pid::from_child(child), Signal::TERM);
             kill_at = Some(now() + real.timeouts.term);
         }
@@ -133,8 +148,9 @@ fn supervise(
         }
         let from_ssh = answers.iter().map(|answers| answers.from.as_fd());
         let at_most = exit.as_ref().map_or(process::POLL, |_| real.timeouts.tick);
-        let fds = from_ssh.chain(exit.iter().map(AsFd::as_fd));
-        real.signals.wait_for(fds, at_most);
+        let bell = listener.bell().filter(|_| answers.is_some());
+        let fds = from_ssh.chain(exit.iter().map(AsFd::as_fd)).chain(bell);
+        real.signals.wait_for(fds, at_most.min(listener.interval()));
     }
 }
 
@@ -145,6 +161,7 @@ struct ReturnPath {
     filter: ReceiptFilter,
     /// Takes the receipts to the [`Pump`]. `None`: no more will come.
     confirm: Option<Sender<u64>>,
+    confirmed: u64,
 }
 
 impl ReturnPath {
@@ -159,6 +176,7 @@ impl ReturnPath {
                 Some(_) => self.filter.split(bytes),
                 None => (bytes.to_vec(), 0),
             };
+            self.confirmed += confirmed;
             if let Some(confirm) = &self.confirm {
                 let _ = confirm.send(confirmed);
             }
@@ -183,6 +201,9 @@ struct Pump {
     receipts: Receiver<u64>,
     /// The bytes of the stream that the target has confirmed.
     confirmed: u64,
+    recent: RecentReceipts,
+    began: Instant,
+    reporter: Reporter,
     tally: Arc<Mutex<Tally>>,
 }
 
@@ -190,14 +211,18 @@ impl Pump {
     /// Sends each piece as soon as it is read: after some of them xl waits for an answer.
     fn run(mut self) {
         widen(&self.to);
-        // With a limit, what waits here when the domU is suspended would go slowly.
-        if self.bandwidth.is_none() {
+        // With a limit, what waits here when the domU is suspended would go slowly. And the end of
+        // a round can be held back only if it does not fit in.
+        if self.bandwidth.is_none() && !self.reporter.holds {
             widen(&self.from);
         }
         let mut encoder = FrameEncoder::default();
         let mut stream = Stream::default();
         let mut was_held_back = false;
-        while let Some(piece) = read_some(&mut self.from, encoder.room()) {
+        while let Some(piece) = read_some(
+            &mut self.from,
+            self.reporter.limited(&stream, encoder.room()),
+        ) {
             let mut backlog = self.wait_for_room(stream.round());
             backlog.has_waited |= was_held_back;
             let length = piece.len();
@@ -208,12 +233,16 @@ impl Pump {
                 Compression::Auto | Compression::Always => encoder.encode_in_place(length, packing),
             };
             self.chooser.note(packing, length, bytes.len());
-            lock(&self.tally).add(length, bytes.len());
+            let sent = lock(&self.tally).add(length, bytes.len());
+            self.reporter
+                .has_read(&stream, sent, mark == Some(Mark::Complete));
             // Now, because xl does not wait for this process to end.
             if mark == Some(Mark::Complete) {
                 lock(&self.tally).report();
             }
-            if self.to.write_all(bytes).is_err() {
+            if self.to.write_all(bytes).is_err()
+                || self.reporter.has_sent(&stream, sent) == Flow::Stop
+            {
                 return;
             }
             was_held_back = match &mut self.bandwidth {
@@ -225,19 +254,36 @@ impl Pump {
 
     /// Waits while the target is too far behind. Returns how far it is.
     fn wait_for_room(&mut self, round: CopyRound) -> Backlog {
-        self.confirmed += self.receipts.try_iter().sum::<u64>();
+        self.confirm(self.receipts.try_iter().sum());
         let sent = lock(&self.tally).totals.memory;
         let mut has_waited = false;
-        while sent.saturating_sub(self.confirmed) >= pace::window(round, self.confirmed)
+        while sent.saturating_sub(self.confirmed) >= self.window(round)
             && let Ok(bytes) = self.receipts.recv()
         {
-            self.confirmed += bytes;
+            self.confirm(bytes);
             has_waited = true;
         }
         Backlog {
             in_flight: sent.saturating_sub(self.confirmed),
             has_waited,
         }
+    }
+
+    fn confirm(&mut self, bytes: u64) {
+        if bytes > 0 {
+            self.confirmed += bytes;
+            self.recent.add(now() - self.began, bytes);
+        }
+    }
+
+    /// How many bytes may be without a receipt.
+    fn window(&mut self, round: CopyRound) -> u64 {
+        let most = pace::window(round, self.confirmed);
+        // The first receipts tell how soon the target begins to read, not how fast the link is.
+        if self.confirmed < pace::MOST_IN_FLIGHT {
+            return most;
+        }
+        most.min(self.recent.window(now() - self.began))
     }
 }
 
@@ -248,9 +294,11 @@ struct Tally {
 }
 
 impl Tally {
-    fn add(&mut self, memory: usize, wire: usize) {
+    /// Returns the bytes of the stream so far.
+    fn add(&mut self, memory: usize, wire: usize) -> u64 {
         self.totals.memory += memory as u64;
         self.totals.wire += wire as u64;
+        self.totals.memory
     }
 
     fn report(&mut self) {

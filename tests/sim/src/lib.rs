@@ -91,6 +91,8 @@ pub(crate) trait RealPrograms {
     /// Called after each stage of a migration. Lets other programs use the model, and notices real
     /// processes that have ended.
     fn after_stage(&self, lab: &Lab, guest: &str, stage: Stage);
+    /// Sends so many bytes of a round after the first, from this offset in it.
+    fn send_round(&self, lab: &Lab, id: usize, offset: u64, bytes: u64);
     /// The calling process was killed in the model: ends this program.
     fn exit_killed(&self, lab: &Lab) -> !;
     /// Runs the transport of a migration as a program, and simulates both xl processes meanwhile.

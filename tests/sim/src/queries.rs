@@ -21,6 +21,15 @@ impl Lab {
         })
     }
 
+    /// The caps of all copies of a guest; 0 is none.
+    pub fn caps(&self, guest: &str) -> Vec<u32> {
+        self.with(|f| {
+            let domains = f.hosts.values().flat_map(|host| &host.domains);
+            let copies = domains.filter(|domain| domain.guest == guest);
+            copies.map(|domain| domain.config.cap).collect()
+        })
+    }
+
     /// The domains on a host, with their state letters.
     pub fn domains(&self, host: &str) -> Vec<(String, String)> {
         self.with(|f| {

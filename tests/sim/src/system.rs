@@ -224,6 +224,12 @@ impl<'a> SimSystem<'a> {
             quiet_limit: Cell::new(call.quiet_limit),
             quiet_after: call.quiet_after,
             turn_limit: call.turn_limit,
+            watches_xenstore: call.beside.as_ref().is_some_and(|beside| {
+                let failure = self
+                    .lab
+                    .with(|f| f.take_quirk(&self.host, &beside.to_string()));
+                beside.program == "xenstore-watch" && failure.is_none()
+            }),
             sent_bytes: Cell::new(0),
             began: self.lab.clock(),
             last_event: Cell::new(self.lab.clock()),
@@ -610,7 +616,13 @@ impl Console for SimSystem<'_> {
                 self.out.borrow_mut().push_str(line);
                 self.out.borrow_mut().push('\n');
             }
-            To::Err | To::Warning | To::Step | To::Progress { .. } | To::Copied { .. } => {
+            To::Err
+            | To::Warning
+            | To::Step
+            | To::Progress { .. }
+            | To::Copied { .. }
+            | To::Paused { .. }
+            | To::Notice => {
                 if let Some(reader) = self.reader {
                     line.lines().for_each(|l| reader.line(l));
                 }
@@ -679,6 +691,7 @@ pub(crate) struct Watcher<'w> {
     quiet_limit: Cell<Option<Duration>>,
     quiet_after: Option<QuietAfter>,
     turn_limit: Option<Duration>,
+    watches_xenstore: bool,
     sent_bytes: Cell<u64>,
     began: Millis,
     last_event: Cell<Millis>,
@@ -740,6 +753,13 @@ impl Watching for Watcher<'_> {
         );
         if over(self.limit, self.began) || over(quiet, self.last_event.get()) {
             self.stopped.set(true);
+        }
+    }
+
+    fn suspending(&self) {
+        if self.watches_xenstore {
+            self.report(ProgramEvent::LinesBeside(1));
+            self.report(ProgramEvent::LinesBeside(2));
         }
     }
 

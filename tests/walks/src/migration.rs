@@ -7,7 +7,7 @@
 //! not be tried.
 
 use super::accidents::{BadResult, walk};
-use sim::{Action, DiskForm, Kind, Lab, Phase, Ran, When};
+use sim::{Action, DiskForm, Kind, Lab, Phase, Quirk, Ran, When};
 use xen_drbd::core::drbd::{DrbdVersion, Role};
 use xen_drbd::core::xen::Toolstack;
 
@@ -44,30 +44,64 @@ const FAULTS: [Fault; 6] = [
 enum Verb {
     Migrate,
     Reverse,
+    /// The guest is busy, and has to be slowed.
+    MigrateSlowed,
+    ReverseSlowed,
 }
 
+/// The cap that the operator has given a busy guest.
+const OWN_CAP: u32 = 80;
+
 impl Verb {
-    fn argv(self) -> [&'static str; 3] {
+    fn argv(self) -> &'static [&'static str] {
         match self {
-            Verb::Migrate => ["xen-migrate", "migrate", "web"],
-            Verb::Reverse => ["xen-migrate", "reverse", "web"],
+            Verb::Migrate => &["xen-migrate", "migrate", "web"],
+            Verb::Reverse => &["xen-migrate", "reverse", "web"],
+            Verb::MigrateSlowed => &["xen-migrate", "migrate", "web", "--max-pause", "1s"],
+            Verb::ReverseSlowed => &["xen-migrate", "reverse", "web", "--max-pause", "1s"],
         }
+    }
+
+    fn slows(self) -> bool {
+        matches!(self, Verb::MigrateSlowed | Verb::ReverseSlowed)
     }
 }
 
 /// The hosts as they are when the command begins.
 fn prepared(generation: DrbdVersion, toolstack: Toolstack, form: DiskForm, verb: Verb) -> Lab {
     let lab = Lab::pair(generation, toolstack, form);
-    if verb == Verb::Reverse {
+    if verb.slows() {
+        lab.run(
+            A,
+            &[
+                "xl",
+                "sched-credit2",
+                "-d",
+                "web",
+                "-c",
+                &OWN_CAP.to_string(),
+            ],
+        );
+    }
+    if matches!(verb, Verb::Reverse | Verb::ReverseSlowed) {
         let ran = lab.run(A, &["xen-migrate", "migrate", "web"]);
         assert_eq!(ran.code, 0, "{}{}", ran.out, ran.err);
+    }
+    if verb.slows() {
+        lab.perform(&Action::Arm(Quirk::Rewrites("web".into(), 199, 800)), None);
     }
     lab
 }
 
 fn break_at_every_step(generation: DrbdVersion, toolstack: Toolstack, form: DiskForm, verb: Verb) {
-    let whole = prepared(generation, toolstack, form, verb).run(A, &verb.argv());
+    let whole = prepared(generation, toolstack, form, verb).run(A, verb.argv());
     assert_eq!(whole.code, 0, "{}{}", whole.out, whole.err);
+    assert_eq!(
+        whole.err.contains("Slowing web"),
+        verb.slows(),
+        "{}",
+        whole.err
+    );
     assert!(
         whole.events.end - whole.events.start > 40,
         "only {:?} events: is anything counted?",
@@ -90,10 +124,11 @@ fn break_at_every_step(generation: DrbdVersion, toolstack: Toolstack, form: Disk
                 Fault::CutSsh => Action::CutSsh(A.into(), B.into(), Some(60_000)),
             };
             lab.inject(When::Event(event, Phase::Before), action);
-            let ran = lab.run(A, &verb.argv());
+            let ran = lab.run(A, verb.argv());
             assert_eq!(lab.planned(), 0, "event {event} never came");
             let power = matches!(fault, Fault::PowerHere | Fault::PowerThere);
-            recover_and_check(&lab, ran, power).map_err(|why| BadResult {
+            let own_cap = if verb.slows() { OWN_CAP } else { 0 };
+            recover_and_check(&lab, ran, power, own_cap).map_err(|why| BadResult {
                 why,
                 journal: lab.journal(),
             })
@@ -103,7 +138,7 @@ fn break_at_every_step(generation: DrbdVersion, toolstack: Toolstack, form: Disk
 
 /// Does what an operator does after a failure: boots the hosts, waits for the links, and runs
 /// `recover` on both until it succeeds or asks for a decision. Then checks the result.
-fn recover_and_check(lab: &Lab, ran: Ran, power: bool) -> Result<(), String> {
+fn recover_and_check(lab: &Lab, ran: Ran, power: bool, own_cap: u32) -> Result<(), String> {
     let mut answers = vec![ran];
     for host in [A, B] {
         if !lab.fleet().host(host).powered {
@@ -133,6 +168,10 @@ fn recover_and_check(lab: &Lab, ran: Ran, power: bool) -> Result<(), String> {
         .collect();
     if !worst.is_empty() {
         return Err(worst.join("; "));
+    }
+    let caps = lab.caps("web");
+    if caps.iter().any(|cap| *cap != own_cap) {
+        return Err(format!("a cap is left: {caps:?}"));
     }
     // If the link is cut while both hosts are Primary, DRBD 8.4 begins a new data generation on
     // each. No program can prevent that. Either `recover` reports it with the commands, or it
@@ -323,6 +362,26 @@ fn reverse_drbd_8_4_phy_disk() {
         Toolstack::Xl,
         DiskForm::Phy,
         Verb::Reverse,
+    );
+}
+
+#[test]
+fn slowed_migrate_drbd_8_4_script_disk() {
+    break_at_every_step(
+        DrbdVersion::V84,
+        Toolstack::Xl,
+        DiskForm::Script,
+        Verb::MigrateSlowed,
+    );
+}
+
+#[test]
+fn slowed_reverse_drbd_9_phy_disk() {
+    break_at_every_step(
+        DrbdVersion::V9,
+        Toolstack::Xl,
+        DiskForm::Phy,
+        Verb::ReverseSlowed,
     );
 }
 

@@ -3,7 +3,7 @@
 use crate::cli::{Fault, as_fault, host_of};
 use clap::Args;
 use sim::processes::Folder;
-use sim::{Action, Lab, Phase, Planned, Stage, When};
+use sim::{Action, Lab, Phase, Planned, Quirk, Stage, When};
 
 pub const HELP: &str = "\
 Triggers:
@@ -23,6 +23,7 @@ Actions:
   kill-receiver DOMU   kill -9 for the xl that receives it
   end-transport DOMU   the ssh of its migration ends
   crash DOMU           its kernel panics
+  rewrite DOMU MIB RATE  from now on it rewrites MIB at RATE MiB/s
   cut A B [SECONDS]    no packet passes between the two
   mend A B             the network is restored
   power-off HOST       pull the plug
@@ -136,6 +137,7 @@ fn typed(action: &Action) -> String {
         Action::KillReceiver(domu) => format!("kill-receiver {domu}"),
         Action::EndTransport(domu) => format!("end-transport {domu}"),
         Action::GuestEnds(domu, 'c') => format!("crash {domu}"),
+        Action::Arm(Quirk::Rewrites(domu, mib, rate)) => format!("rewrite {domu} {mib} {rate}"),
         Action::PowerOff(host) => format!("power-off {host}"),
         Action::Boot(host) => format!("power-on {host}"),
         Action::FailDisk(host, resource) => format!("fail-disk {host} {resource}"),
@@ -198,6 +200,10 @@ fn action(lab: &Lab, words: &[&str]) -> Result<Action, Fault> {
         ["kill-receiver", d] => Action::KillReceiver(domu(d)),
         ["end-transport", d] => Action::EndTransport(domu(d)),
         ["crash", d] => Action::GuestEnds(domu(d), 'c'),
+        ["rewrite", d, mib, rate] => {
+            let number = |word: &str| word.parse().map_err(|_| format!("{word} is no number"));
+            Action::Arm(Quirk::Rewrites(domu(d), number(mib)?, number(rate)?))
+        }
         ["power-off", h] => Action::PowerOff(host(h)?),
         ["power-on", h] => Action::Boot(host(h)?),
         ["fail-disk", h, resource] => disk(lab, "fail", h, resource)?,

@@ -35,6 +35,9 @@ pub struct DomuConfig {
     /// `cpus`, if that is one number.
     #[serde(default)]
     pub pinned_to: Option<u32>,
+    /// The cap of the scheduler. xl takes it along in a migration and a reboot.
+    #[serde(default)]
+    pub cap: u32,
     /// `03:00.0`.
     #[serde(default)]
     pub pci: Vec<String>,

@@ -88,6 +88,10 @@ pub enum Quirk {
     NoUnpause(String),
     /// The guest changes a quarter of its memory while that is copied, which is sent again.
     Busy(String),
+    /// The guest keeps rewriting so many MiB, at so many MiB/s if it has no cap.
+    Rewrites(String, u64, u64),
+    /// The host has this scheduler instead of credit2.
+    Scheduler(String, String),
     /// This guest cannot be resumed on a migration's source.
     NoResume(String),
     /// `block-drbd remove` fails for this resource on this host, which stays Primary.

@@ -13,6 +13,10 @@ fn source(dir: &Path) -> PathBuf {
     dir.join("memory")
 }
 
+pub(crate) fn has_content(dir: &Path) -> bool {
+    source(dir).exists()
+}
+
 /// The quarter of the memory that ends at this percentage.
 pub(crate) fn quarter(dir: &Path, percent: u8) -> Option<Vec<u8>> {
     let memory = fs::read(source(dir)).ok()?;
@@ -35,7 +39,7 @@ impl Folder {
 
     /// Where a receiver saves what it reads, if the memory has content.
     pub(crate) fn create_stream(&self, host: &str) -> Option<File> {
-        if !source(self.dir()).exists() {
+        if !has_content(self.dir()) {
             return None;
         }
         File::create(self.stream(host)).ok()

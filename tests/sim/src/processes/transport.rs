@@ -29,6 +29,9 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// The most memory in one record of the stream, in bytes.
 const RECORD: usize = 65536;
 
+/// The pages of a full batch.
+const BATCH: u64 = 1024;
+
 /// The simulated program that runs in this process.
 pub(crate) struct RunningProgram {
     pub session: Rc<Session>,
@@ -45,6 +48,8 @@ struct Transport {
     /// The output of the transport. Disconnected when its other end is gone.
     output: Receiver<Vec<u8>>,
     gone: bool,
+    /// The next page of the first round.
+    page: u64,
 }
 
 /// The last stages of the stream, at which migrate2 on the target may stop it.
@@ -245,6 +250,24 @@ impl RealPrograms for RunningProgram {
         self.update_ended_transport(lab, id);
     }
 
+    fn send_round(&self, lab: &Lab, id: usize, offset: u64, bytes: u64) {
+        if memory::has_content(self.session.dir()) {
+            return;
+        }
+        self.session.unlocked(|| {
+            self.pass_real_time(0);
+            if let Some(transport) = self.transport.borrow_mut().as_mut() {
+                let end = (offset + bytes) / 4096;
+                for first in (offset / 4096..end).step_by(BATCH as usize) {
+                    transport.write(&xl_stream::empty_pages(first, BATCH.min(end - first)));
+                }
+                transport.has_gone();
+            }
+        });
+        self.paced.set(lab.clock());
+        self.update_ended_transport(lab, id);
+    }
+
     fn run_handler(&self, call: &HandlerCall) -> i32 {
         let session = &self.session;
         session.unlocked(|| handlers::run(session.dir(), call))
@@ -282,6 +305,7 @@ impl RealPrograms for RunningProgram {
             stdin,
             output,
             gone: false,
+            page: 0,
         };
         let mut banner = String::new();
         let joined = self.session.unlocked(|| {
@@ -359,11 +383,15 @@ impl Transport {
         true
     }
 
-    /// Sends this many bytes of empty memory.
+    /// Sends this many bytes of empty memory in the first round.
     fn send(&mut self, bytes: u64) {
-        static EMPTY: [u8; RECORD] = [0; RECORD];
+        let mut record = vec![0; RECORD];
         for _ in 0..bytes / RECORD as u64 {
-            if !self.send_pages(&EMPTY) {
+            // It begins like a full batch.
+            let head = [BATCH, self.page].map(u64::to_le_bytes).concat();
+            record[..head.len()].copy_from_slice(&head);
+            self.page += 1;
+            if !self.send_pages(&record) {
                 return;
             }
         }

@@ -11,18 +11,22 @@ pub mod drbdadm_conf;
 pub mod drbdadm_disk;
 pub mod drbdsetup;
 pub mod misc;
+mod send_stream;
 pub mod ssh;
 pub mod xl;
 pub mod xl_create;
 pub mod xl_migrate;
 pub mod xl_protocol;
 pub mod xl_receive;
+mod xl_rounds;
+mod xl_sched;
 pub mod xl_stream;
 pub mod xm;
 pub mod xm_migrate;
 
 use crate::Lab;
 use crate::model::Pid;
+use xen_drbd::core::pause::{CopyEvent, Steering};
 use xen_drbd::system::{Flow, StreamStage};
 
 /// The output of a program, and how it ended.
@@ -63,6 +67,12 @@ pub trait Watching {
     fn tick(&self);
     /// Whether the program is to end.
     fn is_stopped(&self) -> bool;
+    /// xl asks the guest to suspend, through xenstore.
+    fn suspending(&self) {}
+    /// What the transport of xl sees of the rounds.
+    fn copy(&self, _: CopyEvent) -> Steering {
+        Steering::On
+    }
 }
 
 pub(crate) trait Relaying {

@@ -4,7 +4,7 @@
 use crate::model::domu_config::{self, DomuConfig};
 use crate::model::hosts::Cpu;
 use crate::model::{DomDisk, Domain, Fleet, Host, Life, Version};
-use crate::programs::{Ctx, Printed, xl_create, xl_migrate, xl_receive};
+use crate::programs::{Ctx, Printed, xl_create, xl_migrate, xl_receive, xl_sched};
 use serde_json::{Map, Value, json};
 
 /// Exit codes and options changed in this version.
@@ -49,6 +49,8 @@ pub fn run(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
         "rename" => rename(ctx, version, args),
         "shutdown" => shutdown(ctx, version, args),
         "reboot" => reboot(ctx, version, args),
+        "sched-credit2" => xl_sched::run(ctx, version, "credit2", args),
+        "sched-credit" => xl_sched::run(ctx, version, "credit", args),
         "migrate" => xl_migrate::migrate(ctx, version, args),
         "migrate-receive" => xl_receive::receive(ctx, args),
         "help" => Printed::ok("Usage xl [-vfNtT] <subcommand> [args]\n\n"),

@@ -3,7 +3,7 @@
 use crate::Stage;
 use crate::model::xen::{Migration, Verdict};
 use crate::model::{Life, Quirk, Stdin, Version};
-use crate::programs::{Ctx, Printed, sh_split, xl};
+use crate::programs::{Ctx, Printed, Watching, sh_split, xl};
 use clap::Parser;
 use xen_drbd::cli::send_stream::{self, SendStreamCli};
 use xen_drbd::core::wire::WireTotals;
@@ -144,17 +144,18 @@ impl Sender<'_> {
         if argv.get(1).is_some_and(|word| word == send_stream::VERB) {
             return self.send_stream(&argv[1..]);
         }
-        self.run(&argv)
+        self.run(&argv, self.ctx.watch)
     }
 
-    /// xen-drbd between xl and its ssh. No bytes flow here, so it only runs ssh and reports that the
-    /// memory has shrunk to a third.
+    /// xen-drbd between xl and its ssh. It reports that the memory has shrunk to a third.
     fn send_stream(&self, argv: &[String]) -> Printed {
         let cli = SendStreamCli::try_parse_from(argv).expect("its command line");
         let has_frames = cli.wire.compress != Some(Compression::Never);
         let says_so = cli.command.iter().any(|word| word == "stream=frames");
         assert_eq!(has_frames, says_so, "the two ends disagree: {argv:?}");
-        let printed = self.run(&cli.command);
+        let printed = super::send_stream::around(self.ctx, &cli, &|line| self.say(line), |watch| {
+            self.run(&cli.command, Some(watch))
+        });
         let m = self.state();
         let mib = self.ctx.lab.with(|f| {
             let domain = f.host_mut(&m.from).domain_by_id(m.domid);
@@ -168,9 +169,10 @@ impl Sender<'_> {
         printed
     }
 
-    fn run(&self, argv: &[String]) -> Printed {
+    fn run(&self, argv: &[String], watch: Option<&dyn Watching>) -> Printed {
         let ctx = Ctx {
             stream: Some(self.id),
+            watch,
             ..*self.ctx
         };
         crate::programs::run(&ctx, argv).unwrap_or_else(|| {

@@ -5,6 +5,7 @@
 
 use crate::model::xen::{CreateError, Migration, TargetEnd as End, Verdict};
 use crate::model::{Life, Pid, Quirk};
+use crate::programs::xl_rounds::Rounds;
 use crate::programs::{Relaying, Watching, xl_create};
 use crate::{Lab, Stage};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -142,6 +143,11 @@ impl<'a> Protocol<'a> {
     fn enter(&self, stage: Stage) {
         self.change(|m| m.stage = stage);
         self.lab.stage(&self.from, self.watcher, &self.guest, stage);
+        self.tick();
+    }
+
+    /// Gives the watcher of xl its turn.
+    fn tick(&self) {
         if let Some(watch) = self.sender_watch {
             watch.tick();
             if watch.is_stopped() {
@@ -330,8 +336,18 @@ impl<'a> Protocol<'a> {
             self.sender_says("xc: error: Failed to enable logdirty: 22,0,22 (22 = Invalid argument): Internal error");
             return Err(self.creation_failed(Some(copy), READING_READY));
         }
+        let mut rounds = Rounds::of(self.lab, self.id, self.sender_watch, memory);
         self.copy_memory(copy, memory)?;
+        while let Some(rounds) = rounds.as_mut().filter(|it| !it.is_last_live()) {
+            self.copy_round(rounds)?;
+        }
         self.suspend(m.domid)?;
+        if let Some(rounds) = &mut rounds {
+            self.copy_round(rounds)?;
+            rounds.complete();
+        } else if let Some(real) = self.lab.real_programs() {
+            real.send_round(self.lab, self.id, 0, 4096);
+        }
         let beat = self.lab.with(|f| {
             f.host_mut(&self.from)
                 .domain_by_id(m.domid)
@@ -421,8 +437,23 @@ impl<'a> Protocol<'a> {
         Ok(())
     }
 
+    /// Copies what the guest has changed.
+    fn copy_round(&self, rounds: &mut Rounds<'_>) -> Result<(), End> {
+        rounds.begin_round();
+        while !rounds.is_round_over() {
+            rounds.step();
+            self.tick();
+            self.check_links()
+                .map_err(|b| self.before_ready(b, READING_READY))?;
+        }
+        Ok(())
+    }
+
     /// Suspends the guest, which may ignore the request.
     fn suspend(&self, domid: u32) -> Result<(), End> {
+        if let Some(watch) = self.sender_watch {
+            watch.suspending();
+        }
         let willing = self.lab.with(|f| {
             let stubborn = f.has_quirk(&Quirk::NoSuspend(self.guest.clone()));
             match f.host_mut(&self.from).domain_by_id(domid) {

@@ -41,6 +41,15 @@ pub fn memory(body: u32) -> [u8; 8] {
     record_header(1, body)
 }
 
+/// A page data record with so many empty pages, in ascending order from the first.
+pub(crate) fn empty_pages(first: u64, count: u64) -> Vec<u8> {
+    let mut bytes = memory((8 + count * (8 + 4096)) as u32).to_vec();
+    bytes.extend(count.to_le_bytes());
+    bytes.extend((first..first + count).flat_map(u64::to_le_bytes));
+    bytes.resize(bytes.len() + count as usize * 4096, 0);
+    bytes
+}
+
 /// Everything after the memory: the end records of both formats.
 pub(crate) fn tail() -> Vec<u8> {
     [record_header(0, 0), record_header(0, 0)].concat()

@@ -55,6 +55,10 @@ impl Player {
                 let on = self.lab.runs_on(guest);
                 (on != [*host]).then(|| format!("it runs on {on:?}"))
             }
+            ["cap", guest, cap] => {
+                let caps = self.lab.caps(guest);
+                (format!("{caps:?}") != format!("[{cap}]")).then(|| format!("it has {caps:?}"))
+            }
             ["role", host, resource, role] => {
                 let is = self.lab.role(host, resource).to_string();
                 (is != *role).then(|| format!("it is {is}"))

@@ -17,6 +17,11 @@ pub(super) fn quirk(text: &str) -> Result<Quirk, String> {
         ["no-suspend", guest] => Quirk::NoSuspend(s(guest)),
         ["no-unpause", guest] => Quirk::NoUnpause(s(guest)),
         ["busy", guest] => Quirk::Busy(s(guest)),
+        ["rewrites", guest, mib, rate] => {
+            let number = |word: &str| word.parse().map_err(|_| "not a number");
+            Quirk::Rewrites(s(guest), number(mib)?, number(rate)?)
+        }
+        ["scheduler", host, name] => Quirk::Scheduler(s(host), s(name)),
         ["no-resume", guest] => Quirk::NoResume(s(guest)),
         ["no-remove", host, resource] => Quirk::NoRemove(s(host), s(resource)),
         ["held-open", host, resource, "ever"] => Quirk::HeldOpen(s(host), s(resource), 86_400_000),

@@ -21,6 +21,10 @@ pub(super) fn without_times(line: &str) -> String {
         });
     }
     let mut line = words.join(" ");
+    if let Some((before, after)) = line.split_once("\"pause_ms\":") {
+        let after = after.trim_start_matches(|c: char| c == ' ' || c.is_ascii_digit());
+        line = format!("{before}\"pause_ms\":TIME{after}");
+    }
     if line.starts_with("Domain-0 ") {
         // The CPU time of Dom0.
         line.truncate(line.trim_end().rfind(' ').unwrap_or_default());

@@ -1,0 +1,121 @@
+//! The pause of a guest at the end of a live migration, and how `--max-pause` bounds it.
+//!
+//! Xen copies the memory, then up to four times what has changed meanwhile, then suspends the guest
+//! and makes the last copy, however much is left (`xg_sr_save.c`). The transport of `xl migrate`
+//! reports what passes as [`CopyEvent`]s. The `controller` answers with a cap for the guest's
+//! processors and a [`Steering`] for the stream, and `xen-migrate` learns of that by [`CopyNote`]s.
+
+pub(crate) mod cap;
+pub(crate) mod controller;
+mod outlook;
+mod rounds;
+#[cfg(test)]
+mod tests;
+
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+/// `--max-pause`. `0` is no limit, and overrides that of an entry or of the settings.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MaxPause(Duration);
+
+impl MaxPause {
+    const SHORTEST: Duration = Duration::from_millis(100);
+    const LONGEST: Duration = Duration::from_secs(3600);
+
+    pub(crate) fn limit(self) -> Option<Duration> {
+        Some(self.0).filter(|time| !time.is_zero())
+    }
+
+    /// As one word of a command line, or of a request to a peer.
+    pub(crate) fn argument(self) -> String {
+        format!("--max-pause={self}")
+    }
+}
+
+impl FromStr for MaxPause {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<MaxPause, Self::Err> {
+        if text == "0" {
+            return Ok(MaxPause(Duration::ZERO));
+        }
+        let time = humantime::parse_duration(text).map_err(|_| "e.g. 1s or 500ms")?;
+        if !time.is_zero() && !(MaxPause::SHORTEST..=MaxPause::LONGEST).contains(&time) {
+            return Err("100ms to 1h");
+        }
+        Ok(MaxPause(time))
+    }
+}
+
+impl fmt::Display for MaxPause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0.subsec_millis() {
+            0 => write!(f, "{}s", self.0.as_secs()),
+            _ => write!(f, "{}ms", self.0.as_millis()),
+        }
+    }
+}
+
+/// What the transport sees of the memory stream. Positions count the bytes that `xl` has written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CopyEvent {
+    /// A batch of pages begins, which ends at the position `end`. With it, the round has `bytes`.
+    Batch { round: u32, bytes: u64, end: u64 },
+    /// Only the end of a round is missing. The stream, and with it `xl`, waits for [`Steering::On`].
+    RoundEnds { sent: u64 },
+    /// The target has everything up to this position.
+    Confirmed(u64),
+    /// `xl` has written all of it.
+    Complete { sent: u64 },
+    /// All that has happened so far was reported.
+    Tick,
+}
+
+/// What the transport does next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Steering {
+    On,
+    /// The end of the round still waits.
+    Hold,
+    /// It ends the stream, so the guest goes on at the source.
+    Stop,
+}
+
+/// A line of the transport in the log of `xl migrate`. Times are in milliseconds.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum CopyNote {
+    /// The rounds do not shrink, and the last copy will take as long as they do.
+    NotShrinking(u32),
+    /// The guest has this cap now.
+    Slowed(u32),
+    FullSpeed,
+    /// Why the guest cannot be slowed.
+    NoCap(String),
+    /// Cancelled before the suspend, because the last copy would take so long.
+    WouldTake(u32),
+    /// Cancelled during the last copy.
+    TooLong,
+    /// The last copy has just ended, and took so long.
+    LastCopy(u32),
+}
+
+const NOTE: &str = "xen-migrate: copy: ";
+
+impl CopyNote {
+    /// The line may begin with a part of another program's line.
+    pub(crate) fn of_line(line: &str) -> Option<CopyNote> {
+        serde_json::from_str(line.split_once(NOTE)?.1).ok()
+    }
+
+    pub(crate) fn line(&self) -> String {
+        format!("{NOTE}{}", serde_json::to_string(self).unwrap_or_default())
+    }
+}
+
+pub(crate) fn millis(time: Duration) -> u32 {
+    u32::try_from(time.as_millis()).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,133 @@
+//! What the rounds of a copy have shown so far, and how fast the link is.
+
+use crate::core::wire::receipts::PER_RECEIPT;
+use std::time::Duration;
+
+/// `SPP_MAX_ITERATIONS`.
+pub(super) const LIVE_ROUNDS: usize = 5;
+
+/// `SPP_TARGET_DIRTY_COUNT`: after a round of fewer pages, the guest is suspended.
+const FEW_PAGES: u64 = 50 * 4096;
+
+/// Receipts come in bursts, so a shorter time does not tell the speed.
+const SHORTEST_MEASUREMENT: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct SeenRound {
+    pub bytes: u64,
+    /// The seconds that it has lasted.
+    pub elapsed: f64,
+    /// Those in which the guest had no cap.
+    free: f64,
+    /// What the others amount to at full speed.
+    capped: f64,
+}
+
+impl SeenRound {
+    /// One that has just begun.
+    pub(super) fn of(bytes: u64) -> SeenRound {
+        SeenRound {
+            bytes,
+            ..SeenRound::default()
+        }
+    }
+
+    /// The time in which the guest would have changed as much at full speed.
+    pub(super) fn work(&self) -> f64 {
+        self.work_with(1.0)
+    }
+
+    /// The same for a guest that keeps so many processors busy, since a cap counts only one.
+    pub(super) fn work_with(&self, processors: f64) -> f64 {
+        self.capped + self.free * processors
+    }
+
+    /// In bytes a second: the guest changes its memory at least so fast. It may be much faster,
+    /// because a page counts once however often it was written.
+    pub(super) fn rate_during(&self, before: &SeenRound) -> f64 {
+        self.bytes as f64 / before.work().max(0.001)
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Receipt {
+    pub time: Duration,
+    pub position: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Rounds {
+    /// The last one is under way.
+    pub all: Vec<SeenRound>,
+    /// Where the last batch ends.
+    pub announced: u64,
+    pub receipt: Receipt,
+    /// The part of its speed that the guest has; `None`: no cap.
+    pub share: Option<f64>,
+    counted_until: Duration,
+    /// The first round that tells the speed of the last copy, and where it begins.
+    measured_round: usize,
+    measured_from: Option<u64>,
+    first_receipt: Option<Receipt>,
+}
+
+impl Rounds {
+    /// The first round is full of empty pages, and a bandwidth limit also holds for the second.
+    pub(super) fn new(has_bwlimit: bool) -> Rounds {
+        Rounds {
+            measured_round: if has_bwlimit { 3 } else { 2 },
+            ..Rounds::default()
+        }
+    }
+
+    pub(super) fn pass_until(&mut self, now: Duration) {
+        let seconds = now.saturating_sub(self.counted_until).as_secs_f64();
+        self.counted_until = now;
+        if let Some(round) = self.all.last_mut() {
+            round.elapsed += seconds;
+            match self.share {
+                Some(share) => round.capped += seconds * share,
+                None => round.free += seconds,
+            }
+        }
+    }
+
+    pub(super) fn add_batch(&mut self, number: usize, bytes: u64, end: u64) {
+        if number >= self.measured_round {
+            self.measured_from.get_or_insert(self.announced);
+        }
+        // Rounds of a few pages can pass unseen.
+        self.all.resize(number, SeenRound::default());
+        if let Some(round) = self.all.last_mut() {
+            round.bytes = bytes;
+        }
+        self.announced = end;
+    }
+
+    pub(super) fn confirm(&mut self, time: Duration, position: u64) {
+        self.receipt = Receipt { time, position };
+        if self.measured_from.is_some_and(|from| position >= from) {
+            self.first_receipt.get_or_insert(self.receipt);
+        }
+    }
+
+    /// In bytes of memory a second.
+    pub(super) fn speed(&self) -> Option<f64> {
+        let first = self.first_receipt?;
+        let bytes = self.receipt.position.saturating_sub(first.position);
+        let time = self.receipt.time.saturating_sub(first.time);
+        (bytes >= 2 * PER_RECEIPT && time >= SHORTEST_MEASUREMENT)
+            .then(|| bytes as f64 / time.as_secs_f64())
+    }
+
+    /// No more receipts are due for the stream up to there.
+    pub(super) fn is_confirmed(&self, position: u64) -> bool {
+        position < self.receipt.position + PER_RECEIPT
+    }
+
+    /// Whether the guest is suspended after this round, which must have ended.
+    pub(super) fn is_last_live(&self, number: usize) -> bool {
+        let is_small = |round: &SeenRound| round.bytes < FEW_PAGES;
+        number >= LIVE_ROUNDS || number >= 2 && self.all.get(number - 1).is_some_and(is_small)
+    }
+}

@@ -1,0 +1,355 @@
+//! The controller against a model of Xen's rule for rounds, a guest that obeys its cap, and a link.
+
+use super::controller::{Controller, PauseLimit};
+use super::*;
+use crate::core::property::check;
+use crate::core::wire::receipts::PER_RECEIPT;
+
+const MIB: f64 = 1024.0 * 1024.0;
+const PAGE: u64 = 4096;
+
+/// What the transport holds back of a round.
+const TAIL: u64 = 68 * 1024;
+
+/// Sizes are in MiB, speeds in MiB/s, and times in seconds.
+#[derive(Debug, Clone, Copy)]
+struct Case {
+    memory: f64,
+    working_set: f64,
+    rate: f64,
+    /// A second, slow writer, which never meets a page twice.
+    trickle: f64,
+    link: f64,
+    /// How long `xl sched-credit2` takes.
+    command: f64,
+    has_caps: bool,
+    limit: Option<f64>,
+    may_cancel: bool,
+}
+
+/// Half-compressible pages on 1 Gbit/s.
+const DATABASE: Case = Case {
+    memory: 2560.0,
+    working_set: 2048.0,
+    rate: 1024.0,
+    trickle: 0.0,
+    link: 220.0,
+    command: 0.02,
+    has_caps: true,
+    limit: Some(1.0),
+    may_cancel: true,
+};
+
+/// Random bytes on 2 Mbit/s, between slow hosts.
+const SMALL_GUEST: Case = Case {
+    memory: 10.0,
+    working_set: 6.0,
+    link: 0.238,
+    command: 0.3,
+    ..DATABASE
+};
+
+#[derive(Debug, Default)]
+struct Outcome {
+    time: f64,
+    last_copy: f64,
+    lost_work: f64,
+    caps: Vec<u32>,
+    was_suspended: bool,
+    was_capped_at_suspend: bool,
+    is_cancelled: bool,
+    notes: Vec<CopyNote>,
+}
+
+struct Model {
+    case: Case,
+    controller: Controller,
+    cap: Option<u32>,
+    /// The guest's work in this round, in seconds at full speed.
+    work: f64,
+    sent: u64,
+    outcome: Outcome,
+}
+
+impl Model {
+    /// `None`: cancelled.
+    fn migrate(&mut self) -> Option<()> {
+        let mut pages = (self.case.memory * MIB) as u64 / PAGE;
+        let mut number = 0;
+        for round in 1..=5 {
+            number += u32::from(pages > 0);
+            self.copy(number, pages)?;
+            if round == 5 || pages < 50 {
+                break;
+            }
+            pages = self.take_dirty_pages();
+        }
+        self.outcome.was_capped_at_suspend = self.cap.is_some();
+        self.pass(0.03);
+        self.outcome.was_suspended = true;
+        let (pages, began) = (self.take_dirty_pages(), self.outcome.time);
+        let copied = self.copy(number + 1, pages);
+        self.outcome.last_copy = self.outcome.time - began;
+        copied?;
+        self.tell(CopyEvent::Complete { sent: self.sent })?;
+        self.pass(5.0);
+        self.tell(CopyEvent::Tick).map(drop)
+    }
+
+    fn take_dirty_pages(&mut self) -> u64 {
+        let (case, work) = (self.case, std::mem::take(&mut self.work));
+        let dirty = (case.rate * work).min(case.working_set) + case.trickle * work;
+        (dirty.min(case.memory) * MIB) as u64 / PAGE
+    }
+
+    fn copy(&mut self, round: u32, pages: u64) -> Option<()> {
+        let mut bytes = 0;
+        while bytes < pages * PAGE {
+            let batch = (pages * PAGE - bytes).min(1024 * PAGE);
+            bytes += batch;
+            let end = self.sent + batch;
+            self.tell(CopyEvent::Batch { round, bytes, end })?;
+            if batch < 1024 * PAGE && self.case.limit.is_some() {
+                self.send(batch.saturating_sub(TAIL))?;
+                self.tell(CopyEvent::RoundEnds { sent: self.sent })?;
+                while self.tell(CopyEvent::Tick)? == Steering::Hold {
+                    self.pass(0.01);
+                }
+            }
+            if end - self.sent <= TAIL && !self.outcome.was_suspended {
+                // It fits into the pipe, so xl goes on at once.
+                self.sent = end;
+            }
+            self.send(end - self.sent)?;
+        }
+        Some(())
+    }
+
+    fn send(&mut self, bytes: u64) -> Option<()> {
+        let end = self.sent + bytes;
+        while self.sent < end {
+            let confirmed = self.sent / PER_RECEIPT * PER_RECEIPT;
+            let step = ((self.case.link * MIB / 100.0) as u64).min(end - self.sent);
+            self.pass(step as f64 / MIB / self.case.link);
+            self.sent += step;
+            self.tell(CopyEvent::Tick)?;
+            if self.sent >= confirmed + PER_RECEIPT {
+                self.tell(CopyEvent::Confirmed(self.sent / PER_RECEIPT * PER_RECEIPT))?;
+            }
+        }
+        Some(())
+    }
+
+    fn pass(&mut self, seconds: f64) {
+        self.outcome.time += seconds;
+        if !self.outcome.was_suspended {
+            let share = self.share().unwrap_or(1.0);
+            self.work += share * seconds;
+            self.outcome.lost_work += (1.0 - share) * seconds;
+        }
+    }
+
+    fn share(&self) -> Option<f64> {
+        self.cap.map(|cap| f64::from(cap) / 100.0)
+    }
+
+    fn now(&self) -> Duration {
+        Duration::from_secs_f64(self.outcome.time)
+    }
+
+    fn tell(&mut self, event: CopyEvent) -> Option<Steering> {
+        let position = self.sent / PER_RECEIPT * PER_RECEIPT;
+        if matches!(
+            event,
+            CopyEvent::RoundEnds { .. } | CopyEvent::Complete { .. }
+        ) {
+            let receipt = CopyEvent::Confirmed(position);
+            self.controller.on_event(self.now(), receipt);
+        }
+        let steering = self.controller.on_event(self.now(), event);
+        self.outcome.notes.extend(self.controller.take_notes());
+        if !self.case.has_caps && self.controller.percent().is_some() {
+            self.controller.do_without_caps();
+        }
+        if self.controller.percent() != self.cap {
+            // The link goes on while the cap of a suspended guest is lifted.
+            if !self.outcome.was_suspended {
+                self.pass(self.case.command);
+            }
+            self.cap = self.controller.percent();
+            self.outcome.caps.extend(self.cap);
+            self.controller.cap_is_set(self.now(), self.share());
+        }
+        (steering != Steering::Stop).then_some(steering)
+    }
+}
+
+fn migrate(case: Case) -> Outcome {
+    let limit = case.limit.map(|seconds| PauseLimit {
+        time: Duration::from_secs_f64(seconds),
+        may_cancel: case.may_cancel,
+    });
+    let mut model = Model {
+        case,
+        controller: Controller::new(limit, false),
+        cap: None,
+        work: 0.0,
+        sent: 0,
+        outcome: Outcome::default(),
+    };
+    model.outcome.is_cancelled = model.migrate().is_none();
+    assert_eq!(model.cap, None, "a cap is left: {case:?}");
+    model.outcome
+}
+
+fn without_limit(case: Case) -> Outcome {
+    migrate(Case {
+        limit: None,
+        ..case
+    })
+}
+
+#[test]
+fn a_database_pauses_a_tenth_as_long_as_with_plain_ssh() {
+    // With 2048 MiB, no round has a short batch that could be held back.
+    for working_set in [2047.0, 2048.0] {
+        for memory in [2048.0, 2560.0, 4096.0, 16_384.0] {
+            let case = Case {
+                memory,
+                working_set,
+                ..DATABASE
+            };
+            let plain = without_limit(Case {
+                link: 112.0,
+                ..case
+            });
+            let ours = migrate(case);
+            assert!(!ours.is_cancelled && ours.last_copy <= 1.0, "{ours:?}");
+            assert!(ours.last_copy <= plain.last_copy / 10.0, "{ours:?}");
+            assert!(ours.time <= plain.time, "{ours:?}");
+            assert!(ours.lost_work < plain.last_copy * 1.1, "{ours:?}");
+            assert!(!ours.was_capped_at_suspend, "{ours:?}");
+        }
+    }
+}
+
+#[test]
+fn a_small_guest_on_a_slow_link_reaches_the_limit() {
+    for (times_the_link, limit) in [(15.0, 1.0), (25.0, 1.0), (40.0, 3.0), (55.0, 4.8)] {
+        for memory in [8.0, 10.0, 13.0] {
+            let ours = migrate(Case {
+                memory,
+                rate: times_the_link * SMALL_GUEST.link,
+                limit: Some(limit),
+                ..SMALL_GUEST
+            });
+            let what = format!("{times_the_link} {memory} {ours:?}");
+            assert!(!ours.is_cancelled && ours.last_copy <= limit, "{what}");
+        }
+    }
+}
+
+#[test]
+fn a_guest_that_is_only_a_little_too_fast_keeps_much_of_its_speed() {
+    let ours = migrate(Case {
+        memory: 4097.0,
+        working_set: 4096.0,
+        rate: 0.65 * DATABASE.link,
+        ..DATABASE
+    });
+    assert!(!ours.is_cancelled && ours.last_copy <= 1.0, "{ours:?}");
+    let gentle = ours.caps.iter().all(|cap| *cap >= 30);
+    assert!(gentle && !ours.caps.is_empty(), "{ours:?}");
+}
+
+#[test]
+fn without_caps_the_gate_cancels_before_the_suspend() {
+    let ours = migrate(Case {
+        working_set: 2047.0,
+        has_caps: false,
+        ..DATABASE
+    });
+    assert!(ours.is_cancelled && !ours.was_suspended, "{ours:?}");
+    assert!(matches!(ours.notes[..], [CopyNote::WouldTake(9000..9600)]));
+}
+
+#[test]
+fn what_passes_the_gate_meets_the_deadline() {
+    let ours = migrate(Case {
+        has_caps: false,
+        ..DATABASE
+    });
+    assert!(ours.is_cancelled && ours.last_copy < 1.05, "{ours:?}");
+    assert_eq!(ours.notes, [CopyNote::TooLong]);
+}
+
+#[test]
+fn rounds_that_do_not_shrink_are_reported_once_with_the_pause() {
+    let ours = without_limit(DATABASE);
+    let [CopyNote::NotShrinking(expected), CopyNote::LastCopy(taken)] = ours.notes[..] else {
+        panic!("{ours:?}");
+    };
+    assert!(expected.abs_diff(taken) < 200 && taken > 9000, "{ours:?}");
+    let calm = without_limit(Case {
+        rate: 50.0,
+        ..DATABASE
+    });
+    assert!(
+        matches!(calm.notes[..], [CopyNote::LastCopy(_)]),
+        "{calm:?}"
+    );
+}
+
+#[test]
+fn any_guest_is_within_the_limit_or_cancelled_and_slowed_only_if_it_must_be() {
+    let sizes = (256.0..4096.0, 0.01..1.0);
+    let rates = (0.0..11.0, 0.0..0.3, 50.0..1000.0);
+    let inputs = (sizes, rates, 0.3..3.0, 0..8);
+    check(400, inputs, |((memory, part), rates, limit, kind)| {
+        let (power, trickle, link): (f64, f64, f64) = rates;
+        let case = Case {
+            memory,
+            working_set: memory * part,
+            rate: power.exp2(),
+            trickle: trickle * link,
+            link,
+            has_caps: kind != 0,
+            may_cancel: kind != 1,
+            limit: Some(limit),
+            ..DATABASE
+        };
+        let (alone, ours) = (without_limit(case), migrate(case));
+        let what = format!("{case:?}\n{alone:?}\n{ours:?}");
+        if case.may_cancel {
+            assert!(ours.last_copy <= limit + 0.02, "{what}");
+        } else {
+            assert!(!ours.is_cancelled, "{what}");
+        }
+        if alone.last_copy <= 0.9 * limit {
+            assert!(ours.caps.is_empty() && !ours.is_cancelled, "{what}");
+        }
+        // Caps can do it if two rounds at the lowest one would.
+        let shrinks_to = (case.rate + case.trickle) / link / 100.0;
+        let is_reachable = alone.last_copy * shrinks_to.powi(2) < limit / 4.0;
+        if case.has_caps && is_reachable && alone.last_copy > 1.2 * limit {
+            assert!(!ours.is_cancelled && ours.last_copy <= limit, "{what}");
+        }
+    });
+}
+
+#[test]
+fn a_limit_is_read_as_people_write_it() {
+    for (text, shown) in [
+        ("1s", "1s"),
+        ("1s 500ms", "1500ms"),
+        ("2m", "120s"),
+        ("0", "0s"),
+    ] {
+        let limit: MaxPause = text.parse().unwrap();
+        assert_eq!(limit.to_string(), shown);
+        assert_eq!(shown.parse(), Ok(limit));
+    }
+    for text in ["", "1", "-1s", "5ms", "2h", "soon"] {
+        assert!(text.parse::<MaxPause>().is_err(), "{text}");
+    }
+}

@@ -1,0 +1,99 @@
+//! Slows a domU with a cap, and gives it its own cap back.
+
+use crate::core::message::Message;
+use crate::core::names::DomuName;
+use crate::core::pause::cap::CapRecord;
+use crate::core::xen::Toolstack;
+use crate::host::store::caps;
+use crate::msg;
+use crate::system::System;
+use crate::xen::{self, scheduler};
+use std::io;
+
+/// The cap of a domain while it migrates.
+pub(crate) struct Throttle<'a> {
+    system: &'a dyn System,
+    domu: DomuName,
+    id: u32,
+    /// `None`: the domain has its own cap.
+    record: Option<CapRecord>,
+}
+
+impl<'a> Throttle<'a> {
+    pub(crate) fn new(system: &'a dyn System, domu: &DomuName, id: u32) -> Throttle<'a> {
+        Throttle {
+            system,
+            domu: domu.clone(),
+            id,
+            record: None,
+        }
+    }
+
+    /// Leaves the guest so many percent of its speed. Returns [`CapRecord::cap_for`].
+    pub(crate) fn slow_to(&mut self, percent: u32) -> Result<(u32, f64), Message> {
+        let mut record = match self.record.clone() {
+            Some(record) => record,
+            None => {
+                let (scheduler, own) = scheduler::find(self.system, self.id).map_err(plain)?;
+                let ours = Vec::new();
+                CapRecord {
+                    scheduler,
+                    own,
+                    ours,
+                }
+            }
+        };
+        let (cap, share) = record.cap_for(percent);
+        record.ours.push(cap);
+        caps::write(self.system, &self.domu, &record).map_err(|why| of_file(&self.domu, &why))?;
+        let scheduler = self.record.insert(record).scheduler;
+        scheduler::set_cap(self.system, scheduler, self.id, cap).map_err(plain)?;
+        Ok((cap, share))
+    }
+
+    /// If that fails, the record stays for [`lift_if_left`].
+    pub(crate) fn lift(&mut self) -> Result<(), Message> {
+        let Some(record) = &self.record else {
+            return Ok(());
+        };
+        scheduler::set_cap(self.system, record.scheduler, self.id, record.own).map_err(plain)?;
+        self.record = None;
+        caps::remove(self.system, &self.domu).map_err(|why| of_file(&self.domu, &why))
+    }
+}
+
+/// Removes a cap that a migration has left. True if there was one. The caller has the domU's lock.
+///
+/// The domain is found by its name: it keeps the cap when it reboots, under a new id.
+pub(crate) fn lift_if_left(system: &dyn System, domu: &DomuName) -> Result<bool, Message> {
+    let Some(record) = caps::read(system, domu).map_err(|why| of_file(domu, &why))? else {
+        return Ok(false);
+    };
+    let mut was_left = false;
+    for domain in xen::domains(system, Toolstack::Xl).map_err(plain)? {
+        let is_ours = domain.name == domu.as_str() || domain.name == domu.migrated_away();
+        if !is_ours || domain.state.dying {
+            continue;
+        }
+        // It may have been moved to a CPU pool with the other scheduler.
+        let (scheduler, cap) = scheduler::find(system, domain.id).map_err(plain)?;
+        if record.is_left(cap) {
+            scheduler::set_cap(system, scheduler, domain.id, record.own).map_err(plain)?;
+            was_left = true;
+        }
+    }
+    caps::remove(system, domu).map_err(|why| of_file(domu, &why))?;
+    Ok(was_left)
+}
+
+fn plain(why: xen::XenError) -> Message {
+    Message::plain(why.to_string())
+}
+
+fn of_file(domu: &DomuName, why: &io::Error) -> Message {
+    msg!(
+        "{}: {}",
+        caps::path(domu).display().to_string(),
+        why.to_string()
+    )
+}

@@ -1,0 +1,37 @@
+//! The record of a cap that a migration sets. It is written first, so that whatever happens, the
+//! domU's own cap can be restored. Like the domain, it does not outlive a boot of the host.
+
+use crate::core::names::DomuName;
+use crate::core::pause::cap::CapRecord;
+use crate::system::System;
+use crate::xen::scheduler;
+use std::io;
+use std::path::PathBuf;
+
+pub(crate) fn path(domu: &DomuName) -> PathBuf {
+    PathBuf::from(format!("/run/xen-migrate/{domu}.cap"))
+}
+
+pub(crate) fn read(system: &dyn System, domu: &DomuName) -> io::Result<Option<CapRecord>> {
+    match system.read(&path(domu)) {
+        Ok(bytes) => Ok(Some(serde_json::from_slice(&bytes)?)),
+        Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(why) => Err(why),
+    }
+}
+
+/// Whether the domain has a cap of a migration, or may have one.
+pub(crate) fn is_set(system: &dyn System, domu: &DomuName, id: u32) -> bool {
+    let Ok(Some(record)) = read(system, domu) else {
+        return false;
+    };
+    scheduler::cap(system, record.scheduler, id).map_or(true, |cap| record.is_left(cap))
+}
+
+pub(crate) fn write(system: &dyn System, domu: &DomuName, record: &CapRecord) -> io::Result<()> {
+    system.replace(&path(domu), &serde_json::to_vec(record)?)
+}
+
+pub(crate) fn remove(system: &dyn System, domu: &DomuName) -> io::Result<()> {
+    system.remove(&path(domu))
+}

@@ -1,0 +1,94 @@
+//! Carries out `--max-pause` in the transport of `xl migrate`. That goes on if `xen-migrate` is
+//! killed, and so the limit still holds and the cap is still lifted.
+
+use crate::cli::send_stream::SendStreamCli;
+use crate::core::pause::controller::{Controller, PauseLimit};
+use crate::core::pause::{CopyEvent, CopyNote, MaxPause, Steering};
+use crate::core::wire::options::WireOptions;
+use crate::host::act::cap::Throttle;
+use crate::system::System;
+
+pub struct Governor<'a> {
+    system: &'a dyn System,
+    /// Writes a line to the log of `xl migrate`.
+    log: &'a dyn Fn(&str),
+    controller: Controller,
+    /// `None`: there is no limit.
+    throttle: Option<Throttle<'a>>,
+    /// What the controller wanted last.
+    percent: Option<u32>,
+}
+
+impl<'a> Governor<'a> {
+    pub fn new(system: &'a dyn System, log: &'a dyn Fn(&str), cli: &SendStreamCli) -> Self {
+        let limit = cli.max_pause.and_then(MaxPause::limit);
+        let limit = limit.map(|time| PauseLimit {
+            time,
+            may_cancel: !cli.never_cancel,
+        });
+        let has_bwlimit = WireOptions::from(cli.wire).limit().is_some();
+        let domain = cli.domu.as_ref().zip(cli.domid).filter(|_| limit.is_some());
+        Governor {
+            system,
+            log,
+            controller: Controller::new(limit, has_bwlimit),
+            throttle: domain.map(|(domu, id)| Throttle::new(system, domu, id)),
+            percent: None,
+        }
+    }
+
+    pub fn has_limit(&self) -> bool {
+        self.throttle.is_some()
+    }
+
+    pub fn on_event(&mut self, event: CopyEvent) -> Steering {
+        let steering = self.controller.on_event(self.system.clock(), event);
+        for note in self.controller.take_notes() {
+            self.note(&note);
+        }
+        // The stream is ended first, because the guest may be standing still.
+        if steering != Steering::Stop && self.controller.percent() != self.percent {
+            self.percent = self.controller.percent();
+            match self.percent {
+                Some(percent) => self.slow_to(percent),
+                None => self.lift(),
+            }
+        }
+        steering
+    }
+
+    /// However the stream has ended.
+    pub fn finish(mut self) {
+        if self.percent.is_some() {
+            self.lift();
+        }
+    }
+
+    fn slow_to(&mut self, percent: u32) {
+        let Some(throttle) = &mut self.throttle else {
+            return;
+        };
+        match throttle.slow_to(percent) {
+            Ok((cap, share)) => {
+                self.controller.cap_is_set(self.system.clock(), Some(share));
+                self.note(&CopyNote::Slowed(cap));
+            }
+            Err(why) => {
+                self.controller.do_without_caps();
+                self.note(&CopyNote::NoCap(why.english()));
+            }
+        }
+    }
+
+    /// What fails here is tried again by `xen-migrate`, which reports it.
+    fn lift(&mut self) {
+        if self.throttle.as_mut().is_some_and(|it| it.lift().is_ok()) {
+            self.controller.cap_is_set(self.system.clock(), None);
+            self.note(&CopyNote::FullSpeed);
+        }
+    }
+
+    fn note(&self, note: &CopyNote) {
+        (self.log)(&note.line());
+    }
+}

@@ -1,0 +1,147 @@
+//! The guest's pause as `xen-migrate` sees it: which limit holds, what the transport does about it,
+//! and how long the pause was.
+
+use crate::core::advice::Advice;
+use crate::core::event::Event;
+use crate::core::exit::{Failure, failed};
+use crate::core::message::Message;
+use crate::core::names::DomuName;
+use crate::core::pause::{CopyNote, MaxPause, millis};
+use crate::core::snapshot::DomuSnapshot;
+use crate::host::act::cap;
+use crate::host::context::Context;
+use crate::migration::progress::Progress;
+use crate::msg;
+use crate::system::To;
+use crate::xen;
+use std::time::Duration;
+
+/// The limit on the pause of one migration.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct PauseBound {
+    pub max_pause: MaxPause,
+    pub never_cancel: bool,
+    pub domid: u32,
+}
+
+impl PauseBound {
+    /// For the transport.
+    pub(super) fn arguments(self, domu: &DomuName) -> Vec<String> {
+        let mut words = vec![
+            self.max_pause.argument(),
+            format!("--domu={domu}"),
+            format!("--domid={}", self.domid),
+        ];
+        words.extend(self.never_cancel.then(|| "--never-cancel".to_string()));
+        words
+    }
+}
+
+/// Follows the log of `xl migrate`.
+pub(super) struct PauseWatch<'a, 'p> {
+    context: Context<'a>,
+    here: &'p DomuSnapshot,
+    began: Option<Duration>,
+    /// From the suspend until the guest runs on the target.
+    pub pause: Option<Duration>,
+    /// Why the transport has ended the stream.
+    pub cancelled: Option<Message>,
+    was_slowed: bool,
+}
+
+impl<'a, 'p> PauseWatch<'a, 'p> {
+    pub(super) fn new(context: Context<'a>, here: &'p DomuSnapshot) -> Self {
+        PauseWatch {
+            context,
+            here,
+            began: None,
+            pause: None,
+            cancelled: None,
+            was_slowed: false,
+        }
+    }
+
+    pub(super) fn suspend_is_asked(&mut self) {
+        self.began = Some(self.context.system.clock());
+    }
+
+    pub(super) fn on_line(&mut self, line: &str, progress: &Progress<'_>) {
+        if xen::runs_on_target(line) && self.pause.is_none() {
+            let now = self.context.system.clock();
+            self.pause = self.began.map(|began| now.saturating_sub(began));
+        }
+        if let Some(note) = CopyNote::of_line(line) {
+            progress.above_bar(|| self.on_note(note));
+        }
+    }
+
+    fn on_note(&mut self, note: CopyNote) {
+        let (context, us, domu) = (self.context, &self.here.host, &self.here.domu);
+        let notice = |text: Message| context.console.tell(To::Notice, &text);
+        match note {
+            CopyNote::NotShrinking(time) => notice(msg!(
+                "Warning: {} changes its memory as fast as it is copied.\n  Expect a pause of {}. To limit it, use --max-pause.",
+                domu,
+                seconds(time)
+            )),
+            CopyNote::Slowed(cap) => {
+                if !self.was_slowed {
+                    notice(msg!("Slowing {} to keep its pause short.", domu));
+                }
+                self.was_slowed = true;
+                context.step(msg!("  {}: {} has {} % of a CPU", us, domu, cap));
+            }
+            CopyNote::FullSpeed if self.was_slowed => {
+                context.step(msg!("  {}: {} has its full speed again", us, domu));
+            }
+            CopyNote::FullSpeed => {}
+            CopyNote::NoCap(why) => notice(msg!("Warning: cannot slow {}: {}", domu, why)),
+            CopyNote::WouldTake(time) => {
+                self.cancelled = Some(msg!(
+                    "the last copy would take {}, more than --max-pause",
+                    seconds(time)
+                ));
+            }
+            CopyNote::TooLong => {
+                self.cancelled = Some(msg!("the last copy took longer than --max-pause"));
+            }
+            // A guest without Xen's drivers is not asked through xenstore.
+            CopyNote::LastCopy(time) => {
+                let time = Duration::from_millis(time.into());
+                let began = context.system.clock().saturating_sub(time);
+                self.began.get_or_insert(began);
+            }
+        }
+    }
+}
+
+/// `0.8 s` or `25 s`.
+pub(super) fn seconds(milliseconds: u32) -> Message {
+    let seconds = (f64::from(milliseconds) / 1000.0).max(0.1);
+    let digits = usize::from(seconds < 9.95);
+    msg!("{} s", format!("{seconds:.digits$}"))
+}
+
+/// Tells `--json`, and the peer whose `reverse` has asked for the migration.
+pub(super) fn report(context: Context<'_>, here: &DomuSnapshot, pause: Duration) {
+    let pause_ms = millis(pause);
+    if context.asked_by.is_some() {
+        let text = msg!("  {}: paused {}", here.host, seconds(pause_ms));
+        context.console.tell(To::Paused { pause_ms }, &text);
+    }
+    if let Some(events) = context.events {
+        let domu = here.domu.clone();
+        events(&Event::Paused { domu, pause_ms });
+    }
+}
+
+/// Removes a cap that a migration has left, and says so. `xl migrate` would take it to the target.
+pub(super) fn lift_left_cap(context: Context<'_>, domu: &DomuName) -> Result<(), Failure> {
+    let was_left = cap::lift_if_left(context.system, domu).map_err(|why| {
+        failed(msg!("{} may still be slowed: {}", domu, why)).advise(Advice::recover(domu))
+    })?;
+    if was_left {
+        context.warn(msg!("{} has its full speed again.", domu));
+    }
+    Ok(())
+}

@@ -1,0 +1,168 @@
+//! Takes what the sending thread sees of the rounds to the caller of
+//! [`System::send_stream`](crate::system::System::send_stream), and holds the stream back for it.
+
+use crate::core::migration::stream::{CopyRound, Stream};
+use crate::core::pause::{CopyEvent, Steering};
+use crate::core::wire::receipts::PER_RECEIPT;
+use crate::system::signals::is_readable;
+use crate::system::{Flow, StreamFollower};
+use std::io::{self, PipeReader, PipeWriter, Read, Write};
+use std::iter;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::Duration;
+
+/// How much of a round is held back: more than a pipe holds, so that xl cannot finish it.
+const TAIL: u64 = 68 * 1024;
+
+/// How often a follower that steers is asked while nothing happens.
+const STEERING_INTERVAL: Duration = Duration::from_millis(10);
+
+pub(super) fn connect(
+    follower: StreamFollower<'_>,
+    has_receipts: bool,
+) -> io::Result<(Reporter, Listener<'_>)> {
+    let (to_listener, events) = channel();
+    let (release, released) = channel();
+    let (bell, ring) = io::pipe()?;
+    let reporter = Reporter {
+        events: to_listener,
+        ring,
+        released,
+        holds: follower.steers,
+        round: Stream::default().round(),
+        is_end_told: false,
+        own_receipts: (!has_receipts).then_some(0),
+    };
+    let listener = Listener {
+        follower,
+        events,
+        bell: Some(bell),
+        release,
+        is_held: false,
+        confirmed: 0,
+    };
+    Ok((reporter, listener))
+}
+
+/// The side of the thread that sends.
+pub(super) struct Reporter {
+    events: Sender<CopyEvent>,
+    /// Wakes the listener, which waits for descriptors.
+    ring: PipeWriter,
+    released: Receiver<()>,
+    pub holds: bool,
+    round: CopyRound,
+    is_end_told: bool,
+    /// If the target sends no receipts: the position up to which ssh counts as one.
+    own_receipts: Option<u64>,
+}
+
+impl Reporter {
+    /// The part of the buffer that may be filled, so that the end of a round stays with xl.
+    pub(super) fn limited<'b>(&self, stream: &Stream, buffer: &'b mut [u8]) -> &'b mut [u8] {
+        let most = match stream.rest_of_round() {
+            Some(rest) if self.holds && rest > TAIL => rest - TAIL,
+            _ => u64::MAX,
+        };
+        let length = most.min(buffer.len() as u64);
+        &mut buffer[..length as usize]
+    }
+
+    /// xl has written so many bytes, which were fed to the stream.
+    pub(super) fn has_read(&mut self, stream: &Stream, sent: u64, is_complete: bool) {
+        if stream.round() != self.round
+            && let CopyRound::Pages { number, bytes } = stream.round()
+        {
+            (self.round, self.is_end_told) = (stream.round(), false);
+            self.tell(CopyEvent::Batch {
+                round: number,
+                bytes,
+                end: sent.saturating_add(stream.body()),
+            });
+        }
+        if is_complete {
+            self.tell(CopyEvent::Complete { sent });
+        }
+    }
+
+    /// They have gone to ssh. Waits if a round is about to end.
+    pub(super) fn has_sent(&mut self, stream: &Stream, sent: u64) -> Flow {
+        if self.own_receipts.is_some_and(|at| sent >= at + PER_RECEIPT) {
+            self.own_receipts = Some(sent);
+            self.tell(CopyEvent::Confirmed(sent));
+        }
+        let is_ending = stream.rest_of_round().is_some_and(|rest| rest <= TAIL);
+        if self.holds && is_ending && !self.is_end_told {
+            self.is_end_told = true;
+            self.tell(CopyEvent::RoundEnds { sent });
+            if self.released.recv().is_err() {
+                return Flow::Stop;
+            }
+        }
+        Flow::On
+    }
+
+    fn tell(&mut self, event: CopyEvent) {
+        if self.events.send(event).is_ok() {
+            let _ = self.ring.write_all(&[0]);
+        }
+    }
+}
+
+/// The side of the thread that watches ssh.
+pub(super) struct Listener<'a> {
+    follower: StreamFollower<'a>,
+    events: Receiver<CopyEvent>,
+    /// `None`: the stream has ended.
+    bell: Option<PipeReader>,
+    release: Sender<()>,
+    is_held: bool,
+    confirmed: u64,
+}
+
+impl Listener<'_> {
+    pub(super) fn bell(&self) -> Option<BorrowedFd<'_>> {
+        self.bell.as_ref().map(AsFd::as_fd)
+    }
+
+    /// How soon [`Listener::follow`] is due without a reason.
+    pub(super) fn interval(&self) -> Duration {
+        if self.follower.steers {
+            STEERING_INTERVAL
+        } else {
+            Duration::MAX
+        }
+    }
+
+    /// Tells the follower what has happened. `confirmed`: by all receipts so far.
+    pub(super) fn follow(&mut self, confirmed: u64) -> Flow {
+        self.bell.take_if(|bell| {
+            let has_rung = is_readable(iter::once(bell.as_fd()), Duration::ZERO) == Ok(true);
+            has_rung && matches!(bell.read(&mut [0; 4096]), Ok(0))
+        });
+        // The follower may take long over an event. It gets a tick only when it knows all receipts.
+        let mut is_up_to_date = true;
+        if confirmed > self.confirmed {
+            self.confirmed = confirmed;
+            (self.follower.on_event)(CopyEvent::Confirmed(confirmed));
+        }
+        for event in self.events.try_iter() {
+            self.is_held |= matches!(event, CopyEvent::RoundEnds { .. });
+            (self.follower.on_event)(event);
+            is_up_to_date = false;
+        }
+        if !is_up_to_date {
+            return Flow::On;
+        }
+        match (self.follower.on_event)(CopyEvent::Tick) {
+            Steering::Stop => return Flow::Stop,
+            Steering::On if self.is_held => {
+                self.is_held = false;
+                let _ = self.release.send(());
+            }
+            Steering::On | Steering::Hold => {}
+        }
+        Flow::On
+    }
+}

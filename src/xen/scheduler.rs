@@ -1,0 +1,61 @@
+//! Reads and sets the cap of a domain, with `xl sched-credit2` or `xl sched-credit`.
+
+use super::{XenError, ask};
+use crate::core::pause::cap::Scheduler;
+use crate::core::xen::Toolstack;
+use crate::system::{Call, System};
+
+fn call(scheduler: Scheduler, id: u32) -> Call {
+    let command = match scheduler {
+        Scheduler::Credit2 => "sched-credit2",
+        Scheduler::Credit => "sched-credit",
+    };
+    Call::new("xl", [command, "-d", &id.to_string()])
+}
+
+/// The scheduler of the domain's CPU pool, and its cap. Each command fails for any other scheduler.
+pub(crate) fn find(system: &dyn System, id: u32) -> Result<(Scheduler, u32), XenError> {
+    let with = |scheduler| Ok((scheduler, cap(system, scheduler, id)?));
+    with(Scheduler::Credit2).or_else(|why: XenError| with(Scheduler::Credit).map_err(|_| why))
+}
+
+pub(crate) fn cap(system: &dyn System, scheduler: Scheduler, id: u32) -> Result<u32, XenError> {
+    let call = call(scheduler, id);
+    let output = ask(system, Toolstack::Xl, &call)?;
+    parse(&output.stdout).ok_or_else(|| XenError::Unclear(format!("{call}: shows no cap")))
+}
+
+/// `xl_sched.c`: a heading, and a line for the domain. Before Xen 4.10, credit2 has no caps.
+fn parse(text: &str) -> Option<u32> {
+    let mut last_words = text.lines().map(|line| line.split_whitespace().last());
+    if last_words.next()? != Some("Cap") {
+        return None;
+    }
+    last_words.next()??.parse().ok()
+}
+
+pub(crate) fn set_cap(
+    system: &dyn System,
+    scheduler: Scheduler,
+    id: u32,
+    cap: u32,
+) -> Result<(), XenError> {
+    let mut call = call(scheduler, id);
+    call.args.extend(["-c".to_string(), cap.to_string()]);
+    // Or it could take effect after another process has cleaned up.
+    call.dies_with_us = cap != 0;
+    ask(system, Toolstack::Xl, &call).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse;
+
+    #[test]
+    fn a_weight_is_not_taken_for_a_cap() {
+        let with_cap = "Name      ID Weight  Cap\nweb        5    256   40\n";
+        assert_eq!(parse(with_cap), Some(40));
+        assert_eq!(parse("Name      ID Weight\nweb        5    256\n"), None);
+        assert_eq!(parse("Name      ID Weight  Cap\n"), None);
+    }
+}
