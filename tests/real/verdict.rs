@@ -334,6 +334,7 @@ impl Run {
             "boot.sh",
             "guests.sh",
             "hotplug.sh",
+            "speed.sh",
         ] {
             run.write(file, &read(file));
         }

@@ -2,27 +2,6 @@
 # shellcheck shell=bash disable=SC2154
 # The figures are for a person to judge, like all times here.
 
-# The same domU, which also writes a file of 2 MB into its memory every second.
-busy_domu() {
-	local host churn='/bin/busybox mount -t devtmpfs dev /dev; while /bin/busybox sleep 1; do /bin/busybox cp /bin/busybox /churn; done & exec /init'
-	for host in a b; do
-		dom0 "$host" 'sed -i /^extra/d /etc/xen/web.cfg; cat >>/etc/xen/web.cfg' <<-END
-			extra = 'console=hvc0 quiet mitigations=off norandmaps loglevel=1 disks=1 rdinit=/bin/sh -- -c "$churn"'
-		END
-	done
-	on a 'xl create -q /etc/xen/web.cfg'
-	gives 0
-	until_on a "grep -aq '^beat 2' /var/log/xen/console/guest-web.log" || fail "the domU does not start counting"
-	# shellcheck disable=SC2034
-	born=yes
-}
-
-# The time between the domU's last beat on one Dom0 and its first on the other.
-last_pause() {
-	for host in a b; do dom0 "$host" 'cat /root/beats' </dev/null; done | tr -d '\r' | grep -a ' beat ' | sort -k4n |
-		awk 'p && $2 != on { gap = $1 - p } { p = $1; on = $2 } END { printf "%.1f", gap }'
-}
-
 # Each has a list of seconds for each name.
 declare -A took paused
 timed() { # name, a|b where it is typed, command, a|b where the domU is then
@@ -33,10 +12,6 @@ timed() { # name, a|b where it is typed, command, a|b where the domU is then
 	expect_runs_on "$4"
 	beats_go_on "$4"
 	paused[$1]+=" $(last_pause)"
-}
-
-median() { # list
-	xargs -n 1 <<<"$1" | sort -n | awk '{ v[NR] = $1 } END { printf "%.1f", (v[int((NR + 1) / 2)] + v[int(NR / 2) + 1]) / 2 }'
 }
 
 ratio() { # name, name
@@ -62,7 +37,8 @@ report() { # the link in words
 # Plain xl migrate needs both.
 root_ssh
 file_says yes
-busy_domu
+# It writes a file of 2 MB into its memory every second.
+busy_domu 'while sleep 1; do cp /bin/busybox /churn; done'
 # The speed of an emulated host varies by a quarter from one minute to the next.
 for _ in 1 2 3; do
 	round
@@ -72,8 +48,7 @@ done
 report 'no limit'
 say "--bwlimit 8Mbit: median pause $(median "${paused[limited]}") s"
 took=() paused=()
-together 'a b' 0 'tc qdisc add dev xenbr0 root tbf rate 8mbit burst 32kb latency 50ms'
-for host in a b; do [ "${rcs[$host]}" = 0 ] || fail "tc on dom0-$host: ${outs[$host]}"; done
+slow_link 8mbit
 round
 report '8 Mbit/s'
 together 'a b' 0 'tc qdisc del dev xenbr0 root'
