@@ -370,7 +370,8 @@ impl Checks<'_> {
     }
 }
 
-/// The DRBD disks that the domU uses on `source`, and that the config on `host` does not have.
+/// The DRBD disks that the domU uses on `source`, and that the config on `host` does not have, or does
+/// not let it write to.
 fn disks_missing_in_config(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
@@ -386,11 +387,20 @@ fn disks_missing_in_config(
             continue;
         };
         let is_there = match disks {
-            Some(disks) => resources_of(disks).contains(&resource),
+            Some(disks) => {
+                let enough = disks.iter().filter(|disk| disk.writable || !used.writable);
+                resources_of(enough).contains(&resource)
+            }
             None => settings.is_some_and(|settings| settings.has_disk(&used.target)),
         };
-        if !is_there && !missing.contains(&resource.to_string()) {
-            missing.push(resource.to_string());
+        let is_read_only = disks.is_some_and(|disks| resources_of(disks).contains(&resource));
+        let what = if is_read_only {
+            format!("{resource} (rw)")
+        } else {
+            resource.to_string()
+        };
+        if !is_there && !missing.contains(&what) {
+            missing.push(what);
         }
     }
     missing
