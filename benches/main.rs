@@ -22,10 +22,11 @@ use table::Row;
 type Measure = fn() -> Vec<Row>;
 
 /// The comparisons by name, in the order of the table.
-const GROUPS: [(&str, Measure); 9] = [
+const GROUPS: [(&str, Measure); 10] = [
     ("migration", migration::one),
     ("stream", stream::rows),
     ("link", link::rows),
+    ("pause", link::pause::rows),
     ("all", migration::all),
     ("status", status::rows),
     ("fleet", fleet::rows),

@@ -1,10 +1,12 @@
 //! A source and two targets with a real sshd each, and one copy of a guest's memory between them.
 
 use crate::dom0::{Fleet, SYSTEM_PATH};
+use crate::link::guest::{self, DOMID, Guest};
 use crate::link::memory::Memory;
+use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
+use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Instant;
 use xen_drbd::core::action::ReceiveChecks;
 use xen_drbd::core::wire::options::WireOptions;
@@ -21,6 +23,7 @@ const RECEIVER: &str = "echo 'xl migration receiver'; wc -c >&2; grep VmHWM /pro
 #[derive(Clone, Copy)]
 pub enum Way {
     Ours,
+    OursWithMaxPause,
     Ssh,
     SshCompressing,
 }
@@ -32,6 +35,16 @@ pub struct Copied {
     pub wire: f64,
     /// The most that the process next to xl has used, on the source and on the target.
     pub memory: [f64; 2],
+}
+
+/// In seconds.
+#[derive(Serialize, Deserialize)]
+pub struct Migrated {
+    /// From the suspend until the target has read all.
+    pub last_copy: f64,
+    pub whole: f64,
+    /// By caps and by the last copy, as time at full speed.
+    pub work_lost: f64,
 }
 
 pub struct Hosts(Fleet);
@@ -51,17 +64,7 @@ impl Hosts {
     }
 
     pub fn copy(&self, way: Way, memory: &Memory) -> Copied {
-        let (alpha, gamma) = (self.0.alpha(), &self.0.dom0s[2]);
-        let mut command = match way {
-            Way::Ours => self.transport(),
-            Way::Ssh => alpha.ssh(&[], gamma, &[RECEIVER]),
-            Way::SshCompressing => alpha.ssh(&["-C"], gamma, &[RECEIVER]),
-        };
-        command.stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut child = command.stderr(Stdio::piped()).spawn().expect("ssh");
-        let mut answers = BufReader::new(child.stdout.take().expect("its output"));
-        answers.read_line(&mut String::new()).expect("a banner");
-
+        let (mut child, _answers) = self.connect(way);
         let begin = Instant::now();
         let mut input = child.stdin.take().expect("its input");
         let length = memory.write_stream(&mut input);
@@ -82,13 +85,60 @@ impl Hosts {
         }
     }
 
-    /// What `xl migrate` runs for `xen-migrate migrate web`.
-    fn transport(&self) -> Command {
+    /// Migrates a guest that keeps rewriting this memory.
+    pub fn migrate(&self, way: Way, memory: &Memory) -> Migrated {
+        let guest = Guest::start(self.0.alpha(), memory);
+        let (mut child, _answers) = self.connect(way);
+        let begin = guest::now();
+        let sent = guest.send(&mut child.stdin.take().expect("its input"));
+        let length = sent.as_ref().map(|sent| sent.bytes.to_string()).ok();
+        let (mut log, mut arrived) = (String::new(), None);
+        for line in BufReader::new(child.stderr.take().expect("its log")).lines() {
+            let line = line.expect("a line");
+            if length.as_ref() == Some(&line) {
+                arrived = Some(guest::now());
+            }
+            log += &format!("{line}\n");
+        }
+        child.wait().expect("ssh");
+
+        let (sent, arrived) = (sent.expect(&log), arrived.expect(&log));
+        let caps: Vec<u32> = guest.caps().iter().map(|(_, cap)| *cap).collect();
+        eprintln!("pages of each round: {:?}; caps: {caps:?}", sent.rounds);
+        assert_eq!(caps.last(), Some(&0), "a cap is left: {log}");
+        Migrated {
+            last_copy: arrived - sent.suspended,
+            whole: arrived - begin,
+            work_lost: arrived - begin - guest.work(begin, sent.suspended),
+        }
+    }
+
+    /// Starts the transport, and waits for the banner.
+    fn connect(&self, way: Way) -> (Child, BufReader<ChildStdout>) {
+        let (alpha, gamma) = (self.0.alpha(), &self.0.dom0s[2]);
+        let mut command = match way {
+            Way::Ours => self.transport(""),
+            Way::OursWithMaxPause => {
+                self.transport(&format!("--max-pause=1s --domu=web --domid={DOMID}"))
+            }
+            Way::Ssh => alpha.ssh(&[], gamma, &[RECEIVER]),
+            Way::SshCompressing => alpha.ssh(&["-C"], gamma, &[RECEIVER]),
+        };
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut child = command.stderr(Stdio::piped()).spawn().expect("ssh");
+        let mut answers = BufReader::new(child.stdout.take().expect("its output"));
+        answers.read_line(&mut String::new()).expect("a banner");
+        (child, answers)
+    }
+
+    /// What `xl migrate` runs for `xen-migrate migrate web`, with further options for the sender.
+    fn transport(&self, options: &str) -> Command {
         let alpha = self.0.alpha();
         let system = RealSystem::new(Some(alpha.root.clone()));
         let environment = Environment::default();
         let context = Context {
             root: alpha.root.to_str(),
+            path: alpha.bin.to_str(),
             ..Context::new(&system, &system, &environment)
         };
         let transport = XlTransport {
@@ -104,6 +154,7 @@ impl Hosts {
         };
         let words = transport.command(context, WireOptions::default());
         let words = words.replace(&system.own_program(), env!("CARGO_BIN_EXE_xen-drbd"));
+        let words = words.replacen(" -- ", &format!(" {options} -- "), 1);
         let mut sh = Command::new("sh");
         sh.env_clear().env("PATH", SYSTEM_PATH).arg("-c");
         sh.arg(format!("exec {words} dom0-beta xl migrate-receive"));

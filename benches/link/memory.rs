@@ -7,10 +7,10 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use xen_drbd::core::wire::frames::{FrameEncoder, LARGEST, Packing};
 
-const PAGE: usize = 4096;
+pub const PAGE: usize = 4096;
 
 /// `xl` writes so many pages at once.
-const BATCH: usize = 1024;
+pub const BATCH: usize = 1024;
 
 /// The pages repeat after so many bytes, which is far more than any of the compressors remembers.
 const POOL: usize = 256 << 20;
@@ -57,6 +57,21 @@ impl Memory {
         Memory { pool, mib }
     }
 
+    /// One half of each page is random, and the other empty.
+    pub fn half_compressible(mib: usize) -> Memory {
+        let mut memory = Memory::new(Kind::Random, mib);
+        for page in memory.pool.chunks_exact_mut(PAGE) {
+            page[PAGE / 2..].fill(0);
+        }
+        memory
+    }
+
+    /// The content of a batch that begins with this page.
+    pub fn pages(&self, first: usize, count: usize) -> &[u8] {
+        let starts = self.pool.len() / PAGE - count + 1;
+        &self.pool[first % starts * PAGE..][..count * PAGE]
+    }
+
     /// The share of it that is left when all is compressed.
     pub fn compression_ratio(&self, packing: Packing) -> f64 {
         let mut encoder = FrameEncoder::default();
@@ -75,18 +90,24 @@ impl Memory {
         let mut length = head.len();
         let batches = self.pool.chunks_exact(BATCH * PAGE).cycle();
         for (number, pages) in batches.take(self.mib / 4).enumerate() {
-            let body = 8 + BATCH * 8 + pages.len();
-            let mut header = xl_stream::memory(body as u32).to_vec();
-            header.extend((BATCH as u64).to_le_bytes());
-            for page in number * BATCH..(number + 1) * BATCH {
-                header.extend((page as u64).to_le_bytes());
-            }
+            let header = batch_header(number * BATCH..(number + 1) * BATCH);
             to.write_all(&header)?;
             to.write_all(pages)?;
             length += header.len() + pages.len();
         }
         Ok(length)
     }
+}
+
+/// What comes before the content of these pages.
+pub fn batch_header(pages: impl ExactSizeIterator<Item = usize>) -> Vec<u8> {
+    let body = 8 + pages.len() * (8 + PAGE);
+    let mut header = xl_stream::memory(body as u32).to_vec();
+    header.extend((pages.len() as u64).to_le_bytes());
+    for page in pages {
+        header.extend((page as u64).to_le_bytes());
+    }
+    header
 }
 
 /// Files in a random order, each in whole pages and at most 4 MiB of it.

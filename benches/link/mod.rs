@@ -3,13 +3,16 @@
 //!
 //! The benchmark starts itself once more in a new network namespace, whose loopback is the link.
 
+mod guest;
 mod hosts;
 mod memory;
+pub mod pause;
 
 use crate::dom0::{can_run_sshd, find};
 use crate::table::{Limit, Row, median};
 use hosts::{Hosts, Way};
 use memory::{Kind, Memory};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::env;
 use std::fs;
@@ -17,8 +20,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 use xen_drbd::core::wire::frames::Packing;
 
-/// The first argument of the process in the namespace. The second names the namespace outside.
+/// The first argument of the process in the namespace. The namespace outside and the name of the
+/// benchmark follow.
 const INSIDE: &str = "--link-in-namespace";
+
+const NAME: &str = "link";
 
 const ROUNDS: usize = 3;
 
@@ -51,25 +57,9 @@ struct Times {
 }
 
 pub fn rows() -> Vec<Row> {
-    if !can_run_sshd("the link") {
+    let Some(all) = from_namespace::<Vec<Figures>>(NAME) else {
         return vec![];
-    }
-    let tools = ["unshare", "ip", "tc"];
-    if tools.iter().any(|tool| find(tool).is_none()) {
-        eprintln!("SKIPPED: the link: it needs {}", tools.join(", "));
-        return vec![];
-    }
-    let inside = tool("unshare")
-        .arg("--net")
-        .arg(env::current_exe().expect("this program"))
-        .arg(INSIDE)
-        .arg(network_namespace())
-        .stderr(Stdio::inherit())
-        .output()
-        .expect("unshare");
-    assert!(inside.status.success(), "the link was not measured");
-    let all: Vec<Figures> = serde_json::from_slice(&inside.stdout).expect("figures");
-
+    };
     let kinds = Kind::ALL.into_iter().zip(&all);
     let mut rows: Vec<Row> = kinds.flat_map(|(kind, of)| rows_of(kind, of)).collect();
     for (end, name) in ["source", "target"].into_iter().enumerate() {
@@ -128,10 +118,33 @@ fn rows_of(kind: Kind, figures: &Figures) -> [Row; 7] {
     ]
 }
 
+/// The figures of a benchmark. `None`: this machine cannot run it.
+fn from_namespace<T: DeserializeOwned>(name: &str) -> Option<T> {
+    if !can_run_sshd("the link") {
+        return None;
+    }
+    let tools = ["unshare", "ip", "tc"];
+    if tools.iter().any(|tool| find(tool).is_none()) {
+        eprintln!("SKIPPED: the link: it needs {}", tools.join(", "));
+        return None;
+    }
+    let inside = tool("unshare")
+        .arg("--net")
+        .arg(env::current_exe().expect("this program"))
+        .arg(INSIDE)
+        .arg(network_namespace())
+        .arg(name)
+        .stderr(Stdio::inherit())
+        .output()
+        .expect("unshare");
+    assert!(inside.status.success(), "the link was not measured");
+    Some(serde_json::from_slice(&inside.stdout).expect("figures"))
+}
+
 /// Measures and prints the figures, if this is the process in the namespace.
 pub fn in_namespace() -> Option<ExitCode> {
     let words: Vec<String> = env::args().collect();
-    let [_, verb, outside] = words.as_slice() else {
+    let [_, verb, outside, name] = words.as_slice() else {
         return None;
     };
     if verb != INSIDE {
@@ -141,24 +154,47 @@ pub fn in_namespace() -> Option<ExitCode> {
     assert!(is_own, "this would limit the loopback of the machine");
     succeed(tool("ip").args(["link", "set", "lo", "up", "mtu", "1500"]));
     let hosts = Hosts::new();
-    let figures = Kind::ALL.map(|kind| measure(&hosts, kind));
-    println!("{}", serde_json::to_string(&figures).expect("figures"));
+    let figures = if name == pause::NAME {
+        serde_json::to_string(&pause::measure(&hosts))
+    } else {
+        serde_json::to_string(&Kind::ALL.map(|kind| measure(&hosts, kind)))
+    };
+    println!("{}", figures.expect("figures"));
     Some(ExitCode::SUCCESS)
 }
 
+/// Limits the loopback until it is dropped.
+struct Link;
+
+impl Link {
+    fn gigabit() -> Link {
+        succeed(qdisc("add").arg("tbf").args(GIGABIT));
+        Link
+    }
+}
+
+impl Drop for Link {
+    fn drop(&mut self) {
+        succeed(&mut qdisc("del"));
+    }
+}
+
+fn qdisc(verb: &str) -> Command {
+    let mut tc = tool("tc");
+    tc.args(["qdisc", verb, "dev", "lo", "root"]);
+    tc
+}
+
+fn size_in_mib() -> usize {
+    env::var("XEN_DRBD_BENCH_MIB").map_or(2048, |mib| mib.parse().expect("a size"))
+}
+
 fn measure(hosts: &Hosts, kind: Kind) -> Figures {
-    let mib = env::var("XEN_DRBD_BENCH_MIB").map_or(2048, |mib| mib.parse().expect("a size"));
-    let memory = Memory::new(kind, mib);
+    let memory = Memory::new(kind, size_in_mib());
     let unlimited = in_turns(hosts, &memory);
-    let qdisc = |verb| {
-        let mut tc = tool("tc");
-        tc.args(["qdisc", verb, "dev", "lo", "root"]);
-        tc
-    };
-    succeed(qdisc("add").arg("tbf").args(GIGABIT));
+    let _link = Link::gigabit();
     let gigabit = in_turns(hosts, &memory);
     let ssh_compressing = hosts.copy(Way::SshCompressing, &memory).seconds;
-    succeed(&mut qdisc("del"));
     Figures {
         mib: memory.mib as f64,
         left_by_lz4: memory.compression_ratio(Packing::Fast),

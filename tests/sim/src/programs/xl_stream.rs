@@ -51,7 +51,7 @@ pub(crate) fn empty_pages(first: u64, count: u64) -> Vec<u8> {
 }
 
 /// Everything after the memory: the end records of both formats.
-pub(crate) fn tail() -> Vec<u8> {
+pub fn tail() -> Vec<u8> {
     [record_header(0, 0), record_header(0, 0)].concat()
 }
 
