@@ -8,6 +8,7 @@ use crate::core::similar::nearest;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::store::{shutdown_mark, status_file};
+use crate::migration::takeover;
 use crate::migration::{json, migrate as migrate_one};
 use crate::migration::{reverse as reverse_one, verbosity};
 
@@ -53,6 +54,11 @@ fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
         let status = us.as_ref().map(|us| status_file::read(context.system, us));
         let status = status.and_then(Result::ok).unwrap_or_default();
         hosts.extend(status.rows.iter().map(|row| &row.host));
+        let refuges = match others {
+            [DomuWord::Domu(domu)] => takeover::refuges(context, domu).unwrap_or_default(),
+            _ => Vec::new(),
+        };
+        hosts.extend(&refuges);
         let listed = hosts.iter().any(|listed| listed.same_host(&host));
         if listed || nearest(host.as_str(), &hosts).is_some() {
             args.to = Some(host);

@@ -16,6 +16,7 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::{self, DrbdState};
 use crate::host::store::{autostart_files, dead_hosts, domu_notes, history};
 use crate::migration::session::{self, Session};
+use crate::migration::takeover;
 use crate::msg;
 use crate::peer::RemoteHost;
 use crate::start::claim::Claim;
@@ -76,12 +77,7 @@ fn note_takeover(context: Context<'_>, us: &HostName, takeover: &Takeover) {
         answer.map_err(|error| error.message())
     };
     if let Err(why) = noted {
-        context.warn(msg!(
-            "Warning: {} will not start at boot on {}: {}",
-            domu,
-            by,
-            why
-        ));
+        takeover::warn(context, domu, by, why);
     }
 }
 

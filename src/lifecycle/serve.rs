@@ -94,6 +94,10 @@ fn act(
             forget::forget_here(system, here),
         ),
         LifecycleRequest::TakeOver(home) => domu_notes::take_over(system, &here.domu, home),
+        LifecycleRequest::EndTakeOver => {
+            domu_notes::end_takeover(system, &here.domu);
+            Ok(())
+        }
         LifecycleRequest::HideConfig => config_copies::hide(system, &here.domu),
         LifecycleRequest::Halt(timeout, held) => {
             cold_steps::halt(context, here, peer, *timeout, held)

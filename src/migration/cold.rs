@@ -22,6 +22,7 @@ use crate::host::context::Context;
 use crate::host::store::history::Recording;
 use crate::host::store::{config_copies, shutdown_list};
 use crate::migration::session::Session;
+use crate::migration::takeover;
 use crate::migration::{checks, cold_steps, events, not_cancelled, send};
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
@@ -121,6 +122,7 @@ pub(super) fn fetch(
         )));
     }
     context.out(now_running(context, migration, source, began));
+    takeover::inherit(context, us, source);
     // This host had forwarded the domU. Now it is a visitor here again.
     let passed = target
         .row

@@ -19,9 +19,10 @@ use crate::host::context::Context;
 use crate::host::observe::inspect;
 use crate::host::observe::inspect::Purpose;
 use crate::host::observe::{conflicts, hostname};
-use crate::host::store::{domu_lock, domu_notes, status_file};
+use crate::host::store::{domu_lock, status_file};
 use crate::migration::session;
 use crate::migration::session::{SeenHosts, Session};
+use crate::migration::takeover;
 use crate::migration::{checks, events, route, send};
 use crate::msg;
 use crate::system::{System, To};
@@ -39,13 +40,9 @@ pub(crate) fn run(
     tell_faults(context, &table, domu);
     let us = hostname::host(system)?;
     let status_file = status_file::read(system, &us)?;
+    let refuges = takeover::refuges(context, domu)?;
     // The same live `migrate` on both hosts must not send a domU there and back.
-    let is_meant = table.entry(domu).is_some() || to.is_some() || how.cold;
-    // The usual migration looks at this host only later, together with the target.
-    let refuges = match domu_notes::taken_over_from(system, domu) {
-        Some(_) => session::host_state(context)?.refuges(system, domu),
-        None => Vec::new(),
-    };
+    let is_meant = table.entry(domu).is_some() || to.is_some() || how.cold || !refuges.is_empty();
     let route = Route::of(&us, table.entry(domu), status_file.row(domu), &refuges);
     let Some(mut route) = route.filter(|_| is_meant) else {
         return Err(not_in_table(context, &session::host_state(context)?, domu));

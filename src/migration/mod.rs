@@ -19,7 +19,7 @@ pub(crate) mod route;
 mod search;
 pub(crate) mod send;
 pub(crate) mod session;
-mod takeover;
+pub(crate) mod takeover;
 pub(crate) mod transfer;
 pub(crate) mod verbosity;
 pub mod wire;

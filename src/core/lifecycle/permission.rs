@@ -41,6 +41,7 @@ pub(crate) fn permit(
             is_leaving || moves_with_peer(MigrationState::comes) && may_come_from(here, peer)
         }
         LifecycleRequest::Left => is_leaving && here.copies.is_empty() && is_used_by(here, peer),
+        LifecycleRequest::EndTakeOver => here.copies.is_empty() && is_used_by(here, peer),
         LifecycleRequest::TakeOver(home) => {
             let is_its_home = |row: &StatusRow| row.home_seen_from(&here.host).same_host(home);
             here.is_visited() && here.row.as_ref().is_some_and(is_its_home) && has_disks(here, peer)

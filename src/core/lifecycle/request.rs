@@ -33,6 +33,8 @@ pub enum LifecycleRequest {
     Left,
     /// The domU runs here, and this home of it is dead: start it at boot.
     TakeOver(HostName),
+    /// The peer has started the domU that was taken over here.
+    EndTakeOver,
 }
 
 impl LifecycleRequest {
@@ -57,6 +59,7 @@ impl LifecycleRequest {
             LifecycleRequest::Boot(used) => format!("boot-with {}", join(used, " ")),
             LifecycleRequest::Left => "left".to_string(),
             LifecycleRequest::TakeOver(home) => format!("take-over {home}"),
+            LifecycleRequest::EndTakeOver => "end-take-over".to_string(),
         }
     }
 
@@ -81,6 +84,7 @@ impl LifecycleRequest {
             ["boot"] => LifecycleRequest::Boot(Vec::new()),
             ["boot-with", used @ ..] => LifecycleRequest::Boot(resources(used)?),
             ["left"] => LifecycleRequest::Left,
+            ["end-take-over"] => LifecycleRequest::EndTakeOver,
             ["take-over", home] => LifecycleRequest::TakeOver(home.parse().ok()?),
             _ => return None,
         })
@@ -131,6 +135,7 @@ mod tests {
             LifecycleRequest::Boot(vec![]),
             LifecycleRequest::Boot(vec!["r0".parse().unwrap(), "r1".parse().unwrap()]),
             LifecycleRequest::Left,
+            LifecycleRequest::EndTakeOver,
             LifecycleRequest::TakeOver("dom0-a".parse().unwrap()),
         ] {
             assert!(request.words().len() < LONGEST - 600);

@@ -6,8 +6,9 @@
 use crate::core::drbd::Replica;
 use crate::core::names::{DomuName, HostName, add_host};
 use crate::core::snapshot::resources_of;
+use crate::core::status_file::StatusRow;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::domu_notes;
+use crate::host::store::{domu_lock, domu_notes};
 use crate::system::System;
 use std::collections::BTreeMap;
 
@@ -19,7 +20,10 @@ impl HostState {
             let Some(home) = notes.taken_over_from else {
                 continue;
             };
-            if self.has_domain(&domu) || !self.is_written_elsewhere(system, &domu) {
+            if self.has_domain(&domu)
+                || self.is_moving(system, &domu)
+                || !self.is_written_elsewhere(system, &domu)
+            {
                 found.insert(domu, home);
             } else {
                 domu_notes::end_takeover(system, &domu);
@@ -44,6 +48,14 @@ impl HostState {
             add_host(&mut hosts, &host);
         }
         hosts
+    }
+
+    /// The move may fail, and otherwise passes the note on.
+    fn is_moving(&self, system: &dyn System, domu: &DomuName) -> bool {
+        self.status_file
+            .row(domu)
+            .is_some_and(StatusRow::is_unfinished)
+            || system.lock_holder(&domu_lock::lock_name(domu)).is_some()
     }
 
     fn is_written_elsewhere(&self, system: &dyn System, domu: &DomuName) -> bool {
