@@ -278,6 +278,11 @@ pub struct MigrateFlags {
 }
 
 impl MigrateFlags {
+    /// `0` is no limit, as for the other limits of a live migration.
+    pub(crate) fn live_timeout(&self) -> Option<Duration> {
+        self.timeout.filter(|time| !time.is_zero())
+    }
+
     pub(crate) fn transfer(&self) -> Transfer {
         if self.cold {
             Transfer::Cold

@@ -110,6 +110,9 @@ pub struct DomuSnapshot {
     /// The checks that its entry in the table ignores.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ignored: Vec<String>,
+    /// The `--max-pause` of that entry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_pause: Option<String>,
     /// The copy that last arrived here has crashed, by the log of its `xl`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crash: Option<Crash>,

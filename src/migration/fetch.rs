@@ -11,6 +11,7 @@ use crate::core::migration::{Migration, arrival, plan};
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::core::xen::Toolstack;
 use crate::host::act::login_scope;
 use crate::host::context::Context;
 use crate::host::store::domu_lock;
@@ -51,6 +52,11 @@ pub(super) fn live(
 
     let mut options = request.options.to_vec();
     options.extend(wire::options_for(context, &found.there).arguments());
+    // It is kept by stopping the process that receives the stream.
+    let has_receiver = sending == Sending::WithKey && found.there.toolstack == Toolstack::Xl;
+    if request.timeout.is_some() && !has_receiver {
+        wire::warn_of_bypass(context, "timeout");
+    }
     let reply = ask_to_send(session, &found.peer, &options, request.timeout);
     recording.note_pause(reply.pause);
     let (after, has_crashed) = match sending {

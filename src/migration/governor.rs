@@ -5,14 +5,17 @@ use crate::cli::send_stream::SendStreamCli;
 use crate::core::pause::controller::{Controller, PauseLimit};
 use crate::core::pause::{CopyEvent, CopyNote, MaxPause, Steering};
 use crate::core::wire::options::WireOptions;
+use crate::core::xen::Toolstack;
 use crate::host::act::cap::Throttle;
 use crate::system::System;
+use crate::xen;
 
 pub struct Governor<'a> {
     system: &'a dyn System,
     /// Writes a line to the log of `xl migrate`.
     log: &'a dyn Fn(&str),
     controller: Controller,
+    domid: Option<u32>,
     /// `None`: there is no limit.
     throttle: Option<Throttle<'a>>,
     /// What the controller wanted last.
@@ -32,6 +35,7 @@ impl<'a> Governor<'a> {
             system,
             log,
             controller: Controller::new(limit, has_bwlimit),
+            domid: cli.domid,
             throttle: domain.map(|(domu, id)| Throttle::new(system, domu, id)),
             percent: None,
         }
@@ -42,7 +46,11 @@ impl<'a> Governor<'a> {
     }
 
     pub fn on_event(&mut self, event: CopyEvent) -> Steering {
-        let steering = self.controller.on_event(self.system.clock(), event);
+        let mut steering = self.controller.on_event(self.system.clock(), event);
+        if event == CopyEvent::Tick && self.controller.take_doubt() && self.is_suspended() {
+            self.controller.guest_is_suspended();
+            steering = Steering::Stop;
+        }
         for note in self.controller.take_notes() {
             self.note(&note);
         }
@@ -62,6 +70,13 @@ impl<'a> Governor<'a> {
         if self.percent.is_some() {
             self.lift();
         }
+    }
+
+    fn is_suspended(&self) -> bool {
+        let domains = xen::domains(self.system, Toolstack::Xl).unwrap_or_default();
+        domains
+            .iter()
+            .any(|it| Some(it.id) == self.domid && it.state.is_suspended())
     }
 
     fn slow_to(&mut self, percent: u32) {

@@ -96,7 +96,7 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
             .target(us);
         let request = FetchRequest {
             options: &options,
-            timeout: how.timeout,
+            timeout: how.live_timeout(),
         };
         let fetched = fetch::live(&mut session, &here, &found, request, &mut recording);
         recording.end_with(fetched)?

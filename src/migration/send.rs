@@ -15,6 +15,7 @@ use crate::core::status_file::{MigrationState, Moment};
 use crate::host::context::Context;
 use crate::host::observe::details;
 use crate::host::observe::inspect::KnownHost;
+use crate::host::store::caps;
 use crate::host::store::history::Recording;
 use crate::host::store::{config_copies, last_migration, shutdown_list};
 use crate::migration::progress::Progress;
@@ -186,6 +187,7 @@ fn send_live(
         migration,
         plan: &plan,
         abilities: there.and_then(|there| there.wire),
+        max_pause_there: there.and_then(|there| there.max_pause.as_ref()?.parse().ok()),
         options,
         how,
     };
@@ -227,9 +229,16 @@ fn send_live(
     let exit = session.report(migration, &outcome, Some(place));
     if arrived {
         last_migration::note(context.system, domu, to, began, progress.pause);
-    } else if sent.is_err_and(|failure| failure.has_log) {
-        context.err(msg!("Log on {}: /run/xen-migrate/{}.log", us, domu));
-        session::tell_unwatched(context, &session.look_here()?);
+        // Whatever cap it has there is its own.
+        let _ = caps::remove(context.system, domu);
+    } else if let Err(failure) = &sent {
+        if failure.has_log {
+            context.err(msg!("Log on {}: /run/xen-migrate/{}.log", us, domu));
+        }
+        // Also a cancelled migration may have suspended the guest.
+        if failure.has_log || failure.cancelled {
+            session::tell_unwatched(context, &session.look_here()?);
+        }
     }
     recording.end_with(Ok(match outcome.0.ending {
         Outcome::Stayed(_) => exit.max(Exit::Failed),

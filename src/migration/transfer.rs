@@ -9,6 +9,7 @@ use crate::core::message::Message;
 use crate::core::migrate_options::Checked;
 use crate::core::migration::{Migration, thirds};
 use crate::core::names::HostName;
+use crate::core::pause::MaxPause;
 use crate::core::protocol::{REFUSAL, STOPPED};
 use crate::core::settings::SettingsFile;
 use crate::core::snapshot::DomuSnapshot;
@@ -44,6 +45,8 @@ pub(crate) struct TransferOrder<'o> {
     pub plan: &'o [Step],
     /// Those of the target. `None`: it has an older version.
     pub abilities: Option<WireAbilities>,
+    /// That of the domU's entry on the target, which holds in both directions.
+    pub max_pause_there: Option<MaxPause>,
     pub options: &'o Checked,
     pub how: &'o MigrateFlags,
 }
@@ -77,7 +80,8 @@ pub(crate) fn run<'a>(
     let settings = settings::read(context, SettingsFile::Migrate);
     let wire_options = context.wire.or(settings.wire);
     let domid = here.running().map(|copy| copy.domain.id);
-    let max_pause = how.max_pause.or(options.max_pause).or(settings.max_pause);
+    let of_entry = options.max_pause.or(order.max_pause_there);
+    let max_pause = how.max_pause.or(of_entry).or(settings.max_pause);
     let max_pause = max_pause.filter(|it| it.limit().is_some());
     let bound = max_pause.zip(domid).map(|(max_pause, domid)| PauseBound {
         max_pause,
@@ -114,7 +118,7 @@ pub(crate) fn run<'a>(
 
     hotplug_script::watch_migration(context, here);
     let mut monitor = TransferMonitor::new(context, here, to, progress);
-    monitor.timeout = how.timeout;
+    monitor.timeout = how.live_timeout();
     let output = watch(context, &call, &mut monitor);
     monitor.progress.end();
     let output = output.map_err(Message::from)?;

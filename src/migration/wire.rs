@@ -77,11 +77,21 @@ impl XlTransport<'_> {
 /// Warns of the options that cannot be kept, because the stream does not pass through this program.
 pub(super) fn warn_if_bypassed(context: Context<'_>, options: WireOptions, has_max_pause: bool) {
     for name in demands(options).chain(has_max_pause.then_some("max-pause")) {
-        context.warn(msg!(
-            "Warning: {} has no effect with xm, with xl's option -s, or without a migration key.",
-            name
-        ));
+        warn_of_bypass(context, name);
     }
+}
+
+pub(super) fn warn_of_bypass(context: Context<'_>, option: &str) {
+    // A `reverse` shows the peer's other warnings only after a failure.
+    let to = match context.asked_by {
+        Some(_) => To::Notice,
+        None => To::Warning,
+    };
+    let text = msg!(
+        "Warning: {} has no effect with xm, with xl's option -s, or without a migration key.",
+        option
+    );
+    context.console.tell(to, &text);
 }
 
 /// The options of `reverse` for the host that sends the domU, if it understands them.

@@ -148,6 +148,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         needs: Default::default(),
         offers: None,
         ignored: vec![],
+        max_pause: None,
         crash: None,
         is_rebooting: false,
     }

@@ -64,6 +64,8 @@ pub(crate) struct Controller {
     needs_cap: bool,
     has_caps: bool,
     has_warned: bool,
+    /// The last round for which [`Controller::take_doubt`] was true.
+    doubted_round: usize,
     now: Duration,
     /// When the stream last moved.
     moved: Duration,
@@ -82,6 +84,7 @@ impl Controller {
             needs_cap: false,
             has_caps: true,
             has_warned: false,
+            doubted_round: 1,
             now: Duration::ZERO,
             moved: Duration::ZERO,
             command_time: Duration::ZERO,
@@ -129,6 +132,27 @@ impl Controller {
 
     pub(crate) fn do_without_caps(&mut self) {
         self.has_caps = false;
+    }
+
+    /// Xen sends nothing for a round without pages, and suspends the guest after it. So a small round
+    /// that outlasts the limit may be the last copy. True once for such a round.
+    pub(crate) fn take_doubt(&mut self) -> bool {
+        let number = self.rounds.all.len();
+        let is_suspect = |round: &SeenRound| {
+            round.bytes <= FULL_BATCH && self.is_too_long(Duration::from_secs_f64(round.elapsed))
+        };
+        let has_doubt = matches!(self.phase, CopyPhase::Live | CopyPhase::Held(_))
+            && number > self.doubted_round
+            && self.rounds.all.last().is_some_and(is_suspect);
+        if has_doubt {
+            self.doubted_round = number;
+        }
+        has_doubt
+    }
+
+    /// The answer to [`Controller::take_doubt`], if the guest is suspended.
+    pub(crate) fn guest_is_suspended(&mut self) {
+        self.cancel(CopyNote::TooLong);
     }
 
     pub(crate) fn take_notes(&mut self) -> Vec<CopyNote> {

@@ -353,3 +353,25 @@ fn a_limit_is_read_as_people_write_it() {
         assert!(text.parse::<MaxPause>().is_err(), "{text}");
     }
 }
+
+#[test]
+fn a_small_round_that_outlasts_the_limit_may_be_the_last_copy() {
+    let limit = PauseLimit {
+        time: Duration::from_secs(1),
+        may_cancel: true,
+    };
+    let mut controller = Controller::new(Some(limit), false);
+    let at = Duration::from_secs;
+    let batch = |round, bytes, end| CopyEvent::Batch { round, bytes, end };
+    controller.on_event(at(0), batch(1, 900 * PAGE, 900 * PAGE));
+    controller.on_event(at(5), CopyEvent::Tick);
+    assert!(!controller.take_doubt());
+    controller.on_event(at(5), batch(2, 300 * PAGE, 1200 * PAGE));
+    controller.on_event(at(6), CopyEvent::Tick);
+    assert!(!controller.take_doubt());
+    controller.on_event(at(7), CopyEvent::Tick);
+    assert!(controller.take_doubt());
+    assert!(!controller.take_doubt());
+    controller.guest_is_suspended();
+    assert_eq!(controller.on_event(at(7), CopyEvent::Tick), Steering::Stop);
+}

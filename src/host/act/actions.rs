@@ -14,8 +14,8 @@ use crate::host::act::connections;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, LookError, drbd_state};
 use crate::host::store::domu_lock::receive_lock_name;
-use crate::host::store::migrate_tab;
 use crate::host::store::status_file;
+use crate::host::store::{caps, migrate_tab};
 use crate::system::{LockSignal, System};
 use crate::xen::{self, XenError};
 use std::time::Duration;
@@ -205,6 +205,8 @@ fn expect(
 /// cleaned up its side now.
 fn arrived(system: &dyn System, cause: &Cause) -> Result<(), LookError> {
     let us = &hostname::host(system)?;
+    // Mostly there is none. One of an earlier departure does not describe this domain.
+    let _ = caps::remove(system, &cause.domu);
     let drbd = cause.drbd.clone();
     let drbd = drbd.unwrap_or_else(|| drbd_state(system, us));
     let now = Moment::from(system.now());

@@ -51,30 +51,32 @@ impl<'a> Throttle<'a> {
         Ok((cap, share))
     }
 
-    /// If that fails, the record stays for [`lift_if_left`].
+    /// The record stays for [`lift_if_left`]: a guest that reboots may have taken the cap along.
     pub(crate) fn lift(&mut self) -> Result<(), Message> {
         let Some(record) = &self.record else {
             return Ok(());
         };
         scheduler::set_cap(self.system, record.scheduler, self.id, record.own).map_err(plain)?;
         self.record = None;
-        caps::remove(self.system, &self.domu).map_err(|why| of_file(&self.domu, &why))
+        Ok(())
     }
 }
 
 /// Removes a cap that a migration has left. True if there was one. The caller has the domU's lock.
 ///
-/// The domain is found by its name: it keeps the cap when it reboots, under a new id.
+/// The domain is found by its name: it keeps the cap when it reboots, under a new id. In between
+/// there is none, so the record stays until the guest is seen again.
 pub(crate) fn lift_if_left(system: &dyn System, domu: &DomuName) -> Result<bool, Message> {
     let Some(record) = caps::read(system, domu).map_err(|why| of_file(domu, &why))? else {
         return Ok(false);
     };
-    let mut was_left = false;
+    let (mut was_left, mut is_seen) = (false, false);
     for domain in xen::domains(system, Toolstack::Xl).map_err(plain)? {
         let is_ours = domain.name == domu.as_str() || domain.name == domu.migrated_away();
         if !is_ours || domain.state.dying {
             continue;
         }
+        is_seen |= domain.state.shutdown.is_none();
         // It may have been moved to a CPU pool with the other scheduler.
         let (scheduler, cap) = scheduler::find(system, domain.id).map_err(plain)?;
         if record.is_left(cap) {
@@ -82,7 +84,9 @@ pub(crate) fn lift_if_left(system: &dyn System, domu: &DomuName) -> Result<bool,
             was_left = true;
         }
     }
-    caps::remove(system, domu).map_err(|why| of_file(domu, &why))?;
+    if is_seen {
+        caps::remove(system, domu).map_err(|why| of_file(domu, &why))?;
+    }
     Ok(was_left)
 }
 

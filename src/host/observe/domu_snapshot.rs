@@ -3,7 +3,7 @@
 use crate::core::asked::Asked;
 use crate::core::domu_config;
 use crate::core::drbd::{DrbdVersion, Role};
-use crate::core::migrate_options;
+use crate::core::migrate_options::{self, Checked};
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::needs::Needs;
 use crate::core::snapshot::resources_of;
@@ -209,6 +209,8 @@ impl HostState {
         let replicas = names
             .into_iter()
             .filter_map(|name| self.drbd.replica_without_options(name));
+        let options = self.entry_options(domu);
+        let ignored = options.iter().flat_map(|options| &options.ignored);
         DomuSnapshot {
             protocol: PROTOCOL,
             version: env!("CARGO_PKG_VERSION").to_string(),
@@ -251,19 +253,19 @@ impl HostState {
             }),
             needs: Needs::default(),
             offers: None,
-            ignored: self.ignored_checks(domu),
+            ignored: ignored.map(ToString::to_string).collect(),
+            max_pause: options
+                .as_ref()
+                .and_then(|it| Some(it.max_pause?.to_string())),
             crash: None,
             is_rebooting: false,
             row,
         }
     }
 
-    /// An entry with an error ignores nothing.
-    fn ignored_checks(&self, domu: &DomuName) -> Vec<String> {
-        let entry = self.table.entry(domu);
-        let options = entry.and_then(|it| migrate_options::check(self.toolstack, &it.options).ok());
-        let checks = options.map(|options| options.ignored).unwrap_or_default();
-        checks.iter().map(ToString::to_string).collect()
+    /// An entry with an error has no options.
+    fn entry_options(&self, domu: &DomuName) -> Option<Checked> {
+        migrate_options::check(self.toolstack, &self.table.entry(domu)?.options).ok()
     }
 
     /// Adds what the toolstack has stored of each copy.
