@@ -26,6 +26,7 @@ use crate::core::names::{HostName, ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::Permit;
 use crate::core::start::claim::Proof;
+use crate::core::status_file::MigrationState;
 use crate::msg;
 use dead_hosts::DeadHosts;
 
@@ -114,15 +115,21 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     }))
 }
 
-/// A home that is up starts its domUs itself, because only it can correct its state file.
+/// A home that is up starts its domUs itself if it can, because only it can correct its state
+/// file.
 fn returns_from(facts: &FailoverFacts<'_>) -> Result<Option<HostName>, FailoverRefusal> {
     let here = facts.domu.here();
     if here.is_home() {
         let host = facts.last_host().ok_or(FailoverRefusal::NoDeadHost)?;
         return Ok(Some(host.clone()));
     }
+    // A visitor stays what both state files say that it is.
+    let has_failed_disk = |on: &DomuOnHost<'_>| on.has_config && !on.can_start();
+    let must_stay = |home| {
+        here.row_is(MigrationState::Visiting) && facts.domu.on(home).is_some_and(has_failed_disk)
+    };
     match here.home() {
-        Some(home) if facts.fleet.has_answered(home) => {
+        Some(home) if facts.fleet.has_answered(home) && !must_stay(home) => {
             Err(FailoverRefusal::HomeIsUp(home.clone()))
         }
         _ => Ok(None),

@@ -284,7 +284,7 @@ fn migrated(facts: &StartFacts<'_>, row: &StatusRow, replicas: &Replicas<'_>) ->
         // A disconnected peer may be dead, so failover is offered.
         Evidence::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
     } else if let Some(third) = all_links.iter().find(|link| link.is_lost())
-        && is_away
+        && !is_cut_off
         && primary.is_none()
     {
         let what = msg!(
