@@ -245,7 +245,7 @@ fn a_target_that_waits_for_its_turn_is_not_flooded_with_empty_pages() {
         xl.hears("banner\n");
         rustix::io::ioctl_fionbio(&xl.stream, true).unwrap();
         let (mut taken, mut refusals) = (0, 0);
-        while taken < sent.len() && (refusals < 20 || (taken as u64) < MOST_IN_FLIGHT) {
+        while taken < sent.len() && (refusals < 20 || taken < 1 << 20) {
             match xl.stream.write(&sent[taken..]) {
                 Ok(count) => (taken, refusals) = (taken + count, 0),
                 Err(_) => refusals += 1,
@@ -260,6 +260,28 @@ fn a_target_that_waits_for_its_turn_is_not_flooded_with_empty_pages() {
     });
     let received = fs::read_to_string(root.path().join("received")).unwrap();
     assert_eq!(received.trim(), sent.len().to_string());
+}
+
+/// Or an idle domU would be suspended while the link still has seconds of work.
+#[test]
+fn little_is_sent_before_the_first_receipt() {
+    let (root, real) = system();
+    let ssh = script_in(root.path(), "echo banner; exec cat 3>&1 >/dev/null");
+    let sent = example(8 << 20);
+    send(&real, &ssh, "", |mut xl| {
+        xl.hears("banner\n");
+        rustix::io::ioctl_fionbio(&xl.stream, true).unwrap();
+        let (mut taken, mut refusals) = (0, 0);
+        while taken < sent.len() && refusals < 20 {
+            match xl.stream.write(&sent[taken..]) {
+                Ok(count) => (taken, refusals) = (taken + count, 0),
+                Err(_) => refusals += 1,
+            }
+            real.signals.wait(Duration::from_millis(5));
+        }
+        real.signals.pretend();
+        assert!(taken <= 1 << 20, "{taken}");
+    });
 }
 
 #[test]

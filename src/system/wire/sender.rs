@@ -279,10 +279,6 @@ impl Pump {
     /// How many bytes may be without a receipt.
     fn window(&mut self, round: CopyRound) -> u64 {
         let most = pace::window(round, self.confirmed);
-        // The first receipts tell how soon the target begins to read, not how fast the link is.
-        if self.confirmed < pace::MOST_IN_FLIGHT {
-            return most;
-        }
         most.min(self.recent.window(now() - self.began))
     }
 }
