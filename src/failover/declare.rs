@@ -16,12 +16,12 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::{self, DrbdState};
 use crate::host::store::{autostart_files, dead_hosts, domu_notes, history};
 use crate::migration::session::{self, Session};
-use crate::migration::takeover;
 use crate::msg;
 use crate::peer::RemoteHost;
 use crate::start::claim::Claim;
 use crate::start::lock::lock_round;
 use crate::start::single;
+use crate::start::takeover;
 use crate::system::{System, To};
 use std::collections::BTreeMap;
 

@@ -3,6 +3,7 @@
 use super::declare::declare;
 use super::facts::{self, LocalLook};
 use super::start::{self, StartResult};
+use super::whole_host;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
@@ -42,6 +43,7 @@ enum Pass {
 
 enum AttemptEnd {
     Done,
+    AlreadyRunning,
     /// All checks have passed, and the operator must confirm that these hosts are off.
     Confirm(Vec<HostName>),
 }
@@ -53,7 +55,11 @@ pub(super) fn run(
     args: &FailoverArgs,
     cause: StartCause,
 ) -> CommandResult {
-    if let AttemptEnd::Confirm(dead) = attempt(context, domu, args, cause, Pass::First)? {
+    let end = attempt(context, domu, args, cause, Pass::First)?;
+    if matches!(end, AttemptEnd::AlreadyRunning) && cause == StartCause::Failover {
+        whole_host::declare_for_running(context, args, domu)?;
+    }
+    if let AttemptEnd::Confirm(dead) = end {
         context.confirm(&match &dead[..] {
             [] => msg!("Is its host switched off? [y/N]"),
             [host] => msg!("Is {} switched off? [y/N]", host),
@@ -82,7 +88,7 @@ fn attempt(
     let copies = local_copies(&here).map_err(|refusal| refusal.failure(domu, &args.dead))?;
     if copies == LocalCopies::AlreadyRunning {
         tell_already_running(context, &here);
-        return Ok(AttemptEnd::Done);
+        return Ok(AttemptEnd::AlreadyRunning);
     }
     let planned = single::find_config(context, &host_state, domu)
         .map_err(|failure| on_another_host(context, domu).unwrap_or(failure))?;

@@ -131,6 +131,27 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
     Ok(exit)
 }
 
+/// `failover DOMU` for a domU that runs here: its absent hosts are called dead for it.
+pub(super) fn declare_for_running(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    domu: &DomuName,
+) -> CommandResult<()> {
+    let here = Fleet::local(inventory::survey(context, &Scope::default(), None)?);
+    for dead in here.domu(domu).here().absent_and_not_dead() {
+        let Ok(fleet) = ask_about(context, &dead) else {
+            continue;
+        };
+        if fleet.may_be_dead(&dead) {
+            let domus = [&fleet.domu(domu)];
+            let declaration =
+                Declaration::of_whole_hosts(&fleet, vec![dead], &domus, &Orphans::default());
+            declare_if_confirmed(context, args, &fleet.here.host, &declaration);
+        }
+    }
+    Ok(())
+}
+
 /// If there was nothing to start, no question has been asked yet.
 fn declare_if_confirmed(
     context: Context<'_>,

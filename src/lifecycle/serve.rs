@@ -33,6 +33,10 @@ pub(crate) fn answer(
         } else {
             Ok(())
         }
+    } else if let LifecycleRequest::TakeOver(home) = request {
+        // Without the lock, too: a `reverse` or a `recover` here holds it while the source cleans up.
+        permit(request, &look(context, domu).map_err(text)?, peer)?;
+        domu_notes::take_over(context.system, domu, home)
     } else {
         let locked = match request {
             // The guest is down by now. A live migration does not ask for Pacemaker here either.

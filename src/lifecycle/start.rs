@@ -5,13 +5,12 @@ use crate::cli::lifecycle::StartArgs;
 use crate::core::action::Action;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location};
-use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::names::DomuName;
 use crate::core::start::StartCause;
 use crate::host::context::Context;
 use crate::host::store::{config_copies, domu_notes, status_file};
 use crate::lifecycle::{LockedDomu, marks, peer};
-use crate::migration::{takeover, verbosity};
+use crate::migration::verbosity;
 use crate::start::peers::Peers;
 use crate::start::single;
 use crate::{fleet, msg};
@@ -42,7 +41,6 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         let answering = domu.hosts[1..].iter().map(|on| on.host.clone());
         let peers = Peers::after_answers_of(answering.collect());
         single::start_with(context, name, StartCause::Operator, false, peers)?;
-        inherit_takeover(context, &fleet, &domu);
     }
 
     // The mark is changed last: a start that was refused leaves the domU off.
@@ -61,18 +59,6 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         marks::warn(context, &warnings);
     }
     Ok(Exit::Done)
-}
-
-/// The host that had taken the domU over must not start it at boot any more.
-fn inherit_takeover(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
-    let others = domu.hosts[1..].iter().filter_map(|on| on.snapshot);
-    for there in others.filter(|there| there.taken_over_from().is_some()) {
-        takeover::inherit(context, &fleet.here.host, there);
-        let request = LifecycleRequest::EndTakeOver;
-        if let Err(error) = peer(context, fleet, &there.host).lifecycle(&domu.name, &request) {
-            context.warn(msg!("Warning: {}", error.message()));
-        }
-    }
 }
 
 /// From its home to the hosts that need a copy.

@@ -22,10 +22,10 @@ use crate::host::context::Context;
 use crate::host::store::history::Recording;
 use crate::host::store::{config_copies, shutdown_list};
 use crate::migration::session::Session;
-use crate::migration::takeover;
 use crate::migration::{checks, cold_steps, events, not_cancelled, send};
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
+use crate::start::takeover;
 use crate::system::To;
 use std::time::Duration;
 

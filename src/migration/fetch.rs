@@ -19,7 +19,7 @@ use crate::host::store::history::Recording;
 use crate::migration::progress::Progress;
 use crate::migration::search::Found;
 use crate::migration::session::{self, Session};
-use crate::migration::{crash, events, takeover, transfer, wire};
+use crate::migration::{crash, events, transfer, wire};
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
 use crate::system::console::Redirected;
@@ -89,7 +89,6 @@ pub(super) fn live(
         Err(error) => error.fault == PeerFault::Lost,
     };
     if is_over && after.running().is_some() && !after.in_flight() {
-        takeover::inherit(context, us, &found.there);
         // This host had forwarded the domU. Now it is a visitor here again.
         if let Some(row) = before.filter(|row| row.state == MigrationState::Passed) {
             let step = Step::here(Action::WriteStatus(row.here_again()));

@@ -7,3 +7,4 @@ pub(crate) mod facts;
 pub(crate) mod lock;
 pub(crate) mod peers;
 pub(crate) mod single;
+pub(crate) mod takeover;

@@ -30,6 +30,8 @@ pub(crate) struct Peers {
     held_off: Vec<ResourceName>,
     /// The hosts that have answered earlier in this command.
     answering: Vec<HostName>,
+    /// The answers about the domU that was asked about last.
+    pub last_seen: Vec<DomuSnapshot>,
 }
 
 impl Peers {
@@ -75,6 +77,7 @@ impl Peers {
             silent = inventory::peers(host_state);
             silent.retain(|host| !seen.iter().any(|there| there.host.same_host(host)));
         }
+        self.last_seen.clone_from(&seen);
         PeerAnswers {
             were_asked: true,
             seen,

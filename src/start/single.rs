@@ -20,6 +20,7 @@ use crate::start::claim::Claim;
 use crate::start::facts::WantedStart;
 use crate::start::lock::lock_round;
 use crate::start::peers::Peers;
+use crate::start::takeover;
 use crate::system::System;
 use crate::system::{SleepEnd, To};
 use crate::xen::ConfigError;
@@ -62,6 +63,9 @@ pub(crate) fn start_with(
         diary.note(file, Some(domu.as_str()), now, result.clone());
     }
     autostart_files::save(system, &diary).map_err(failed)?;
+    if matches!(result, LookResult::Started(_)) && !cause.is_for_cluster() {
+        takeover::after_start(context, &host_state, planned, &peers.last_seen);
+    }
     let host = &host_state.host;
     let text = match result {
         LookResult::Started(_) => msg!("{} is now running on {}.", domu, host),

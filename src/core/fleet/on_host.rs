@@ -5,7 +5,7 @@ use crate::core::contact::Release;
 use crate::core::drbd::{Configured, NO_DISK, Replica, Role, Suspension};
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::lock_holder::Holder;
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::snapshot::{CopyName, DomuSnapshot, ReplicaSeen, resources_of};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::core::xen::{Domain, Toolstack};
@@ -184,6 +184,23 @@ impl<'a> DomuOnHost<'a> {
     /// Of all its disks.
     pub fn links(&self) -> impl Iterator<Item = &DrbdLink<'a>> {
         self.disks.iter().flat_map(|disk| &disk.links)
+    }
+
+    /// The hosts with one of its disks that DRBD calls in vain, and that do not count as dead for it.
+    pub(crate) fn absent_and_not_dead(&self) -> Vec<HostName> {
+        let mut hosts = Vec::new();
+        for disk in &self.disks {
+            let lost = disk
+                .links
+                .iter()
+                .filter(|it| it.is_lost() && !it.is_diskless);
+            for host in lost.filter_map(DrbdLink::host) {
+                if !disk.dead.iter().any(|dead| dead.same_host(host)) {
+                    add_host(&mut hosts, host);
+                }
+            }
+        }
+        hosts
     }
 
     /// The disks whose roles tell where the domU is.

@@ -43,8 +43,11 @@ pub(crate) fn permit(
         LifecycleRequest::Left => is_leaving && here.copies.is_empty() && is_used_by(here, peer),
         LifecycleRequest::EndTakeOver => here.copies.is_empty() && is_used_by(here, peer),
         LifecycleRequest::TakeOver(home) => {
-            let is_its_home = |row: &StatusRow| row.home_seen_from(&here.host).same_host(home);
-            here.is_visited() && here.row.as_ref().is_some_and(is_its_home) && has_disks(here, peer)
+            let is_guest = here.is_visited() || here.listed.is_none();
+            !here.copies.is_empty()
+                && is_guest
+                && !home.same_host(&here.host)
+                && has_disks(here, peer)
         }
     };
     if is_permitted {
