@@ -127,10 +127,7 @@ fn forget_missing_files(
     files: &BTreeSet<&String>,
     is_start: bool,
 ) {
-    // A domU that was taken over is left to its home again when that one is back.
-    diary
-        .domus
-        .retain(|file, _| !file.starts_with('/') || files.contains(file));
+    diary.forget_returned(files);
     for file in diary.keep_only(files, !is_start) {
         let why = format!(
             "{}/{file} is gone\n  If it was removed on purpose: xen-drbd-auto start",

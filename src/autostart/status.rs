@@ -34,6 +34,7 @@ const LATE: u64 = 60;
 pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> CommandResult<i32> {
     let (system, console) = (context.system, context.console);
     let mut input = StatusInput::look(system);
+    leave_out_returned(context, &mut input.diary);
     let foreign = Foreign::look(system);
     if !as_json {
         input.changed = changes(context, &input, |_| true).unwrap_or_default();
@@ -58,6 +59,18 @@ pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> Comma
     }
     remarks(context, &input.diary, &foreign);
     Ok(code)
+}
+
+/// A domU that was taken over stays in the diary until the next round, also when it has left since.
+fn leave_out_returned(context: Context<'_>, diary: &mut Diary) {
+    let system = context.system;
+    if diary.has_taken_over()
+        && let Ok(host_state) = inspect::host_state(system, context.toolstack)
+        && let Ok(configs) = autostart_files::configs(system, &host_state)
+    {
+        let files = configs.iter().map(|(file, _)| file).collect();
+        diary.forget_returned(&files);
+    }
 }
 
 /// Warns of other services that would start the same domUs.

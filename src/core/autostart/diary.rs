@@ -324,6 +324,17 @@ impl Diary {
         self.domus.get(file)?.entries.last()
     }
 
+    /// The domUs that were taken over are listed by the paths of their configs.
+    pub(crate) fn has_taken_over(&self) -> bool {
+        self.domus.keys().any(|file| file.starts_with('/'))
+    }
+
+    /// Removes those of them that are not among these files, and so are left to their homes again.
+    pub(crate) fn forget_returned(&mut self, files: &BTreeSet<&String>) {
+        self.domus
+            .retain(|file, _| !file.starts_with('/') || files.contains(file));
+    }
+
     /// Removes the domUs of all other files, but with `or_waiting` not those that still wait.
     /// Returns the files of these.
     pub(crate) fn keep_only(&mut self, files: &BTreeSet<&String>, or_waiting: bool) -> Vec<String> {
