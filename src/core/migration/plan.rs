@@ -28,6 +28,9 @@ pub(crate) fn plan(
         ..migration.row(&here.domu, MigrationState::Leaving, &migration.to)
     };
     let mut steps = vec![Step::here(Action::WriteStatus(leaving))];
+    let is_late = here.toolstack == Toolstack::Xl && !migration.own_transport;
+    let mut promoted_now = resources_with(here, |disk| disk.promoter == Promoter::Nobody);
+    promoted_now.retain(|_| !is_late);
     if let Some(there) = there {
         // The config there may name resources that the running domU does not have.
         let is_opened = |r: &ReplicaSeen| {
@@ -36,8 +39,14 @@ pub(crate) fn plan(
                 || here.replica(name).is_some() && needs_opening(r, there.generation)
         };
         let open_there = there.resources_where(is_opened);
+        // The target promotes only what its config or its state file names.
+        let configured = resources_of(&there.disks);
+        let expected = there.resources_where(|r| {
+            let name = &r.replica.resource;
+            is_opened(r) || promoted_now.contains(name) && !configured.contains(&name)
+        });
         steps.push(Step::there(Action::ExpectIncoming {
-            open: open_there.clone(),
+            open: expected,
             home: migration.home.clone().or_else(|| Some(here.host.clone())),
         }));
         let allow = open_there.into_iter().map(Action::AllowTwoPrimaries);
@@ -47,7 +56,7 @@ pub(crate) fn plan(
     steps.extend(allow.map(Step::here));
     let mut checks = ReceiveChecks::default();
     if there.is_some() {
-        if here.toolstack == Toolstack::Xl && !migration.own_transport {
+        if is_late {
             // DRBD 9 needs no promotion for a disk that is only read (drbd.conf(5), `auto-promote`).
             // It would promote the others by itself, but then also demote them at each reboot.
             let is_promoted = |disk: &DiskSeen| disk.promoter != Promoter::Opening || disk.writable;
@@ -57,8 +66,7 @@ pub(crate) fn plan(
                 primary: resources_with(here, is_promoted),
             };
         } else {
-            let promote = resources_with(here, |disk| disk.promoter == Promoter::Nobody);
-            let promote = promote.into_iter().map(Action::Promote);
+            let promote = promoted_now.into_iter().map(Action::Promote);
             steps.extend(promote.map(Step::there));
         }
     }
