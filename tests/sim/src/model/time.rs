@@ -62,6 +62,11 @@ impl Fleet {
             return;
         }
         for (resource, volume) in &disks {
+            // Without a disk here or on a peer, the guest gets errors instead of old data.
+            let replica = self.replica(host, resource);
+            if replica.is_some_and(|it| it.is_diskless() && !it.has_good_peer()) {
+                continue;
+            }
             let found = self.read_beat(host, resource, *volume, &domain.guest);
             if found < acknowledged {
                 self.add_finding(
