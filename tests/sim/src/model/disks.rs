@@ -40,8 +40,10 @@ impl Fleet {
             return;
         };
         let is_in_doubt = replica.peers.iter().any(|(peer, link)| {
-            let is_compared =
-                link.state == Connection::Connected && !link.seen_disks.contains(&Disk::Diskless);
+            // A Primary without a disk still knows which generation its guest has seen.
+            let is_vouched_for = link.seen_role == Role::Primary && self.is_newest(host, resource);
+            let is_compared = link.state == Connection::Connected
+                && (!link.seen_disks.contains(&Disk::Diskless) || is_vouched_for);
             replica.options.net(peer).fencing.guards()
                 && !self.is_client(peer, resource)
                 && !is_compared
@@ -51,6 +53,13 @@ impl Fleet {
             let replica = self.replica_mut(host, resource).expect("just seen");
             replace(&mut replica.disks, &Disk::Consistent, &Disk::UpToDate);
         }
+    }
+
+    fn is_newest(&self, host: &str, resource: &str) -> bool {
+        self.other_hosts(host, resource).iter().all(|other| {
+            let comparison = self.compare(resource, host, other);
+            matches!(comparison, Comparison::Same | Comparison::FirstNewer)
+        })
     }
 
     /// Lets each disk follow what its connected peers show.

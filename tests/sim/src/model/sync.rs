@@ -113,7 +113,8 @@ impl Fleet {
         let absent = self.absent_disks(host, resource);
         for member in self.partition(host, resource) {
             let replica = self.replica_mut(&member, resource).expect("a replica");
-            if member != host && !replica.is_up_to_date() {
+            let has_no_meta_data = replica.broken || replica.blank;
+            if has_no_meta_data || member != host && !replica.is_up_to_date() {
                 continue;
             }
             let old = std::mem::replace(&mut replica.current, fresh);
