@@ -6,13 +6,14 @@ use crate::core::drbd::Disk;
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
+use crate::core::status_file::MigrationState;
 use crate::msg;
 use serde::Serialize;
 
 /// The domUs that share a disk or a migration with a dead host, and run on no host that answers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Orphans {
-    /// Those that may have run there, and then those that their home waits to start.
+    /// Those that may have run there, and then those that a host waits to start.
     pub to_start: Vec<Orphan>,
     /// Their home answers and does not wait to start them. They may have been stopped on purpose.
     pub stopped_at_home: Vec<Orphan>,
@@ -71,7 +72,7 @@ impl Orphans {
                 orphans.elsewhere.push((domu.name.clone(), hosts));
             } else if was_sent || home.is_none() {
                 orphans.to_start.push(domu.orphan());
-            } else if home.is_some_and(|home| home.is_awaited) {
+            } else if domu.is_awaited() {
                 awaited.push(domu.orphan());
             } else if others.is_empty() {
                 orphans.stopped_at_home.push(domu.orphan());
@@ -121,6 +122,13 @@ impl Orphan {
 }
 
 impl Domu<'_> {
+    /// Its home waits to start it, or the host that it is visiting does.
+    fn is_awaited(&self) -> bool {
+        self.hosts
+            .iter()
+            .any(|on| on.is_awaited && (on.is_home() || on.row_is(MigrationState::Visiting)))
+    }
+
     /// A state file names that host, or a disk has a replica there and is not connected to it.
     fn depends_on(&self, dead: &HostName) -> bool {
         self.rows().any(|row| row.host.same_host(dead))
