@@ -117,7 +117,9 @@ impl<'a> Domu<'a> {
         let is_kept_off = self.is_kept_off();
         self.hosts.iter().filter(move |on| {
             let can_know = on.release.has(Ability::Lifecycle) && on.damaged_mark.is_none();
-            on.has_config && can_know && on.is_kept_off() != is_kept_off
+            let mut files = on.disks.iter().filter_map(|disk| disk.file);
+            let is_tiebreaker = files.any(|file| file.is_diskless());
+            on.has_config && !is_tiebreaker && can_know && on.is_kept_off() != is_kept_off
         })
     }
 
