@@ -2,7 +2,7 @@
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::fleet::twice_warning;
+use crate::core::fleet::{Domu, twice_warning};
 use crate::core::history::Operation;
 use crate::core::migrate_options::{self, BadOption, Checked};
 use crate::core::migration::Transfer;
@@ -319,11 +319,12 @@ pub(crate) fn planned(
         }),
         None => context.asked_by.is_some_and(|asker| asker.same_host(to)),
     };
-    Migration::planned(
-        here,
-        to,
-        is_fetched,
-        transfer,
-        Moment::from(context.system.now()),
-    )
+    let now = Moment::from(context.system.now());
+    let mut migration = Migration::planned(here, to, is_fetched, transfer, now);
+    // A failover beside two dead hosts has only guessed which of them is the home.
+    let is_guessed = here.taken_over_from().is_some() && !here.is_visited();
+    if is_guessed && there.is_some_and(|there| Domu::of(there).here().is_home()) {
+        migration.home = Some(to.clone());
+    }
+    migration
 }

@@ -23,6 +23,7 @@ pub(super) fn pass_on(session: &Session<'_>, migration: &Migration) {
     let Some(home) = domu_notes::taken_over_from(context.system, domu) else {
         return;
     };
+    let home = migration.home.clone().unwrap_or(home);
     if !home.same_host(&migration.to)
         && let Some(peer) = &session.peer
         && let Err(error) = peer.lifecycle(domu, &LifecycleRequest::TakeOver(home))
