@@ -56,12 +56,16 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         | "it was not paused on purpose"
         | "it is not being saved or migrated by hand"
         | "a start was interrupted"
+        | "HOST stays up"
+        | "this host stays up"
         | "nothing uses it" => true,
         "you can log in to HOST another way, look there"
         | "it should run on a good disk meanwhile"
         | "its home is here"
         | "it should be off"
         | "that is wrong"
+        | "the disk is in order"
+        | "HOST is gone"
         | "a restart is acceptable"
         | "no other host lists it"
         | "it was removed on purpose" => false,
@@ -106,6 +110,7 @@ fn of_domu(fleet: &Fleet, pattern: &str, host: &str, domu: &Domu) -> Option<bool
             .filter(|on| is_unknown(on))
             .all(|on| !truth::is_on(fleet, on)),
         "the disk of HOST is sound" => !truth::is_behind(fleet, domu, host),
+        "the disk has been replaced" => fleet.replica(host, domu.name).is_some_and(|it| it.blank),
         "its data is not newer" => fleet.read_beat(host, domu.name, 0, domu.name) == last_write,
         "its disks stay disconnected" => copies
             .iter()

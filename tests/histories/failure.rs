@@ -19,6 +19,8 @@ pub enum Rule {
     Unattended,
     /// The advice brings every domU home, and leaves nothing behind.
     Advice,
+    /// The domUs stay in service without a host that was called dead, or was emptied.
+    Service,
 }
 
 #[derive(Debug, Clone)]

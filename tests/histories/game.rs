@@ -3,8 +3,10 @@
 use crate::failure::{Failure, Rule, Verdict, fail};
 use crate::losses::Losses;
 use crate::site::{Domu, Site};
+use crate::situations::Situations;
 use crate::stops::Stops;
 use crate::truth;
+use crate::words::Words;
 use sim::io_errors::IoErrors;
 use sim::{Finding, Fleet, Kind, Lab, Millis, Ran, script};
 use std::collections::BTreeSet;
@@ -27,6 +29,12 @@ pub struct Game<'a> {
     /// Each kind of failure so far, with the script up to it.
     pub failures: Vec<(Failure, Vec<String>)>,
     pub stops: Stops,
+    pub words: Words,
+    /// These hosts stay off.
+    pub dead: BTreeSet<&'static str>,
+    /// `migrate ALL` has succeeded on these, and nothing else has happened since.
+    pub emptied: Vec<&'static str>,
+    pub situations: Situations,
     losses: Losses,
     errors: IoErrors,
     results_seen: usize,
@@ -35,6 +43,7 @@ pub struct Game<'a> {
     was_cut: bool,
     /// All hosts and links were up when the last line began, and no accident was planned.
     was_calm: bool,
+    was_disturbed: bool,
 }
 
 impl<'a> Game<'a> {
@@ -50,11 +59,16 @@ impl<'a> Game<'a> {
             not_demoted: BTreeSet::new(),
             failures: vec![],
             stops: Stops::default(),
+            words: Words::default(),
+            dead: BTreeSet::new(),
+            emptied: vec![],
+            situations: Situations::default(),
             losses: Losses::default(),
             results_seen: 0,
             migrations_seen: 0,
             was_cut: false,
             was_calm: true,
+            was_disturbed: false,
         }
     }
 
@@ -122,8 +136,10 @@ impl<'a> Game<'a> {
         self.was_cut = planned
             .is_some_and(|(_, it)| it.starts_with("cut") || it.starts_with("power"))
             || self.truth(truth::has_lost_replication);
-        self.was_calm = self.lab.planned() == 0 && self.truth(truth::is_whole);
+        self.was_disturbed = self.lab.planned() > 0;
+        self.was_calm = !self.was_disturbed && self.truth(truth::is_whole);
         self.lab.with(|fleet| self.losses.look(self.site, fleet));
+        self.lab.with(|fleet| self.words.look(self.site, fleet));
         self.script.push(line.clone());
         script::perform(&self.lab, &line).unwrap_or_else(|why| panic!("{line}: {why}"))
     }
@@ -139,6 +155,8 @@ impl<'a> Game<'a> {
             };
             self.stops.note(self.site, ran, reaches_all);
             self.losses.note(self.site, ran);
+            self.lab
+                .with(|fleet| self.words.note(self.site, fleet, ran, self.was_disturbed));
         }
         let (findings, cut) = self.lab.with(|fleet| {
             fleet.reported.clear();
@@ -192,6 +210,13 @@ impl<'a> Game<'a> {
         let domu = domu.expect("a finding begins with a domU or its resource");
         let is_about = |resource: String| text.contains(&format!("whose {resource} "));
         let is_at_risk = self.at_risk.contains(domu.name);
+        if finding.kind == Kind::TwoRun && self.words.are_mutual(domu) {
+            self.situations
+                .add("excused: two hosts called each other dead");
+            self.at_risk.insert(domu.name);
+            return true;
+        }
+        let is_at_risk = is_at_risk || self.words.are_mutual(domu);
         match finding.kind {
             // This does no harm by itself, and must be gone at the end.
             Kind::TwoPrimaries => true,

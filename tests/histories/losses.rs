@@ -45,9 +45,10 @@ impl Losses {
                 continue;
             };
             let place = (domu.name, host);
-            if self.behind.contains(&place)
-                && has_warned(ran, domu, self.known_as_old.contains(&place))
-            {
+            let is_known_as_old = self.known_as_old.contains(&place);
+            let is_accepted = has_warned(ran, domu, is_known_as_old)
+                || !is_known_as_old && has_gone_on_while_stopped(ran, domu);
+            if self.behind.contains(&place) && is_accepted {
                 self.accepted.insert(place);
                 self.forked.insert(domu.name);
             }
@@ -75,6 +76,13 @@ impl Losses {
     }
 }
 
+/// `failover ALL` makes the disks of a stopped domU Primary for a moment, as docs/emergency.md says.
+fn has_gone_on_while_stopped(ran: &Ran, domu: &Domu) -> bool {
+    let is_named_as = |words: &str| ran.out.contains(&format!("{} {words}", domu.name));
+    ran.command.starts_with("xen-migrate failover ALL")
+        && (is_named_as("is stopped at its home") || is_named_as("is not started: stopped by"))
+}
+
 fn has_warned(ran: &Ran, domu: &Domu, is_known_as_old: bool) -> bool {
     let words: Vec<&str> = ran.command.split(' ').collect();
     let ["xen-migrate", "failover", what, ..] = words[..] else {
@@ -86,8 +94,9 @@ fn has_warned(ran: &Ran, domu: &Domu, is_known_as_old: bool) -> bool {
     let said = format!("{} {}", ran.err, ran.out);
     let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
     if is_known_as_old {
-        // `failover ALL` promises not to start from such data.
-        return what == domu.name && said.contains("older than");
+        // `failover ALL` starts from such data only if that is accepted.
+        let is_accepted = words.contains(&"--accept-old-data") && said.contains(domu.name);
+        return (what == domu.name || is_accepted) && said.contains("older than");
     }
     let is_meant = what == domu.name || what == "ALL" && said.contains(domu.name);
     is_meant && said.contains("after the link was lost will be lost")

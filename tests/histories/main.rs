@@ -2,6 +2,9 @@
 //! truth. README.md says what must hold, and how to play more of them.
 
 mod conditions;
+mod deaths;
+mod disks;
+mod evacuation;
 mod failure;
 mod game;
 mod losses;
@@ -10,10 +13,13 @@ mod operator;
 mod play;
 mod reports;
 mod results;
+mod service;
 mod site;
+mod situations;
 mod steps;
 mod stops;
 mod truth;
+mod words;
 
 use failure::{Failure, Rule, fail};
 use game::Game;
@@ -21,6 +27,7 @@ use libtest_mimic::{Arguments, Failed, Trial};
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 use site::Site;
+use situations::Situations;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -42,7 +49,11 @@ type History = (Vec<Step>, Site);
 
 fn main() {
     let trials = seeds().map(|seed| Trial::test(format!("history-{seed}"), move || test(seed)));
-    libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit()
+    let conclusion = libtest_mimic::run(&Arguments::from_args(), trials.collect());
+    if env::var_os("HISTORIES").is_some() {
+        situations::print();
+    }
+    conclusion.exit()
 }
 
 /// `HISTORIES=100..200`, or `HISTORIES=117` for one.
@@ -74,7 +85,9 @@ fn history(seed: u64) -> impl ValueTree<Value = History> {
 
 fn test(seed: u64) -> Result<(), Failed> {
     let mut lines = Vec::new();
-    for (index, mut failed) in play(&history(seed).current()).into_iter().enumerate() {
+    let (failures, situations) = play(&history(seed).current());
+    situations.count();
+    for (index, mut failed) in failures.into_iter().enumerate() {
         let kind = failed.failure.kind();
         if env::var_os("NO_SHRINK").is_none() && SHRUNK.lock()?.insert(kind.clone()) {
             failed = shrink(history(seed), failed);
@@ -102,7 +115,7 @@ struct FailedHistory {
     script: Vec<String>,
 }
 
-fn play((steps, site): &History) -> Vec<FailedHistory> {
+fn play((steps, site): &History) -> (Vec<FailedHistory>, Situations) {
     let mut game = Game::new(site);
     let verdict = catch_unwind(AssertUnwindSafe(|| play::history(&mut game, steps)));
     game.note(verdict.unwrap_or_else(|_| fail(Rule::Result, "a panic", &[])));
@@ -111,7 +124,8 @@ fn play((steps, site): &History) -> Vec<FailedHistory> {
         fleet: site.fleet_lines(),
         script,
     };
-    game.failures.into_iter().map(failed).collect()
+    let failures = game.failures.into_iter().map(failed).collect();
+    (failures, game.situations)
 }
 
 /// The simplest history that is found with the same kind of failure.
@@ -122,7 +136,7 @@ fn shrink(mut tree: impl ValueTree<Value = History>, mut failed: FailedHistory) 
         if !has_next {
             break;
         }
-        let mut failures = play(&tree.current()).into_iter();
+        let mut failures = play(&tree.current()).0.into_iter();
         has_next = match failures.find(|simpler| simpler.failure.kind() == kind) {
             Some(simpler) => {
                 failed = simpler;

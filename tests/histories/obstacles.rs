@@ -43,6 +43,12 @@ pub fn is_half_edited(game: &Game<'_>, domu: &Domu) -> bool {
     })
 }
 
+/// Whether a config has a disk that the guest gets only at its next start.
+pub fn has_unused_disk(game: &Game<'_>, domu: &Domu) -> bool {
+    any_config_has(game, domu, &domu.added_disk())
+        && !game.truth(|fleet| truth::uses_added_disk(fleet, domu))
+}
+
 /// Undoes what is a mistake. A disk that was added on some hosts only is none.
 pub fn correct_mistakes(game: &mut Game<'_>) -> Verdict {
     for domu in &game.site.domus {

@@ -104,7 +104,7 @@ fn rebalance(game: &mut Game<'_>, host: &str) -> Verdict {
     follow(game, &ran, &mut vec![], DEPTH)
 }
 
-fn disorder(game: &Game<'_>) -> Option<String> {
+pub fn disorder(game: &Game<'_>) -> Option<String> {
     game.site.domus.iter().find_map(
         |domu| match game.truth(|fleet| truth::in_order(fleet, domu)) {
             Ok(host) if host == domu.home() => None,
@@ -119,6 +119,21 @@ pub fn follow_status(game: &mut Game<'_>, host: &str) -> Verdict<Ran> {
     let status = game.run(host, "xen-migrate status --fleet --exit-code")?;
     follow(game, &status, &mut vec![], DEPTH)?;
     Ok(status)
+}
+
+/// Types the first advice with this condition that holds.
+pub fn follow_only(game: &mut Game<'_>, ran: &Ran, condition: &str) -> Verdict {
+    for problem in problems(ran) {
+        for advice in &problem.advice {
+            let context = [advice.command.as_str(), &problem.text];
+            if matches!(&advice.when, When::If(it) if it == condition)
+                && conditions::holds(game, condition, &advice.host, context) == Some(true)
+            {
+                return type_advice(game, advice, &mut vec![], 0);
+            }
+        }
+    }
+    Ok(())
 }
 
 /// `typed`: the commands of xen-drbd that led here. Advice that goes in a circle is not followed.

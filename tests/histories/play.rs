@@ -6,7 +6,7 @@ use crate::site::{Domu, Keys};
 use crate::steps::{
     Accident, Command, Fault, Interruption, Moment, Pick, Side, Step, Target, Verb,
 };
-use crate::{obstacles, operator, reports, results, stops, truth};
+use crate::{deaths, disks, obstacles, operator, reports, results, service, stops, truth};
 use sim::model::Process;
 use sim::{Fleet, Ran};
 use std::collections::BTreeSet;
@@ -34,6 +34,9 @@ pub fn history(game: &mut Game<'_>, steps: &[Step]) -> Verdict {
             .iter()
             .map(|domu| is_well(game, domu))
             .collect();
+        if !matches!(step, Step::Type(command, None) if command.verb.empties()) {
+            game.emptied.clear();
+        }
         play(game, *step)?;
         game.play("wait 1s")?;
         game.forget_past_risks();
@@ -45,6 +48,10 @@ pub fn history(game: &mut Game<'_>, steps: &[Step]) -> Verdict {
                 without_power.insert(domu.name);
             }
         }
+    }
+    if !game.dead.is_empty() {
+        game.situations.add("a host stays dead to the end");
+        game.dead.clear();
     }
     repair(game)?;
     game.play("wait 20m")?;
@@ -69,6 +76,7 @@ fn leaves_it_to_the_boot(step: &Step) -> bool {
         Step::Fail(_, fault) => matches!(fault, Fault::PowerOff),
         Step::Boot(_) | Step::Repair | Step::Wait(_) | Step::Look => true,
         Step::Type(_, None) | Step::Put(..) | Step::FollowAdvice(_) => false,
+        Step::Die(..) | Step::Try(..) | Step::ComeBack(..) | Step::LeaveFailedDisk(_) => false,
     }
 }
 
@@ -123,9 +131,20 @@ fn play(game: &mut Game<'_>, step: Step) -> Verdict {
         Step::Type(command, accident) => type_command(game, command, accident),
         Step::Fail(target, Fault::GuestReboots) => reboot(game, resolve(game, target).0),
         Step::Fail(target, fault) => {
-            let (domu, host) = resolve(game, target);
-            game.play(fault_line(fault, domu, host))
+            let domu = resolve(game, target).0;
+            let line = fault_line(game, fault, domu, member_of(domu, target.host));
+            line.map_or(Ok(()), |line| game.play(line))
         }
+        Step::Die(target, death) => {
+            let domu = resolve(game, target).0;
+            deaths::die(game, death, domu, member_of(domu, target.host))
+        }
+        Step::LeaveFailedDisk(target) => {
+            let (domu, picked) = resolve(game, target);
+            disks::leave(game, domu, way(game, domu, picked).1)
+        }
+        Step::Try(service, pick) => service::judge(game, service, pick),
+        Step::ComeBack(comeback, pick) => deaths::come_back(game, comeback, pick),
         Step::Put(obstacle, side, target) => {
             let (domu, picked) = resolve(game, target);
             let (source, destination) = way(game, domu, picked);
@@ -137,7 +156,7 @@ fn play(game: &mut Game<'_>, step: Step) -> Verdict {
         }
         Step::Boot(pick) => {
             let mut off = game.site.hosts();
-            off.retain(|host| !game.is_on(host));
+            off.retain(|host| !game.is_on(host) && !game.dead.contains(host));
             pick.of(&off).map_or(Ok(()), |host| boot(game, host))
         }
         Step::Repair => repair(game),
@@ -174,12 +193,20 @@ fn reboot(game: &mut Game<'_>, domu: &Domu) -> Verdict {
     Ok(())
 }
 
-fn boot(game: &mut Game<'_>, host: &str) -> Verdict {
+pub fn boot(game: &mut Game<'_>, host: &str) -> Verdict {
     obstacles::correct_mistakes(game)?;
     // No host boots before DRBD has noticed that it was gone.
     game.play("wait 30s")?;
     game.play(format!("boot {host}"))?;
     game.run(host, "xen-drbd-auto start").map(drop)
+}
+
+/// These hosts lose their power together, and boot one after the other.
+pub fn power_cycle(game: &mut Game<'_>, hosts: &[&str]) -> Verdict {
+    for host in hosts {
+        game.play(format!("power off {host}"))?;
+    }
+    hosts.iter().try_for_each(|host| boot(game, host))
 }
 
 fn repair(game: &mut Game<'_>) -> Verdict {
@@ -189,11 +216,11 @@ fn repair(game: &mut Game<'_>) -> Verdict {
         game.play(format!("mend {link}"))?;
     }
     for host in game.site.hosts() {
-        if !game.is_on(host) {
+        if !game.is_on(host) && !game.dead.contains(host) {
             boot(game, host)?;
         }
     }
-    Ok(())
+    disks::replace_all(game)
 }
 
 fn type_command(game: &mut Game<'_>, command: Command, accident: Option<Accident>) -> Verdict {
@@ -259,6 +286,10 @@ fn one_of(domu: &Domu, pick: Pick) -> &'static str {
     pick.of(&domu.hosts).expect("a domU has hosts")
 }
 
+fn member_of(domu: &Domu, pick: Pick) -> &'static str {
+    pick.of(&domu.members()).expect("a domU has hosts")
+}
+
 /// The host that follows this one among those of the domU.
 fn next_to(domu: &Domu, host: &str) -> &'static str {
     let position = domu.hosts.iter().position(|other| *other == host);
@@ -302,6 +333,15 @@ fn typed<'a>(game: &Game<'a>, command: Command) -> Option<Typed<'a>> {
         Verb::ReverseAll | Verb::ReverseAllCold => {
             (domu.home(), format!("xen-migrate reverse ALL{cold}"))
         }
+        Verb::Empty => (
+            member_of(domu, command.target.host),
+            "xen-migrate migrate ALL".into(),
+        ),
+        Verb::NotDead => {
+            let dead = domu.hosts.iter().find(|host| !game.is_on(host))?;
+            let text = format!("xen-migrate failover ALL --host {dead} --not-dead");
+            (next_to(domu, dead), text)
+        }
         Verb::Rebalance => (picked, "xen-migrate rebalance --yes".into()),
         Verb::Recover => (picked, format!("xen-migrate recover {name}")),
         Verb::RecoverAll => (picked, "xen-migrate recover".into()),
@@ -328,10 +368,7 @@ fn typed<'a>(game: &Game<'a>, command: Command) -> Option<Typed<'a>> {
         }
         Verb::AutoStart => (picked, "xen-drbd-auto start".into()),
         Verb::AutoStartOne => (picked, format!("xen-drbd-auto start {name}")),
-        // Nothing can check `xl create` with `phy:` disks.
-        Verb::XlCreate if domu.setup.is_phy => return None,
-        // Nor can block-drbd tell `xm create` from a migration that is under way.
-        Verb::XlCreate if tool == "xm" && is_expected_on(game, domu, picked) => return None,
+        Verb::XlCreate if !may_create(game, domu, picked) => return None,
         Verb::XlCreate => (picked, format!("{tool} create /etc/xen/{name}.cfg")),
         Verb::XlShutdown => (running?, format!("{tool} shutdown -w {name}")),
         Verb::Stop => (picked, format!("xen-migrate stop {name}")),
@@ -348,13 +385,19 @@ fn typed<'a>(game: &Game<'a>, command: Command) -> Option<Typed<'a>> {
     })
 }
 
+/// Nothing can check `xl create` with `phy:` disks. Nor can block-drbd tell `xm create` from a
+/// migration that is under way.
+pub fn may_create(game: &Game<'_>, domu: &Domu, host: &str) -> bool {
+    !domu.setup.is_phy && (game.site.toolstack == "xl" || !is_expected_on(game, domu, host))
+}
+
 fn is_expected_on(game: &Game<'_>, domu: &Domu, host: &str) -> bool {
     let row = game.truth(|fleet| truth::row(fleet, domu, host));
     row.is_some_and(|words| ["arriving", "returning"].contains(&words[0].as_str()))
 }
 
 /// Whoever types `failover` vouches that the hosts which do not answer are off.
-fn sees_all_living_hosts(game: &Game<'_>, host: &str) -> bool {
+pub fn sees_all_living_hosts(game: &Game<'_>, host: &str) -> bool {
     let answers = |other: &&str| game.truth(|fleet| fleet.ssh_path(host, other));
     game.hosts_on().iter().all(answers)
 }
@@ -377,7 +420,9 @@ fn accident_line(
         Interruption::Fault(Fault::Cut(..)) if first.verb.fails_over() => {
             return None;
         }
-        Interruption::Fault(fault) => fault_line(fault, domu, host),
+        Interruption::Fault(fault) => {
+            fault_line(game, fault, domu, member_of(domu, accident.host))?
+        }
         Interruption::KillCaller => "kill caller".to_string(),
         Interruption::Terminate => format!("terminate {host}"),
         Interruption::EndOf(words) => format!("{words} {name}"),
@@ -400,8 +445,8 @@ fn accident_line(
     Some(format!("{moment}: {action}"))
 }
 
-fn fault_line(fault: Fault, domu: &Domu, host: &str) -> String {
-    match fault {
+fn fault_line(game: &Game<'_>, fault: Fault, domu: &Domu, host: &str) -> Option<String> {
+    Some(match fault {
         Fault::PowerOff => format!("power off {host}"),
         Fault::Cut(words, time) => {
             let line = format!("{words} {host} {} {time}", next_to(domu, host));
@@ -409,5 +454,7 @@ fn fault_line(fault: Fault, domu: &Domu, host: &str) -> String {
         }
         Fault::KillTools => format!("kill tools {host}"),
         Fault::GuestReboots => format!("guest {} reboots", domu.name),
-    }
+        Fault::DiskFails if !disks::may_fail(game, domu, host) => return None,
+        Fault::DiskFails => format!("fail disk {host} {}", domu.name),
+    })
 }

@@ -110,6 +110,7 @@ pub fn judge(game: &mut Game<'_>) -> Verdict {
             }
         }
         game.note(judge_exit_codes(game, &truth, view));
+        judge_hanging(game, &truth, view);
     }
     for domu in &game.site.domus {
         game.note(compare_hosts(&views, domu));
@@ -183,9 +184,54 @@ fn judge_problems(game: &Game<'_>, truth: &Fleet, view: &View, domu: &Domu) -> V
     Ok(())
 }
 
+/// A guest that cannot write is a problem on its host.
+fn judge_hanging(game: &mut Game<'_>, truth: &Fleet, view: &View) {
+    for domu in &game.site.domus {
+        if truth::runs_on(truth, domu) != Some(view.host) || truth::writer(truth, domu).is_some() {
+            continue;
+        }
+        game.situations
+            .add("judged: a guest that hangs is reported");
+        if !view.local.has_problem() || view.local.first_note(domu).is_none() {
+            let what = format!("{} and no problem, but it hangs", view.local.says(domu));
+            game.note(fail(Rule::Truth, what, &[&view.local.ran]));
+        }
+    }
+}
+
+/// A domU that runs without one of its hosts stays in `status`, `where` and the metrics.
+pub fn judge_listed(game: &Game<'_>, domu: &Domu, place: &str) -> Verdict {
+    let (lab, name) = (game.frozen_copy(), domu.name);
+    let mut reports = vec![Report::of(&lab, place, "xen-migrate status --json")?];
+    for host in &domu.hosts {
+        if game.is_on(host) && game.truth(|fleet| truth::can_ask(fleet, host, place)) {
+            let command = format!("xen-migrate where {name} --json");
+            reports.push(Report::of(&lab, host, &command)?);
+        }
+    }
+    for report in reports {
+        if report.state(domu) != "running" || report.place(domu) != place {
+            let what = format!("{}; it runs on {place}", report.says(domu));
+            return fail(Rule::Service, what, &[&report.ran]);
+        }
+    }
+    let metrics = run_on(&lab, place, "xen-drbd-auto status --metrics");
+    if !is_running_in(&metrics, domu) {
+        let what = format!("the metrics of {place} do not have {name} running");
+        return fail(Rule::Service, what, &[&metrics]);
+    }
+    Ok(())
+}
+
+fn is_running_in(metrics: &Ran, domu: &Domu) -> bool {
+    let running = format!("xen_drbd_domu{{domu=\"{}\",state=\"running\"", domu.name);
+    metrics.out.contains(&running)
+}
+
 /// A domU that was started in spite of a `stop` is healthy in all that [`truth::in_order`] looks at.
 fn is_true(game: &Game<'_>, domu: &Domu, note: &str) -> bool {
-    note.contains("marked as stopped") && game.stops.was_asked(domu)
+    let is_of_a_mark = note.contains("marked as stopped") || note.contains("not told of its start");
+    is_of_a_mark && game.stops.was_asked(domu)
 }
 
 fn judge_exit_codes(game: &Game<'_>, truth: &Fleet, view: &View) -> Verdict {
@@ -256,12 +302,11 @@ fn difference(a: &Report, b: &Report, domu: &Domu) -> Option<&'static str> {
 fn judge_metrics(game: &Game<'_>, lab: &Lab, host: &str) -> Verdict {
     let ran = run_on(lab, host, "xen-drbd-auto status --metrics");
     for domu in &game.site.domus {
-        let running = format!("xen_drbd_domu{{domu=\"{}\",state=\"running\"", domu.name);
         let has_copy =
             game.truth(|fleet| truth::copies(fleet, domu).iter().any(|(on, _)| *on == host));
         // Without asking, a host cannot tell that from a domU that runs there. Its own host reports it.
         let is_left_primary = game.truth(|fleet| truth::is_primary_anywhere(fleet, domu));
-        if ran.out.contains(&running)
+        if is_running_in(&ran, domu)
             && game.runs_on(domu).is_none()
             && (has_copy || game.truth(truth::is_whole) && !is_left_primary)
         {

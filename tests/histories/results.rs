@@ -5,7 +5,7 @@ use crate::game::{Game, run_on};
 use crate::play::Typed;
 use crate::site::{Domu, Site};
 use crate::steps::Verb;
-use crate::truth;
+use crate::{evacuation, truth};
 use sim::{Lab, Ran};
 
 /// Runs a command in whose middle something happens.
@@ -69,6 +69,9 @@ pub fn run_undisturbed(game: &mut Game<'_>, typed: &Typed<'_>) -> Verdict<Ran> {
     if typed.verb.moves() && is_steady && !lost.is_empty() {
         game.note(left_down(&ran, &lost));
     }
+    if typed.verb.empties() && is_steady {
+        evacuation::judge(game, typed.host, &ran);
+    }
     if ran.code == 0 {
         game.note(judge_success(game, typed, &ran));
         if typed.verb == Verb::Stop && game.runs_on(typed.domu).is_none() {
@@ -90,10 +93,7 @@ fn judge_success(game: &Game<'_>, typed: &Typed<'_>, ran: &Ran) -> Verdict {
         let is_wrong = match typed.destination {
             Some(destination) => domu.name == typed.domu.name && place != Some(destination),
             None if typed.verb == Verb::Stop => domu.name == typed.domu.name && place.is_some(),
-            None => {
-                matches!(typed.verb, Verb::MigrateAll | Verb::MigrateAllCold)
-                    && place == Some(typed.host)
-            }
+            None => typed.verb.empties() && place == Some(typed.host),
         };
         if is_wrong {
             let place = place.unwrap_or("no host");
@@ -136,10 +136,13 @@ fn check(copy: &Lab, typed: &Typed<'_>) -> Option<Ran> {
     let (domu, to) = (typed.domu, typed.destination?);
     let place = copy.with(|fleet| truth::runs_on(fleet, domu));
     let ignores = typed.text.contains("--ignore");
-    // `check` is also about the next start, from the config.
+    // `check` is also about the next start, from the config and from the disks.
     let cannot_start = copy.with(|fleet| {
         let mut hosts = domu.hosts.iter();
-        hosts.any(|host| truth::is_added_disk_down(fleet, domu, host))
+        hosts.any(|host| {
+            truth::is_added_disk_down(fleet, domu, host)
+                || truth::has_failed_disk(fleet, domu, host)
+        })
     });
     if typed.verb != Verb::Migrate || cannot_start || ignores || place != Some(domu.home()) {
         return None;

@@ -27,6 +27,8 @@ pub struct Domu {
     pub name: &'static str,
     /// The hosts with its disks. The first is its home.
     pub hosts: Vec<&'static str>,
+    /// It votes, and has no disk.
+    pub tiebreaker: Option<&'static str>,
     pub setup: Setup,
     /// The first of its DRBD minors.
     minor: usize,
@@ -37,6 +39,7 @@ pub struct Setup {
     pub is_phy: bool,
     pub disks: Disks,
     pub has_fencing: bool,
+    pub has_quorum: bool,
     /// Its config is in `/etc/xen/drbd-auto` on all its hosts, and not only at home.
     pub starts_anywhere: bool,
 }
@@ -53,7 +56,15 @@ pub enum Disks {
 struct Placement {
     first: usize,
     distance: usize,
-    has_third_replica: bool,
+    third: Third,
+}
+
+/// A third host, which only DRBD 9 can have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Third {
+    None,
+    Replica,
+    Tiebreaker,
 }
 
 pub fn any_site() -> impl Strategy<Value = Site> {
@@ -61,6 +72,8 @@ pub fn any_site() -> impl Strategy<Value = Site> {
         ("8.4", "xl"),
         ("8.4", "xl"),
         ("8.4", "xl"),
+        ("9", "xl"),
+        ("9", "xl"),
         ("9", "xl"),
         ("9", "xl"),
         ("9", "xl"),
@@ -86,13 +99,16 @@ pub fn any_site() -> impl Strategy<Value = Site> {
 }
 
 fn any_placement() -> impl Strategy<Value = Placement> {
-    (0..HOSTS.len(), 1..HOSTS.len(), any::<bool>()).prop_map(
-        |(first, distance, has_third_replica)| Placement {
-            first,
-            distance,
-            has_third_replica,
-        },
-    )
+    let third = prop_oneof![
+        3 => Just(Third::None),
+        5 => Just(Third::Replica),
+        2 => Just(Third::Tiebreaker),
+    ];
+    (0..HOSTS.len(), 1..HOSTS.len(), third).prop_map(|(first, distance, third)| Placement {
+        first,
+        distance,
+        third,
+    })
 }
 
 fn any_setup() -> impl Strategy<Value = Setup> {
@@ -102,11 +118,13 @@ fn any_setup() -> impl Strategy<Value = Setup> {
         1 => Just(Disks::TwoVolumes),
     ];
     let weighted = prop::bool::weighted;
-    (weighted(0.4), disks, weighted(0.3), weighted(0.25)).prop_map(
-        |(is_phy, disks, lacks_fencing, starts_at_home)| Setup {
+    let guards = (weighted(0.3), weighted(0.5));
+    (weighted(0.4), disks, guards, weighted(0.25)).prop_map(
+        |(is_phy, disks, (lacks_fencing, has_quorum), starts_at_home)| Setup {
             is_phy,
             disks,
             has_fencing: !lacks_fencing,
+            has_quorum,
             starts_anywhere: !starts_at_home,
         },
     )
@@ -117,14 +135,22 @@ impl Site {
     fn add_domu(&mut self, placement: Placement, mut setup: Setup) {
         let in_use = self.hosts().len().max(1);
         let home = match self.keys {
-            Keys::BothWays => placement.first % in_use,
+            Keys::BothWays => {
+                let mut homes = Vec::from_iter(0..in_use);
+                homes.retain(|index| *index == 0 || self.has_disks(HOSTS[*index]));
+                homes[placement.first % homes.len()]
+            }
             Keys::OneWay => 0,
         };
         let count = HOSTS.len().min(in_use + 1);
         let standby = (home + 1 + (placement.distance - 1) % (count - 1)) % count;
         let mut hosts = vec![HOSTS[home], HOSTS[standby]];
-        if placement.has_third_replica && self.drbd == "9" {
-            hosts.extend(HOSTS.into_iter().find(|host| !hosts.contains(host)));
+        let third = HOSTS.into_iter().find(|host| !hosts.contains(host));
+        let mut tiebreaker = None;
+        match placement.third {
+            Third::Replica if self.drbd == "9" => hosts.extend(third),
+            Third::Tiebreaker if self.drbd == "9" => (tiebreaker, setup.has_quorum) = (third, true),
+            _ => setup.has_quorum = false,
         }
         if self.drbd == "8.3" {
             // It has no volumes, and the manual asks for fencing in its drbd.conf.
@@ -138,14 +164,25 @@ impl Site {
         self.domus.push(Domu {
             name,
             hosts,
+            tiebreaker,
             setup,
             minor,
         });
     }
 
     pub fn hosts(&self) -> Vec<&'static str> {
-        let is_used = |host: &&str| self.domus.iter().any(|domu| domu.hosts.contains(host));
+        let is_used = |host: &&str| self.domus.iter().any(|domu| domu.members().contains(host));
         HOSTS.into_iter().filter(is_used).collect()
+    }
+
+    /// A host without any is only a tiebreaker, and no other host asks it anything.
+    pub fn has_disks(&self, host: &str) -> bool {
+        self.domus.iter().any(|domu| domu.hosts.contains(&host))
+    }
+
+    /// With DRBD 8.3 a host never counts as dead, so each start without it needs a `failover`.
+    pub fn keeps_the_word(&self) -> bool {
+        self.drbd != "8.3"
     }
 
     pub fn has_key(&self, host: &str) -> bool {
@@ -177,7 +214,14 @@ impl Site {
         let (name, hosts, setup) = (domu.name, domu.hosts.join(","), domu.setup);
         let mut lines = Vec::new();
         for (resource, minors) in domu.minors() {
-            lines.push(format!("resource {resource} {minors} {hosts}"));
+            let members = domu.members().join(",");
+            lines.push(format!("resource {resource} {minors} {members}"));
+            if let Some(host) = domu.tiebreaker {
+                lines.push(format!("diskless {resource} {host}"));
+            }
+            if setup.has_quorum {
+                lines.push(format!("quorum {resource}"));
+            }
             if setup.has_fencing {
                 lines.push(format!("guarded {resource}"));
             }
@@ -221,6 +265,26 @@ impl Site {
 impl Domu {
     pub fn home(&self) -> &'static str {
         self.hosts[0]
+    }
+
+    /// The hosts of its drbd.conf.
+    pub fn members(&self) -> Vec<&'static str> {
+        self.hosts.iter().copied().chain(self.tiebreaker).collect()
+    }
+
+    pub fn kind(&self) -> &'static str {
+        let Setup {
+            has_quorum,
+            has_fencing,
+            ..
+        } = self.setup;
+        match (self.hosts.len(), has_quorum, has_fencing) {
+            (2, false, _) => "two replicas",
+            (2, true, _) => "tiebreaker",
+            (_, false, _) => "three replicas",
+            (_, true, false) => "quorum",
+            (_, true, true) => "quorum and fencing",
+        }
     }
 
     pub fn resources(&self) -> Vec<String> {

@@ -20,13 +20,53 @@ pub enum Step {
     Fail(Target, Fault),
     Put(Obstacle, Side, Target),
     Boot(Pick),
-    /// All hosts are switched on, and all links are mended, and all obstacles are removed.
+    /// A host loses its power, and neither `Boot` nor `Repair` brings it back.
+    Die(Target, Death),
+    /// What must work on the survivors is tried.
+    Try(Service, Pick),
+    ComeBack(Comeback, Pick),
+    /// The disk below a running domU fails, and the domU is migrated off it.
+    LeaveFailedDisk(Target),
+    /// Hosts are switched on, links are mended, disks are replaced, and obstacles are removed.
     Repair,
     Wait(&'static str),
     /// The operator does what `status --fleet` advises on this host, as far as it applies.
     FollowAdvice(Pick),
     /// What the hosts report is compared with the truth.
     Look,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Death {
+    /// The operator calls the host dead with `failover ALL`.
+    Said,
+    /// With `failover DOMU`.
+    SaidForOne,
+    /// The domU was stopped before, and is started after the word.
+    WhileStopped,
+    /// All hosts lose their power, and the others come back.
+    InPowerFailure,
+    Unsaid,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub enum Service {
+    /// The host of a domU loses its power, and boots.
+    Boot,
+    /// All survivors do.
+    PowerFailure,
+    Start,
+    Create,
+    Migrate,
+    MigrateCold,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub enum Comeback {
+    Rebalanced,
+    Unnoticed,
+    /// It reaches no other host.
+    CutOff,
 }
 
 /// What is in the way of a later migration.
@@ -85,6 +125,9 @@ pub enum Verb {
     Stop,
     Start,
     Forget,
+    /// `migrate ALL` on any host of the domU's drbd.conf.
+    Empty,
+    NotDead,
 }
 
 impl Verb {
@@ -102,8 +145,12 @@ impl Verb {
         self.is_cold()
             || matches!(
                 self,
-                Migrate | Reverse | MigrateAll | ReverseAll | Rebalance
+                Migrate | Reverse | MigrateAll | ReverseAll | Rebalance | Empty
             )
+    }
+
+    pub fn empties(self) -> bool {
+        matches!(self, Verb::MigrateAll | Verb::MigrateAllCold | Verb::Empty)
     }
 
     pub fn fails_over(self) -> bool {
@@ -153,6 +200,7 @@ pub enum Fault {
     Cut(&'static str, &'static str),
     KillTools,
     GuestReboots,
+    DiskFails,
 }
 
 pub fn any_steps() -> impl Strategy<Value = Vec<Step>> {
@@ -161,6 +209,8 @@ pub fn any_steps() -> impl Strategy<Value = Vec<Step>> {
         6 => any_hindered_move(),
         1 => any_command_across_a_cut(),
         1 => any_death_after_a_cut(),
+        3 => any_life_without_a_host(),
+        2 => any_maintenance_after_a_loss(),
     ];
     // A history shrinks by losing episodes. Others in their place would not be simpler.
     prop::collection::vec(episode.no_shrink(), 1..=20).prop_map(|episodes| episodes.concat())
@@ -177,6 +227,7 @@ fn any_step() -> impl Strategy<Value = Step> {
         3 => select(vec!["5s", "40s", "7m"]).prop_map(Step::Wait),
         3 => any_pick().prop_map(Step::FollowAdvice),
         3 => Just(Step::Look),
+        1 => any_target().prop_map(Step::LeaveFailedDisk),
     ]
 }
 
@@ -238,6 +289,74 @@ fn any_death_after_a_cut() -> impl Strategy<Value = Vec<Step>> {
     })
 }
 
+/// A host dies, and the others go on. Unless it comes back here, it is dead in all later episodes.
+fn any_life_without_a_host() -> impl Strategy<Value = Vec<Step>> {
+    use prop::bool::weighted;
+    let death = prop_oneof![
+        4 => Just(Death::Said),
+        1 => Just(Death::SaidForOne),
+        1 => Just(Death::WhileStopped),
+        2 => Just(Death::InPowerFailure),
+        1 => Just(Death::Unsaid),
+    ];
+    let service = select(vec![
+        Service::Boot,
+        Service::PowerFailure,
+        Service::Start,
+        Service::Create,
+        Service::Migrate,
+        Service::MigrateCold,
+    ]);
+    let day = prop_oneof![
+        12 => (service, any_pick()).prop_map(|(service, pick)| Step::Try(service, pick)),
+        4 => any_step(),
+        1 => any_target().prop_map(|target| undisturbed(Verb::NotDead, target)),
+    ];
+    let comeback = prop_oneof![
+        3 => Just(Comeback::Rebalanced),
+        2 => Just(Comeback::Unnoticed),
+        1 => Just(Comeback::CutOff),
+    ];
+    let before = (weighted(0.8), weighted(0.3));
+    let days = prop::collection::vec(day, 1..=5);
+    let comeback = prop::option::weighted(0.6, comeback);
+    (any_target(), before, death, days, comeback).prop_map(
+        |(target, (is_repaired, is_away), death, days, comeback)| {
+            let mut steps = Vec::new();
+            if is_repaired {
+                steps.extend([Step::Repair, Step::Wait("40s")]);
+            }
+            steps.extend(is_away.then_some(undisturbed(Verb::Migrate, target)));
+            steps.push(Step::Die(target, death));
+            steps.extend(days);
+            steps.extend(comeback.map(|comeback| Step::ComeBack(comeback, target.host)));
+            steps
+        },
+    )
+}
+
+/// A domU may lose a disk or a host, and then one or two of its hosts are emptied.
+fn any_maintenance_after_a_loss() -> impl Strategy<Value = Vec<Step>> {
+    let loss = select(vec![
+        Some(Fault::DiskFails),
+        Some(Fault::DiskFails),
+        Some(Fault::PowerOff),
+        None,
+    ]);
+    let hosts = prop::collection::vec(any_pick(), 1..=2);
+    (any_target(), loss, hosts).prop_map(|(target, loss, hosts)| {
+        let wait = Step::Wait("40s");
+        let mut steps = vec![Step::Repair, wait];
+        if let Some(fault) = loss {
+            steps.extend([Step::Fail(target, fault), wait]);
+        }
+        for host in hosts {
+            steps.push(undisturbed(Verb::Empty, Target { host, ..target }));
+        }
+        steps
+    })
+}
+
 fn undisturbed(verb: Verb, target: Target) -> Step {
     Step::Type(Command { verb, target }, None)
 }
@@ -287,6 +406,7 @@ fn any_fault() -> impl Strategy<Value = Fault> {
         4 => cut.prop_map(|(words, time)| Fault::Cut(words, time)),
         1 => Just(Fault::KillTools),
         1 => Just(Fault::GuestReboots),
+        1 => Just(Fault::DiskFails),
     ]
 }
 

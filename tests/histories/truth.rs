@@ -23,6 +23,18 @@ pub fn runs_on(fleet: &Fleet, domu: &Domu) -> Option<&'static str> {
     copies.find_map(|(host, domain)| domain.executes().then_some(host))
 }
 
+/// The host of a guest that runs and does not hang.
+pub fn writer(fleet: &Fleet, domu: &Domu) -> Option<&'static str> {
+    let host = runs_on(fleet, domu)?;
+    let replicas = replicas(fleet, domu);
+    let mut here = replicas.iter().filter(|(on, ..)| *on == host);
+    let is_served = here.all(|(.., it)| {
+        let has_data = it.is_up_to_date() || it.has_good_peer();
+        it.role == Role::Primary && has_data && it.has_quorum() && it.suspensions().is_empty()
+    });
+    (is_served && !runs_without_disks(fleet, domu)).then_some(host)
+}
+
 pub fn runs_without_disks(fleet: &Fleet, domu: &Domu) -> bool {
     copies(fleet, domu)
         .iter()
@@ -229,6 +241,73 @@ pub fn row(fleet: &Fleet, domu: &Domu, host: &str) -> Option<Vec<String>> {
     })
 }
 
+fn is_sound(replica: &Replica) -> bool {
+    replica.client || replica.is_up_to_date()
+}
+
+pub fn are_connected(fleet: &Fleet, domu: &Domu, a: &str, b: &str) -> bool {
+    let is_connected = |resource: &String| {
+        let replica = fleet.replica(a, resource);
+        replica.is_some_and(|it| it.connected().any(|(peer, _)| peer == b))
+    };
+    fleet.drbd_path(a, b) && domu.resources().iter().all(is_connected)
+}
+
+pub fn is_connected_to_all(fleet: &Fleet, domu: &Domu, host: &str) -> bool {
+    let mut others = domu.hosts.iter().filter(|other| **other != host);
+    others.all(|other| are_connected(fleet, domu, host, other))
+}
+
+pub fn has_failed_disk(fleet: &Fleet, domu: &Domu, host: &str) -> bool {
+    let replica = fleet.replica(host, domu.name);
+    replica.is_some_and(|it| it.broken || it.blank)
+}
+
+/// This host's disks have all data of the domU, and get what it writes.
+pub fn has_every_write(fleet: &Fleet, domu: &Domu, host: &str) -> bool {
+    let gets_writes = |on: &str| on == host || are_connected(fleet, domu, on, host);
+    is_on(fleet, host)
+        && is_up_to_date(fleet, domu, host)
+        && !is_behind(fleet, domu, host)
+        && copies(fleet, domu).iter().all(|(on, _)| gets_writes(on))
+}
+
+/// Like [`in_order`], but hosts may be off, and the state files may wait for them.
+pub fn in_order_among_the_living(fleet: &Fleet, domu: &Domu) -> Option<&'static str> {
+    if domu.members().iter().all(|host| is_on(fleet, host)) {
+        return in_order(fleet, domu).ok();
+    }
+    let host = writer(fleet, domu).filter(|_| sole_owner(fleet, domu).is_some())?;
+    for (on, _, replica) in replicas(fleet, domu) {
+        let is_as_it_can_be = replica.peers.iter().all(|(peer, link)| match link.state {
+            Connection::Connected => is_on(fleet, peer),
+            Connection::Connecting => !is_on(fleet, peer),
+            _ => false,
+        });
+        let is_in_order =
+            is_as_it_can_be && is_sound(replica) && replica.options == replica.configured;
+        if is_on(fleet, on) && !is_in_order {
+            return None;
+        }
+    }
+    for &on in domu.hosts.iter().filter(|on| is_on(fleet, on)) {
+        let row = row(fleet, domu, on).unwrap_or_default();
+        let is_true = match row.first().map(String::as_str) {
+            None if is_on(fleet, domu.home()) => {
+                host == domu.home() || ![host, domu.home()].contains(&on)
+            }
+            None => true,
+            Some("here" | "visiting") => on == host,
+            Some("away" | "passed") => on != host && row[1] == host,
+            Some(_) => false,
+        };
+        if !is_true || row.iter().any(|word| word.starts_with("open=")) {
+            return None;
+        }
+    }
+    Some(host)
+}
+
 /// Checks that a domU runs, at home or migrated from there, and that nothing is left to do. Returns
 /// its host.
 pub fn in_order(fleet: &Fleet, domu: &Domu) -> Result<&'static str, String> {
@@ -248,7 +327,7 @@ pub fn in_order(fleet: &Fleet, domu: &Domu) -> Result<&'static str, String> {
         if replica.options != replica.configured {
             return Err(format!("{resource} lacks the options of drbd.conf on {on}"));
         }
-        if replica.connected().count() < replica.peers.len() || !replica.is_up_to_date() {
+        if replica.connected().count() < replica.peers.len() || !is_sound(replica) {
             return Err(format!("{resource} is not connected and UpToDate on {on}"));
         }
     }

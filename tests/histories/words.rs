@@ -1,0 +1,89 @@
+//! The operator's word that a host is dead: what it promises, and what it excuses.
+
+use crate::site::{Domu, Site};
+use crate::truth;
+use sim::{Fleet, Ran};
+use std::collections::BTreeSet;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Word {
+    domu: &'static str,
+    said_on: &'static str,
+    dead: &'static str,
+}
+
+#[derive(Default)]
+pub struct Words {
+    /// The disks of the two hosts have not been connected since.
+    said: BTreeSet<Word>,
+    /// The domU ran when this was said, and the dead host has been off ever since.
+    promised: BTreeSet<Word>,
+}
+
+impl Words {
+    /// Before each line.
+    pub fn look(&mut self, site: &Site, fleet: &Fleet) {
+        self.promised.retain(|word| !truth::is_on(fleet, word.dead));
+        for domu in &site.domus {
+            self.said.retain(|word| {
+                word.domu != domu.name
+                    || !truth::are_connected(fleet, domu, word.said_on, word.dead)
+            });
+        }
+    }
+
+    pub fn note(&mut self, site: &Site, fleet: &Fleet, ran: &Ran, was_disturbed: bool) {
+        let typed: Vec<&str> = ran.command.split(' ').collect();
+        let ["xen-migrate", "failover", what, ..] = typed[..] else {
+            return;
+        };
+        if typed.contains(&"--not-dead") {
+            self.promised
+                .retain(|word| word.said_on != ran.host || !typed.contains(&word.dead));
+            return;
+        }
+        for domu in &site.domus {
+            let Some(&said_on) = domu.hosts.iter().find(|host| **host == ran.host) else {
+                continue;
+            };
+            if what != "ALL" && what != domu.name {
+                continue;
+            }
+            let runs = truth::writer(fleet, domu)
+                .is_some_and(|on| on == said_on || truth::are_connected(fleet, domu, on, said_on));
+            for &dead in domu.hosts.iter().filter(|host| **host != said_on) {
+                let word = Word {
+                    domu: domu.name,
+                    said_on,
+                    dead,
+                };
+                let is_confirmed = ran.err.contains(&format!("{dead} counts as dead"));
+                if is_confirmed || ran.killed && !truth::is_on(fleet, dead) {
+                    self.said.insert(word);
+                }
+                if is_confirmed && runs && !was_disturbed {
+                    self.promised.insert(word);
+                }
+            }
+        }
+    }
+
+    /// Whether a living host was told that this one is dead.
+    pub fn promises(&self, fleet: &Fleet, domu: &Domu, dead: &str) -> bool {
+        self.promised.iter().any(|word| {
+            word.domu == domu.name && word.dead == dead && truth::is_on(fleet, word.said_on)
+        })
+    }
+
+    /// Each of two hosts was called dead on the other.
+    pub fn are_mutual(&self, domu: &Domu) -> bool {
+        let mut words = self.said.iter().filter(|word| word.domu == domu.name);
+        words.any(|word| {
+            self.said.contains(&Word {
+                said_on: word.dead,
+                dead: word.said_on,
+                ..*word
+            })
+        })
+    }
+}
