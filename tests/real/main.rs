@@ -191,7 +191,9 @@ fn steady(line: &str) -> Option<String> {
     let progress = words
         .windows(3)
         .any(|w| w[0].bytes().all(|b| b.is_ascii_digit()) && w[1] == "%" && w[2] == "of");
-    if words.is_empty() || progress || words[0] == "waiting:" {
+    // Whether the rounds shrink depends on the speed of the emulation.
+    let is_slow = line.contains("changes its memory as fast") || line.contains("Expect a pause of");
+    if words.is_empty() || progress || is_slow || words[0] == "waiting:" {
         return None;
     }
     let mut steady: Vec<String> = Vec::new();
@@ -225,9 +227,9 @@ fn steady(line: &str) -> Option<String> {
         steady.push(replaced.replace("/etc/xen/drbd-auto/", "/etc/xen/"));
     }
     let line = steady.join(" ");
-    // How long a migration took.
+    // How long a migration took, and its pause.
     Some(match line.rsplit_once(" (") {
-        Some((what, took)) if took.ends_with(" N MiB/s).") => format!("{what} (TIME)."),
+        Some((what, took)) if took.contains(" N MiB/s") && took.ends_with(").") => format!("{what} (TIME)."),
         _ => line,
     })
 }
