@@ -25,6 +25,7 @@ use crate::start::peers::Peers;
 use crate::system::{Holder, HolderState, System, To};
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::path::Path;
 
 /// How many seconds after its planned check the daemon counts as not responding. A check can take
 /// some seconds on a busy host.
@@ -420,7 +421,8 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
         let advice = did_you_mean(domu.as_str(), &names).unwrap_or(find);
         return Err(Failure::new(Exit::Usage, text).advise(advice));
     };
-    let path = format!("{}/{file}", FOLDER);
+    // That of a domU that was taken over is a whole path.
+    let path = Path::new(FOLDER).join(file).display().to_string();
     context.console.tell(To::Out, &msg!("{} ({})", domu, path));
     for entry in &known.entries {
         context.console.say(To::Out, &line(context, entry));

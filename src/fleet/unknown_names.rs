@@ -61,6 +61,8 @@ pub(crate) fn not_found(context: Context<'_>, host_state: &HostState, domu: &Dom
         .any(|host| host.as_str() == domu.as_str());
     let text = if is_host {
         msg!("{} is a host, not a domU.", domu)
+    } else if host_state.status_file.row(domu).is_some() {
+        msg!("{} is not running on {}", domu, host_state.host)
     } else {
         none_of(domu, &known_domus(context, host_state))
     };

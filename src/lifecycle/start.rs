@@ -7,6 +7,7 @@ use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location};
 use crate::core::names::DomuName;
 use crate::core::start::StartCause;
+use crate::core::status_file::MigrationState;
 use crate::host::context::Context;
 use crate::host::store::{config_copies, domu_notes, status_file};
 use crate::lifecycle::{LockedDomu, marks, peer};
@@ -86,7 +87,14 @@ fn send_config(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
 fn end_visit(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) -> CommandResult<()> {
     let here = domu.here();
     let is_stopped = domu.location == Location::Stopped && here.is_stopped_everywhere();
-    if !here.is_home()
+    // While its home is dead, the host that has sent it stands in for that.
+    let mut snapshots = domu.hosts.iter().filter_map(|on| on.snapshot);
+    let is_taken_over = snapshots.any(|it| it.taken_over_from().is_some());
+    let mut rows = domu.hosts[1..].iter().filter_map(|on| on.row);
+    let was_forwarded = is_taken_over
+        && here.row_is(MigrationState::Passed)
+        && rows.all(|row| row.visits_from(here.host));
+    if !(here.is_home() || was_forwarded)
         || !(is_stopped || domu.has_ended_on_last_host())
         || domu.is_busy()
         || domu.hosts.iter().any(DomuOnHost::in_flight)

@@ -5,7 +5,7 @@ use crate::core::advice::Advice;
 use crate::core::batch::Left;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::file_error::Fault;
-use crate::core::fleet::twice_warning;
+use crate::core::fleet::{DiskOnHost, DomuOnHost, twice_warning};
 use crate::core::migrate_options::{BadOption, Checked};
 use crate::core::migrate_tab::{self, Table};
 use crate::core::migration::precheck::{self, Objection};
@@ -44,7 +44,7 @@ pub(crate) fn run(
     // The same live `migrate` on both hosts must not send a domU there and back.
     let is_meant = table.entry(domu).is_some() || to.is_some() || how.cold || !refuges.is_empty();
     let route = Route::of(&us, table.entry(domu), status_file.row(domu), &refuges);
-    let Some(mut route) = route.filter(|_| is_meant) else {
+    let Some(mut route) = route.filter(|_| is_meant || has_failed_disk(context, domu)) else {
         return Err(not_in_table(context, &session::host_state(context)?, domu));
     };
     if let Some(to) = to {
@@ -165,6 +165,15 @@ pub(crate) fn tell_others(context: Context<'_>, count: usize) {
         );
         context.warn(text.clone());
     }
+}
+
+/// Such a visitor cannot be sent back here either.
+fn has_failed_disk(context: Context<'_>, domu: &DomuName) -> bool {
+    let snapshot = session::host_state(context).ok().and_then(|it| {
+        it.snapshot(context.system, domu, &[], Purpose::General)
+            .ok()
+    });
+    snapshot.is_some_and(|it| DomuOnHost::of(&it).disks.iter().any(DiskOnHost::has_failed))
 }
 
 fn not_in_table(context: Context<'_>, host_state: &inspect::HostState, domu: &DomuName) -> Failure {

@@ -229,7 +229,9 @@ fn steady(line: &str) -> Option<String> {
     let line = steady.join(" ");
     // How long a migration took, and its pause.
     Some(match line.rsplit_once(" (") {
-        Some((what, took)) if took.contains(" N MiB/s") && took.ends_with(").") => format!("{what} (TIME)."),
+        Some((what, took)) if took.contains(" N MiB/s") && took.ends_with(").") => {
+            format!("{what} (TIME).")
+        }
         _ => line,
     })
 }

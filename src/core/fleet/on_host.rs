@@ -262,7 +262,7 @@ impl<'a> DiskOnHost<'a> {
     }
 
     /// With `disk none` in drbd.conf (DRBD 9), a host has no disk on purpose.
-    pub(super) fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed(&self) -> bool {
         let volumes = self.file.iter().flat_map(|file| &file.volumes);
         let without_disk = volumes.filter(|it| it.disk == NO_DISK);
         let clients: Vec<u32> = without_disk.map(|it| it.number).collect();

@@ -25,6 +25,12 @@ pub(crate) fn permit(
     };
     let is_leaving = moves_with_peer(|state| state == MigrationState::Leaving);
     let is_permitted = match request {
+        // A `start` changes nothing for a domU that is not stopped.
+        LifecycleRequest::Mark(mark)
+            if !mark.off && !here.is_kept_off() && has_disks(here, peer) =>
+        {
+            true
+        }
         LifecycleRequest::Mark(mark) => !mark.replaces(here.mark()) || belongs_to(here, peer),
         LifecycleRequest::Stop(_) => belongs_to(here, peer) && here.is_kept_off(),
         LifecycleRequest::Halt(..) => belongs_to(here, peer),
