@@ -265,7 +265,7 @@ fn memory_is_compressed_in_both_directions_and_goes_by_the_cipher_that_is_chosen
         fs::remove_file(&log).unwrap();
     }
     for source in [pair.alpha(), pair.beta()] {
-        assert!(source.at("/run/xen-migrate/bandwidth").exists());
+        assert!(source.at("/run/xen-migrate/bandwidth-20M").exists());
     }
 }
 
