@@ -6,7 +6,6 @@ use crate::core::dead_host::{BitmapUuids, DeadHost};
 use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::failover::{Declaration, Takeover};
-use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::start::StartCause;
@@ -14,10 +13,9 @@ use crate::core::status_file::Moment;
 use crate::drbd::get_gi;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, DrbdState};
-use crate::host::store::{autostart_files, dead_hosts, domu_notes, history};
+use crate::host::store::{autostart_files, dead_hosts, history};
 use crate::migration::session::{self, Session};
 use crate::msg;
-use crate::peer::RemoteHost;
 use crate::start::claim::Claim;
 use crate::start::lock::lock_round;
 use crate::start::single;
@@ -33,8 +31,8 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
             context.warn(msg!("Warning: {}: {}", domu, failure.text));
         }
     }
-    for takeover in &declaration.takeovers {
-        note_takeover(context, us, takeover);
+    for Takeover { domu, home, by } in &declaration.takeovers {
+        takeover::note(context, us, domu, home, by);
     }
     let drbd = inspect::drbd_state(system, us);
     for host in &declaration.hosts {
@@ -64,20 +62,6 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
             )
         };
         context.console.tell(To::Warning, &text);
-    }
-}
-
-fn note_takeover(context: Context<'_>, us: &HostName, takeover: &Takeover) {
-    let Takeover { domu, home, by } = takeover;
-    let noted = if by == us {
-        domu_notes::take_over(context.system, domu, home)
-    } else {
-        let request = LifecycleRequest::TakeOver(home.clone());
-        let answer = RemoteHost::new(context.system, us, by).lifecycle(domu, &request);
-        answer.map_err(|error| error.message())
-    };
-    if let Err(why) = noted {
-        takeover::warn(context, domu, by, why);
     }
 }
 

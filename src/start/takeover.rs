@@ -30,7 +30,7 @@ pub(super) fn after_start(
         // If no host that answers is its home, an absent one is.
         let home = Domu::of_several(&here, others).home().unwrap_or(first);
         if absent.iter().any(|host| host.same_host(home)) {
-            note(context, us, domu, home);
+            note(context, us, domu, home, us);
         }
     }
     for there in others.iter().filter(|it| it.taken_over_from().is_some()) {
@@ -45,13 +45,27 @@ pub(super) fn after_start(
 /// After this host has started or fetched a domU that `last` had.
 pub(crate) fn inherit(context: Context<'_>, us: &HostName, last: &DomuSnapshot) {
     if let Some(home) = last.taken_over_from().filter(|home| !home.same_host(us)) {
-        note(context, us, &last.domu, home);
+        note(context, us, &last.domu, home, us);
     }
 }
 
-fn note(context: Context<'_>, us: &HostName, domu: &DomuName, home: &HostName) {
-    if let Err(why) = domu_notes::take_over(context.system, domu, home) {
-        warn(context, domu, us, why);
+/// Saves the takeover on `runner`, the host that has the domU.
+pub(crate) fn note(
+    context: Context<'_>,
+    us: &HostName,
+    domu: &DomuName,
+    home: &HostName,
+    runner: &HostName,
+) {
+    let noted = if runner == us {
+        domu_notes::take_over(context.system, domu, home)
+    } else {
+        let request = LifecycleRequest::TakeOver(home.clone());
+        let answer = RemoteHost::new(context.system, us, runner).lifecycle(domu, &request);
+        answer.map_err(|error| error.message())
+    };
+    if let Err(why) = noted {
+        warn(context, domu, runner, why);
     }
 }
 
