@@ -130,6 +130,7 @@ rest() {
 		if alive "$host" && ! has_wanted_memory "$host"; then loses_power "$host"; fi
 	done
 	power_on || return 1
+	if [ -e "$SHARED_MARK" ]; then unshare_r0 || return 1; fi
 	# Both at the same time, with one call each: the pair that a judge leaves is at rest after this. The program is found by its words, for the
 	# kernel may have another name for it.
 	together 'a b' 0 '{

@@ -13,6 +13,8 @@ lives=1
 # The state of its disks in `xl block-list`, and what r0.res says of two Primaries.
 disk_state=4
 by_file=forbidden
+# What lies on r0 where the domUs share it: lvm or ocfs2 (shared.sh).
+shared=
 
 # Which of them the words are about from here on.
 about() { # domU
@@ -199,7 +201,8 @@ sender_suspended() { # a|b
 }
 
 # A new domU with empty disks, on one Dom0. What nobody promotes by itself is promoted by whoever starts it.
-new_domu() { # a|b drbd|phy [two]
+# One on the shared resource has its config from shares_r0.
+new_domu() { # a|b drbd|phy|shared [two]
 	local host=$1 kind=${2:-drbd} r
 	if [ -n "${3:-}" ]; then
 		disks_of[$domu]='r0 r1'
@@ -310,10 +313,11 @@ of_this_domu() {
 	awk -v others="$others " 'NR > 1 && $1 != "Domain-0" && !index(others, " " $1 " ") { print $1, $2, $3, $4, $5 }'
 }
 
-# Primary here, Secondary there, both whole and connected.
+# Primary here, Secondary there, both whole and connected. A shared resource is Primary on both.
 roles() { # a|b: who is Primary
 	local host
 	together 'a b' 0 "ro=Secondary/Primary; [ \$HOSTNAME != dom0-$1 ] || ro=Primary/Secondary
+		[ -z '$shared' ] || ro=Primary/Primary
 		for r in $resources; do
 			for _ in \$(seq $REAL_PATIENCE); do
 				grep -q \"^ \${r#r}: cs:Connected ro:\$ro ds:UpToDate/UpToDate\" /proc/drbd && continue 2
@@ -321,7 +325,7 @@ roles() { # a|b: who is Primary
 			done
 			exit 1
 		done"
-	for host in a b; do [ "${rcs[$host]}" = 0 ] || fail "$resources, seen on dom0-$host: not Connected with dom0-$1 as the only Primary"; done
+	for host in a b; do [ "${rcs[$host]}" = 0 ] || fail "$resources, seen on dom0-$host: not Connected with the roles for a domU on dom0-$1"; done
 }
 
 # The domU goes on counting on this Dom0, and says nothing on the other.
@@ -447,6 +451,7 @@ judge_one() {
 	local host r all last
 	local -A console
 	together 'a b' 0 "for r in $resources; do
+			[ -z '$shared' ] || break
 			for _ in \$(seq $REAL_PATIENCE); do drbdadm secondary \$r 2>/dev/null && continue 2; sleep 1; done
 			xl list; echo \"\$r stays Primary after the domU was ended\"; exit 1
 		done
@@ -473,7 +478,11 @@ judge_one() {
 	# The Dom0s watch one of them (guest/watch), unless the story has ended that.
 	if [ "$lives" = 1 ] && [ "$domu" = web ] && [ -z "${unwatched:-}" ]; then
 		pause
-		both_primary
+		[ -n "$shared" ] || both_primary
+	fi
+	if [ -n "$shared" ]; then
+		judge_volume "$last"
+		return
 	fi
 	# Its disks, as each Dom0 has them.
 	for host in a b; do
