@@ -151,7 +151,10 @@ rest() {
 			for r in r0 r1; do drbdadm secondary $r; drbdadm adjust $r; done
 			# Started by a boot it counts as active until it is stopped, also when it has long ended.
 			systemctl stop xen-drbd-auto.service
-			systemctl -q disable drbd.service xen-drbd-auto.service
+			# This reloads systemd several times, which takes most of a minute here.
+			if compgen -G "/etc/rc2.d/S*drbd*" || compgen -G "/etc/systemd/system/*.wants/*drbd*"; then
+				systemctl -q disable drbd.service xen-drbd-auto.service
+			fi
 		} >/dev/null 2>&1
 		xl list | tail -n +3'
 	for host in a b; do
