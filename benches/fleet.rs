@@ -280,6 +280,8 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         path: format!("/etc/xen/{domu}.cfg"),
         resources: vec![domu.parse().expect("a name")],
         read_only: vec![],
+        shared: vec![],
+        missing_disk: None,
         also: vec![],
     };
     Inventory {
@@ -319,6 +321,8 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         peers: vec![],
         maintenance: None,
         dead_hosts: vec![],
+        guests_apart: Default::default(),
+        left_out: vec![],
         ahead: vec![],
         health: None,
     }

@@ -146,6 +146,7 @@ impl Hosts {
             to: &"dom0-beta".parse().expect("a name"),
             domu: &"web".parse().expect("a name"),
             checks: &ReceiveChecks::default(),
+            shared: &[],
             abilities: Some(WireAbilities {
                 frames: true,
                 aes: system.has_aes(),

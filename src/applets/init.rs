@@ -25,7 +25,12 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let (system, console) = (context.system, context.console);
     let host_state = session::host_state(context)?;
     let mut domus = fleet::known_domus(context, &host_state);
-    for (_, domu) in host_state.owners(system) {
+    for left_out in fleet::left_out(system, &host_state, &domus) {
+        let text = msg!("{} is left out: {}", left_out.name, left_out.why);
+        console.tell(To::Err, &text);
+    }
+    let owners = host_state.owners(system).into_iter().map(|(_, domu)| domu);
+    for domu in owners.chain(host_state.sharers(system).cloned()) {
         if !domus.contains(&domu) {
             domus.push(domu);
         }
@@ -44,7 +49,8 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
         let is_elsewhere = snapshot
             .replicas
             .iter()
-            .any(|r| r.replica.peer_is_primary());
+            .any(|r| r.replica.peer_is_primary())
+            || snapshot.copies.is_empty() && fleet.domu(domu).runner().is_some();
         if snapshot.listed.is_some() || snapshot.row.is_some() || hosts.is_empty() || is_elsewhere {
             continue;
         }

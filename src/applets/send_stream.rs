@@ -26,6 +26,7 @@ pub(super) fn run(context: Context<'_>, cli: &SendStreamCli) -> i32 {
     let mut governor = Governor::new(context.system, &log, cli);
     let follower = StreamFollower {
         steers: governor.has_limit(),
+        guards_end: !cli.shared.is_empty(),
         on_event: &mut |event| governor.on_event(event),
     };
     let sent = context

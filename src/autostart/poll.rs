@@ -27,6 +27,10 @@ use std::time::Duration;
 /// The pause after a turn that found another round running.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
+/// For a domU that waits for something without an event: the first pause after DRBD has changed. Each
+/// further one is twice as long.
+const EARLY_PAUSE: Duration = Duration::from_secs(5);
+
 /// What the daemon does after a turn.
 #[derive(Debug)]
 pub enum Turn {
@@ -56,6 +60,8 @@ pub struct Daemon {
     lock: Option<Box<dyn LockGuard>>,
     /// The next turn first recovers the migrations of these domUs. `None` before the first turn.
     interrupted: Option<Vec<DomuName>>,
+    /// The next pause by [`EARLY_PAUSE`], and the state of the watched resources for which it counts.
+    early: Option<(Duration, Option<Vec<Replica>>)>,
 }
 
 impl Daemon {
@@ -69,6 +75,7 @@ impl Daemon {
             known: None,
             lock: Some(lock),
             interrupted: None,
+            early: None,
         })
     }
 
@@ -115,7 +122,13 @@ impl Daemon {
             return self.end(context, true);
         }
 
+        round.watched.sort_unstable();
+        round.watched.dedup();
+        self.seen = seen.map(|seen| select(seen, &round.watched));
         let mut pause = random_pause(system);
+        if round.waits_without_event {
+            pause = pause.min(self.early_pause(all));
+        }
         if round.diary.awaits_a_reboot() {
             pause = pause.min(Duration::from_secs(REBOOTS_WITHIN));
         }
@@ -129,13 +142,19 @@ impl Daemon {
         if let Err(why) = autostart_files::save(system, &round.diary) {
             system.log(&why.english());
         }
-        round.watched.sort_unstable();
-        round.watched.dedup();
-        self.seen = seen.map(|seen| select(seen, &round.watched));
         Turn::Wait {
             until: system.clock() + pause,
             watched: round.watched,
         }
+    }
+
+    fn early_pause(&mut self, begins_anew: bool) -> Duration {
+        let pause = match self.early.take() {
+            Some((pause, seen)) if seen == self.seen && !begins_anew => pause,
+            _ => EARLY_PAUSE,
+        };
+        self.early = Some((pause.saturating_mul(2), self.seen.clone()));
+        pause
     }
 
     /// The end of a turn whose round failed, or could not begin because another one is running.

@@ -10,6 +10,7 @@ use crate::core::start::Decision;
 use crate::core::start::PeerAnswers;
 use crate::core::start::StartCause;
 use crate::core::status_file::Moment;
+use crate::core::storage::all_resources_of;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
@@ -43,6 +44,8 @@ pub(crate) struct Round {
     pub diary: Diary,
     /// The DRBD resources of the waiting domUs. If one changes, the daemon checks again.
     pub watched: Vec<ResourceName>,
+    /// A domU on a shared resource waits. DRBD sends no event for its volume, or for another host's sshd.
+    pub waits_without_event: bool,
     /// `None` if the state of this host could not be read.
     pub host_state: Option<HostState>,
     /// [`Exit::Usage`] if a config, the table or the state file has an error.
@@ -89,6 +92,12 @@ pub(crate) fn run(
     restore_interrupted(context, &mut round.diary);
     let guarded = round.diary.guarded.keys().cloned();
     round.watched.extend(guarded);
+    if round.waits_without_event {
+        // A volume that is not active may be on any of these.
+        let files = host_state.drbd.files.resources.iter();
+        let shared = files.filter(|file| file.options.two_primaries);
+        round.watched.extend(shared.map(|it| it.resource.clone()));
+    }
     round.save(system);
     round.host_state = Some(host_state);
     Ok(round)
@@ -175,6 +184,7 @@ impl Round {
         Round {
             diary,
             watched: vec![],
+            waits_without_event: false,
             host_state: None,
             exit: Exit::Done,
             save_error: None,
@@ -290,8 +300,13 @@ impl Round {
                 LookResult::Started(_) | LookResult::Decided(Decision::Exists(_))
             );
         if let Some(planned) = planned.filter(|_| !is_settled) {
-            let resources = planned.disks.iter().filter_map(|d| d.resource.clone());
-            self.watched.extend(resources);
+            let resources = all_resources_of(&planned.disks);
+            self.watched.extend(resources.into_iter().cloned());
+            let has_shared = planned
+                .disks
+                .iter()
+                .any(|it| it.is_missing || it.stack.is_some());
+            self.waits_without_event |= has_shared;
         }
         let was_claimed = !matches!(result, LookResult::Decided(_));
         let now = Moment::from(system.now());

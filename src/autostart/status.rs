@@ -11,6 +11,7 @@ use crate::core::snapshot::DiskSeen;
 use crate::core::start::{Decision, Evidence};
 use crate::core::start::{PeerAnswers, StartCause};
 use crate::core::status_file::Moment;
+use crate::core::storage::is_shared_only;
 use crate::core::table_cell::{Color, TableCell};
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
@@ -129,10 +130,11 @@ fn changes(
         let wanted = WantedStart::as_saved(&planned, StartCause::Boot, diary);
         let mut now = wanted.decision(system, &host_state, diary, &PeerAnswers::default());
         // Only the other hosts can tell whether the config still names the wrong disks, and whose
-        // disks outside DRBD are the right ones.
+        // disks outside DRBD are the right ones, and where a domU on a shared resource is.
         let was_fault = matches!(last.outcome, LookResult::Decided(Decision::Fault(_)));
         let has_local_disk = planned.disks.iter().any(DiskSeen::is_local);
-        if (was_fault || has_local_disk) && matches!(now, Decision::Claim(_)) {
+        let is_open = is_shared_only(&planned.disks) && !matches!(now, Decision::Exists(_));
+        if is_open || (was_fault || has_local_disk) && matches!(now, Decision::Claim(_)) {
             let answers = peers.ask(system, &host_state, &planned);
             now = wanted.decision(system, &host_state, diary, &answers);
         }

@@ -85,6 +85,7 @@ fn unsettled(
 ) -> Vec<(DomuName, HostName)> {
     let cluster = ClusterDomus::read(context.system);
     let mut unsettled = Vec::new();
+    let mut split_resources = Vec::new();
     for domu in fleet.domus() {
         let problems = domu.problems();
         if args.except.contains(&domu.name)
@@ -94,9 +95,17 @@ fn unsettled(
         {
             continue;
         }
-        if let Some(found) = problems.iter().find(|it| it.problem.is_for_recover()) {
-            unsettled.push((domu.name.clone(), found.host.clone()));
+        let Some(found) = problems.iter().find(|it| it.problem.is_for_recover()) else {
+            continue;
+        };
+        // All domUs of a shared resource have its split brain, and it is told once.
+        if let Problem::SharedSplit(split) = &found.problem {
+            if split_resources.contains(&split.resource) {
+                continue;
+            }
+            split_resources.push(split.resource.clone());
         }
+        unsettled.push((domu.name.clone(), found.host.clone()));
     }
     unsettled
 }

@@ -4,7 +4,7 @@ use crate::core::migrate_tab;
 use crate::core::names::DomuName;
 use crate::core::snapshot::{CopyName, copy_name};
 use crate::core::status_file::{MigrationState, StatusRow};
-use crate::core::xen::Domain;
+use crate::core::xen::{Domain, is_stub_domain};
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 
@@ -64,12 +64,6 @@ pub(super) fn all(system: &dyn System, host_state: &HostState, except: &[DomuNam
     }
     found.retain(|here| !except.iter().any(|domu| domu.as_str() == here.name));
     found
-}
-
-/// `web-dm` runs the device model of the HVM guest `web`, and goes where that goes.
-fn is_stub_domain(name: &str, domains: &[Domain]) -> bool {
-    name.strip_suffix("-dm")
-        .is_some_and(|guest| domains.iter().any(|domain| domain.name == guest))
 }
 
 /// `None` for the old copy of a domU that migrates or has migrated away.

@@ -11,6 +11,7 @@ use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::{DomuSnapshot, copy_name};
 use crate::core::status_file::{MigrationState, Moment};
+use crate::fleet;
 use crate::host::observe::details::Inquiries;
 use crate::host::observe::inspect::{LookError, Purpose};
 use crate::msg;
@@ -182,12 +183,20 @@ impl Run<'_> {
             if is_here || is_copied || has_row || except.contains(domu) {
                 continue;
             }
-            let replicas = here
-                .snapshot(self.context.system, domu, &[], Purpose::General)?
-                .replicas;
-            if replicas.iter().any(|r| r.replica.peer_is_primary()) {
+            let snapshot = here.snapshot(self.context.system, domu, &[], Purpose::General)?;
+            let is_connected = snapshot.all_replicas().all(|r| r.replica.is_connected());
+            if snapshot
+                .replicas
+                .iter()
+                .any(|r| r.replica.peer_is_primary())
+            {
                 elsewhere.push(domu);
-            } else if replicas.iter().any(|r| !r.replica.is_connected()) {
+            } else if snapshot.is_shared_only() && is_connected {
+                let fleet = fleet::ask_closely(self.context, here, &snapshot);
+                if fleet.is_ok_and(|fleet| fleet.domu(domu).runner().is_some()) {
+                    elsewhere.push(domu);
+                }
+            } else if !is_connected {
                 let seen = msg!("not here, and its peer is unreachable");
                 let o = Objection::new(Check::Domu, seen, where_is(domu));
                 candidates.apart.push(left(domu, us, o));

@@ -1,7 +1,7 @@
 //! The command line of the transport that `xen-migrate` gives to `xl migrate -s`.
 
 use crate::cli::common::{Everywhere, WireFlags, domu, expected};
-use crate::core::names::DomuName;
+use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::pause::MaxPause;
 use clap::Parser;
 
@@ -30,6 +30,12 @@ pub struct SendStreamCli {
     /// The id of its domain
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     pub domid: Option<u32>,
+    /// A shared DRBD resource to check before the handover
+    #[arg(long, requires = "target")]
+    pub shared: Vec<ResourceName>,
+    /// The host that it must be connected to
+    #[arg(long)]
+    pub target: Option<HostName>,
     /// ssh and its arguments
     #[arg(last = true, required = true)]
     pub command: Vec<String>,

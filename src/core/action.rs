@@ -26,6 +26,8 @@ pub struct ReceiveChecks {
     /// Must be Primary, connected and UpToDate before the receiver says "ready". Until then the
     /// domU can still continue on the source.
     pub primary: Vec<ResourceName>,
+    /// Must be so on both hosts by then.
+    pub shared: Vec<ResourceName>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -34,6 +34,8 @@ pub(crate) enum Ability {
     MigrationWithoutThirds,
     /// `--max-pause` with `reverse`.
     MaxPause,
+    /// It says what lies below a disk, and checks a shared resource at the handover.
+    SharedDisks,
 }
 
 /// How a host sends a domU.
@@ -74,7 +76,8 @@ impl Release {
             | Ability::ColdVisitWithEntry
             | Ability::TaggedLines
             | Ability::MigrationWithoutThirds
-            | Ability::MaxPause => Release::Current,
+            | Ability::MaxPause
+            | Ability::SharedDisks => Release::Current,
         };
         self >= since
     }

@@ -9,7 +9,7 @@ use crate::core::fleet::hosts_to_follow;
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
-use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
+use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::{Moment, StatusRow};
 use crate::core::xen::{Domain, Toolstack};
 use serde::{Deserialize, Serialize};
@@ -102,6 +102,12 @@ pub struct Inventory {
     /// The resources that are only Consistent, although no absent host has newer data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ahead: Vec<ResourceName>,
+    /// For each resource with two Primaries that is not connected: the domUs that run on top of it here.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub guests_apart: BTreeMap<ResourceName, Vec<DomuName>>,
+    /// The domains here that `status` does not list.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<LeftOutDomain>,
     /// `None`: not asked for.
     #[serde(default)]
     pub health: Option<Box<Health>>,
@@ -118,6 +124,13 @@ pub struct HostProblem {
     pub fix: Option<String>,
 }
 
+/// A running domain for which this program does nothing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeftOutDomain {
+    pub name: String,
+    pub why: Message,
+}
+
 /// A domU as its config file defines it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Config {
@@ -128,6 +141,12 @@ pub struct Config {
     /// Those of them that it only reads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub read_only: Vec<ResourceName>,
+    /// The resources that it shares with other domUs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shared: Vec<ResourceName>,
+    /// A disk that is not there, and may be on a shared resource.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing_disk: Option<DiskSeen>,
     /// The other files that define it.
     #[serde(default)]
     pub also: Vec<String>,
@@ -180,6 +199,9 @@ pub struct Health {
     /// The resources that DRBD's init script promotes on this host (`become-primary-on`).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub promoted_at_boot: Vec<ResourceName>,
+    /// The resources whose files LINSTOR has written.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub managed_by_linstor: Vec<ResourceName>,
     /// A domU waits for the daemon of `xen-drbd-auto`, which has ended.
     pub daemon_died: bool,
     /// Why the asking host cannot be reached from there with the migration key; `None`: it can.
@@ -215,6 +237,13 @@ pub struct AfterSplitBrain {
     /// `after-sb-0pri`, `after-sb-1pri` or `after-sb-2pri`.
     pub option: String,
     pub policy: String,
+}
+
+impl Config {
+    /// Its own, and the shared ones.
+    pub(crate) fn all_resources(&self) -> impl Iterator<Item = &ResourceName> {
+        self.resources.iter().chain(&self.shared)
+    }
 }
 
 impl Inventory {

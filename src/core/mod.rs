@@ -52,6 +52,7 @@ pub(crate) mod similar;
 pub mod snapshot;
 pub mod start;
 pub mod status_file;
+pub mod storage;
 pub(crate) mod table_cell;
 pub mod wire;
 pub mod xen;

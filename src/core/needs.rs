@@ -8,7 +8,8 @@ use crate::core::contact::Ability;
 use crate::core::cpu::{Cpuid, HostCpuid};
 use crate::core::migration::is_older_xen;
 use crate::core::names::DomuName;
-use crate::core::snapshot::{CopyName, DomuSnapshot};
+use crate::core::snapshot::{CopyName, DiskSeen, DomuSnapshot, ReplicaSeen};
+use crate::core::storage::DiskAtPath;
 use crate::core::xen::Toolstack;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,6 +72,8 @@ pub struct Inquiry {
     pub domus: BTreeSet<DomuName>,
     /// Whether these exist.
     pub files: BTreeSet<String>,
+    /// What lies below these.
+    pub disks: BTreeSet<String>,
 }
 
 /// The answer to an [`Inquiry`]. What could not be found out is missing.
@@ -82,6 +85,11 @@ pub struct Details {
     pub root_ssh: Option<bool>,
     pub domus: BTreeMap<DomuName, Cpuid>,
     pub files: BTreeMap<String, bool>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub disks: BTreeMap<String, DiskAtPath>,
+    /// The resources below `disks`. A host without the domU's config shows them only here.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub replicas: Vec<ReplicaSeen>,
 }
 
 impl Needs {
@@ -105,6 +113,10 @@ impl Inquiry {
         if source.running().is_some() && may_differ_in_cpu(source, target) {
             self.domus.insert(source.domu.clone());
         }
+        if source.running().is_some() && source.contact().has(Ability::SharedDisks) {
+            let local = source.disks_by_path().filter(|disk| disk.is_local());
+            self.disks.extend(local.map(|disk| disk.target.clone()));
+        }
     }
 
     /// Adds what the target of a migration has to tell.
@@ -119,6 +131,10 @@ impl Inquiry {
         let mut all = of_configs.map(|boot| &boot.needs).chain([&source.needs]);
         self.pools |= all.any(|needs| needs.pool.is_some());
         self.files.extend(source.needs.all_files().cloned());
+        if target.contact().has(Ability::SharedDisks) {
+            let disks = source.disks_by_path().chain(target.disks_by_path());
+            self.disks.extend(disks.map(|disk| disk.target.clone()));
+        }
         if source.copies_config_to(target) {
             self.files.extend(source.files_of_config().cloned());
         }
@@ -134,10 +150,14 @@ impl Details {
         self.root_ssh = self.root_ssh.or(other.root_ssh);
         self.domus.extend(other.domus);
         self.files.extend(other.files);
+        self.disks.extend(other.disks);
+        self.replicas.extend(other.replicas);
     }
 
     /// What concerns a migration from `source` to the host of these details.
     pub(crate) fn for_migration_from(&self, source: &DomuSnapshot) -> Details {
+        let mut replicas = self.replicas.clone();
+        replicas.retain(|seen| source.shared_replica(&seen.replica.resource).is_some());
         let files = source
             .needs
             .all_files()
@@ -149,7 +169,17 @@ impl Details {
             root_ssh: self.root_ssh,
             domus: BTreeMap::new(),
             files: files.collect(),
+            disks: self.disks_of(source),
+            replicas,
         }
+    }
+
+    /// The answers about the disks of one domU.
+    pub(crate) fn disks_of(&self, domu: &DomuSnapshot) -> BTreeMap<String, DiskAtPath> {
+        let paths = domu.disks_by_path().map(|disk| &disk.target);
+        paths
+            .filter_map(|path| Some((path.clone(), self.disks.get(path)?.clone())))
+            .collect()
     }
 }
 
@@ -174,6 +204,15 @@ impl DomuSnapshot {
         self.boot()
             .into_iter()
             .flat_map(|boot| boot.needs.all_files())
+    }
+
+    /// The writable disks, in use or in its config, of which only the kernel tells what they are.
+    fn disks_by_path(&self) -> impl Iterator<Item = &DiskSeen> {
+        let of_config = self.boot().into_iter().flat_map(|boot| &boot.disks);
+        self.disks.iter().chain(of_config).filter(|disk| {
+            let is_named = disk.resource.is_some() && disk.stack.is_none();
+            disk.is_written() && disk.target.starts_with('/') && !is_named
+        })
     }
 
     fn cpu_digest(&self) -> Option<&str> {

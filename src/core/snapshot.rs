@@ -16,6 +16,7 @@ use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::needs::{Needs, Offers};
 use crate::core::similar::did_you_mean;
 use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::storage::{self, Stack};
 use crate::core::wire::WireAbilities;
 use crate::core::xen::{BlockDevice, Domain, Toolstack};
 use crate::msg;
@@ -50,7 +51,15 @@ pub struct DomuSnapshot {
     pub nameless: u32,
     /// The disks of the domain there, else those of the config file.
     pub disks: Asked<Vec<DiskSeen>>,
+    /// The resources that are its own.
     pub replicas: Vec<ReplicaSeen>,
+    /// The resources with two Primaries on which its disks lie. They are kept apart from `replicas`,
+    /// whose roles and options this program changes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shared_replicas: Vec<ReplicaSeen>,
+    /// For each of those that is not connected: all domUs that run on it here.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub guests_apart: BTreeMap<ResourceName, Vec<DomuName>>,
     pub generation: Option<DrbdVersion>,
     #[serde(default)]
     pub config: Asked<Option<ConfigSeen>>,
@@ -204,8 +213,15 @@ pub struct DiskSeen {
     pub vdev: String,
     /// A device, a file or a resource, as the config has it.
     pub target: String,
-    /// `None`: it is not on DRBD.
+    /// `None`: it is no DRBD device. Decisions go by [`DiskSeen::kind`].
     pub resource: Option<ResourceName>,
+    /// For a writable disk that does not name DRBD, and yet leads there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stack: Option<Stack>,
+    /// Its path does not exist, and may be on a shared resource that is not ready yet. Only for a domU
+    /// without a resource of its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_missing: bool,
     pub promoter: Promoter,
     pub writable: bool,
     pub cdrom: bool,
@@ -257,13 +273,6 @@ impl ConfigSeen {
     /// A copy that a peer has sent because this host had no config of its own.
     pub(crate) fn is_copy(&self) -> bool {
         self.path.starts_with(COPIES)
-    }
-}
-
-impl DiskSeen {
-    /// The guest writes to it, and DRBD does not replicate that.
-    pub(crate) fn is_local(&self) -> bool {
-        self.resource.is_none() && self.writable && !self.cdrom
     }
 }
 
@@ -333,13 +342,15 @@ impl DomuSnapshot {
             .iter()
             .all(|end| end.copy(CopyName::Plain).is_some());
         let mut disks = there.replicas.iter();
-        both && disks.any(|seen| seen.replica.role == Role::Primary)
+        let mut shared = self.shared_resources().into_iter();
+        both && (disks.any(|seen| seen.replica.role == Role::Primary)
+            || shared.any(|name| there.shared_resources().contains(&name)))
     }
 
     /// For a name that is none of the hosts that drbd.conf has for the disks: the one that may be
     /// meant.
     pub(crate) fn host_of_disks_meant_by(&self, name: &HostName) -> Option<Advice> {
-        let files = || self.replicas.iter().map(|seen| &seen.configured);
+        let files = || self.all_replicas().map(|seen| &seen.configured);
         let hosts: Vec<&String> = files().flat_map(Configured::hosts).collect();
         let is_one = files().any(|file| file.has_host(name));
         did_you_mean(name.as_str(), &hosts).filter(|_| !is_one)
@@ -368,6 +379,26 @@ impl DomuSnapshot {
             .find(|r| &r.replica.resource == resource)
     }
 
+    pub(crate) fn shared_replica(&self, resource: &ResourceName) -> Option<&ReplicaSeen> {
+        let mut shared = self.shared_replicas.iter();
+        shared.find(|seen| seen.replica.resource == *resource)
+    }
+
+    /// Its own, and the shared ones.
+    pub(crate) fn all_replicas(&self) -> impl Iterator<Item = &ReplicaSeen> + Clone {
+        self.replicas.iter().chain(&self.shared_replicas)
+    }
+
+    /// The resources below the disks that two hosts can use.
+    pub(crate) fn shared_resources(&self) -> Vec<&ResourceName> {
+        storage::shared_resources_of(&self.disks)
+    }
+
+    /// See [`storage::is_shared_only`].
+    pub(crate) fn is_shared_only(&self) -> bool {
+        storage::is_shared_only(self.disks.iter().as_slice())
+    }
+
     pub fn resources(&self) -> impl Iterator<Item = &ResourceName> {
         self.replicas.iter().map(|r| &r.replica.resource)
     }
@@ -393,8 +424,12 @@ impl DomuSnapshot {
             Some(theirs) => theirs.is_copy() && !ours.is_copy() && theirs.digest != ours.digest,
         };
         let mut disks = self.resources().peekable();
+        let is_on_drbd = disks.peek().is_some() || !self.shared_replicas.is_empty();
+        let mut shared = self.shared_replicas.iter();
+        let has_disks = disks.all(|name| there.replica(name).is_some())
+            && shared.all(|seen| seen.configured.has_host(&there.host));
         let is_xl = [self.toolstack, there.toolstack] == [Toolstack::Xl; 2];
-        is_needed && is_xl && disks.peek().is_some() && disks.all(|d| there.replica(d).is_some())
+        is_needed && is_xl && is_on_drbd && has_disks
     }
 
     /// The other hosts that have a copy of each of the disks, by drbd.conf.
@@ -408,7 +443,7 @@ impl DomuSnapshot {
                 .filter_map(|name| name.parse().ok())
                 .collect()
         };
-        let mut disks = self.replicas.iter().map(of);
+        let mut disks = self.all_replicas().map(of);
         let mut hosts = disks.next().unwrap_or_default();
         for others in disks {
             hosts.retain(|host| others.iter().any(|other| other.same_host(host)));

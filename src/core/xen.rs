@@ -111,7 +111,21 @@ pub struct Domain {
     pub uuid: Option<String>,
 }
 
+/// `web-dm` runs the device model of the HVM guest `web`, and goes where that goes.
+pub(crate) fn is_stub_domain(name: &str, domains: &[Domain]) -> bool {
+    name.strip_suffix("-dm")
+        .is_some_and(|guest| domains.iter().any(|domain| domain.name == guest))
+}
+
 impl Domain {
+    /// It is not Dom0, no stub domain, and not being created or destroyed.
+    pub(crate) fn is_guest(&self, all: &[Domain]) -> bool {
+        self.id != 0
+            && !self.state.dying
+            && self.name != "(null)"
+            && !is_stub_domain(&self.name, all)
+    }
+
     /// `web is paused (id 4)`.
     pub fn in_words(&self) -> Message {
         msg!(

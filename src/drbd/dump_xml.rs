@@ -46,6 +46,8 @@ pub struct Configuration {
     pub after_split_brain: Vec<AfterSplitBrain>,
     /// The resources that DRBD's init script promotes here (8.x, `become-primary-on`).
     pub promoted_at_boot: Vec<ResourceName>,
+    /// The resources whose files LINSTOR has written.
+    pub managed_by_linstor: Vec<ResourceName>,
     /// Every host in drbd.conf.
     pub hosts: Vec<String>,
     /// At boot `drbd.service` waits for a peer without limit: the default (drbd.conf(5),
@@ -88,6 +90,10 @@ pub(crate) fn configuration(text: &str, host: &str) -> Result<Configuration, Str
                 found.after_split_brain.extend(policies);
                 if ours.is_promoted_at_boot() {
                     found.promoted_at_boot.push(configured.resource.clone());
+                }
+                let file = resource.attribute("conf-file-line");
+                if file.is_some_and(|file| file.starts_with("/var/lib/linstor.d/")) {
+                    found.managed_by_linstor.push(configured.resource.clone());
                 }
                 found.resources.push(configured);
             }

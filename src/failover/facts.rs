@@ -8,12 +8,14 @@ use crate::core::fleet::Fleet;
 use crate::core::inventory::Scope;
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen, resources_of};
 use crate::core::start::{PeerAnswers, StartCause};
+use crate::core::storage::is_shared_only;
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::start::facts::WantedStart;
+use crate::start::peers::Peers;
 
 /// This host, at one moment.
 pub(super) struct LocalLook {
@@ -37,9 +39,14 @@ impl LocalLook {
             trust_quorum: false,
         };
         // The copy that a migration has left is removed before the start. The other hosts are asked
-        // as a fleet.
+        // as a fleet; on a shared resource, the start itself needs their answers, too.
         let without = unfinished::as_if_removed(&host_state, domu);
-        let not_asked = PeerAnswers::default();
+        let answers = if is_shared_only(&planned.disks) {
+            let mut peers = Peers::only_connected(&host_state, planned);
+            peers.ask_under_lock(context.system, &host_state, planned, cause)
+        } else {
+            PeerAnswers::default()
+        };
         let disks: Vec<_> = resources_of(&planned.disks).into_iter().cloned().collect();
         let mut ahead = disks.clone();
         ahead.retain(|it| !cause.is_for_cluster() && host_state.drbd.is_newest(context.system, it));
@@ -47,10 +54,10 @@ impl LocalLook {
             disks,
             ahead,
             accepts_old_data: false,
-            permit: wanted.permit(context.system, &without, &diary, None, &not_asked),
+            permit: wanted.permit(context.system, &without, &diary, None, &answers),
         };
         LocalLook {
-            snapshot: host_state.snapshot_to_permit(context.system, domu, &facts.disks),
+            snapshot: host_state.snapshot_with_disks(context.system, domu, &planned.disks),
             host_state,
             facts,
         }
@@ -80,7 +87,7 @@ pub(super) fn plan(
         without_key: WithoutKey::CallAnyway,
     };
     let mut hosts = args.dead.clone();
-    for link in local.snapshot.replicas.iter().flat_map(ReplicaSeen::links) {
+    for link in local.snapshot.all_replicas().flat_map(ReplicaSeen::links) {
         // A tiebreaker may have no xen-drbd, and DRBD shows that it does not run the domU.
         if !(link.is_diskless && link.is_secondary()) {
             hosts.extend(link.hosts);

@@ -37,7 +37,7 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
     })
 }
 
-/// A domU whose config cannot be read is in no list, and may be one of the dead host. Returns whether
+/// A domU whose config cannot be read, or whose volume is not active, is in no list, and may be one of the dead host. Returns whether
 /// there is such a config.
 fn tell_broken_configs(context: Context<'_>) -> bool {
     let Ok(here) = session::host_state(context) else {
@@ -53,6 +53,19 @@ fn tell_broken_configs(context: Context<'_>) -> bool {
             ));
             is_any = true;
         }
+    }
+    for (domu, disk) in here.domus_without_disk(context.system) {
+        let text = msg!(
+            "{} may be down, and cannot be started: disk {} ({}) is not there",
+            domu,
+            disk.vdev,
+            disk.target
+        );
+        let see = Advice::Do(msg!(
+            "See \"When a host is dead\" in docs/shared-storage.md."
+        ));
+        context.console.advise(To::Err, &text, &[see], 2);
+        is_any = true;
     }
     is_any
 }

@@ -4,12 +4,14 @@ use super::table_faults::table_faults;
 use crate::core::command::OwnCommand;
 use crate::core::drbd::{Replica, Role};
 use crate::core::fleet::{Domu, Fleet, links};
-use crate::core::inventory::{HostProblem, Inventory, Scope, domu_of};
+use crate::core::inventory::{HostProblem, Inventory, LeftOutDomain, Scope, domu_of};
 use crate::core::migrate_tab;
 use crate::core::migration::split_brain::{self, Split};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
+use crate::core::storage::shared::SharedSplit;
+use crate::core::storage::why_left_out;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState, LookError, Purpose};
 use crate::host::observe::inventory;
@@ -49,6 +51,9 @@ impl LocalStatus {
             named.to_vec()
         };
         let mut status = LocalStatus::new(context, host_state, names, &Scope::default())?;
+        if named.is_empty() {
+            status.find_left_out(context.system);
+        }
         match status.error.take() {
             Some(error) => Err(error),
             None => Ok(status),
@@ -77,6 +82,10 @@ impl LocalStatus {
         })
     }
 
+    fn find_left_out(&mut self, system: &dyn System) {
+        self.fleet.here.left_out = left_out(system, &self.host_state, &self.names);
+    }
+
     pub(crate) fn domus(&self) -> Vec<Domu<'_>> {
         self.fleet.named(&self.names)
     }
@@ -95,12 +104,21 @@ impl LocalStatus {
     pub(crate) fn stray_replicas(&self, system: &dyn System) -> Vec<Split> {
         let HostState { host, drbd, .. } = &self.host_state;
         let unlisted = self.unlisted_replicas();
-        let mut found: Vec<Split> = unlisted
-            .iter()
-            .filter(|replica| replica.is_standalone())
-            .filter_map(|replica| drbd.replica(system, &replica.resource))
-            .filter_map(|seen| split_brain::stray(&seen, host))
-            .collect();
+        let standalone = unlisted.iter().copied().filter(|it| it.is_standalone());
+        let owned = owners(system, &self.host_state, standalone.clone());
+        let mut found = Vec::new();
+        for seen in standalone.filter_map(|replica| drbd.replica(system, &replica.resource)) {
+            let name = &seen.replica.resource;
+            // It may be shared, even if no volume on it is active here.
+            if seen.configured.options.two_primaries && owned.iter().all(|(it, _)| it != name) {
+                let guests = self.host_state.guests_apart(system, |it| it == name);
+                let mut split = SharedSplit::new(name);
+                split.add(host, &seen.links(), guests.get(name).map(Vec::as_slice));
+                found.extend(split.finish().map(Split::from));
+            } else {
+                found.extend(split_brain::stray(&seen, host));
+            }
+        }
         let primary = unlisted.into_iter().filter(|it| it.role == Role::Primary);
         let working: HashSet<&DomuName> = self.fleet.here.working.iter().collect();
         for (name, domu) in owners(system, &self.host_state, primary) {
@@ -128,7 +146,8 @@ impl LocalStatus {
 
     fn unlisted_replicas(&self) -> Vec<&Replica> {
         let snapshots = &self.fleet.here.ends;
-        let listed: HashSet<_> = snapshots.iter().flat_map(DomuSnapshot::resources).collect();
+        let listed = snapshots.iter().flat_map(DomuSnapshot::all_replicas);
+        let listed: HashSet<_> = listed.map(|seen| &seen.replica.resource).collect();
         self.host_state
             .drbd
             .replicas
@@ -163,7 +182,7 @@ impl LocalStatus {
         let configured: HashSet<_> = here
             .configs
             .iter()
-            .flat_map(|config| config.resources.iter().map(|name| (&config.domu, name)))
+            .flat_map(|config| config.all_resources().map(|name| (&config.domu, name)))
             .collect();
         let mut snapshots = Vec::new();
         for domu in self.domus() {
@@ -171,8 +190,8 @@ impl LocalStatus {
                 continue;
             };
             let has_other_disks = snapshot
-                .resources()
-                .any(|name| !configured.contains(&(&domu.name, name)));
+                .all_replicas()
+                .any(|seen| !configured.contains(&(&domu.name, &seen.replica.resource)));
             if has_other_disks || snapshot.is_rebooting || !domu.problems().is_empty() {
                 snapshots.push(snapshot.clone());
             }
@@ -192,7 +211,7 @@ pub(crate) fn survey(
     if scope.health {
         return inventory::survey(context, scope, asker);
     }
-    let status = at_rest(context, |host_state| {
+    let mut status = at_rest(context, |host_state| {
         let host_state = host_state.for_many(context.system);
         let mut names = known_domus(context, &host_state);
         names.retain(|domu| scope.has(domu));
@@ -200,6 +219,7 @@ pub(crate) fn survey(
     })?;
     let ends = status.telling_snapshots();
     let problems = if scope.domus.is_empty() {
+        status.find_left_out(context.system);
         status.host_problems(context.system)
     } else {
         Vec::new()
@@ -269,9 +289,37 @@ pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<D
 }
 
 fn may_be_on_drbd(system: &dyn System, host_state: &HostState, domu: &DomuName) -> bool {
-    host_state
-        .snapshot(system, domu, &[], Purpose::General)
-        .is_ok_and(|snapshot| !snapshot.replicas.is_empty() || !snapshot.unseen.is_empty())
+    let snapshot = host_state.snapshot(system, domu, &[], Purpose::General);
+    snapshot.is_ok_and(|it| {
+        !it.replicas.is_empty() || !it.shared_resources().is_empty() || !it.unseen.is_empty()
+    })
+}
+
+/// The domains here that are not among `known`, each with the reason.
+pub(crate) fn left_out(
+    system: &dyn System,
+    host_state: &HostState,
+    known: &[DomuName],
+) -> Vec<LeftOutDomain> {
+    let known: HashSet<&DomuName> = known.iter().collect();
+    let mut found = Vec::new();
+    for domain in host_state
+        .domains
+        .iter()
+        .filter(|it| it.is_guest(&host_state.domains))
+    {
+        let why = match domu_of(&domain.name) {
+            Some(domu) if known.contains(&domu) => continue,
+            Some(domu) => match host_state.snapshot(system, &domu, &[], Purpose::General) {
+                Ok(snapshot) => why_left_out(snapshot.disks.iter().as_slice()),
+                Err(why) => Some(why.into()),
+            },
+            None => Some(msg!("its name cannot be used")),
+        };
+        let name = domain.name.clone();
+        found.extend(why.map(|why| LeftOutDomain { name, why }));
+    }
+    found
 }
 
 /// The domUs whose configs have these resources. Reading the configs takes time, so without any

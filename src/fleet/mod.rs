@@ -8,6 +8,6 @@ mod unknown_names;
 
 pub(crate) use ask::{FleetRequest, WithoutKey, ask, ask_all, ask_closely, ask_witnesses, follow};
 pub(crate) use dependents::dependents;
-pub(crate) use local::{LocalStatus, known_domus, survey};
+pub(crate) use local::{LocalStatus, known_domus, left_out, survey};
 pub(crate) use table_faults::table_faults;
 pub(crate) use unknown_names::{KnownNames, check_except, elsewhere, not_found};

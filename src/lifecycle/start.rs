@@ -86,7 +86,7 @@ fn send_config(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
 /// leave it to its last host.
 fn end_visit(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) -> CommandResult<()> {
     let here = domu.here();
-    let is_stopped = domu.location == Location::Stopped && here.is_stopped_everywhere();
+    let is_stopped = domu.location == Location::Stopped && here.shows_no_trace();
     // While its home is dead, the host that has sent it stands in for that.
     let mut snapshots = domu.hosts.iter().filter_map(|on| on.snapshot);
     let is_taken_over = snapshots.any(|it| it.taken_over_from().is_some());

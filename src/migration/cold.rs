@@ -78,8 +78,7 @@ pub(super) fn send(
     let arrived = now_running(context, migration, source, began);
     if let Err(failure) = &moved {
         failure.report(context);
-        // DRBD lets only one host start it, also if the target is still at work.
-        if let Err(why) = cold_steps::start(context, domu, &migration.opened) {
+        if let Err(why) = cold_steps::start_again(context, domu, &migration.opened) {
             context.err(not_started_again(source, why));
         }
     }

@@ -26,6 +26,7 @@ use crate::start::facts::WantedStart;
 use crate::start::lock::lock_round;
 use crate::start::peers::Peers;
 use crate::start::single;
+use crate::system::LockGuard;
 use std::time::Duration;
 
 /// On the source, for a peer that asks for the domU: saves that it leaves, and shuts it down. `held`:
@@ -82,8 +83,7 @@ pub(crate) fn boot(
     used: &[ResourceName],
 ) -> Result<(), Message> {
     let system = context.system;
-    // By this lock `recover` on the other host knows that it has to wait.
-    let _receiving = system.lock(&domu_lock::receive_lock_name(domu), "xen-migrate --cold")?;
+    let _receiving = lock_start(context, domu)?;
     let row = start(context, domu, used)?;
     // The domU runs, so this is no failure of the start. `status` reports what stays StandAlone.
     if let Err(why) = call_again(context, domu, &row.host, &row.open) {
@@ -95,6 +95,22 @@ pub(crate) fn boot(
     } else {
         act(context, domu, &row.host, &Action::Arrived)
     }
+}
+
+/// On the source, after a failure. Only one host can start the domU, also if the target is still at work.
+pub(super) fn start_again(
+    context: Context<'_>,
+    domu: &DomuName,
+    used: &[ResourceName],
+) -> Result<(), Message> {
+    let _receiving = lock_start(context, domu)?;
+    start(context, domu, used).map(drop)
+}
+
+/// By this lock, `recover` and a start on the other host know that they have to wait.
+fn lock_start(context: Context<'_>, domu: &DomuName) -> Result<Box<dyn LockGuard>, Message> {
+    let name = domu_lock::receive_lock_name(domu);
+    Ok(context.system.lock(&name, "xen-migrate --cold")?)
 }
 
 /// On the source: saves that the domU runs on the target.
@@ -140,7 +156,7 @@ pub(crate) fn write_row(
 /// Starts the domU unless it is here, and returns the row of the move. As at boot, DRBD has to confirm
 /// that no other host uses the disks. So it is safe to try this on the source without knowing what
 /// became of the start on the target. `used`: the resources that the guest had before its shutdown.
-pub(super) fn start(
+fn start(
     context: Context<'_>,
     domu: &DomuName,
     used: &[ResourceName],

@@ -7,6 +7,7 @@ use crate::core::pause::{CopyEvent, CopyNote, MaxPause, Steering};
 use crate::core::wire::options::WireOptions;
 use crate::core::xen::Toolstack;
 use crate::host::act::cap::Throttle;
+use crate::migration::handover::HandoverGuard;
 use crate::system::System;
 use crate::xen;
 
@@ -20,6 +21,9 @@ pub struct Governor<'a> {
     throttle: Option<Throttle<'a>>,
     /// What the controller wanted last.
     percent: Option<u32>,
+    /// For a domU on a shared resource.
+    guard: Option<HandoverGuard<'a>>,
+    is_refused: bool,
 }
 
 impl<'a> Governor<'a> {
@@ -38,6 +42,11 @@ impl<'a> Governor<'a> {
             domid: cli.domid,
             throttle: domain.map(|(domu, id)| Throttle::new(system, domu, id)),
             percent: None,
+            guard: cli
+                .target
+                .as_ref()
+                .map(|target| HandoverGuard::new(system, &cli.shared, target)),
+            is_refused: false,
         }
     }
 
@@ -46,6 +55,15 @@ impl<'a> Governor<'a> {
     }
 
     pub fn on_event(&mut self, event: CopyEvent) -> Steering {
+        if matches!(event, CopyEvent::Complete { .. })
+            && let Some(line) = self.guard.as_ref().and_then(HandoverGuard::refusal)
+        {
+            (self.log)(&line);
+            self.is_refused = true;
+        }
+        if self.is_refused {
+            return Steering::Stop;
+        }
         let mut steering = self.controller.on_event(self.system.clock(), event);
         if event == CopyEvent::Tick && self.controller.take_doubt() && self.is_suspended() {
             self.controller.guest_is_suspended();

@@ -8,6 +8,7 @@ mod early_demotion;
 pub(crate) mod events;
 mod fetch;
 pub mod governor;
+mod handover;
 pub(crate) mod json;
 pub(crate) mod migrate;
 mod pause;

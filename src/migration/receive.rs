@@ -9,7 +9,7 @@
 //!
 //! Its lock shows other commands that the domU is being received.
 
-use crate::core::action::Action;
+use crate::core::action::{Action, ReceiveChecks};
 use crate::core::message::Message;
 use crate::core::migration::authorize::permit;
 use crate::core::migration::receive_checks;
@@ -17,6 +17,7 @@ use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::{Coming, REFUSAL, STOPPED};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::StatusRow;
+use crate::core::storage::shared::check_handover;
 use crate::host::act::actions::{self, Cause};
 use crate::host::act::login_scope;
 use crate::host::context::Context;
@@ -98,7 +99,7 @@ fn admit<'a>(
     let checks = &coming.checks;
     // If a hotplug script promotes, the roles do not matter yet.
     let drbd = match (&checks.promote[..], &checks.primary[..]) {
-        ([], []) => DrbdState::default(),
+        ([], []) if checks.shared.is_empty() => DrbdState::default(),
         ([], _) => inspect::drbd_files(system, &us),
         _ => inspect::drbd_state(system, &us),
     };
@@ -267,6 +268,15 @@ impl Receiver<'_> {
     }
 
     fn may_say_ready(&mut self) -> Result<(), Message> {
+        self.wait_for_own_resources()?;
+        for name in &self.coming.checks.shared {
+            let seen = self.drbd.replica_without_options(name);
+            check_handover(&seen.ok_or_else(|| unknown(name))?, &self.peer)?;
+        }
+        Ok(())
+    }
+
+    fn wait_for_own_resources(&mut self) -> Result<(), Message> {
         let system = self.context.system;
         let start = system.clock();
         loop {
@@ -284,7 +294,7 @@ impl Receiver<'_> {
     }
 
     fn look_again(&mut self) -> Result<(), Message> {
-        if self.coming.checks.primary.is_empty() && self.coming.checks.promote.is_empty() {
+        if self.coming.checks == ReceiveChecks::default() {
             return Ok(());
         }
         if self.drbd.generation.is_none() {

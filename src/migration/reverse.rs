@@ -379,7 +379,7 @@ pub(crate) fn not_running(here: &DomuSnapshot, there: &DomuSnapshot) -> Failure 
             _ => Advice::recover(domu),
         });
     }
-    if !here.is_stopped_everywhere() {
+    if !here.shows_no_trace() {
         let text = msg!("{} is neither on {} nor on {}.", domu, us, host);
         return Failure::new(Exit::Undecided, text).advise(match third_primary(here, there) {
             Some(link) => Advice::Do(msg!(

@@ -7,7 +7,7 @@ use crate::core::migrate_tab;
 use crate::core::migration::precheck::{Check, Objection};
 use crate::core::migration::route::Route;
 use crate::core::names::{DomuName, HostName, join};
-use crate::core::snapshot::resources_of;
+use crate::core::storage::all_resources_of;
 use crate::host::observe::inspect::HostState;
 use crate::migration::migrate;
 use crate::msg;
@@ -67,7 +67,7 @@ pub(super) fn not_in_entry(
             return Advice::Do(msg!("{} is this host.", to));
         }
         let (_, disks) = here.config(system, domu);
-        let resources = resources_of(&disks).into_iter();
+        let resources = all_resources_of(&disks).into_iter();
         let files = resources.filter_map(|name| here.drbd.file(name));
         let mut files = files
             .filter(|file| file.hosts().next().is_some())

@@ -20,6 +20,7 @@ use crate::host::context::Context;
 use crate::host::observe::hotplug_script;
 use crate::host::store::{domu_lock, settings};
 use crate::migration::early_demotion::{self, EarlyDemotion};
+use crate::migration::handover;
 use crate::migration::pause::{self, PauseBound, PauseWatch};
 use crate::migration::progress::{self, Progress};
 use crate::migration::session::{self, Session};
@@ -94,6 +95,7 @@ pub(crate) fn run<'a>(
             to,
             domu,
             checks,
+            shared: &here.shared_resources(),
             abilities: order.abilities,
         };
         Some(transport.command_with(context, wire_options, bound))
@@ -253,7 +255,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             timeout: None,
             has_timed_out: false,
             pause: PauseWatch::new(context, here),
-            resources: here.replicas.iter().map(|r| r.configured.clone()).collect(),
+            resources: here.all_replicas().map(|r| r.configured.clone()).collect(),
             demotion: EarlyDemotion::new(here),
             progress,
         }
@@ -271,6 +273,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             ProgramEvent::Line(line) => {
                 self.totals = WireTotals::of_line(line).or(self.totals);
                 self.pause.on_line(line, self.progress);
+                self.stopped = self.stopped.take().or(handover::refusal_in(line));
             }
             ProgramEvent::LinesBeside(2) => self.pause.suspend_is_asked(),
             ProgramEvent::Sent(bytes) => self.sent(bytes),
@@ -326,6 +329,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
         let seen = drbd::replicas(system, generation, &self.resources).ok()?;
         let lost = seen.iter().find(|now| {
             let before = self.here.replica(&now.resource);
+            let before = before.or(self.here.shared_replica(&now.resource));
             before.is_some_and(|before| thirds::has_lost_its_way(before, now, self.to))
         })?;
         Some(msg!("DRBD resource {} lost its connection", lost.resource))

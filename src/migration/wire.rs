@@ -4,7 +4,7 @@ use crate::cli::send_stream;
 use crate::core::action::ReceiveChecks;
 use crate::core::contact::Ability;
 use crate::core::event::Event;
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::wire::options::{Compression, WireOptions};
@@ -22,6 +22,8 @@ pub struct XlTransport<'a> {
     pub to: &'a HostName,
     pub domu: &'a DomuName,
     pub checks: &'a ReceiveChecks,
+    /// The shared resources of the domU.
+    pub shared: &'a [&'a ResourceName],
     /// Those of the target. `None`: it has an older version.
     pub abilities: Option<WireAbilities>,
 }
@@ -49,13 +51,17 @@ impl XlTransport<'_> {
         let has_frames = options.compress != Some(Compression::Never);
 
         let mut words = Vec::new();
-        if has_frames || options.limit().is_some() || bound.is_some() {
+        if has_frames || options.limit().is_some() || bound.is_some() || !self.shared.is_empty() {
             words.extend([system.own_program(), send_stream::VERB.to_string()]);
             words.extend(options.arguments());
             if has_frames && self.abilities.is_some_and(|target| target.zstd) {
                 words.push("--zstd".to_string());
             }
             words.extend(bound.iter().flat_map(|bound| bound.arguments(self.domu)));
+            words.extend(self.shared.iter().map(|name| format!("--shared={name}")));
+            if !self.shared.is_empty() {
+                words.push(format!("--target={}", self.to));
+            }
             words.extend(context.common_options());
             words.push("--".to_string());
         }
@@ -194,6 +200,7 @@ mod tests {
             to: &"beta".parse().unwrap(),
             domu: &"web".parse().unwrap(),
             checks: &ReceiveChecks::default(),
+            shared: &[],
             abilities,
         };
         let settings = settings::read(context, SettingsFile::Migrate);

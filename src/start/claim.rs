@@ -14,7 +14,7 @@ use crate::core::start::claim::as_used;
 use crate::core::start::claim::{
     ClaimStep, Proof, has_runtime_options, holds, lost_no_peer, option_changes,
 };
-use crate::core::start::{Permit, StartCause};
+use crate::core::start::{Permit, StartCause, shared};
 use crate::core::xen::Domain;
 use crate::drbd::{self, Why};
 use crate::host::act::actions;
@@ -116,7 +116,7 @@ impl<'a> Claim<'a> {
         peers: &mut Peers,
     ) -> Result<Claim<'a>, LookResult> {
         // Asking can take long, so it comes before the look that the claim relies on.
-        let answers = peers.ask(system, before, wanted.planned);
+        let answers = peers.ask_under_lock(system, before, wanted.planned, wanted.cause);
         let host_state = before.known().look(system);
         let host_state = host_state.map_err(|error| wait(error.into()))?;
         // A cold move holds that lock itself.
@@ -288,6 +288,17 @@ impl<'a> Claim<'a> {
     fn check_drbd(&self) -> Result<(), Message> {
         let drbd = &self.host_state.drbd;
         let replicas = drbd.replicas_now(self.system)?;
+        for (name, proof) in self.permit.shared() {
+            let now = replicas.iter().find(|r| r.resource == *name);
+            let (before, now) = drbd
+                .shown(name)
+                .zip(now)
+                .ok_or_else(|| msg!("{} is gone", name))?;
+            shared::still_holds(before, now)?;
+            if *proof == Proof::CalledDead {
+                dead_hosts::check_again(self.system, drbd, name, self.permit.dead_peers())?;
+            }
+        }
         self.permit.proofs().iter().try_for_each(|(name, proof)| {
             let replica = replicas.iter().find(|r| r.resource == *name);
             let replica = replica.ok_or_else(|| msg!("{} is gone", name))?;

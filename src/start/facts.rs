@@ -3,9 +3,10 @@
 use crate::core::autostart::diary::Diary;
 use crate::core::domu_config::COPIES;
 use crate::core::names::DomuName;
-use crate::core::snapshot::{copy_name, resources_of};
+use crate::core::snapshot::copy_name;
 use crate::core::start::{self, Decision, PeerAnswers, Permit, Residence, StartCause, StartFacts};
 use crate::core::status_file::MigrationState;
+use crate::core::storage::all_resources_of;
 use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::autostart_files::PlannedStart;
@@ -39,11 +40,23 @@ impl<'a> WantedStart<'a> {
         busy: Option<Holder>,
         answers: &PeerAnswers,
     ) -> Result<Permit, Decision> {
+        self.with_facts(system, host_state, diary, busy, answers, start::may_start)
+    }
+
+    fn with_facts<T>(
+        self,
+        system: &dyn System,
+        host_state: &HostState,
+        diary: &Diary,
+        busy: Option<Holder>,
+        answers: &PeerAnswers,
+        decide: fn(&StartFacts<'_>) -> T,
+    ) -> T {
         let domu = &self.planned.domu;
         let drbd = &host_state.drbd;
         let said = [drbd.called_dead(system), answers.called_dead.clone()].concat();
-        let dead_peers = drbd.dead_peers(system, &said, &resources_of(&self.planned.disks));
-        start::may_start(&StartFacts {
+        let dead_peers = drbd.dead_peers(system, &said, &all_resources_of(&self.planned.disks));
+        decide(&StartFacts {
             cause: self.cause,
             domu,
             disks: &self.planned.disks,
@@ -71,10 +84,7 @@ impl<'a> WantedStart<'a> {
         answers: &PeerAnswers,
     ) -> Decision {
         let busy = worker(system, &self.planned.domu);
-        match self.permit(system, host_state, diary, busy, answers) {
-            Ok(permit) => Decision::Claim(permit.evidence().clone()),
-            Err(decision) => decision,
-        }
+        self.with_facts(system, host_state, diary, busy, answers, start::decide)
     }
 }
 

@@ -8,6 +8,8 @@ use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen, resources_of};
 use crate::core::start::Decision;
 use crate::core::start::PeerAnswers;
+use crate::core::start::{StartCause, shared};
+use crate::core::storage::{all_resources_of, is_shared_only};
 use crate::host::observe::inspect::{HostState, Purpose};
 use crate::host::observe::inventory;
 use crate::host::store::autostart_files::PlannedStart;
@@ -16,7 +18,11 @@ use crate::peer::ssh::{self, Trouble};
 use crate::peer::{PeerError, PeerFault};
 use crate::start::dead_hosts::{find_alive, wait_for_drbd};
 use crate::start::facts::WantedStart;
-use crate::system::System;
+use crate::system::{SleepEnd, System};
+use std::time::Duration;
+
+/// How long a host that starts a domU waits for another one to give up.
+const RIVAL_TIME: Duration = Duration::from_secs(45);
 
 /// The other hosts, during one command or one round of the daemon.
 #[derive(Debug, Default)]
@@ -64,7 +70,7 @@ impl Peers {
         host_state: &HostState,
         planned: &PlannedStart,
     ) -> PeerAnswers {
-        let resources = resources_of(&planned.disks);
+        let resources = all_resources_of(&planned.disks);
         let said_here = host_state.drbd.called_dead(system);
         self.seek(system, host_state, &said_here, &resources);
         let seen = self.learn(system, host_state, &[(&planned.domu, resources.clone())]);
@@ -81,9 +87,61 @@ impl Peers {
         PeerAnswers {
             were_asked: true,
             seen,
+            earlier: Vec::new(),
             silent,
             called_dead,
             held_off: self.held_off.clone(),
+        }
+    }
+
+    /// The same for a caller that holds the domU's lock, and starts it on these answers. [`shared`] says
+    /// why there are two rounds on a shared resource.
+    pub(crate) fn ask_under_lock(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        planned: &PlannedStart,
+        cause: StartCause,
+    ) -> PeerAnswers {
+        let mut first = self.ask(system, host_state, planned);
+        if !is_shared_only(&planned.disks) {
+            return first;
+        }
+        let here = host_state.snapshot_to_permit(system, &planned.domu, &[]);
+        let until = system.clock() + RIVAL_TIME;
+        loop {
+            if !shared::asks_again(&here, &first.seen, cause) {
+                if shared::is_settled_by(&here, &first.seen, cause) {
+                    return first;
+                }
+                let second = self.ask(system, host_state, planned);
+                if !shared::asks_again(&here, &second.seen, cause) {
+                    return PeerAnswers {
+                        earlier: first.seen,
+                        ..second
+                    };
+                }
+            }
+            if system.clock() >= until || system.sleep(Duration::from_secs(1)) == SleepEnd::Stopped
+            {
+                // Without earlier answers, these permit nothing.
+                return self.ask(system, host_state, planned);
+            }
+            first = self.ask(system, host_state, planned);
+        }
+    }
+
+    /// For a failover, which deals with the absent hosts itself.
+    pub(crate) fn only_connected(host_state: &HostState, planned: &PlannedStart) -> Peers {
+        let mut absent = Vec::new();
+        for name in all_resources_of(&planned.disks) {
+            let links = host_state.drbd.absent_disks(name).into_iter();
+            absent.extend(links.flat_map(|link| link.hosts));
+        }
+        Peers {
+            sought: absent.clone(),
+            unreachable: absent,
+            ..Peers::default()
         }
     }
 
@@ -127,19 +185,25 @@ impl Peers {
         let domu = &wanted.planned.domu;
         let not_asked = PeerAnswers::default();
         let decision = wanted.decision(system, host_state, diary, &not_asked);
+        let is_shared = is_shared_only(&wanted.planned.disks);
         if matches!(decision, Decision::Wait(_))
-            && (has_witness(host_state, wanted.planned)
+            && (is_shared
+                || has_witness(host_state, wanted.planned)
                 || self.absent_host_answers(host_state, wanted.planned))
         {
             let answers = self.ask(system, host_state, wanted.planned);
             return wanted.decision(system, host_state, diary, &answers);
         }
         let has_ended_away = matches!(&decision, Decision::Migrated(seen) if !seen.well);
-        if !wanted.cause.heeds_stop() || !has_ended_away && !may_be_kept_off(system, domu) {
+        let may_have_ended_away = is_shared && matches!(decision, Decision::Migrated(_));
+        let may_be_off =
+            wanted.cause.heeds_stop() && (has_ended_away || may_be_kept_off(system, domu));
+        if !may_be_off && !may_have_ended_away {
             return decision;
         }
-        self.ask(system, host_state, wanted.planned);
-        let decision = wanted.decision(system, host_state, diary, &not_asked);
+        let answers = self.ask(system, host_state, wanted.planned);
+        let answers = if is_shared { &answers } else { &not_asked };
+        let decision = wanted.decision(system, host_state, diary, answers);
         if matches!(&decision, Decision::Ignored(seen) if seen.stopped)
             && let Ok(here) = host_state.snapshot(system, domu, &[], Purpose::Sending)
         {
@@ -258,7 +322,7 @@ impl Peers {
 /// A host with a disk is absent, and another one is connected. That one may know more about it.
 fn has_witness(host_state: &HostState, planned: &PlannedStart) -> bool {
     let drbd = &host_state.drbd;
-    resources_of(&planned.disks).into_iter().any(|name| {
+    all_resources_of(&planned.disks).into_iter().any(|name| {
         drbd.shown(name).is_some_and(|it| it.has_connected_peer())
             && !drbd.absent_disks(name).is_empty()
     })

@@ -10,6 +10,8 @@ use crate::core::snapshot::resources_of;
 use crate::core::start::Decision;
 use crate::core::start::StartCause;
 use crate::core::status_file::Moment;
+use crate::core::storage;
+use crate::core::xen::Toolstack;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState};
@@ -166,6 +168,9 @@ pub(crate) fn check_domu<'a>(
         let file = host_state.drbd.file(name);
         file.is_some_and(|file| file.options.two_primaries)
     });
+    // xend does not tell of a guest that is between two domains of a reboot.
+    let two_primaries = two_primaries
+        || host_state.toolstack == Toolstack::Xm && storage::is_shared_only(&planned.disks);
     let now = Moment::from(system.now());
     let file = planned.file().unwrap_or(&planned.path);
     let decision = match diary.delay_claim(file, now, decided, two_primaries) {

@@ -4,7 +4,8 @@ use crate::core::fleet::{Domu, DrbdLink};
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
-use crate::core::snapshot::{DomuSnapshot, resources_of};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::storage::all_resources_of;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::autostart_files::PlannedStart;
@@ -21,7 +22,7 @@ pub(super) fn after_start(
 ) {
     let (system, us, domu) = (context.system, &host_state.host, &planned.domu);
     let mut absent = Vec::new();
-    for name in resources_of(&planned.disks) {
+    for name in all_resources_of(&planned.disks) {
         let links = host_state.drbd.absent_disks(name);
         absent.extend(links.iter().filter_map(DrbdLink::host).cloned());
     }

@@ -89,6 +89,11 @@ pub(super) fn look(
         let dependents = fleet::dependents(context, &host_state, &[])?;
         found.extend(dependents.iter().map(Finding::of_dependent));
     }
+    if everything {
+        let known = fleet::known_domus(context, &host_state);
+        let left_out = fleet::left_out(context.system, &host_state, &known);
+        found.extend(left_out.iter().map(Finding::of_left_out));
+    }
     found.extend(settings::findings(context.system));
     Ok((here.host, found, checked))
 }
@@ -345,7 +350,10 @@ fn tell(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, ve
     let is_well = |finding: &Finding| finding.level == Level::Ok && !finding.ready;
     let tells_why = found.iter().all(is_well);
     let is_shown = |finding: &&Finding| {
-        verbose || finding.level != Level::Ok || tells_why && finding.check == "domu"
+        verbose
+            || finding.level != Level::Ok
+            || finding.is_left_out()
+            || tells_why && finding.check == "domu"
     };
     for finding in found.iter().filter(is_shown) {
         let key = (finding.level, finding.what.english());
@@ -370,6 +378,7 @@ fn tell(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, ve
             what, about, check, ..
         } = group.first;
         let level = match group.first.level {
+            Level::Ok if group.first.is_left_out() => "note     ",
             Level::Ok => "ok       ",
             Level::Warning => "WARNING  ",
             Level::Fault => "ERROR    ",
@@ -394,7 +403,8 @@ fn tell(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, ve
         1 => msg!("1 domU checked"),
         n => msg!("{} domUs checked", n),
     };
-    if ready.len() == domus && errors + warnings == 0 {
+    let left_out = found.iter().filter(|it| it.is_left_out()).count();
+    if ready.len() == domus && errors + warnings + left_out == 0 {
         return context
             .console
             .tell(To::Out, &msg!("{}, all ready.", domus_checked));
@@ -410,7 +420,9 @@ fn tell(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, ve
         n => Some(msg!("{} warnings", n)),
     };
     let ready = Some(msg!("{} ready", ready.len()));
-    let counts = Message::join([ready, errors, warnings].into_iter().flatten(), ", ");
+    let left_out = (left_out > 0).then(|| msg!("{} left out", left_out));
+    let counts = [ready, errors, warnings, left_out].into_iter().flatten();
+    let counts = Message::join(counts, ", ");
     let summary = msg!("{}: {}.", domus_checked, counts);
     context.console.tell(To::Out, &summary);
 }

@@ -31,6 +31,7 @@ pub(super) fn run(
         let lines: Vec<_> = domus.iter().map(StatusLine::of).collect();
         table::begin_screen(context, args);
         table::print(context, args, &lines);
+        table::print_left_out(context, args, &fleet.inventories(), &domus);
         for inventory in fleet.inventories() {
             table::print_maintenance(context, inventory);
             super::dead_hosts::print(context, inventory, &fleet.here.host);

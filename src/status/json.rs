@@ -8,7 +8,7 @@ use crate::core::drbd::{Replica, Role};
 use crate::core::exit::{Failure, failed};
 use crate::core::file_error;
 use crate::core::fleet::{Domu, DomuState, Fleet, Location, Orphan, Reach};
-use crate::core::inventory::{HostProblem, Inventory};
+use crate::core::inventory::{HostProblem, Inventory, LeftOutDomain};
 use crate::core::message::Message;
 use crate::core::migrate_tab;
 use crate::core::names::{DomuName, HostName, ResourceName};
@@ -38,6 +38,8 @@ struct StatusJson<'a> {
     maintenance: Option<&'a str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     dead_hosts: Vec<DeadHostJson<'a>>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    left_out: &'a [LeftOutDomain],
 }
 
 #[derive(Serialize)]
@@ -109,6 +111,7 @@ pub(super) fn print_local(
         unseen: &here.unseen,
         maintenance: here.maintenance.as_deref(),
         dead_hosts: dead_hosts::json(here),
+        left_out: &here.left_out,
     };
     print(context, &report)
 }

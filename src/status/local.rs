@@ -53,6 +53,7 @@ pub(super) fn run(
         if !known.is_empty() || unknown.is_empty() {
             let lines: Vec<_> = known.iter().map(|domu| line(system, domu)).collect();
             table::print(context, args, &lines);
+            table::print_left_out(context, args, &[here], &domus);
         }
         table::print_maintenance(context, here);
         super::dead_hosts::print(context, here, &here.host);

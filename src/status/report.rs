@@ -58,9 +58,18 @@ impl ProblemReport {
     /// `reader`: the host on which they are printed.
     pub(crate) fn add_problems(&mut self, problems: &[DomuProblem], reader: &HostName) {
         for found in problems {
+            let note = found.note(reader);
+            // Every domU on a shared resource has this problem.
+            let about = match found.problem {
+                Problem::SharedSplit(_) if self.entries.iter().any(|it| it.note == note) => {
+                    continue;
+                }
+                Problem::SharedSplit(_) => "DRBD".to_string(),
+                _ => found.domu.to_string(),
+            };
             self.entries.push(ReportEntry {
-                about: found.domu.to_string(),
-                note: found.note(reader),
+                about,
+                note,
                 problem: Some(found.problem.clone()),
                 is_for_rebalance: found.problem == Problem::StartedElsewhere,
             });

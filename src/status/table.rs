@@ -2,7 +2,7 @@
 
 use crate::cli::status::{StatusArgs, StatusColumns};
 use crate::core::fleet::Domu;
-use crate::core::inventory::Inventory;
+use crate::core::inventory::{Inventory, LeftOutDomain};
 use crate::core::names::join;
 use crate::core::table_cell::TableCell;
 use crate::host::context::Context;
@@ -66,7 +66,7 @@ pub(super) fn print(context: Context<'_>, args: &StatusArgs, lines: &[StatusLine
         return;
     }
     if lines.is_empty() {
-        return console.tell(To::Err, &msg!("No domUs here."));
+        return;
     }
     let mut rows = Vec::new();
     if !args.no_header {
@@ -90,5 +90,30 @@ pub(super) fn print_maintenance(context: Context<'_>, inventory: &Inventory) {
     if let Some(mark) = &inventory.maintenance {
         let text = msg!("{} is {}.", inventory.host, mark);
         context.console.tell(To::Err, &text);
+    }
+}
+
+/// Below the table: the running domains that it does not have, and why.
+pub(super) fn print_left_out(
+    context: Context<'_>,
+    args: &StatusArgs,
+    inventories: &[&Inventory],
+    listed: &[Domu<'_>],
+) {
+    if args.output == Some(StatusColumns::Name) {
+        return;
+    }
+    let mut is_any = false;
+    for inventory in inventories {
+        for LeftOutDomain { name, why } in &inventory.left_out {
+            if listed.iter().all(|domu| domu.name != **name) {
+                let text = msg!("{} on {} is left out: {}", name, inventory.host, why);
+                context.console.tell(To::Err, &text);
+                is_any = true;
+            }
+        }
+    }
+    if listed.is_empty() && !is_any {
+        context.console.tell(To::Err, &msg!("No domUs here."));
     }
 }

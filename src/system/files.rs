@@ -12,7 +12,7 @@ use std::ffi::{OsStr, OsString};
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, FileTypeExt, MetadataExt};
 use std::path::Path;
 use std::process;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -39,6 +39,30 @@ pub(crate) fn read(path: &Path, is_kernel_file: bool) -> io::Result<Vec<u8>> {
         ));
     }
     Ok(bytes)
+}
+
+/// Opening another kind of device can act on it, so the kind is looked at first.
+pub(crate) fn read_part(path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+    let kind = fs::metadata(path)?.file_type();
+    if !kind.is_file() && !kind.is_block_device() {
+        return Err(refused("not a disk, not read"));
+    }
+    let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
+    let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
+    let mut bytes = vec![0; length];
+    file.read_exact_at(&mut bytes, offset)?;
+    Ok(bytes)
+}
+
+/// The result is as seen from within `root`.
+pub(crate) fn resolve(path: &Path, root: Option<&Path>) -> io::Result<String> {
+    let mut path = fs::canonicalize(path)?;
+    if let Some(root) = root
+        && let Ok(inside) = path.strip_prefix(fs::canonicalize(root)?)
+    {
+        path = Path::new("/").join(inside);
+    }
+    Ok(path.to_string_lossy().into_owned())
 }
 
 pub(crate) fn access(path: &Path) -> io::Result<Access> {

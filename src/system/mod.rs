@@ -169,6 +169,18 @@ pub trait System {
         Err(io::ErrorKind::Unsupported.into())
     }
 
+    /// The path without symbolic links, `.` and `..`.
+    fn resolve(&self, path: &Path) -> io::Result<String> {
+        self.access(path)?;
+        Ok(path.to_string_lossy().into_owned())
+    }
+
+    /// Reads some bytes of a block device or a regular file.
+    fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        let _ = (path, offset, length);
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// The names of everything in a folder, sorted.
     fn list(&self, folder: &Path) -> io::Result<Vec<String>>;
 
@@ -450,6 +462,8 @@ pub enum ProgramEvent<'a> {
 pub struct StreamFollower<'a> {
     /// The end of each round waits for it, and it gets a tick often enough to keep a deadline.
     pub steers: bool,
+    /// The end of the whole stream waits for it.
+    pub guards_end: bool,
     /// Only its answer to a tick counts.
     pub on_event: &'a mut dyn FnMut(CopyEvent) -> Steering,
 }

@@ -218,6 +218,14 @@ impl System for RealSystem {
         files::access(&self.at(path))
     }
 
+    fn resolve(&self, path: &Path) -> io::Result<String> {
+        files::resolve(&self.at(path), self.root.as_deref())
+    }
+
+    fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        files::read_part(&self.at(path), offset, length)
+    }
+
     fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
         files::list(&self.at(folder))
     }

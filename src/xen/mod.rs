@@ -23,7 +23,8 @@ pub(crate) use crate::xen::error::{ConfigError, XenError};
 pub use crate::xen::migrate_log::why;
 pub(crate) use crate::xen::migrate_log::{hands_over, is_success, runs_on_target, was_turned_away};
 pub(crate) use crate::xen::monitor::{
-    MonitorState, crash_after_arrival, is_restarting, is_unwatched, monitor_pids, monitor_state,
+    MonitorState, crash_after_arrival, is_restarting, is_unwatched, is_watched, monitor_pids,
+    monitor_state,
 };
 pub use crate::xen::parse::Long;
 pub(crate) use crate::xen::parse::info::Info;

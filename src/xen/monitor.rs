@@ -69,6 +69,17 @@ pub(crate) fn is_restarting(system: &dyn System, name: &str) -> bool {
         .any(|(pid, state)| state == MonitorState::Restarting && is_xl(system, pid))
 }
 
+/// Whether a monitor waits for a domain of this domU. After a boot its pid may be that of another `xl`,
+/// which has another log.
+pub(crate) fn is_watched(system: &dyn System, name: &str) -> bool {
+    logs(system, name).iter().any(|log| {
+        let Some((pid, MonitorState::Waiting)) = last_state(log) else {
+            return false;
+        };
+        is_xl(system, pid) && text(system, &format!("/proc/{pid}/fd/2")).starts_with(log)
+    })
+}
+
 /// `None`: this `xl` is no monitor, or its log cannot be read. The log is its standard error, so it
 /// is found without the domU's name, and after it has been rotated.
 pub(crate) fn monitor_state(system: &dyn System, pid: u32) -> Option<MonitorState> {
@@ -127,6 +138,19 @@ mod tests {
         ] {
             let system = FakeSystem::new().file(&format!("/proc/{pid}/fd/2"), log);
             assert_eq!(monitor_state(&system, pid), state, "{log}");
+        }
+    }
+
+    #[test]
+    fn a_monitor_is_known_by_its_log_and_not_by_its_pid() {
+        let ours = "Waiting for domain web (domid 7) to die [pid 12]\n";
+        let other = "Waiting for domain mail (domid 1) to die [pid 12]\n";
+        for (written, expected) in [(ours, true), (other, false)] {
+            let system = FakeSystem::new()
+                .file("/var/log/xen/xl-web.log", ours)
+                .file("/proc/12/comm", "xl\n")
+                .file("/proc/12/fd/2", written);
+            assert_eq!(is_watched(&system, "web"), expected);
         }
     }
 

@@ -6,8 +6,8 @@
 //! not followed, because they do not exist while the resource is down.
 //!
 //! A name that looks like DRBD and is not understood is an error, and never counts as "no
-//! DRBD": the domU could then be started twice. DRBD below LVM, multipath or a file system
-//! (`/dev/vg_on_drbd/web`) is not recognised.
+//! DRBD": the domU could then be started twice. What lies below any other path is for
+//! [`crate::core::storage`].
 
 use crate::core::drbd::{Configured, ConfiguredVolume, DrbdVersion, LeftOut};
 use crate::core::file_error::quoted;
@@ -174,12 +174,7 @@ fn of_path(target: &str) -> Result<DrbdUse, String> {
         },
         // Any other `/dev/drbd…/…` is a logical volume of a volume group with such a name.
         ["dev", "drbd", entry, ..] if entry.starts_with("by-") || is_numbered(entry) => unknown(),
-        // A part of a DRBD device, or a partition of it, made by kpartx.
-        ["dev", device, ..] | ["dev", "mapper", device]
-            if device.strip_prefix("drbd").is_some_and(is_numbered) =>
-        {
-            unknown()
-        }
+        ["dev", device, ..] if device.strip_prefix("drbd").is_some_and(is_numbered) => unknown(),
         // DRBD's major number is 147.
         ["dev", "block", number] if number.starts_with("147:") => unknown(),
         ["dev", "disk", .., link] if link.contains("drbd") && !link.starts_with("dm-name-drbd") => {

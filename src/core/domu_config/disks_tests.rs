@@ -107,6 +107,10 @@ fn every_form_of_a_device_is_known() {
         ),
         ("/dev/drbd/web", DrbdUse::Plain("/dev/drbd/web".into())),
         (
+            "/dev/mapper/drbd1p1",
+            DrbdUse::Plain("/dev/mapper/drbd1p1".into()),
+        ),
+        (
             "/dev/mapper/drbdpool-web",
             DrbdUse::Plain("/dev/mapper/drbdpool-web".into()),
         ),
@@ -151,7 +155,6 @@ fn what_looks_like_drbd_and_is_not_understood_is_a_fault() {
         "/tmp/../dev/drbd1",
         "/dev/block/147:1",
         "/dev/disk/by-id/drbd-1",
-        "/dev/mapper/drbd1p1",
     ] {
         assert!(path(target).is_err(), "{target}");
     }

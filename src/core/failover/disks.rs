@@ -30,7 +30,7 @@ pub(super) fn permit<'a>(
         Decision::Exists(seen) if !seen.well => {
             FailoverRefusal::CopyHere(seen.evidence.to_message())
         }
-        Decision::Ignored(seen) if seen.well => {
+        Decision::Ignored(seen) if seen.well && !here.is_shared_only() => {
             let primary = here.links().find(|link| link.is_primary());
             FailoverRefusal::PeerIsPrimary {
                 evidence: seen.evidence.to_message(),
@@ -69,11 +69,12 @@ fn is_connected_to_all(disk: &DiskOnHost<'_>) -> bool {
 /// The data that is lost if the domU is still running elsewhere.
 pub(super) fn losses(here: &DomuOnHost<'_>, local: &LocalFacts) -> Vec<Message> {
     let mut warnings = Vec::new();
-    for disk in local.disks.iter().filter_map(|name| here.disk(name)) {
+    let own = local.disks.iter().filter_map(|name| here.disk(name));
+    let disks = own.chain(here.disks.iter().filter(|disk| disk.is_shared));
+    for disk in disks.clone() {
         warnings.extend(loss(disk, local));
         warnings.extend(asynchronous_loss(disk));
     }
-    let disks = local.disks.iter().filter_map(|name| here.disk(name));
     let mut forced = disks.filter(|disk| !is_connected_to_all(disk));
     warnings.extend(quorum_warning(forced.clone()));
     if forced.any(|disk| !is_newest(disk, local)) {

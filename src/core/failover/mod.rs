@@ -49,7 +49,7 @@ pub enum FailoverDecision {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailoverPlan {
     pub permit: Permit,
-    /// The resources that need `primary --force`, because a peer is not connected.
+    /// The resources with a peer that is not connected. Its own ones need `primary --force`.
     pub by_force: Vec<ResourceName>,
     /// The hosts that the operator confirms to be off.
     pub dead: Vec<HostName>,
@@ -84,6 +84,7 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     let forced = permit
         .proofs()
         .iter()
+        .chain(permit.shared())
         .filter(|(_, proof)| *proof == Proof::DeadPeers);
     let by_force: Vec<ResourceName> = forced.map(|(name, _)| name.clone()).collect();
     let returns_from = returns_from(facts)?;

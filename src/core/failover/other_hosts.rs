@@ -26,7 +26,7 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
         for disk in there
             .disks
             .iter()
-            .filter(|disk| !is_only_read(facts.local, disk.name()))
+            .filter(|disk| !disk.is_shared && !is_only_read(facts.local, disk.name()))
         {
             check_disk(here, there, disk)?;
         }

@@ -11,9 +11,10 @@ use super::problem::{
 use crate::core::advice::Note;
 use crate::core::drbd::{Disk, Replication, verify};
 use crate::core::lock_holder::HolderState;
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::{DomuName, HostName, unique};
 use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::storage::shared::SharedSplit;
 use crate::core::xen::ShutdownReason;
 
 impl<'a> Domu<'a> {
@@ -72,6 +73,24 @@ impl<'a> Domu<'a> {
             found.extend(self.of_marks());
         }
         found.extend(self.stalled_resync());
+        found.extend(self.shared_splits());
+        found
+    }
+
+    /// Each shared resource that is StandAlone on some host.
+    fn shared_splits(&self) -> Vec<DomuProblem> {
+        let shared = self.disks().filter(|disk| disk.is_shared);
+        let mut found = Vec::new();
+        for name in unique(shared.map(DiskOnHost::name)) {
+            let mut split = SharedSplit::new(name);
+            for on in &self.hosts {
+                if let Some(disk) = on.disk(name) {
+                    split.add(on.host, &disk.links, disk.guests);
+                }
+            }
+            let problem = split.finish().map(Problem::SharedSplit);
+            found.extend(problem.map(|problem| self.seen_on(self.here(), problem)));
+        }
         found
     }
 
@@ -185,7 +204,7 @@ impl<'a> Domu<'a> {
         }
         on.disks
             .iter()
-            .filter(|disk| on.sent_to().is_some() || on.lacks(disk))
+            .filter(|disk| !disk.is_shared && on.sent_to().is_some() || on.lacks(disk))
             .find_map(|disk| self.hidden_primary(disk))
             .map(|link| Problem::ProbablyRunningTwice(peer_name(link)))
     }
@@ -295,6 +314,7 @@ impl<'a> Domu<'a> {
 
     fn is_only_on(&self, on: &DomuOnHost<'a>) -> bool {
         on.own_disks().all(DiskOnHost::is_secondary_elsewhere)
+            && (!on.is_shared_only() || self.suspect_links().is_empty())
             && self
                 .hosts
                 .iter()
@@ -321,7 +341,9 @@ impl<'a> Domu<'a> {
         let is_pending = on.is_in_migration() || on.row.is_some_and(|row| row.open.contains(name));
         if on.running().is_some() {
             problems.extend(not_replicated(disk));
-            let seen = on.snapshot.and_then(|snapshot| snapshot.replica(name));
+            let seen = on
+                .snapshot
+                .and_then(|it| it.replica(name).or(it.shared_replica(name)));
             if seen.is_some_and(|seen| seen.is_open()) && !is_pending {
                 problems.push(Problem::DualPrimaryLeftEnabled(name.clone()));
             }
@@ -351,7 +373,7 @@ impl<'a> Domu<'a> {
                 problems.push(Problem::NotAdjusted(name.clone(), peer_name(link)));
             }
         }
-        if disk.replica.is_standalone() {
+        if disk.replica.is_standalone() && !disk.is_shared {
             problems.push(if is_pending {
                 Problem::StandAloneAfterMigration
             } else {
@@ -368,7 +390,7 @@ impl<'a> Domu<'a> {
             return Some(Problem::WithoutDisk(name));
         }
         let may_serve_another = disk.is_shareable && (disk.user.is_some() || !on.copies.is_empty());
-        if !disk.is_primary() || may_serve_another {
+        if !disk.is_primary() || disk.is_shared || may_serve_another {
             return None;
         }
         let is_dual = disk.replica.peer_is_primary();
@@ -399,7 +421,7 @@ impl<'a> Domu<'a> {
 
     /// A host that is StandAlone cannot see that the domU runs here, so it may have started it.
     fn split_brain_suspect(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Option<Problem> {
-        if on.running().is_none() || on.in_flight() {
+        if on.running().is_none() || on.in_flight() || disk.is_shared {
             return None;
         }
         let link = disk
@@ -487,10 +509,19 @@ impl<'a> Domu<'a> {
         }
         let is_home = on.is_home() && self.home().is_none_or(|home| home.same_host(on.host));
         match self.location {
-            Location::On(..) | Location::Primary(_) if is_home => on
-                .own_links()
-                .any(DrbdLink::is_primary)
-                .then_some(Problem::StartedElsewhere),
+            Location::On(..) | Location::Primary(_) if is_home => {
+                let is_used = self.is_shared_only() || on.own_links().any(DrbdLink::is_primary);
+                is_used.then_some(Problem::StartedElsewhere)
+            }
+            _ if is_home && on.missing_disk.is_some() => {
+                let disk = on.missing_disk?;
+                Some(Problem::DiskMissing(Box::new(disk.clone())))
+            }
+            // A lost connection is reported as such.
+            Location::Unknown(_) if is_home && on.is_shared_only() => {
+                let is_lost = on.links().any(DrbdLink::is_lost);
+                (!is_lost).then_some(Problem::NotRunningHere)
+            }
             Location::NotFound if is_home => Some(Problem::NotFound),
             Location::Stopped if self.starter().is_some_and(|it| it.host == on.host) => {
                 Some(Problem::Stopped)

@@ -136,7 +136,7 @@ fn of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
         DrbdHealth::NotConnected
     } else if is_resyncing(replica) {
         DrbdHealth::Resync
-    } else if replica.role == Role::Primary && replica.peer_is_primary() {
+    } else if !disk.is_shared && disk.is_primary() && replica.peer_is_primary() {
         DrbdHealth::DualPrimary
     } else if !is_current || theirs.iter().any(|disk| **disk != Disk::UpToDate) {
         DrbdHealth::Outdated

@@ -195,7 +195,7 @@ impl<'a> DrbdLink<'a> {
     }
 
     /// It is connected, and its disk there has every write.
-    pub(super) fn is_up_to_date(&self) -> bool {
+    pub(crate) fn is_up_to_date(&self) -> bool {
         let volumes = self.peer.map_or(&[][..], |peer| &peer.volumes);
         self.is_connected()
             && !volumes.is_empty()

@@ -74,7 +74,9 @@ impl Fleet {
         for (on, index) in hosts.iter_mut().zip(indexes) {
             for disk in &known {
                 if on.disk(disk.name()).is_none() && disk.may_be_on(on.host) {
-                    on.disks.extend(index.disk(disk.name()));
+                    let theirs = index.disk(disk.name());
+                    on.disks
+                        .extend(theirs.map(|it| if disk.is_shared { it.shared() } else { it }));
                 }
             }
             on.mark_shareable(&read_only);
@@ -82,6 +84,8 @@ impl Fleet {
                 let (name, inventory) = (disk.name(), index.inventory);
                 disk.user = index.users.get(name).copied();
                 disk.stalled_since = inventory.stalled.get(name).copied();
+                let guests = inventory.guests_apart.get(name).map(Vec::as_slice);
+                disk.guests = disk.guests.or(guests);
                 disk.is_ahead = inventory.ahead.contains(name);
                 for dead in &inventory.dead_hosts {
                     if dead.disks.contains_key(name) {
@@ -100,7 +104,10 @@ fn has_only_local_disks(domu: &DomuName, indexes: &[InventoryIndex<'_>]) -> bool
         .iter()
         .filter_map(|index| index.configs.get(domu))
         .collect();
-    !configs.is_empty() && configs.iter().all(|config| config.resources.is_empty())
+    let is_local = |config: &&&Config| {
+        config.all_resources().next().is_none() && config.missing_disk.is_none()
+    };
+    !configs.is_empty() && configs.iter().all(|config| is_local(&config))
 }
 
 /// An inventory by names, so that the time grows linearly with the number of domUs.
@@ -190,7 +197,7 @@ impl<'a> InventoryIndex<'a> {
         self.inventory
             .configs
             .iter()
-            .filter(move |config| config.resources.iter().any(is_up))
+            .filter(move |config| config.all_resources().any(is_up))
             .map(|config| &config.domu)
     }
 
@@ -219,6 +226,7 @@ impl<'a> InventoryIndex<'a> {
                 .flat_map(|config| &config.resources)
                 .filter_map(|name| self.disk(name))
                 .collect(),
+            missing_disk: config.and_then(|config| config.missing_disk.as_ref()),
             activity: *self.activities.get(domu).unwrap_or(&Activity::Idle),
             is_awaited,
             mark: inventory.marks.get(domu),
@@ -227,6 +235,9 @@ impl<'a> InventoryIndex<'a> {
             unseen: &inventory.unseen,
             snapshot: None,
         };
+        let shared = config.iter().flat_map(|config| &config.shared);
+        on.disks
+            .extend(shared.filter_map(|name| Some(self.disk(name)?.shared())));
         let read_only: Vec<_> = config.iter().flat_map(|it| &it.read_only).collect();
         on.mark_shareable(&read_only);
         on

@@ -177,7 +177,17 @@ impl<'a> Domu<'a> {
 
     /// DRBD shows its disks Primary on a host that has not answered.
     pub(crate) fn has_hidden_primary(&self) -> bool {
-        self.suspect_links().iter().any(|link| link.is_primary())
+        self.hidden_user().is_some()
+    }
+
+    fn hidden_user(&self) -> Option<&DrbdLink<'a>> {
+        let mut suspects = self.suspect_links().into_iter();
+        suspects.find(|link| link.is_primary() && !self.is_shared_only())
+    }
+
+    /// See [`DomuOnHost::is_shared_only`].
+    pub(crate) fn is_shared_only(&self) -> bool {
+        self.disks().any(|disk| disk.is_shared) && self.disks().all(|disk| disk.is_shareable)
     }
 
     pub fn reach(&self, host: &HostName) -> Reach<'a> {
@@ -268,7 +278,9 @@ impl<'a> Domu<'a> {
     /// operator's word that they are dead.
     pub(super) fn suspect_links(&self) -> Vec<&DrbdLink<'a>> {
         let mut suspects = Vec::new();
-        for disk in self.disks().filter(|disk| !disk.is_shareable) {
+        let is_shared_only = self.is_shared_only();
+        let tells = |disk: &&DiskOnHost<'_>| !disk.is_shareable || is_shared_only && disk.is_shared;
+        for disk in self.disks().filter(tells) {
             for link in &disk.links {
                 if self.is_hidden(disk, link)
                     && !self.is_seen_secondary(disk, link)
@@ -357,7 +369,7 @@ impl<'a> Domu<'a> {
             .iter()
             .filter(|on| !on.copies.is_empty())
             .min_by_key(|on| (!on.row_is(MigrationState::Leaving), on.host));
-        let primary = suspects.iter().find(|link| link.is_primary());
+        let primary = self.hidden_user();
         // Beside a copy here, a Primary may be the other half of that migration.
         if let (Some(link), None) = (primary, left_over) {
             let host = link.host().or(recorded).or_else(|| self.only_missing());
@@ -377,7 +389,8 @@ impl<'a> Domu<'a> {
         }
         // No disk tells which hosts could have it.
         let missing = self.missing();
-        if !missing.is_empty() || self.hosts.len() == 1 && self.here().is_partly_unseen() {
+        let is_unclear = self.here().is_partly_unseen() || self.here().missing_disk.is_some();
+        if !missing.is_empty() || self.hosts.len() == 1 && is_unclear {
             Location::Unknown(missing.into_iter().cloned().collect())
         } else if self.hosts.iter().any(DomuOnHost::has_any_part) {
             Location::Stopped

@@ -6,7 +6,7 @@ use crate::core::drbd::{Configured, NO_DISK, Replica, Role, Suspension};
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::lock_holder::Holder;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
-use crate::core::snapshot::{CopyName, DomuSnapshot, ReplicaSeen, resources_of};
+use crate::core::snapshot::{CopyName, DiskSeen, DomuSnapshot, ReplicaSeen, resources_of};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::core::xen::{Domain, Toolstack};
 
@@ -21,6 +21,8 @@ pub struct DomuOnHost<'a> {
     pub listed: Option<&'a [HostName]>,
     pub has_config: bool,
     pub disks: Vec<DiskOnHost<'a>>,
+    /// A disk of its config that is not there, and may be on a shared resource.
+    pub missing_disk: Option<&'a DiskSeen>,
     pub activity: Activity,
     /// `xen-drbd-auto` waits to start it.
     pub is_awaited: bool,
@@ -57,9 +59,13 @@ pub struct DiskOnHost<'a> {
     pub dead: Vec<&'a HostName>,
     /// It is only Consistent, although no absent host has newer data.
     pub is_ahead: bool,
-    /// The domU only reads it, and writes to another. Other domUs may use it at the same time, so
-    /// its roles do not tell where this one is.
+    /// Other domUs may use it at the same time, so its roles do not tell where this one is: it is
+    /// shared, or the domU only reads it and writes to another.
     pub is_shareable: bool,
+    /// The domU's volume or image lies on it, and it is Primary on two hosts for good.
+    pub is_shared: bool,
+    /// All domUs that run on it here, if it is shared and not connected.
+    pub guests: Option<&'a [DomuName]>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -100,6 +106,7 @@ impl<'a> DomuOnHost<'a> {
                 .iter()
                 .map(|seen| DiskOnHost::new(&seen.replica, Some(&seen.configured)))
                 .collect(),
+            missing_disk: snapshot.disks.iter().find(|disk| disk.is_missing),
             activity,
             is_awaited: false,
             mark: snapshot.mark(),
@@ -108,16 +115,28 @@ impl<'a> DomuOnHost<'a> {
             unseen: &[],
             snapshot: Some(snapshot),
         };
+        for seen in &snapshot.shared_replicas {
+            let mut disk = DiskOnHost::new(&seen.replica, Some(&seen.configured)).shared();
+            disk.guests = snapshot.guests_apart.get(disk.name()).map(Vec::as_slice);
+            on.disks.push(disk);
+        }
         on.mark_shareable(&read_only);
         on
     }
 
     /// If the domU writes to none of its disks, they all have to tell where it is.
     pub(super) fn mark_shareable(&mut self, read_only: &[&ResourceName]) {
-        let writes = self.disks.iter().any(|it| !read_only.contains(&it.name()));
+        let is_written =
+            |disk: &DiskOnHost<'_>| disk.is_shared || !read_only.contains(&disk.name());
+        let writes = self.disks.iter().any(is_written);
         for disk in &mut self.disks {
-            disk.is_shareable = writes && read_only.contains(&disk.name());
+            disk.is_shareable = disk.is_shared || writes && read_only.contains(&disk.name());
         }
+    }
+
+    /// No role tells where the domU is, so only the answers of the other hosts do.
+    pub(crate) fn is_shared_only(&self) -> bool {
+        self.disks.iter().any(|disk| disk.is_shared) && self.own_disks().next().is_none()
     }
 
     /// The domain under the domU's own name.
@@ -214,8 +233,16 @@ impl<'a> DomuOnHost<'a> {
 
     /// No domain is here, and DRBD shows that no host is Primary.
     pub(crate) fn is_stopped_everywhere(&self) -> bool {
+        let mut shared = self.disks.iter().filter(|disk| disk.is_shared);
+        self.shows_no_trace()
+            && (!self.is_shared_only() || shared.all(DiskOnHost::is_secondary_elsewhere))
+    }
+
+    /// The same, as far as DRBD can tell: on a shared resource, another host may have the domU.
+    pub(crate) fn shows_no_trace(&self) -> bool {
         self.copies.is_empty()
             && !self.disks.is_empty()
+            && !(self.is_shared_only() && self.is_rebooting())
             && self.own_disks().all(DiskOnHost::is_secondary_everywhere)
     }
 
@@ -239,8 +266,18 @@ impl<'a> DiskOnHost<'a> {
             dead: Vec::new(),
             is_ahead: false,
             is_shareable: false,
+            is_shared: false,
+            guests: None,
             file,
             links: links(replica, file),
+        }
+    }
+
+    pub(super) fn shared(self) -> DiskOnHost<'a> {
+        DiskOnHost {
+            is_shared: true,
+            is_shareable: true,
+            ..self
         }
     }
 
@@ -342,7 +379,7 @@ impl DomuSnapshot {
     pub fn worker(&self) -> Option<&Holder> {
         if let Some(row) = &self.row
             && row.state.in_flight()
-            && self.replicas.iter().any(|it| it.is_cut_off_from(&row.host))
+            && self.all_replicas().any(|it| it.is_cut_off_from(&row.host))
         {
             return self.busy.as_ref();
         }
@@ -364,6 +401,10 @@ impl DomuSnapshot {
 
     pub(crate) fn is_stopped_everywhere(&self) -> bool {
         DomuOnHost::of(self).is_stopped_everywhere()
+    }
+
+    pub(crate) fn shows_no_trace(&self) -> bool {
+        DomuOnHost::of(self).shows_no_trace()
     }
 }
 

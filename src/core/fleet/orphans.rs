@@ -177,9 +177,14 @@ impl DomuOnHost<'_> {
     pub fn can_start(&self) -> bool {
         let is_usable = |disk: &DiskOnHost<'_>| {
             let volumes = &disk.replica.volumes;
-            disk.replica.is_up() && !volumes.iter().any(|volume| volume.disk.is_unusable())
+            // Nothing promotes a shared resource.
+            let is_ready = disk.replica.is_up() && (!disk.is_shared || disk.is_primary());
+            is_ready && !volumes.iter().any(|volume| volume.disk.is_unusable())
         };
-        self.has_config && !self.disks.is_empty() && self.disks.iter().all(is_usable)
+        self.has_config
+            && self.missing_disk.is_none()
+            && !self.disks.is_empty()
+            && self.disks.iter().all(is_usable)
     }
 }
 

@@ -7,7 +7,9 @@ use crate::core::lock_holder::Holder;
 use crate::core::message::Message;
 use crate::core::migration::by_hand::pause_all;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::snapshot::DiskSeen;
 use crate::core::status_file::{Moment, StatusRow};
+use crate::core::storage::shared::SharedSplit;
 use crate::core::xen::{Domain, Toolstack};
 use crate::msg;
 
@@ -42,6 +44,8 @@ pub enum Problem {
     StoppedOrRebootingAway(HostName),
     /// It runs on another host than its home, and no migration took it there.
     StartedElsewhere,
+    /// This is its home. It is on a shared resource, whose other hosts have not said whether they run it.
+    NotRunningHere,
 
     // The mark of `stop` and `start`. Each has the host that can set it right.
     MissedStop(HostName),
@@ -99,6 +103,9 @@ pub enum Problem {
     DualPrimaryLeftEnabled(ResourceName),
     StandAlone,
     StandAloneAfterMigration,
+    SharedSplit(SharedSplit),
+    /// A volume is not active, or a file system is not mounted.
+    DiskMissing(Box<DiskSeen>),
     NotConnected {
         peer: PeerName,
         effect: LinkEffect,
@@ -197,6 +204,8 @@ impl Problem {
             self,
             Problem::Stopped
                 | Problem::NotFound
+                | Problem::NotRunningHere
+                | Problem::DiskMissing(_)
                 | Problem::StoppedAway(_)
                 | Problem::StoppedOrRebootingAway(_)
                 | Problem::VisitorGone(_)
@@ -208,6 +217,7 @@ impl Problem {
         match self {
             Problem::CleanupPending { .. } | Problem::PeerNotTold(_) | Problem::Slowed => true,
             Problem::ProbablyRunningTwice(_) | Problem::MayRunTwice(_) => true,
+            Problem::SharedSplit(_) => true,
             problem => problem.only_needs_recover(),
         }
     }
@@ -257,6 +267,7 @@ impl Problem {
                     | Problem::Stopped
                     | Problem::StoppedAway(_)
                     | Problem::OutdatedEntry(_)
+                    | Problem::SharedSplit(_)
             )
     }
 }
@@ -317,6 +328,15 @@ impl DomuProblem {
                 msg!("stopped on {}, or rebooting there", host)
             }
             Problem::StartedElsewhere => msg!("started on the peer, not migrated"),
+            Problem::NotRunningHere => {
+                msg!("not running here; a shared resource does not show whether it runs elsewhere")
+            }
+            Problem::SharedSplit(split) => split.note().what,
+            Problem::DiskMissing(disk) => msg!(
+                "not running here, and disk {} ({}) is not there",
+                disk.vdev,
+                disk.target
+            ),
             Problem::Interrupted(host, interruption) => interruption.in_words(host),
             Problem::CleanupPending { open, .. } => msg!(
                 "cleanup pending, dual-primary mode of {} is still enabled",
@@ -443,6 +463,9 @@ impl DomuProblem {
                 "Delete its line on the one that is not its home."
             ))],
             Problem::NotFound => vec![OwnCommand::Check.see()],
+            Problem::NotRunningHere => vec![look],
+            Problem::SharedSplit(split) => split.note().advice,
+            Problem::DiskMissing(disk) => vec![disk.how_to_activate(None)],
             Problem::RunningButKeptOff => start_or_stop(domu, &self.host),
             Problem::DamagedMark(_, teller) => start_or_stop(domu, teller),
             Problem::MissedStop(teller) => vec![OwnCommand::Stop(domu).fix().on(teller)],

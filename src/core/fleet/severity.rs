@@ -42,6 +42,7 @@ impl Problem {
             | Problem::MayRunTwice(_)
             | Problem::DualPrimary(..)
             | Problem::StandAlone
+            | Problem::SharedSplit(_)
             | Problem::WithoutDisk(_)
             | Problem::LocalDiskFailed(_, None)
             | Problem::OnlyDiskAway(..)

@@ -348,6 +348,8 @@ fn only_domus_that_may_be_on_drbd_or_were_named_are_listed() {
         path: "/etc/xen/scratch.cfg".to_string(),
         resources: vec![],
         read_only: vec![],
+        shared: vec![],
+        missing_disk: None,
         also: vec![],
     });
     assert_eq!(names(&hosts.local("alpha"), &[]), ["web"]);

@@ -78,9 +78,11 @@ fn primary_hosts(snapshot: &DomuSnapshot, leads: Leads) -> Vec<HostName> {
     if leads == Leads::StateFiles {
         return Vec::new();
     }
+    let shared = snapshot.shared_replicas.iter();
     snapshot
         .replicas
         .iter()
+        .chain(shared.filter(|_| snapshot.is_shared_only()))
         .filter(|seen| seen.replica.peers.len() > 1)
         .flat_map(ReplicaSeen::links)
         .filter(DrbdLink::is_primary)

@@ -16,6 +16,7 @@ pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         in_the_files(inventory, health, found);
         fencing_without_helper(inventory, health, found);
         split_brain(inventory, health, found);
+        linstor(inventory, health, found);
         // Options that differ during a migration are reported with the domU.
         let changed = |r: &ReplicaSeen| r.replica.is_up() && r.is_changed();
         if found[before..].iter().all(|f| f.level == Level::Ok)
@@ -187,6 +188,22 @@ fn fencing_without_helper(inventory: &Inventory, health: &Health, found: &mut Ve
     }
 }
 
+/// LINSTOR runs `drbdadm adjust` whenever it looks at a resource, and so takes back the options of a
+/// migration.
+fn linstor(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
+    let is_managed = |r: &&ReplicaSeen| health.managed_by_linstor.contains(&r.replica.resource);
+    if let Some(names) = those(&health.resources, is_managed) {
+        let what = msg!(
+            "LINSTOR manages {}: it may reset the DRBD options during a migration, which then fails",
+            names
+        );
+        let advice = Advice::Do(msg!(
+            "Do not change the resource, its snapshots or its nodes in LINSTOR while a domU migrates or starts."
+        ));
+        found.push(Finding::warning(&inventory.host, "linstor", what, advice));
+    }
+}
+
 /// On any of its connections.
 fn has_fencing(file: &Configured) -> bool {
     let mut connections = file.peers.iter().filter_map(|peer| peer.options.as_ref());
@@ -222,7 +239,8 @@ fn is_harmless(set: &AfterSplitBrain, zero: &str) -> bool {
 fn split_brain(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
     let all = &health.after_split_brain;
     let ours = |s: &&AfterSplitBrain| {
-        let mut resources = health.resources.iter();
+        let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
+        let mut resources = health.resources.iter().chain(shared);
         resources.any(|r| r.replica.resource == s.resource)
     };
     for set in all.iter().filter(ours) {

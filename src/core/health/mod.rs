@@ -16,12 +16,15 @@ pub(crate) mod settings;
 use crate::core::advice::Advice;
 use crate::core::file_error::Fault;
 use crate::core::fleet::HostAnswer;
-use crate::core::inventory::{Health, Inventory};
+use crate::core::inventory::{Health, Inventory, LeftOutDomain};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
+use crate::msg;
 use serde::Serialize;
 use std::fmt;
+
+const LEFT_OUT: &str = "left-out";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -150,6 +153,15 @@ impl Finding {
 
     fn ok(about: impl fmt::Display, check: &'static str, what: Message) -> Finding {
         Finding::new(Level::Ok, about, check, what, None)
+    }
+
+    /// A domU may be meant to stay on its host, so this is no warning.
+    pub(crate) fn of_left_out(domain: &LeftOutDomain) -> Finding {
+        Finding::ok(&domain.name, LEFT_OUT, msg!("left out: {}", domain.why))
+    }
+
+    pub(crate) fn is_left_out(&self) -> bool {
+        self.check == LEFT_OUT
     }
 
     fn ready(about: impl fmt::Display, what: Message) -> Finding {

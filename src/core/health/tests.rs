@@ -27,6 +27,7 @@ fn health_of(end: DomuSnapshot) -> Health {
         resources,
         after_split_brain: vec![],
         promoted_at_boot: vec![],
+        managed_by_linstor: vec![],
         daemon_died: false,
         way_back: None,
         way_back_is_silent: false,
@@ -76,6 +77,8 @@ fn survey(end: DomuSnapshot) -> Inventory {
         peers: vec![],
         maintenance: None,
         dead_hosts: vec![],
+        guests_apart: Default::default(),
+        left_out: vec![],
         ahead: vec![],
         health: Some(Box::new(health_of(end))),
     }
@@ -375,6 +378,8 @@ fn auto(fixture: &mut Fixture, also: &[&str]) {
         path: "/etc/xen/drbd-auto/web.cfg".into(),
         resources: vec!["r0".parse().unwrap()],
         read_only: vec![],
+        shared: vec![],
+        missing_disk: None,
         also: also.iter().map(|p| p.to_string()).collect(),
     });
 }

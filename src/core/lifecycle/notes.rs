@@ -113,7 +113,7 @@ impl DomuSnapshot {
     /// that entry it is at home, and is started there next.
     pub(crate) fn has_entry_of_stopped_domu(&self) -> bool {
         self.is_kept_off()
-            && self.is_stopped_everywhere()
+            && self.shows_no_trace()
             && self.row.as_ref().is_some_and(|row| !row.is_unfinished())
     }
 }

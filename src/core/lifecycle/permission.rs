@@ -39,7 +39,8 @@ pub(crate) fn permit(
                 return Err(here.copies_in_words());
             }
             // Without its DRBD resources, nothing shows whose it was, and it cannot run any more.
-            let is_gone = here.replicas.is_empty() && here.row.is_none() && !here.is_at_home();
+            let is_gone =
+                here.all_replicas().next().is_none() && here.row.is_none() && !here.is_at_home();
             is_gone && here.unseen.is_empty() || belongs_to(here, peer)
         }
         // Any peer can announce a migration, so that alone is not enough.
@@ -66,8 +67,8 @@ pub(crate) fn permit(
 /// A copy of a config may come from any host with the domU's disks. Before the first one arrives,
 /// this host does not know which disks those are.
 pub(crate) fn permit_config(here: &DomuSnapshot, peer: &HostName) -> Result<(), Message> {
-    let mut links = here.replicas.iter().flat_map(ReplicaSeen::links);
-    if here.replicas.is_empty() || links.any(|link| link.may_lead_to(peer)) {
+    let mut links = here.all_replicas().flat_map(ReplicaSeen::links);
+    if here.all_replicas().next().is_none() || links.any(|link| link.may_lead_to(peer)) {
         Ok(())
     } else {
         Err(denied(here, peer))
@@ -113,6 +114,8 @@ pub(crate) fn refusal_to_boot(
 ) -> Option<Objection> {
     let (domu, from, to) = (&source.domu, &source.host, &target.host);
     let mut announced = target.clone();
+    let shown = target.details().into_iter().flat_map(|it| &it.replicas);
+    announced.shared_replicas.extend(shown.cloned());
     announced.row = Some(StatusRow {
         home: Some(migration.home.clone().unwrap_or_else(|| from.clone())),
         ..StatusRow::new(domu, MigrationState::Arriving, from, migration.now)
@@ -158,13 +161,18 @@ fn has_disks(here: &DomuSnapshot, peer: &HostName) -> bool {
 
 /// With or without a disk of its own.
 fn has_resources(here: &DomuSnapshot, peer: &HostName) -> bool {
-    let mut files = here.replicas.iter().map(|seen| &seen.configured);
-    !here.replicas.is_empty() && files.all(|file| file.has_host(peer))
+    let mut files = here.all_replicas().map(|seen| &seen.configured).peekable();
+    files.peek().is_some() && files.all(|file| file.has_host(peer))
 }
 
-/// DRBD shows that the peer is Primary.
+/// DRBD shows that the peer is Primary. On a shared resource it can show no more than that.
 fn is_used_by(here: &DomuSnapshot, peer: &HostName) -> bool {
-    let mut links = here.replicas.iter().flat_map(ReplicaSeen::links);
+    let replicas = if here.is_shared_only() {
+        &here.shared_replicas
+    } else {
+        &here.replicas
+    };
+    let mut links = replicas.iter().flat_map(ReplicaSeen::links);
     links.any(|link| link.is_primary() && link.may_lead_to(peer))
 }
 

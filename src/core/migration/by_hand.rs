@@ -137,6 +137,10 @@ pub(super) fn start_again(here: &DomuSnapshot) -> Vec<Advice> {
         let replica = &seen.replica;
         seen.is_secondary_everywhere() && replica.is_up_to_date() && replica.peers_are_up_to_date()
     };
+    if here.is_shared_only() {
+        // Only the other hosts can tell that it runs nowhere, and `xl create` does not ask them.
+        return vec![recover(&here.domu)];
+    }
     let first = if !here.replicas.is_empty() && here.replicas.iter().all(is_whole) {
         Advice::Fix(here.create_command()).on(&here.host)
     } else {

@@ -536,7 +536,8 @@ fn stayed(here: &DomuSnapshot, copy: &CopySeen, is: Is) -> Settlement {
 /// have been started here as well.
 fn may_be_elsewhere(here: &DomuSnapshot) -> bool {
     let mut replicas = here.replicas.iter();
-    here.went_on_to().is_some() && !replicas.all(ReplicaSeen::is_secondary_elsewhere)
+    let is_shown_here = !here.is_shared_only() && replicas.all(ReplicaSeen::is_secondary_elsewhere);
+    here.went_on_to().is_some() && !is_shown_here
 }
 
 /// The resources whose last writes the target may lack: it promoted them before the domU had
@@ -633,8 +634,7 @@ fn one_seen(
     // If DRBD is connected, the peer is not dead. `failover` starts the domU from its disk, and not
     // from a suspended copy: if the domU ran on the peer, the copy's memory is older than the disk.
     if !here
-        .replicas
-        .iter()
+        .all_replicas()
         .any(|r| split_brain::is_connected(r, to))
     {
         let failover = failover::advice_if_dead(here, to);

@@ -2,6 +2,7 @@
 //! [`outcome`](crate::core::migration::outcome) decides the steps after it.
 
 use crate::core::action::{Action, ReceiveChecks, Step};
+use crate::core::contact::Ability;
 use crate::core::drbd::{DrbdVersion, Options};
 use crate::core::migration::Migration;
 use crate::core::names::ResourceName;
@@ -55,7 +56,7 @@ pub(crate) fn plan(
     let allow = open.into_iter().map(Action::AllowTwoPrimaries);
     steps.extend(allow.map(Step::here));
     let mut checks = ReceiveChecks::default();
-    if there.is_some() {
+    if let Some(there) = there {
         if is_late {
             // DRBD 9 needs no promotion for a disk that is only read (drbd.conf(5), `auto-promote`).
             // It would promote the others by itself, but then also demote them at each reboot.
@@ -64,7 +65,11 @@ pub(crate) fn plan(
             checks = ReceiveChecks {
                 promote: resources_with(here, |disk| is_promoted(disk) && is_phy(disk)),
                 primary: resources_with(here, is_promoted),
+                shared: here.shared_resources().into_iter().cloned().collect(),
             };
+            if !there.contact().has(Ability::SharedDisks) {
+                checks.primary.append(&mut checks.shared);
+            }
         } else {
             let promote = promoted_now.into_iter().map(Action::Promote);
             steps.extend(promote.map(Step::there));
@@ -136,7 +141,8 @@ mod tests {
             steps.last().unwrap().action,
             Action::Send(ReceiveChecks {
                 promote: r0(),
-                primary: r0()
+                primary: r0(),
+                shared: vec![]
             }),
             "two volumes, promoted once"
         );
@@ -171,6 +177,7 @@ mod tests {
         assert_eq!(
             send(&here),
             Some(Action::Send(ReceiveChecks {
+                shared: vec![],
                 promote: vec!["r0".parse().unwrap()],
                 primary: vec!["r0".parse().unwrap()]
             }))

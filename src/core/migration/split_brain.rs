@@ -13,6 +13,7 @@ use crate::core::migration::by_hand::recover;
 use crate::core::migration::{Migration, promoted_early};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{CopyName, DomuSnapshot, ReplicaSeen};
+use crate::core::storage::shared::SharedSplit;
 use crate::msg;
 
 /// One such resource.
@@ -98,7 +99,22 @@ pub(crate) fn apart(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Sp
             found.push(of_two(seen, here, None, None, &mut destroyed));
         }
     }
+    let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(there).collect();
+    for seen in &here.shared_replicas {
+        found.extend(SharedSplit::of(&seen.replica.resource, &ends).map(Split::from));
+    }
     found
+}
+
+impl From<SharedSplit> for Split {
+    fn from(split: SharedSplit) -> Split {
+        let note = split.note();
+        Split {
+            resource: split.resource,
+            what: note.what,
+            commands: note.advice,
+        }
+    }
 }
 
 /// A replica with several peers that is StandAlone, as seen from its own host. It may still have

@@ -63,6 +63,8 @@ pub(crate) fn disk(resource: Option<&str>) -> DiskSeen {
         vdev: "xvda".into(),
         target: resource.unwrap_or("/dev/vg0/x").into(),
         resource: resource.map(|r| r.parse().unwrap()),
+        stack: None,
+        is_missing: false,
         promoter: Promoter::Script,
         writable: true,
         cdrom: false,
@@ -119,6 +121,8 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         nameless: 0,
         disks: Asked::default(),
         replicas: vec![],
+        shared_replicas: vec![],
+        guests_apart: Default::default(),
         generation: Some(DrbdVersion::V84),
         config: Asked::Yes(Some(ConfigSeen {
             path: "/etc/xen/web.cfg".into(),

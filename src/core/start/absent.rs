@@ -15,9 +15,9 @@ pub(super) fn proof(facts: &StartFacts<'_>, replica: &Replica, file: &Configured
         return Some(Proof::HeldOff);
     }
     let name = &replica.resource;
-    let (connected, mut absent): (Vec<_>, Vec<_>) = links(replica, Some(file))
-        .into_iter()
-        .partition(DrbdLink::is_connected);
+    let all = links(replica, Some(file));
+    let (connected, mut absent): (Vec<_>, Vec<_>) =
+        all.iter().cloned().partition(DrbdLink::is_connected);
     if facts.cause.is_for_cluster()
         || absent.is_empty()
         || !absent.iter().all(is_awaited)
@@ -27,17 +27,10 @@ pub(super) fn proof(facts: &StartFacts<'_>, replica: &Replica, file: &Configured
     }
     // A host without a disk cannot write while it is cut off from all disks.
     absent.retain(|link| !link.is_diskless);
-    // An absent host may have caught up through another one, of which this host need not know.
-    let witnesses: Vec<_> = connected.iter().filter(|it| !it.is_diskless).collect();
-    let is_dead_everywhere = |link: &DrbdLink<'_>| {
-        is_called_dead(facts, name, link)
-            && witnesses
-                .iter()
-                .all(|it| is_ahead_there(facts, name, it, link))
-    };
-    if !absent.is_empty() && absent.iter().all(is_dead_everywhere) {
+    if are_called_dead(facts, name, &all) {
         return Some(Proof::CalledDead);
     }
+    let witnesses: Vec<_> = connected.iter().filter(|it| !it.is_diskless).collect();
     if witnesses.is_empty() || file.lacks_quorum(replica) {
         return None;
     }
@@ -51,6 +44,25 @@ pub(super) fn proof(facts: &StartFacts<'_>, replica: &Replica, file: &Configured
         .iter()
         .all(is_outdated_everywhere)
         .then_some(Proof::PeersWithoutData)
+}
+
+/// Hosts with a disk are absent, and the operator's word holds for each of them.
+pub(super) fn are_called_dead(
+    facts: &StartFacts<'_>,
+    name: &ResourceName,
+    links: &[DrbdLink<'_>],
+) -> bool {
+    let with_disks = links.iter().filter(|link| !link.is_diskless);
+    let (witnesses, absent): (Vec<_>, Vec<_>) = with_disks.partition(|link| link.is_connected());
+    // An absent host may have caught up through another one, of which this host need not know.
+    let is_dead_everywhere = |link: &&DrbdLink<'_>| {
+        is_awaited(link)
+            && is_called_dead(facts, name, link)
+            && witnesses
+                .iter()
+                .all(|it| is_ahead_there(facts, name, it, link))
+    };
+    !facts.cause.is_for_cluster() && !absent.is_empty() && absent.iter().all(is_dead_everywhere)
 }
 
 /// [`thirds`] explains why the absent hosts cannot have started the domU. DRBD decides between the two

@@ -19,8 +19,9 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
         return None;
     }
     let others = &facts.answers.seen;
-    has_it(&resources_of(facts.disks), others)
-        .or_else(|| shut_down_at_home(others).filter(|_| facts.cause == StartCause::Waited))
+    // On a shared resource the answers have been heard before DRBD.
+    let found = has_it(&resources_of(facts.disks), others).filter(|_| !facts.is_shared_only());
+    found.or_else(|| shut_down_at_home(others).filter(|_| facts.cause == StartCause::Waited))
 }
 
 /// `ours`: the resources in the domU's config on this host.

@@ -12,9 +12,10 @@ use crate::core::snapshot::{DiskSeen, DomuSnapshot, Promoter, resources_of};
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::replicas::{self, demote};
 use crate::core::start::{
-    Decision, Evidence, LeftAlone, Residence, StartCause, absent, elsewhere, local_disks,
+    Decision, Evidence, LeftAlone, Residence, StartCause, absent, elsewhere, local_disks, shared,
 };
 use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::storage::{self, shared_resources_of};
 use crate::core::xen::Domain;
 use crate::msg;
 
@@ -55,6 +56,8 @@ pub struct PeerAnswers {
     /// False in a first look, which only finds out whether it is worth asking.
     pub were_asked: bool,
     pub seen: Vec<DomuSnapshot>,
+    /// On a shared resource they are asked twice. These are their first answers.
+    pub earlier: Vec<DomuSnapshot>,
     pub silent: Vec<HostName>,
     /// The hosts that count as dead on one of those that have answered, and do not respond here either.
     pub called_dead: Vec<DeadHost>,
@@ -67,6 +70,7 @@ pub struct PeerAnswers {
 pub struct Permit {
     cause: StartCause,
     proofs: Vec<(ResourceName, Proof)>,
+    shared: Vec<(ResourceName, Proof)>,
     dead_peers: Vec<DeadPeer>,
     evidence: Message,
 }
@@ -79,6 +83,11 @@ impl Permit {
     /// The resources to claim, each with what shows that no other host uses it.
     pub(crate) fn proofs(&self) -> &[(ResourceName, Proof)] {
         &self.proofs
+    }
+
+    /// The shared resources, which are used as they are, each with what shows that its data is current.
+    pub(crate) fn shared(&self) -> &[(ResourceName, Proof)] {
+        &self.shared
     }
 
     /// What [`Proof::CalledDead`] rests on.
@@ -96,6 +105,15 @@ type Replicas<'a> = [(&'a ResourceName, Option<&'a Replica>)];
 
 /// Whether the domU may be started here. The error is never [`Decision::Claim`].
 pub fn may_start(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
+    let permit = finds_nothing_against(facts)?;
+    if facts.is_shared_only() {
+        shared::check_answers(facts).map_err(Decision::Wait)?;
+    }
+    Ok(permit)
+}
+
+/// All but the answers that only count under the domU's lock.
+fn finds_nothing_against(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     let permit = by_this_host(facts);
     let finds_no_domu = permit.as_ref().err().is_none_or(Decision::finds_no_domu);
     if finds_no_domu && let Some(off) = elsewhere::kept_off(facts) {
@@ -111,9 +129,9 @@ pub fn may_start(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     }
 }
 
-/// The same for a caller that only shows or records it.
+/// The same for a caller that holds no lock, and only shows or records it.
 pub fn decide(facts: &StartFacts<'_>) -> Decision {
-    match may_start(facts) {
+    match finds_nothing_against(facts) {
         Ok(permit) => Decision::Claim(permit.evidence),
         Err(decision) => decision,
     }
@@ -122,8 +140,8 @@ pub fn decide(facts: &StartFacts<'_>) -> Decision {
 /// What the domains, the state file and DRBD of this host allow.
 fn by_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     let resources = resources_of(facts.disks);
-    if resources.is_empty() {
-        return Err(Decision::Fault(msg!("no disk is on DRBD")));
+    if let Some(why) = storage::why_left_out(facts.disks) {
+        return Err(Decision::Fault(why));
     }
     if !facts.copies.is_empty() {
         let mut copies = facts.copies.iter();
@@ -144,11 +162,19 @@ fn by_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     if let Some(seen) = primary_elsewhere(facts, &own) {
         return Err(Decision::Ignored(seen));
     }
+    if facts.is_shared_only()
+        && let Some(decision) = shared::found_elsewhere(facts)
+    {
+        return Err(decision);
+    }
     if let Some(who) = &facts.busy {
         return Err(Decision::wait(msg!("locked by {}", who)));
     }
     if !facts.unseen.is_empty() {
         return Err(Decision::wait(Message::plain(facts.unseen.join("; "))));
+    }
+    if let Some(evidence) = shared::missing_disk(facts) {
+        return Err(Decision::Wait(evidence));
     }
     prove_all(facts, &resources)
 }
@@ -171,16 +197,33 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
             }
         }
     }
+    let mut shared = Vec::new();
+    for name in shared_resources_of(facts.disks) {
+        match shared::proof(facts, name) {
+            Ok(proof) => {
+                shared.push((name.clone(), proof));
+                evidence.extend(facts.replica(name).map(|it| shared::in_words(it, proof)));
+            }
+            Err((reason, advice)) => {
+                reasons.push(reason);
+                all_advice.extend(advice);
+            }
+        }
+    }
     if !reasons.is_empty() {
         all_advice.dedup();
         let reasons = Message::join(reasons, "; ");
         return Err(Decision::Wait(Evidence::new(reasons, all_advice)));
     }
     let mut dead_peers = facts.dead_peers.to_vec();
-    dead_peers.retain(|dead| proofs.contains(&(dead.resource.clone(), Proof::CalledDead)));
+    dead_peers.retain(|dead| {
+        let relied_on = (dead.resource.clone(), Proof::CalledDead);
+        proofs.contains(&relied_on) || shared.contains(&relied_on)
+    });
     Ok(Permit {
         cause: facts.cause,
         proofs,
+        shared,
         dead_peers,
         evidence: Message::join(evidence, "; "),
     })
@@ -203,7 +246,11 @@ fn check_state_file(facts: &StartFacts<'_>, own: &Replicas<'_>) -> Result<(), De
         }));
     }
     if matches!(row.state, MigrationState::Away | MigrationState::Passed) {
-        return Err(Decision::Migrated(migrated(facts, row, own)));
+        return Err(Decision::Migrated(if facts.is_shared_only() {
+            shared::migrated(facts, row)
+        } else {
+            migrated(facts, row, own)
+        }));
     }
     Ok(())
 }
@@ -335,6 +382,10 @@ impl<'a> StartFacts<'a> {
         self.configured.iter().find(|c| c.resource == *name)
     }
 
+    pub(super) fn is_shared_only(&self) -> bool {
+        storage::is_shared_only(self.disks)
+    }
+
     /// `None` if the resource is down.
     pub(super) fn replica(&self, name: &ResourceName) -> Option<&'a Replica> {
         let mut replicas = self.replicas.iter();
@@ -362,11 +413,11 @@ impl<'a> StartFacts<'a> {
         }
     }
 
-    /// Other guests may use this resource too: the domU only reads it, and has a disk of its own that
-    /// keeps it from running twice.
+    /// Other guests may use this resource too: the domU only reads it, and something else keeps it from
+    /// running twice.
     fn may_share(&self, name: &ResourceName) -> bool {
         let written = resources_of(self.disks.iter().filter(|disk| disk.writable));
-        !written.is_empty() && !written.contains(&name)
+        (!written.is_empty() || self.is_shared_only()) && !written.contains(&name)
     }
 
     /// Another guest has made it Primary, and this one can read it as it is. A claim would demote it.

@@ -15,6 +15,8 @@ fn disk(resource: Option<&str>) -> DiskSeen {
         vdev: "xvda".into(),
         target: "x".into(),
         resource: resource.map(name),
+        stack: None,
+        is_missing: false,
         promoter: Promoter::Script,
         writable: true,
         cdrom: false,

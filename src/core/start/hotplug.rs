@@ -99,6 +99,8 @@ fn start(facts: &AttachFacts<'_>) -> Attach {
         vdev: String::new(),
         target: name.to_string(),
         resource: Some(name.clone()),
+        stack: None,
+        is_missing: false,
         promoter: Promoter::Script,
         writable: true,
         cdrom: false,

@@ -6,8 +6,9 @@ use crate::core::message::Message;
 use crate::core::migrate_tab;
 use crate::core::migration::precheck::{Check, ignored_checks};
 use crate::core::names::HostName;
-use crate::core::snapshot::{DiskSeen, resources_of};
+use crate::core::snapshot::DiskSeen;
 use crate::core::start::{Evidence, StartCause, StartFacts};
+use crate::core::storage::all_resources_of;
 use crate::msg;
 
 /// What this host's own files say about where the domU belongs.
@@ -27,7 +28,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Evidence> {
         return None;
     }
     let domu = facts.domu;
-    let what = not_replicated(disk);
+    let what = disk.why_local();
     match facts.cause {
         StartCause::Boot | StartCause::Waited | StartCause::Operator => {}
         StartCause::FailoverOfHost => {
@@ -70,18 +71,14 @@ pub(crate) fn warnings(disks: &[DiskSeen]) -> Vec<Message> {
     for disk in disks.iter().filter(|disk| disk.is_local()) {
         warnings.push(msg!(
             "WARNING: {}. Unless both hosts share it, it lacks what the guest wrote elsewhere.",
-            not_replicated(disk)
+            disk.why_local()
         ));
     }
     warnings
 }
 
-fn not_replicated(disk: &DiskSeen) -> Message {
-    msg!("disk {} ({}) is not on DRBD", disk.vdev, disk.target)
-}
-
 fn has_disks(facts: &StartFacts<'_>, host: &HostName) -> bool {
-    resources_of(facts.disks)
+    all_resources_of(facts.disks)
         .into_iter()
         .filter_map(|name| facts.file(name))
         .any(|file| file.has_host(host))

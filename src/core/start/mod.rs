@@ -2,6 +2,7 @@
 //!
 //! * [`may_start`]: the one decision. Only it makes the [`Permit`] that a start needs.
 //! * [`claim`]: the steps of a start, and the checks between them.
+//! * [`shared`]: what takes the place of a claim on a shared resource.
 //! * [`hotplug`]: tells a start from the other reasons for which Xen attaches a disk.
 
 mod absent;
@@ -14,6 +15,7 @@ mod gate;
 pub mod hotplug;
 pub(crate) mod local_disks;
 mod replicas;
+pub mod shared;
 
 pub use cause::StartCause;
 pub use decision::{Decision, LeftAlone};

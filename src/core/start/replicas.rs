@@ -114,14 +114,7 @@ fn proof_for_failover(
     replica: &Replica,
     file: &Configured,
 ) -> Result<Proof, StartObjection> {
-    if let Some(volume) = replica.volumes.iter().find(|it| it.disk.is_unusable()) {
-        let what = msg!(
-            "DRBD resource {} has no usable disk here ({})",
-            replica.resource,
-            volume.disk
-        );
-        return Err((what, None));
-    }
+    check_usable(replica)?;
     let is_understood = replica.strange.is_none() && file.unshown_volumes(replica).is_empty();
     if !is_understood && let Some(unshown) = file.unshown(replica) {
         return Err(unshown);
@@ -133,6 +126,18 @@ fn proof_for_failover(
     } else {
         Ok(Proof::DeadPeers)
     }
+}
+
+pub(super) fn check_usable(replica: &Replica) -> Result<(), StartObjection> {
+    let Some(volume) = replica.volumes.iter().find(|it| it.disk.is_unusable()) else {
+        return Ok(());
+    };
+    let what = msg!(
+        "DRBD resource {} has no usable disk here ({})",
+        replica.resource,
+        volume.disk
+    );
+    Err((what, None))
 }
 
 fn proof_by_peers(
@@ -186,7 +191,11 @@ fn proof_by_peers(
 }
 
 /// Why this peer does not prove that its host does not run the domU.
-fn objection_to_peer(facts: &StartFacts<'_>, file: &Configured, peer: &Peer) -> StartObjection {
+pub(super) fn objection_to_peer(
+    facts: &StartFacts<'_>,
+    file: &Configured,
+    peer: &Peer,
+) -> StartObjection {
     let link = DrbdLink::of(peer, Some(file));
     let (domu, name, host) = (facts.domu, &file.resource, link.called());
     match &peer.connection {
@@ -232,7 +241,7 @@ fn objection_to_peer(facts: &StartFacts<'_>, file: &Configured, peer: &Peer) -> 
 fn objection_to_answer(there: &DomuSnapshot, name: &ResourceName) -> StartObjection {
     let host = &there.host;
     let what = msg!("{} is up, but DRBD {} is not connected to it", host, name);
-    let advice = match there.replica(name) {
+    let advice = match there.replica(name).or(there.shared_replica(name)) {
         Some(seen) if seen.replica.is_standalone() => Advice::recover(&there.domu),
         Some(seen) if seen.replica.is_up() => {
             Advice::Do(msg!("Restore the network link between the hosts."))
@@ -246,7 +255,7 @@ fn objection_to_answer(there: &DomuSnapshot, name: &ResourceName) -> StartObject
 }
 
 /// Why the data on this host may be old or incomplete.
-fn objection_to_data(
+pub(super) fn objection_to_data(
     replica: &Replica,
     file: &Configured,
     facts: &StartFacts<'_>,

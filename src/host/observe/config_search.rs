@@ -4,7 +4,8 @@ use crate::core::domu_config;
 use crate::core::inventory::Config;
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::plain_text;
-use crate::core::snapshot::{ConfigSeen, DiskSeen};
+use crate::core::snapshot::{ConfigSeen, DiskSeen, resources_of};
+use crate::core::storage::shared_resources_of;
 use crate::core::xen::Toolstack;
 use crate::host::observe::domu_configs::{ConfigText, FOLDERS};
 use crate::host::observe::inspect::HostState;
@@ -149,7 +150,7 @@ impl HostState {
             boot: Some(self.boot_seen(system, &config)),
             settings: Some(config.settings),
         };
-        Ok(Some((seen, self.standby_disks(&config.disks))))
+        Ok(Some((seen, self.standby_disks(system, &config.disks))))
     }
 
     /// Every domU that a config file defines, without the files that the toolstack does not accept.
@@ -177,18 +178,18 @@ impl HostState {
                 first.also.extend((!is_copy).then_some(file.path));
                 continue;
             }
-            let configured = &self.drbd.files.resources;
-            let resources = domu_config::resources(&config.disks, configured);
-            let mut writable = config.disks.clone();
-            writable.retain(|disk| disk.writable);
-            let written = domu_config::resources(&writable, configured);
+            let disks = self.standby_disks(system, &config.disks);
+            let resources: Vec<_> = resources_of(&disks).into_iter().cloned().collect();
+            let written = resources_of(disks.iter().filter(|disk| disk.writable));
             let mut read_only = resources.clone();
-            read_only.retain(|name| !written.contains(name));
+            read_only.retain(|name| !written.contains(&name));
             found.push(Config {
                 domu,
                 path: file.path,
                 resources,
                 read_only,
+                shared: shared_resources_of(&disks).into_iter().cloned().collect(),
+                missing_disk: disks.iter().find(|disk| disk.is_missing).cloned(),
                 also: Vec::new(),
             });
         }
@@ -206,6 +207,22 @@ impl HostState {
             defines && !path.starts_with(domu_config::COPIES)
         });
         paths
+    }
+
+    /// The domUs that do not run here, each with a disk that may be on a shared resource and is not there.
+    pub(crate) fn domus_without_disk(&self, system: &dyn System) -> Vec<(&DomuName, &DiskSeen)> {
+        let configs = self.all_configs(system).iter();
+        configs
+            .filter(|config| !self.has_domain(&config.domu))
+            .filter_map(|config| Some((&config.domu, config.missing_disk.as_ref()?)))
+            .collect()
+    }
+
+    /// The domUs whose configs have a disk on a shared resource.
+    pub(crate) fn sharers(&self, system: &dyn System) -> impl Iterator<Item = &DomuName> {
+        let configs = self.all_configs(system).iter();
+        let configs = configs.filter(|config| !config.shared.is_empty());
+        configs.map(|config| &config.domu)
     }
 
     /// Each DRBD resource that a config uses, with its domU.

@@ -7,11 +7,14 @@ use crate::core::names::{DomuName, HostName};
 use crate::core::needs::{Details, Inquiry, Offers};
 use crate::core::protocol::hex;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::storage::DiskAtPath;
 use crate::core::xen::Toolstack;
+use crate::host::observe::{block_layers, hostname, inspect};
 use crate::peer::{RemoteHost, ssh};
 use crate::system::{Call, CallError, System};
 use crate::xen::{self, parse::cpuid::policy};
 use sha2::{Digest, Sha256};
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -83,6 +86,7 @@ pub(crate) fn answer(system: &dyn System, inquiry: &Inquiry, asker: &HostName) -
             details.files.insert(path.clone(), exists);
         }
     }
+    add_disks(system, inquiry, &mut details);
     if inquiry.cpuid {
         let text = output(system, &Call::new("xen-cpuid", ["-p"])).unwrap_or_default();
         details.cpuid = HostCpuid {
@@ -100,6 +104,40 @@ pub(crate) fn answer(system: &dyn System, inquiry: &Inquiry, asker: &HostName) -
         details.domus = cpuid_of_domus(system, inquiry);
     }
     details
+}
+
+/// A disk that cannot be looked at is left out.
+fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
+    let drbd = LazyCell::new(|| {
+        let us = hostname::host(system).ok()?;
+        Some(inspect::drbd_state(system, &us)).filter(|drbd| drbd.unseen.is_empty())
+    });
+    for path in &inquiry.disks {
+        let mut disk = DiskAtPath::default();
+        match block_layers::below(system, path) {
+            Ok(top) if top.has_drbd() => {
+                let Some(drbd) = &*drbd else { continue };
+                disk.exists = true;
+                disk.stack = top.stack(&drbd.files.resources);
+                for name in disk.stack.iter().flat_map(|stack| &stack.resources) {
+                    if details
+                        .replicas
+                        .iter()
+                        .all(|it| it.replica.resource != *name)
+                    {
+                        details.replicas.extend(drbd.replica_without_options(name));
+                    }
+                }
+            }
+            Ok(_) => {
+                disk.exists = true;
+                disk.is_swap = block_layers::is_swap(system, path);
+            }
+            Err(_) if exists(system, path) == Some(false) => {}
+            Err(_) => continue,
+        }
+        details.disks.insert(path.clone(), disk);
+    }
 }
 
 /// Whether root's own ssh gets to that host, as `xl migrate` would use it. `None`: one of the hosts
@@ -212,7 +250,9 @@ impl InquiryAnswers {
     pub(crate) fn fill(&self, source: &mut DomuSnapshot, target: &mut DomuSnapshot) {
         if let Some(details) = self.0.get(&source.host) {
             source.needs.cpuid = details.domus.get(&source.domu).cloned();
+            let disks = details.disks_of(source);
             if let Some(offers) = &mut source.offers {
+                offers.details.disks = disks;
                 offers.details.root_ssh = details.root_ssh;
             }
         }

@@ -6,7 +6,9 @@ use crate::core::drbd::DrbdVersion;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::BootSeen;
 use crate::core::snapshot::{DiskSeen, Promoter};
+use crate::core::storage::DiskKind;
 use crate::core::xen::DomainDisk;
+use crate::host::observe::block_layers;
 use crate::host::observe::hotplug_script;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
@@ -17,6 +19,7 @@ impl HostState {
     /// The disks of a running domain. What cannot be told of them goes into `unseen`.
     pub(super) fn running_disks(
         &self,
+        system: &dyn System,
         disks: &[DomainDisk],
         unseen: &mut Vec<String>,
     ) -> Vec<DiskSeen> {
@@ -35,20 +38,40 @@ impl HostState {
                 }
                 None
             });
-            self.disk(disk, resource)
+            self.disk(system, disk, resource)
         };
         disks.iter().map(seen).collect()
     }
 
     /// The disks in the config of a domU that does not run. Errors in them matter only when it is
     /// started: see [`HostState::planned_disk`].
-    pub(super) fn standby_disks(&self, disks: &[DomainDisk]) -> Vec<DiskSeen> {
+    pub(super) fn standby_disks(&self, system: &dyn System, disks: &[DomainDisk]) -> Vec<DiskSeen> {
         let seen = |disk: &DomainDisk| {
             let used = disk.drbd_use().ok()?;
             let resource = domu_config::resolve(&used, &self.drbd.files.resources);
-            Some(self.disk(disk, resource.unwrap_or_default()))
+            Some(self.disk(system, disk, resource.unwrap_or_default()))
         };
-        disks.iter().filter_map(seen).collect()
+        let mut disks: Vec<DiskSeen> = disks.iter().filter_map(seen).collect();
+        self.mark_missing(system, &mut disks);
+        disks
+    }
+
+    /// A volume that is not active does not show what it lies on. If nothing else of the domU is on DRBD,
+    /// that may be a shared resource, and the domU has to wait for it.
+    pub(crate) fn mark_missing(&self, system: &dyn System, disks: &mut [DiskSeen]) {
+        if disks.iter().any(|it| it.resource.is_some() && it.writable)
+            || !self.may_share_a_resource()
+        {
+            return;
+        }
+        for disk in disks {
+            disk.is_missing = disk.is_written()
+                && disk.kind() == DiskKind::Outside
+                && disk.target.starts_with('/')
+                && system
+                    .resolve(Path::new(&disk.target))
+                    .is_err_and(|why| why.kind() == ErrorKind::NotFound);
+        }
     }
 
     /// What a start from this config would use here, without the state of its resources.
@@ -68,7 +91,7 @@ impl HostState {
             }
         }
         BootSeen {
-            disks: self.standby_disks(&config.disks),
+            disks: self.standby_disks(system, &config.disks),
             other_replicas: Vec::new(),
             bridges: config.bridges.clone(),
             needs: config.needs.clone(),
@@ -102,7 +125,7 @@ impl HostState {
         {
             return Err(why.to_string());
         }
-        Ok(self.disk(disk, resource))
+        Ok(self.disk(system, disk, resource))
     }
 
     /// The resource behind a disk, `None` for a disk that is not on DRBD.
@@ -117,7 +140,24 @@ impl HostState {
         })
     }
 
-    fn disk(&self, disk: &DomainDisk, resource: Option<ResourceName>) -> DiskSeen {
+    /// `resource`: by its name. Only a writable disk without one is looked up in the kernel.
+    fn disk(
+        &self,
+        system: &dyn System,
+        disk: &DomainDisk,
+        mut resource: Option<ResourceName>,
+    ) -> DiskSeen {
+        let configured = &self.drbd.files.resources;
+        let mut stack = None;
+        if resource.is_none()
+            && disk.writable
+            && let Ok(DrbdUse::Plain(path)) = disk.drbd_use()
+            && path.starts_with('/')
+            && let Ok(top) = block_layers::below(system, &path)
+        {
+            resource = top.resource(configured).cloned();
+            stack = top.stack(configured);
+        }
         let promoter = match disk.has_block_drbd() {
             true => Promoter::Script,
             false if self.promotes_itself(resource.as_ref()) => Promoter::Opening,
@@ -127,6 +167,8 @@ impl HostState {
             vdev: disk.vdev.clone(),
             target: disk.target.clone(),
             resource,
+            stack,
+            is_missing: false,
             promoter,
             writable: disk.writable,
             cdrom: disk.cdrom,

@@ -6,6 +6,7 @@ use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::migrate_options::{self, Checked};
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::needs::Needs;
+use crate::core::snapshot::DiskSeen;
 use crate::core::snapshot::resources_of;
 use crate::core::snapshot::{
     CopyName, CopySeen, Crash, DomuSnapshot, PROTOCOL, ReplicaSeen, copy_name,
@@ -22,7 +23,7 @@ use crate::host::store::{maintenance, shutdown_mark};
 use crate::peer::ssh;
 use crate::system::{Call, System};
 use crate::xen::{self, XenError};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// What a snapshot is for. Programs that this does not need are not run.
@@ -89,16 +90,22 @@ impl HostState {
                 }
             }
         }
-        if purpose != Purpose::Arrival && seen.replicas.iter().any(has_third_host) {
-            let is_wanted = |name: &ResourceName| seen.replica(name).is_some_and(has_third_host);
-            seen.dead_hosts = self.drbd.still_dead(system, is_wanted);
-            for disk in seen.replicas.iter().filter(|it| has_third_host(it)) {
-                let name = &disk.replica.resource;
+        let of_config = seen.boot().into_iter().flat_map(|boot| &boot.disks);
+        seen.shared_replicas = self.shared_replicas(seen.disks.iter().chain(of_config));
+        seen.guests_apart = self.guests_apart(system, |name| seen.shared_replica(name).is_some());
+        let with_thirds = seen.all_replicas().filter(|it| has_third_host(it));
+        let with_thirds: Vec<_> = with_thirds.map(|it| it.replica.resource.clone()).collect();
+        if purpose != Purpose::Arrival && !with_thirds.is_empty() {
+            seen.dead_hosts = self.drbd.still_dead(system, |it| with_thirds.contains(it));
+            for name in &with_thirds {
                 let hosts = self.drbd.hosts_behind(system, name).into_iter();
                 seen.ahead_of.extend(hosts.map(|host| (name.clone(), host)));
             }
         }
-        if seen.row.is_none() && seen.is_at_home() && seen.is_stopped_everywhere() {
+        seen.is_rebooting = self.toolstack == Toolstack::Xl
+            && seen.running().is_none()
+            && (xen::is_restarting(system, domu.as_str()) || self.is_back(system, &seen));
+        if seen.row.is_none() && seen.is_at_home() && seen.shows_no_trace() {
             let diary = autostart_files::try_diary(system);
             seen.was_shut_down = diary.is_ok_and(|diary| diary.has_run_here(domu));
         }
@@ -117,9 +124,6 @@ impl HostState {
         }
         seen.offers = Some(offers);
         seen.crash = self.last_crash(system, domu);
-        seen.is_rebooting = self.toolstack == Toolstack::Xl
-            && seen.running().is_none()
-            && xen::is_restarting(system, domu.as_str());
         Ok(seen)
     }
 
@@ -228,6 +232,8 @@ impl HostState {
             nameless: self.domains.iter().filter(|d| d.name == "(null)").count() as u32,
             disks: Asked::No,
             replicas: replicas.collect(),
+            shared_replicas: Vec::new(),
+            guests_apart: BTreeMap::new(),
             generation: self.drbd.generation,
             config: Asked::No,
             shared: Asked::No,
@@ -260,6 +266,20 @@ impl HostState {
             crash: None,
             is_rebooting: false,
             row,
+        }
+    }
+
+    /// The same with the resources of these disks.
+    pub(crate) fn snapshot_with_disks(
+        &self,
+        system: &dyn System,
+        domu: &DomuName,
+        disks: &[DiskSeen],
+    ) -> DomuSnapshot {
+        let own: Vec<_> = resources_of(disks).into_iter().cloned().collect();
+        DomuSnapshot {
+            shared_replicas: self.shared_replicas(disks),
+            ..self.snapshot_to_permit(system, domu, &own)
         }
     }
 
@@ -300,7 +320,8 @@ impl HostState {
                     copy.domain.uuid = xen::uuid(system, ts, &seen.xen, &long);
                     copy.kind = long.kind;
                     if seen.disks.known().is_none_or(Vec::is_empty) {
-                        seen.disks = Asked::Yes(self.running_disks(&long.disks, &mut seen.unseen));
+                        let disks = self.running_disks(system, &long.disks, &mut seen.unseen);
+                        seen.disks = Asked::Yes(disks);
                     }
                     seen.bridges_used = Asked::Yes(long.bridges);
                     seen.needs = long.needs;
@@ -324,13 +345,11 @@ impl HostState {
         replicas: &[ReplicaSeen],
     ) -> Vec<(ResourceName, DomuName)> {
         let mut shared = Vec::new();
-        for long in self.longs(system) {
-            // Up to Xen 4.4, `xl list -l` prints the name that the domain was created with.
-            let domain = self.domains.iter().find(|d| Some(d.id) == long.id);
-            let user = domain
-                .filter(|domain| copy_name(domu, &domain.name).is_none())
-                .and_then(|domain| domain.name.parse::<DomuName>().ok());
-            let Some(user) = user else { continue };
+        for (domain, long) in self.domains_with_longs(system) {
+            let is_other = copy_name(domu, &domain.name).is_none();
+            let Some(user) = domain.name.parse::<DomuName>().ok().filter(|_| is_other) else {
+                continue;
+            };
             for resource in domu_config::resources(&long.disks, &self.drbd.files.resources) {
                 if replicas.iter().any(|r| r.replica.resource == resource) {
                     shared.push((resource, user.clone()));
@@ -338,6 +357,17 @@ impl HostState {
             }
         }
         shared
+    }
+
+    /// Up to Xen 4.4, `xl list -l` prints the name that a domain was created with, so they go by their ids.
+    pub(super) fn domains_with_longs(
+        &self,
+        system: &dyn System,
+    ) -> impl Iterator<Item = (&Domain, &xen::Long)> {
+        self.longs(system).iter().filter_map(|long| {
+            let mut domains = self.domains.iter();
+            Some((domains.find(|domain| Some(domain.id) == long.id)?, long))
+        })
     }
 
     /// What the toolstack has stored of a domain.

@@ -71,6 +71,7 @@ pub(super) fn look(
         resources,
         after_split_brain: drbd.files.after_split_brain.clone(),
         promoted_at_boot: drbd.files.promoted_at_boot.clone(),
+        managed_by_linstor: drbd.files.managed_by_linstor.clone(),
         daemon_died: diary.version > 0
             && diary.wants_a_daemon()
             && system.lock_holder(autostart_files::DAEMON).is_none(),

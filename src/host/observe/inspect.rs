@@ -9,7 +9,7 @@ use crate::core::drbd::DrbdVersion;
 use crate::core::exit::{Exit, Failure, failed};
 use crate::core::inventory::Config;
 use crate::core::migrate_tab::Table;
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::needs::Offers;
 use crate::core::snapshot::copy_name;
 use crate::core::status_file::{PATH, StatusFile};
@@ -106,6 +106,8 @@ pub(crate) struct HostState {
     pub(super) balloon: OnceCell<u64>,
     /// `xl list -l`.
     pub(super) longs: Rc<OnceCell<Vec<xen::Long>>>,
+    /// The running domUs whose disks lie on top of a resource.
+    pub(super) stacked_guests: OnceCell<Vec<(ResourceName, DomuName)>>,
     /// The DRBD options in force, of all resources.
     pub(super) options: OnceCell<drbd::Shown>,
     /// [`HostState::for_many`] was called.
@@ -221,6 +223,7 @@ impl KnownHost {
             offers: OnceCell::new(),
             balloon: OnceCell::new(),
             longs: Rc::default(),
+            stacked_guests: OnceCell::new(),
             options: OnceCell::new(),
             is_for_many: false,
         })

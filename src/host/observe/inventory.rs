@@ -52,7 +52,10 @@ pub(crate) fn survey_of(
     };
     let mine = |name: &ResourceName| {
         scope.domus.is_empty()
-            || configs.iter().any(|c| c.resources.contains(name))
+            || configs
+                .iter()
+                .flat_map(Config::all_resources)
+                .any(|it| it == name)
             || scope.domus.iter().any(|(_, known)| known.contains(name))
     };
     let peers = peers(&host_state);
@@ -65,6 +68,8 @@ pub(crate) fn survey_of(
         .filter(|name| mine(name) && host_state.drbd.is_newest(system, name))
         .cloned()
         .collect();
+    let is_shared = |name: &ResourceName| configs.iter().any(|it| it.shared.contains(name));
+    let guests_apart = host_state.guests_apart(system, is_shared);
     let HostState {
         mut domains,
         mut drbd,
@@ -101,6 +106,8 @@ pub(crate) fn survey_of(
         dead_hosts,
         taken_over,
         ahead,
+        guests_apart,
+        left_out: vec![],
         working,
         receiving,
         waiting,

@@ -1,6 +1,7 @@
 //! What this host shows: domains, DRBD, configs and other services. Nothing here changes it.
 
 mod absent_peers;
+mod block_layers;
 mod cib;
 pub(crate) mod cluster_status;
 mod config_search;
@@ -16,4 +17,5 @@ pub(crate) mod hotplug_script;
 pub(crate) mod inspect;
 pub(crate) mod inventory;
 pub(crate) mod reachability;
+mod shared_resources;
 mod takeovers;

@@ -40,9 +40,8 @@ impl HostState {
         };
         let mut hosts = vec![home];
         let (_, disks) = self.config(system, domu);
-        let resources: Vec<_> = resources_of(&disks).into_iter().cloned().collect();
         for host in self
-            .snapshot_to_permit(system, domu, &resources)
+            .snapshot_with_disks(system, domu, &disks)
             .hosts_with_all_disks()
         {
             add_host(&mut hosts, &host);

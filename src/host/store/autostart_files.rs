@@ -221,6 +221,7 @@ fn plan(
     if !faults.is_empty() {
         return Err(ConfigError::Refused(faults));
     }
+    host_state.mark_missing(system, &mut disks);
     Ok(PlannedStart {
         path,
         domu,

@@ -13,7 +13,7 @@ use crate::core::lifecycle::permission::permit_config;
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
-use crate::core::snapshot::{ConfigSeen, DomuSnapshot, resources_of};
+use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::domu_configs::ConfigText;
@@ -47,11 +47,7 @@ pub(crate) fn keep(
     let system = context.system;
     let host_state = inspect::host_state(system, context.toolstack)?;
     let (ours, disks) = host_state.config(system, domu);
-    let resources: Vec<_> = resources_of(&disks).into_iter().cloned().collect();
-    permit_config(
-        &host_state.snapshot_to_permit(system, domu, &resources),
-        peer,
-    )?;
+    permit_config(&host_state.snapshot_with_disks(system, domu, &disks), peer)?;
     let (path, outdated) = if ours.is_some_and(|config| !config.is_copy()) {
         (offer_path(domu), copy_path(domu))
     } else {

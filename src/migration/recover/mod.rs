@@ -357,7 +357,7 @@ fn only_paused<'a>(
         return None;
     };
     let state = &copy.domain.state;
-    let is_connected = here.replicas.iter().all(|seen| seen.replica.is_connected());
+    let is_connected = here.all_replicas().all(|seen| seen.replica.is_connected());
     (is_connected && state.paused && state.shutdown.is_none()).then_some((snapshot, copy))
 }
 
@@ -496,10 +496,10 @@ fn ask_source(session: &mut Session<'_>, source: &HostName) -> CommandResult {
 fn has_ended_at_home(session: &Session<'_>, here: &DomuSnapshot) -> bool {
     let is_away = |row: &StatusRow| row.state == MigrationState::Away && !row.is_unfinished();
     here.row.as_ref().is_some_and(is_away)
-        && here.is_stopped_everywhere()
+        && here.shows_no_trace()
         && matches!(
             session.look_there(),
-            Some(Ok(there)) if there.row.is_none() && there.is_stopped_everywhere()
+            Some(Ok(there)) if there.row.is_none() && there.shows_no_trace()
         )
 }
 

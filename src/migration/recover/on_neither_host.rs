@@ -26,7 +26,7 @@ fn both_without_it(session: &mut Session<'_>) -> CommandResult<Option<[DomuSnaps
     let without = |snapshot: &DomuSnapshot, other: &DomuSnapshot| {
         // While two Primaries are allowed, the domU could be started on two hosts.
         let is_changed = snapshot.replicas.iter().any(ReplicaSeen::is_changed);
-        snapshot.is_stopped_everywhere()
+        snapshot.shows_no_trace()
             && !is_changed
             && snapshot.nameless == 0
             && snapshot.receiving.is_none()
@@ -84,7 +84,7 @@ pub(crate) fn close(
     let steps: Vec<Step> = cancel.into_iter().chain([Step::here(row)]).collect();
     session.execute(&migration.to, &steps).map_err(failed)?;
     let is_whole = |r: &Replica| r.is_up_to_date() && r.peers_are_up_to_date();
-    let disks = if here.replicas.iter().all(|seen| is_whole(&seen.replica)) {
+    let disks = if here.all_replicas().all(|seen| is_whole(&seen.replica)) {
         msg!("Its disks are UpToDate on both hosts.")
     } else {
         msg!("Its disks are not UpToDate on both hosts.")

@@ -62,6 +62,7 @@ impl Source {
 /// Runs `ssh` behind the source's end of the wire, while `xl` plays its part.
 fn send(real: &RealSystem, ssh: &Call, options: &str, xl: impl FnOnce(Source) + Send) -> Output {
     let follower = StreamFollower {
+        guards_end: false,
         steers: false,
         on_event: &mut |_| Steering::On,
     };
@@ -365,6 +366,7 @@ fn xl_cannot_finish_a_round_that_is_held_back_and_sees_the_stream_end_at_a_stop(
     let round = &whole[..whole.len() - 56];
     let (is_written, mut ticks) = (AtomicBool::new(false), None);
     let follower = StreamFollower {
+        guards_end: false,
         steers: true,
         on_event: &mut |event| {
             if matches!(event, CopyEvent::RoundEnds { .. }) {
@@ -385,4 +387,31 @@ fn xl_cannot_finish_a_round_that_is_held_back_and_sees_the_stream_end_at_a_stop(
     });
     assert!(matches!(ended.ended, ExitStatus::Signal(_)), "{ended:?}");
     assert!(!is_written.into_inner());
+}
+
+/// What reaches ssh of a whole stream, if the follower answers its end in that way.
+fn sent_with_a_guarded_end(answer: Steering) -> Vec<u8> {
+    let (root, real) = system();
+    let whole = example(8);
+    let mut is_complete = false;
+    let follower = StreamFollower {
+        guards_end: true,
+        steers: false,
+        on_event: &mut |event| {
+            is_complete |= matches!(event, CopyEvent::Complete { .. });
+            if is_complete { answer } else { Steering::On }
+        },
+    };
+    let ssh = script_in(root.path(), "exec cat 3>&1 >sent");
+    send_followed(&real, &ssh, "compress never", follower, |mut xl| {
+        xl.stream.write_all(&whole).unwrap();
+    });
+    std::fs::read(root.path().join("sent")).unwrap_or_default()
+}
+
+#[test]
+fn the_end_of_a_guarded_stream_goes_out_only_when_the_follower_agrees() {
+    let whole = example(8);
+    assert_eq!(sent_with_a_guarded_end(Steering::On), whole);
+    assert!(sent_with_a_guarded_end(Steering::Stop).len() < whole.len());
 }

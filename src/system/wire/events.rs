@@ -30,6 +30,7 @@ pub(super) fn connect(
         ring,
         released,
         holds: follower.steers,
+        holds_end: follower.guards_end,
         round: Stream::default().round(),
         is_end_told: false,
         own_receipts: (!has_receipts).then_some(0),
@@ -52,6 +53,7 @@ pub(super) struct Reporter {
     ring: PipeWriter,
     released: Receiver<()>,
     pub holds: bool,
+    holds_end: bool,
     round: CopyRound,
     is_end_told: bool,
     /// If the target sends no receipts: the position up to which ssh counts as one.
@@ -69,8 +71,9 @@ impl Reporter {
         &mut buffer[..length as usize]
     }
 
-    /// xl has written so many bytes, which were fed to the stream.
-    pub(super) fn has_read(&mut self, stream: &Stream, sent: u64, is_complete: bool) {
+    /// xl has written so many bytes, which were fed to the stream. Waits if they are the last ones, and
+    /// the follower guards the end.
+    pub(super) fn has_read(&mut self, stream: &Stream, sent: u64, is_complete: bool) -> Flow {
         if stream.round() != self.round
             && let CopyRound::Pages { number, bytes } = stream.round()
         {
@@ -83,7 +86,11 @@ impl Reporter {
         }
         if is_complete {
             self.tell(CopyEvent::Complete { sent });
+            if self.holds_end && self.released.recv().is_err() {
+                return Flow::Stop;
+            }
         }
+        Flow::On
     }
 
     /// They have gone to ssh. Waits if a round is about to end.
@@ -128,7 +135,7 @@ impl Listener<'_> {
 
     /// How soon [`Listener::follow`] is due without a reason.
     pub(super) fn interval(&self) -> Duration {
-        if self.follower.steers {
+        if self.follower.steers || self.is_held {
             STEERING_INTERVAL
         } else {
             Duration::MAX
@@ -148,7 +155,11 @@ impl Listener<'_> {
             (self.follower.on_event)(CopyEvent::Confirmed(confirmed));
         }
         for event in self.events.try_iter() {
-            self.is_held |= matches!(event, CopyEvent::RoundEnds { .. });
+            self.is_held |= match event {
+                CopyEvent::RoundEnds { .. } => true,
+                CopyEvent::Complete { .. } => self.follower.guards_end,
+                _ => false,
+            };
             (self.follower.on_event)(event);
             is_up_to_date = false;
         }

@@ -234,10 +234,12 @@ impl Pump {
             };
             self.chooser.note(packing, length, bytes.len());
             let sent = lock(&self.tally).add(length, bytes.len());
-            self.reporter
-                .has_read(&stream, sent, mark == Some(Mark::Complete));
+            let is_complete = mark == Some(Mark::Complete);
+            if self.reporter.has_read(&stream, sent, is_complete) == Flow::Stop {
+                return;
+            }
             // Now, because xl does not wait for this process to end.
-            if mark == Some(Mark::Complete) {
+            if is_complete {
                 lock(&self.tally).report();
             }
             if self.to.write_all(bytes).is_err()

@@ -83,7 +83,7 @@ impl Fleet {
                 .filter(|(_, r)| r.up && r.role == Role::Primary)
                 .map(|(h, _)| h.clone())
                 .collect();
-            if primaries.len() > 1 {
+            if primaries.len() > 1 && !resource.is_shared() {
                 found.push((resource.name.clone(), primaries));
             }
         }

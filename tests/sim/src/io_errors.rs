@@ -136,6 +136,12 @@ impl System for WithErrors<'_> {
     fn access(&self, path: &Path) -> io::Result<Access> {
         self.system.access(path)
     }
+    fn resolve(&self, path: &Path) -> io::Result<String> {
+        self.system.resolve(path)
+    }
+    fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        self.system.read_part(path, offset, length)
+    }
     fn watch(
         &self,
         call: &Call,

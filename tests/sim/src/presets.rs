@@ -2,6 +2,7 @@
 
 use crate::Lab;
 use crate::hotplug::{OUR_SCRIPT, SCRIPT_PATH};
+use crate::model::stacked::{Form, SECTORS, Stacked};
 use crate::model::{Conf, Host, PeerLink, Replica, Resource, Version, VolumeConf};
 use crate::programs::{Ctx, run};
 use xen_drbd::core::drbd::DrbdVersion;
@@ -74,6 +75,53 @@ impl Lab {
         lab.exchange_keys();
         lab.start("dom0-alpha", "web");
         lab
+    }
+
+    /// Two hosts with the resource `big`, which is Primary on both. `web` runs on alpha and `mail` on
+    /// beta, each at home, on a logical volume or in an image on that resource.
+    pub fn on_one_resource(generation: DrbdVersion, toolstack: Toolstack, form: &Form) -> Lab {
+        let lab = Lab::new(1);
+        let [alpha, beta] = ["dom0-alpha", "dom0-beta"];
+        lab.host(alpha, generation, toolstack);
+        lab.host(beta, generation, toolstack);
+        let conf = Conf {
+            two_primaries: true,
+            ..Conf::default()
+        };
+        lab.resource_of("big", &[0], &[alpha, beta], conf);
+        lab.exchange_keys();
+        for (domu, home, peer) in [("web", alpha, beta), ("mail", beta, alpha)] {
+            let (path, prefix) = match form {
+                Form::Image(_) => (format!("/srv/guests/{domu}.img"), "file"),
+                _ => (format!("/dev/guests/{domu}"), "phy"),
+            };
+            lab.stack("big", &path, form.clone(), &[alpha, beta]);
+            let disk = format!("{prefix}:{path},xvda,w");
+            lab.domu(domu, 512, &[&disk], &[home, peer]);
+            let table = format!("# <domu_name>  <host_name>  <options>\n{domu}  {peer}  --live\n");
+            lab.put(home, "/etc/xen/migrate-tab.txt", &table);
+            lab.start(home, domu);
+        }
+        lab
+    }
+
+    /// Puts a volume, an image or a link on a resource, and makes it ready on these hosts.
+    pub fn stack(&self, resource: &str, path: &str, form: Form, hosts: &[&str]) {
+        let needs_primary = form != Form::Link;
+        let stacked = Stacked {
+            path: path.to_string(),
+            form,
+            sectors: SECTORS,
+            active: hosts.iter().map(|it| (it.to_string(), SECTORS)).collect(),
+        };
+        self.with(|f| {
+            let resource = f.resource_mut(resource).expect("a resource");
+            resource.stacked.push(stacked);
+        });
+        for host in hosts.iter().filter(|_| needs_primary) {
+            let ran = self.run(host, &["drbdadm", "primary", resource]);
+            assert_eq!(ran.code, 0, "{host}: {}", ran.err);
+        }
     }
 
     /// Gives a host `disk none` for a resource, as a tiebreaker has.
@@ -238,6 +286,7 @@ impl Lab {
                 port: 7788 + f.resources.len() as u16,
                 sync_takes: 3000,
                 on: Default::default(),
+                stacked: Vec::new(),
                 volumes,
             };
             let count = resource.volumes.len();

@@ -80,6 +80,9 @@ fn leftovers(fleet: &Fleet, receiver: &WaitingReceiver) -> Option<Leftovers> {
     let mut promoted = Vec::new();
     for disk in copy.disks.iter().filter(|disk| disk.script.is_none()) {
         let (resource, _) = resource_behind(disk, &fleet.resources)?;
+        if fleet.resource(&resource)?.is_shared() {
+            continue;
+        }
         let replica = fleet.replica(&host.name, &resource)?;
         if replica.role == Role::Primary && !host.promotes_on_open() {
             promoted.push(resource.parse().ok()?);

@@ -385,8 +385,28 @@ impl System for SimSystem<'_> {
     }
 
     fn access(&self, path: &Path) -> io::Result<Access> {
+        let path = path.to_string_lossy();
         self.lab
-            .with(|f| f.host(&self.host).files.access(&path.to_string_lossy()))
+            .with(|f| match f.resolve_stacked(&self.host, &path) {
+                Some(_) => Ok(Access {
+                    mode: 0o660,
+                    foreign: false,
+                }),
+                None => f.host(&self.host).files.access(&path),
+            })
+    }
+
+    fn resolve(&self, path: &Path) -> io::Result<String> {
+        self.access(path)?;
+        let path = path.to_string_lossy();
+        let target = self.lab.with(|f| f.resolve_stacked(&self.host, &path));
+        Ok(target.unwrap_or_else(|| path.into_owned()))
+    }
+
+    fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        let bytes = self.read(path)?;
+        let part = bytes.get(offset as usize..offset as usize + length);
+        Ok(part.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec())
     }
 
     fn list(&self, folder: &Path) -> io::Result<Vec<String>> {

@@ -15,6 +15,7 @@ use crate::core::names::{ResourceName, join};
 use crate::core::snapshot::{BootSeen, DiskSeen, DomuSnapshot, resources_of};
 use crate::core::start::{PeerAnswers, Residence, StartCause, StartFacts, may_start};
 use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::storage::{self, DiskKind};
 use crate::core::xen::Toolstack;
 use crate::msg;
 
@@ -33,8 +34,12 @@ pub(super) fn objections(
 ) -> Vec<Objection> {
     if source.running().is_some()
         && source.unseen.is_empty()
-        && resources_of(&source.disks).is_empty()
+        && storage::all_resources_of(source.disks.iter().as_slice()).is_empty()
     {
+        if let Some(disk) = source.disks.iter().find(|disk| disk.stack.is_some()) {
+            let advice = storage::own_resource_advice();
+            return vec![Objection::new(Check::Disks, disk.why_local(), advice).certain()];
+        }
         let seen = msg!(
             "{} has no disk on DRBD, so nothing would keep it from starting twice",
             source.domu
@@ -301,15 +306,24 @@ impl Checks<'_> {
         let in_use = source.disks.iter().as_slice();
         let disks = config_disks(config_owner(source, target, self.migration)).unwrap_or(in_use);
         let held = thirds::to_hold_off(source, target);
-        if self.is_permitted(&released, disks, &arriving, StartCause::ColdArrival, &held) {
+        let arrival = StartCause::ColdArrival;
+        if self.is_permitted(&released, source, disks, &arriving, arrival, &held) {
             let disks = config_disks(source).unwrap_or(in_use);
-            self.is_permitted(source, disks, &leaving, StartCause::ColdRollback, &held);
+            self.is_permitted(
+                source,
+                target,
+                disks,
+                &leaving,
+                StartCause::ColdRollback,
+                &held,
+            );
         }
     }
 
     fn is_permitted(
         &mut self,
         host: &DomuSnapshot,
+        partner: &DomuSnapshot,
         disks: &[DiskSeen],
         row: &StatusRow,
         cause: StartCause,
@@ -328,8 +342,14 @@ impl Checks<'_> {
         let (replicas, configured): (Vec<_>, Vec<_>) = own
             .iter()
             .chain(others)
+            .chain(&host.shared_replicas)
+            .chain(host.details().into_iter().flat_map(|it| &it.replicas))
             .map(|seen| (seen.replica.clone(), seen.configured.clone()))
             .unzip();
+        let without_it = vec![DomuSnapshot {
+            copies: Vec::new(),
+            ..partner.clone()
+        }];
         let permit = may_start(&StartFacts {
             cause,
             domu: &host.domu,
@@ -346,6 +366,9 @@ impl Checks<'_> {
             busy: None,
             unseen: &host.unseen,
             answers: &PeerAnswers {
+                were_asked: true,
+                seen: without_it.clone(),
+                earlier: without_it,
                 held_off: held.to_vec(),
                 ..PeerAnswers::default()
             },
@@ -360,12 +383,15 @@ impl Checks<'_> {
             host.host,
             evidence.reason
         );
-        let advice = evidence.advice.into_iter().next();
-        self.object(
-            Check::Drbd,
-            seen,
-            advice.map_or_else(fix_that, |it| it.on(&host.host)),
-        );
+        let advice = match evidence.advice.into_iter().next() {
+            // An absent host that shares the resource cannot be held off.
+            Some(_) if storage::is_shared_only(disks) => {
+                Advice::Do(msg!("Migrate it live, or wait until that host is back."))
+            }
+            Some(advice) => advice.on(&host.host),
+            None => fix_that(),
+        };
+        self.object(Check::Drbd, seen, advice);
         false
     }
 }
@@ -383,8 +409,18 @@ fn disks_missing_in_config(
     let settings = host.config.found().and_then(|it| it.settings.as_ref());
     let mut missing = Vec::new();
     for used in &source.disks {
-        let Some(resource) = &used.resource else {
-            continue;
+        let resource = match used.kind() {
+            DiskKind::Own(resource) => resource,
+            DiskKind::Shared(_) => {
+                let is_same = |disk: &DiskSeen| {
+                    disk.writable && (disk.target == used.target || disk.stack == used.stack)
+                };
+                if !disks.is_some_and(|disks| disks.iter().any(is_same)) {
+                    missing.push(used.target.clone());
+                }
+                continue;
+            }
+            DiskKind::OneHost(..) | DiskKind::Outside => continue,
         };
         let is_there = match disks {
             Some(disks) => {

@@ -164,7 +164,18 @@ impl Checks<'_> {
         let (here, domu, to) = (self.here, &self.here.domu, &there.host);
         let Some(offers) = &there.offers else { return };
         let is_missing = |path: &&String| offers.details.files.get(*path) == Some(&false);
-        for path in here.needs.files.iter().filter(is_missing) {
+        // A disk that the guest writes to has checks of its own: a new one or a copy would not do.
+        let is_no_disk = |path: &&String| {
+            let mut disks = here.disks.iter();
+            !disks.any(|disk| disk.is_written() && disk.target == **path)
+        };
+        for path in here
+            .needs
+            .files
+            .iter()
+            .filter(is_missing)
+            .filter(is_no_disk)
+        {
             let seen = msg!("{} has no {}", to, path);
             self.object(Check::Files, seen, how_to_provide(here, there, path));
         }

@@ -5,6 +5,7 @@ mod cold;
 mod guest;
 mod replicas;
 mod source;
+mod stacked;
 mod target;
 
 pub(crate) use cold::{no_room_for_rollback, note_if_cold_works};
@@ -303,7 +304,13 @@ pub(crate) fn ignoring(objections: &[Objection]) -> Message {
         return Message::default();
     };
     let options = checks.iter().map(|check| format!("--ignore {check}"));
-    msg!("\nTo migrate anyway, add: {}", join(options, " "))
+    let mut text = msg!("\nTo migrate anyway, add: {}", join(options, " "));
+    if checks.contains(&Check::Disks) {
+        text += msg!(
+            "\nThat assumes that both hosts see the same data on these disks, as on a SAN. A copy will not do."
+        );
+    }
+    text
 }
 
 pub(crate) fn this_very_host(to: &HostName) -> Objection {

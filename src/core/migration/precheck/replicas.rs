@@ -16,7 +16,7 @@ use crate::core::start::claim::with_data_of_peers;
 use crate::msg;
 
 /// What is wrong, and what to do.
-type DiskProblem = (Message, Advice);
+pub(super) type DiskProblem = (Message, Advice);
 
 impl Checks<'_> {
     pub(super) fn replicas(&mut self) {
@@ -26,15 +26,7 @@ impl Checks<'_> {
         if !here.unseen.is_empty() {
             return;
         }
-        let local = || Advice::Do(msg!("Put it on DRBD, unless both hosts share it."));
-        for disk in here.disks.iter().filter(|disk| disk.is_local()) {
-            let seen = msg!("disk {} ({}) is not on DRBD", disk.vdev, disk.target);
-            self.object(Check::Disks, seen, local());
-        }
-        if here.running().is_some() && here.disks.iter().all(|d| d.resource.is_none()) {
-            let seen = msg!("{} has no disk on DRBD", here.domu);
-            self.object(Check::Disks, seen, local());
-        }
+        self.stacked_disks();
         for (name, domu) in &here.shared {
             let seen = msg!("DRBD resource {} is also used by {}", name, domu);
             let advice = Advice::Do(msg!("Give each domU its own DRBD resources."));
@@ -121,7 +113,7 @@ impl Checks<'_> {
         }
     }
 
-    fn problem(&mut self, check: Check, problem: Option<DiskProblem>) {
+    pub(super) fn problem(&mut self, check: Check, problem: Option<DiskProblem>) {
         if let Some((seen, advice)) = problem {
             self.object(check, seen, advice);
         }
@@ -161,7 +153,7 @@ fn overlook_lost_disks(peer: &mut Peer) {
 }
 
 /// DRBD would let the target work on the disk of the source, and so depend on that host.
-fn failed_disk(seen: &ReplicaSeen, to: &HostName) -> Option<DiskProblem> {
+pub(super) fn failed_disk(seen: &ReplicaSeen, to: &HostName) -> Option<DiskProblem> {
     let name = &seen.replica.resource;
     let mut volumes = seen.peer_towards(to)?.volumes.iter();
     let lost = volumes.find(|volume| !volume.client && volume.disk.is_lost())?;
@@ -174,11 +166,11 @@ fn failed_disk(seen: &ReplicaSeen, to: &HostName) -> Option<DiskProblem> {
     Some((what, Advice::replace_disk(name).on(to)))
 }
 
-fn restore_link() -> Advice {
+pub(super) fn restore_link() -> Advice {
     Advice::Do(msg!("Restore the network link between the hosts."))
 }
 
-fn only_with_disks() -> Advice {
+pub(super) fn only_with_disks() -> Advice {
     Advice::Do(msg!("Run the domU only on hosts that have its disks."))
 }
 
@@ -214,7 +206,11 @@ fn protocol(seen: &ReplicaSeen, to: &HostName) -> Option<DiskProblem> {
 }
 
 /// On the target the guest would read other data than it does here.
-fn differences(end: &DomuSnapshot, seen: &ReplicaSeen, to: &HostName) -> Option<DiskProblem> {
+pub(super) fn differences(
+    end: &DomuSnapshot,
+    seen: &ReplicaSeen,
+    to: &HostName,
+) -> Option<DiskProblem> {
     let partner = seen.configured.peer_on(to);
     seen.replica
         .peers
@@ -243,7 +239,7 @@ fn device(here: &DomuSnapshot, to: &HostName, seen_there: &ReplicaSeen) -> Optio
 
 /// The first problem of a replica. `link`: the advice if a connection is down; `None`: the
 /// connections are not checked.
-fn condition(
+pub(super) fn condition(
     end: &DomuSnapshot,
     seen: &ReplicaSeen,
     role: Option<Role>,

@@ -2,6 +2,7 @@
 
 use crate::cli::{Fault, as_fault, build};
 use clap::{Args, ValueEnum};
+use sim::model::stacked::Form;
 use sim::processes::Folder;
 use sim::{DiskForm, Lab};
 use std::path::{Path, PathBuf};
@@ -44,6 +45,8 @@ enum Preset {
     Pair,
     /// Three hosts, one domU with three replicas and a quorum; always DRBD 9
     Three,
+    /// Two hosts, two domUs on logical volumes of one resource with two Primaries
+    Lvm,
     /// The pair before its first migration: no keys, no table, the domU is stopped
     Fresh,
 }
@@ -89,6 +92,7 @@ pub fn make(new: &New, tool: Option<&Path>) -> Result<Folder, Fault> {
             lab.configure("web", |conf| conf.quorum = true);
             lab
         }
+        Preset::Lvm => Lab::on_one_resource(generation, toolstack, &Form::Volume),
         Preset::Fresh => before_setup(Lab::pair(generation, toolstack, form)),
     };
     write_drbd_conf(&lab, generation);
@@ -131,7 +135,7 @@ fn before_setup(lab: Lab) -> Lab {
 /// Sets what docs/first-migration.md asks for in drbd.conf. DRBD 8.3 cannot allow two Primaries at
 /// run time.
 pub fn write_drbd_conf(lab: &Lab, generation: DrbdVersion) {
-    for resource in lab.fleet().resources {
+    for resource in lab.fleet().resources.iter().filter(|it| !it.is_shared()) {
         lab.configure(&resource.name, |conf| {
             conf.two_primaries = generation == DrbdVersion::V83;
             conf.fencing = Fencing::ResourceOnly;

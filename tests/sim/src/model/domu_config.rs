@@ -158,6 +158,9 @@ pub fn resource_behind(disk: &DomDisk, resources: &[Resource]) -> Option<(String
     }
     let path = &disk.target;
     for resource in resources {
+        if resource.stacked_at(path).is_some() {
+            return Some((resource.name.clone(), 0));
+        }
         for (at, volume) in resource.volumes.iter().enumerate() {
             let names = [
                 volume.device.clone(),

@@ -5,6 +5,7 @@
 //! `drbd_main.c` (`drbd_open`).
 
 use crate::model::net_options::Net;
+use crate::model::stacked::Stacked;
 use crate::model::{Fleet, Millis, fencing};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -27,6 +28,9 @@ pub struct Resource {
     /// How long a resync takes.
     pub sync_takes: Millis,
     pub on: BTreeMap<String, Replica>,
+    /// The volumes and images on its first volume.
+    #[serde(default)]
+    pub stacked: Vec<Stacked>,
 }
 
 /// One volume in the configuration.
@@ -550,13 +554,16 @@ impl Fleet {
 
     pub fn demote(&mut self, host: &str, resource: &str) -> Result<(), Refusal> {
         let clock = self.clock;
+        let is_held = self
+            .resource(resource)
+            .is_some_and(|it| it.is_held_by_stacked(host));
         let Some(replica) = self.replica_mut(host, resource) else {
             return Ok(());
         };
         if replica.role != Role::Primary {
             return Ok(());
         }
-        if !replica.openers.is_empty() || replica.held_until > clock {
+        if is_held || !replica.openers.is_empty() || replica.held_until > clock {
             self.log(format!("{host}: {resource} not demoted, held open"));
             return Err(Refusal::HeldOpen);
         }

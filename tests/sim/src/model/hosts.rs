@@ -282,6 +282,7 @@ impl Fleet {
             if let Some(replica) = resource.on.get_mut(name) {
                 replica.lose_power();
             }
+            resource.deactivate_all(name);
         }
         // For the other hosts it is as if every link to this host were cut.
         for other in self.hosts.keys().cloned().collect::<Vec<_>>() {

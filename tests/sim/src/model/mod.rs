@@ -13,6 +13,7 @@ pub mod hosts;
 pub mod links;
 pub mod net_options;
 mod quorum;
+pub mod stacked;
 pub mod sync;
 pub mod time;
 mod verify;

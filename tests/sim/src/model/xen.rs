@@ -2,6 +2,7 @@
 
 use crate::model::domu_config::{DomuConfig, resource_behind};
 use crate::model::hosts::Cpu;
+use crate::model::stacked::Form;
 use crate::model::{Fleet, Millis, Pid, Quirk};
 use serde::{Deserialize, Serialize};
 use xen_drbd::core::drbd::Role;
@@ -339,6 +340,24 @@ impl Fleet {
                 Ok((4, false))
             };
         };
+        let stacked = self
+            .resource(&resource)
+            .and_then(|it| it.stacked_at(&disk.target));
+        if let Some(stacked) = stacked.filter(|it| it.form != Form::Link) {
+            if !stacked.active.contains_key(host) {
+                return Err(AttachError {
+                    missing: Some(disk.target.clone()),
+                    ..fail(&script)
+                });
+            }
+            // Xen's script looks only at the domains of this host.
+            let others = self.host(host).domains.iter().filter(|it| it.id != id);
+            let mut disks = others.flat_map(|domain| &domain.disks);
+            if disks.any(|it| it.open && it.target == disk.target) {
+                return Err(fail(&script));
+            }
+            return Ok((4, self.open_device(host, &resource, id)));
+        }
         if script == "block-drbd" && self.host(host).has_our_script() {
             let open = self.open_device(host, &resource, id);
             return Ok((if open { 4 } else { 6 }, open));

@@ -3,7 +3,8 @@
 use crate::Lab;
 use crate::processes::session::put;
 use crate::programs::{virtual_file, virtual_folder};
-use std::path::Path;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 const FILES: [&str; 9] = [
@@ -30,21 +31,53 @@ pub(crate) fn write(lab: &Lab, dir: &Path) -> io::Result<()> {
     for host in hosts {
         let root = dir.join("hosts").join(&host).join("root");
         for path in FILES {
-            let at = root.join(&path[1..]);
-            let Some(text) = virtual_file(lab, &host, path) else {
-                continue;
-            };
-            if fs::read_to_string(&at).is_ok_and(|now| now == text) {
-                continue;
+            if let Some(text) = virtual_file(lab, &host, path) {
+                write_if_changed(&root.join(&path[1..]), &text)?;
             }
-            if let Some(folder) = at.parent() {
-                fs::create_dir_all(folder)?;
-            }
-            put(&at, &text)?;
         }
         interfaces(lab, &host, &root.join("sys/class/net"))?;
+        volumes(lab, &host, &root)?;
     }
     Ok(())
+}
+
+/// The devices of the logical volumes that are active, and the links to them.
+fn volumes(lab: &Lab, host: &str, root: &Path) -> io::Result<()> {
+    let (links, files) = lab.with(|f| {
+        let all = f.resources.iter().flat_map(|resource| &resource.stacked);
+        let links: Vec<(String, Option<String>)> = all
+            .map(|it| (it.path.clone(), f.resolve_stacked(host, &it.path)))
+            .collect();
+        let files = (!links.is_empty()).then(|| f.block_files(host));
+        (links, files)
+    });
+    for (path, text) in files.into_iter().flatten() {
+        write_if_changed(&root.join(&path[1..]), &text)?;
+    }
+    for (path, device) in links {
+        let link = root.join(&path[1..]);
+        let target = device.as_ref().map(|it| it.replacen("/dev", "..", 1));
+        if fs::read_link(&link).ok() == target.as_ref().map(PathBuf::from) {
+            continue;
+        }
+        let _ = fs::remove_file(&link);
+        if let (Some(device), Some(target), Some(group)) = (device, target, link.parent()) {
+            write_if_changed(&root.join(&device[1..]), "")?;
+            fs::create_dir_all(group)?;
+            symlink(target, &link)?;
+        }
+    }
+    Ok(())
+}
+
+fn write_if_changed(path: &Path, text: &str) -> io::Result<()> {
+    if fs::read_to_string(path).is_ok_and(|now| now == text) {
+        return Ok(());
+    }
+    if let Some(folder) = path.parent() {
+        fs::create_dir_all(folder)?;
+    }
+    put(path, text)
 }
 
 fn interfaces(lab: &Lab, host: &str, at: &Path) -> io::Result<()> {

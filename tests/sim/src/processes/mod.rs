@@ -59,7 +59,10 @@ use std::process::Command;
 use std::time::SystemTime;
 
 /// The programs that are simulated on every host.
-pub const SIMULATED: [&str; 12] = [
+pub const SIMULATED: [&str; 15] = [
+    "lvchange",
+    "lvextend",
+    "vgchange",
     "drbdadm",
     "drbdsetup",
     "ssh",

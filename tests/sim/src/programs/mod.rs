@@ -13,6 +13,7 @@ pub mod drbdsetup;
 pub mod misc;
 mod send_stream;
 pub mod ssh;
+mod volumes;
 pub mod xl;
 pub mod xl_create;
 pub mod xl_migrate;
@@ -137,15 +138,24 @@ pub fn run(ctx: &Ctx<'_>, argv: &[String]) -> Option<Printed> {
         "xen-migrate" | "xen-drbd-auto" | "migrate2" | "xen-drbd" => {
             Some(ssh::as_process(ctx, ctx.host, argv, None))
         }
-        other => misc::run(ctx, other, &args),
+        other => volumes::run(ctx, other, &args).or_else(|| misc::run(ctx, other, &args)),
     }
 }
 
 pub fn virtual_file(lab: &Lab, host: &str, path: &str) -> Option<String> {
+    let is_written = || lab.with(|f| f.host(host).files.access(path).is_ok());
+    if path.starts_with("/sys/class/block/") || (path == "/proc/self/mountinfo" && !is_written()) {
+        return lab.with(|f| f.block_files(host).remove(path));
+    }
     misc::virtual_file(lab, host, path)
 }
 
 pub fn virtual_folder(lab: &Lab, host: &str, path: &str) -> Option<Vec<String>> {
+    if path.starts_with("/sys/class/block/") {
+        let files = lab.with(|f| f.block_files(host)).into_keys();
+        let names = files.filter_map(|it| Some(it.strip_prefix(path)?.strip_prefix('/')?.into()));
+        return Some(names.collect());
+    }
     misc::virtual_folder(lab, host, path)
 }
 

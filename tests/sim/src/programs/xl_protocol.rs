@@ -9,6 +9,7 @@ use crate::programs::xl_rounds::Rounds;
 use crate::programs::{Relaying, Watching, xl_create};
 use crate::{Lab, Stage};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use xen_drbd::core::pause::CopyEvent;
 use xen_drbd::system::{Flow, StreamStage};
 
 /// Simulates both sides after the receiver has joined the migration, and returns how the receiver
@@ -347,7 +348,11 @@ impl<'a> Protocol<'a> {
             rounds.complete();
         } else if let Some(real) = self.lab.real_programs() {
             real.send_round(self.lab, self.id, 0, 4096);
+        } else if let Some(watch) = self.sender_watch {
+            watch.copy(CopyEvent::Complete { sent: memory << 20 });
         }
+        self.check_links()
+            .map_err(|b| self.before_ready(b, READING_READY))?;
         let beat = self.lab.with(|f| {
             f.host_mut(&self.from)
                 .domain_by_id(m.domid)

@@ -125,7 +125,8 @@ impl Player {
                 .filter(|r| fleet.guest_uses(guest, r))
             {
                 let role = self.lab.role(&other.name, &resource).to_string();
-                if (role == "Primary") != (other.name == host) {
+                let is_shared = fleet.resource(&resource).is_some_and(|it| it.is_shared());
+                if (role == "Primary") != (other.name == host) && !is_shared {
                     return Some(format!("{resource} is {role} on {}", other.name));
                 }
                 let Some(replica) = fleet

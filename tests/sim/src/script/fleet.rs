@@ -4,6 +4,7 @@ use super::TABLE;
 use super::words::millis;
 use crate::model::Conf;
 use crate::model::hosts::Cpu;
+use crate::model::stacked::Form;
 use crate::{DiskForm, Lab, Version};
 use xen_drbd::core::drbd::{DrbdVersion, Fencing};
 use xen_drbd::core::xen::Toolstack;
@@ -18,6 +19,9 @@ pub fn set_up(start: &str) -> Result<Lab, String> {
             [comment, ..] if comment.starts_with('#') => {}
             ["pair", g, t, f] => lab = Lab::pair(drbd_version(g)?, toolstack(t)?, form(f)?),
             ["three", t, f] => lab = Lab::three(toolstack(t)?, form(f)?),
+            ["shared", g, t, f] => {
+                lab = Lab::on_one_resource(drbd_version(g)?, toolstack(t)?, &stacked(f))
+            }
             ["article"] => lab = Lab::article(),
             _ => apply(&lab, &words, line)
                 .map_err(|why| format!("start:{}: {why}: {line}", n + 1))?,
@@ -48,6 +52,11 @@ pub(super) fn apply(lab: &Lab, words: &[&str], line: &str) -> Result<(), String>
             let memory = memory.parse::<u64>().map_err(|e| e.to_string())?;
             lab.domu(name, memory, disks, &hosts.split(',').collect::<Vec<_>>());
         }
+        ["on-top", resource, form, path, hosts] => {
+            let hosts: Vec<&str> = hosts.split(',').collect();
+            lab.stack(resource, path, stacked(form), &hosts);
+        }
+        ["swap", host, path] => lab.put(host, path, &format!("{:4086}SWAPSPACE2", "")),
         ["introduce"] => lab.exchange_keys(),
         ["starts", host, name] => lab.start(host, name),
         ["table", host, ..] => {
@@ -164,6 +173,16 @@ fn toolstack(word: &str) -> Result<Toolstack, String> {
         "xl" => Ok(Toolstack::Xl),
         "xm" => Ok(Toolstack::Xm),
         _ => Err(format!("{word}: xl or xm is expected")),
+    }
+}
+
+/// Any other word is a file system.
+fn stacked(word: &str) -> Form {
+    match word {
+        "lvm" => Form::Volume,
+        "thin" => Form::ThinVolume,
+        "link" => Form::Link,
+        file_system => Form::Image(file_system.to_string()),
     }
 }
 

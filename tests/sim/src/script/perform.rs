@@ -18,7 +18,7 @@ pub fn perform(lab: &Lab, line: &str) -> Result<Option<Ran>, String> {
     match words[..] {
         ["answer", answer] => lab.answer(answer == "y"),
         [
-            "table" | "file" | "clock" | "split-brain" | "unadjusted",
+            "table" | "file" | "swap" | "clock" | "split-brain" | "unadjusted",
             ..,
         ] => {
             fleet::apply(lab, &words, line)?;

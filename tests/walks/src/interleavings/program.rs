@@ -30,6 +30,8 @@ pub static DISKS: LazyLock<[DiskSeen; 1]> = LazyLock::new(|| {
         vdev: "xvda".into(),
         target: "/dev/drbd1".into(),
         resource: Some(RESOURCE.clone()),
+        stack: None,
+        is_missing: false,
         promoter: Promoter::Nobody,
         writable: true,
         cdrom: false,

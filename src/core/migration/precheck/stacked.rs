@@ -1,0 +1,225 @@
+//! Checks of the disks that are no DRBD devices by their names: those on a shared resource, those that
+//! one host at a time can use, and those outside DRBD.
+
+use crate::core::advice::Advice;
+use crate::core::contact::Ability;
+use crate::core::drbd::Role;
+use crate::core::message::Message;
+use crate::core::migration::precheck::replicas::{self, restore_link};
+use crate::core::migration::precheck::{Check, Checks, Objection};
+use crate::core::migration::{Transfer, is_older_xen};
+use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
+use crate::core::storage::shared::{SharedSplit, check_handover};
+use crate::core::storage::{DiskAtPath, DiskKind, Stack, own_resource_advice};
+use crate::core::xen::Toolstack;
+use crate::msg;
+
+impl<'a> Checks<'a> {
+    pub(super) fn stacked_disks(&mut self) {
+        let here = self.here;
+        let before = self.found.len();
+        for seen in &here.shared_replicas {
+            self.shared_resource(seen);
+        }
+        // Without its resource the target has no volume either.
+        let are_resources_ready = self.found.len() == before;
+        for disk in here.disks.iter().filter(|disk| disk.is_written()) {
+            match (disk.kind(), &disk.stack) {
+                (DiskKind::Own(_) | DiskKind::Shared(_), Some(stack)) if are_resources_ready => {
+                    self.same_disk(disk, stack);
+                }
+                (DiskKind::Own(_) | DiskKind::Shared(_), _) => {}
+                (DiskKind::OneHost(..), _) => self.one_host_disk(disk),
+                (DiskKind::Outside, _) if disk.is_missing => {
+                    let what = msg!("{} has no {}", here.host, disk.target);
+                    self.object(Check::Files, what, disk.how_to_activate(Some(&here.host)));
+                }
+                (DiskKind::Outside, _) => self.outside_disk(disk),
+            }
+        }
+        if here.running().is_some() && !here.disks.iter().any(is_on_drbd) {
+            let what = msg!("{} has no disk on DRBD", here.domu);
+            self.object(Check::Disks, what, put_it_on_drbd());
+        }
+        if !here.shared_resources().is_empty() {
+            self.handover_can_be_guarded();
+        }
+    }
+
+    /// Nothing of this can be ignored.
+    fn shared_resource(&mut self, seen: &ReplicaSeen) {
+        let (here, to) = (self.here, &self.migration.to);
+        let name = &seen.replica.resource;
+        let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(self.there).collect();
+        if let Some(split) = SharedSplit::of(name, &ends) {
+            let note = split.note();
+            let advice = note.advice.into_iter().next().unwrap_or_else(restore_link);
+            return self.object(Check::Drbd, note.what, advice);
+        }
+        let Some(peer) = seen.peer_towards(to).filter(|_| !is_stranger(seen, self)) else {
+            let what = msg!("by drbd.conf, {} does not share {}", to, name);
+            return self.object(Check::Drbd, what, replicas::only_with_disks());
+        };
+        let mut pair = seen.clone();
+        pair.replica.peers.retain(|it| it.name == peer.name);
+        pair.configured.peers.retain(|it| it.is(peer));
+        let problem = replicas::failed_disk(&pair, to)
+            .or_else(|| replicas::condition(here, &pair, None, Some(&restore_link())))
+            .or_else(|| replicas::differences(here, &pair, to));
+        if problem.is_some() {
+            return self.problem(Check::Drbd, problem);
+        }
+        // A disk that one host at a time can use has an objection of its own.
+        if !here.shared_resources().contains(&name) {
+            return;
+        }
+        for (host, role) in [(&here.host, &seen.replica.role), (to, &peer.role)] {
+            if *role != Role::Primary {
+                let what = msg!("the shared resource {} is {} on {}", name, role, host);
+                let promote = Advice::Fix(format!("drbdadm primary {name}")).on(host);
+                return self.object(Check::Drbd, what, promote);
+            }
+        }
+        if let Err(what) = check_handover(seen, to) {
+            self.object(Check::Drbd, what, replicas::only_with_disks());
+        }
+    }
+
+    fn same_disk(&mut self, disk: &DiskSeen, ours: &Stack) {
+        let (path, to) = (&disk.target, &self.migration.to);
+        // The target is asked only about a domU that could migrate now.
+        if self.here.running().is_none() {
+            return;
+        }
+        let Some(found) = self.disk_there(disk) else {
+            return self.cannot_compare(disk);
+        };
+        let (what, advice) = match &found.stack {
+            _ if !found.exists => (
+                msg!("{} has no {}", to, path),
+                disk.how_to_activate(Some(to)),
+            ),
+            Some(theirs) if theirs.identity == ours.identity => {
+                if theirs.sectors == ours.sectors {
+                    return;
+                }
+                (
+                    msg!("{} has another size on {}", path, to),
+                    Advice::Do(msg!("Run lvchange --refresh on it, on both hosts.")),
+                )
+            }
+            _ => (
+                msg!("{} on {} is not the same disk as here", path, to),
+                Advice::Do(msg!(
+                    "Move that one out of the way, and activate or mount the shared one there."
+                )),
+            ),
+        };
+        self.object(Check::Files, what, advice);
+    }
+
+    fn cannot_compare(&mut self, disk: &DiskSeen) {
+        let to = &self.migration.to;
+        let what = msg!("{} has not shown what {} is there", to, disk.target);
+        let advice = match self.there {
+            None => Advice::Fix(format!("xen-migrate setup {to}")),
+            Some(there) if there.contact().has(Ability::SharedDisks) => super::try_later(),
+            Some(_) => Advice::Do(msg!("Install the same version on both hosts.")),
+        };
+        self.object(Check::Disks, what, advice);
+    }
+
+    /// `--ignore disks` is for a host that may get the same file over NFS.
+    fn one_host_disk(&mut self, disk: &DiskSeen) {
+        let objection = Objection::new(Check::Disks, disk.why_local(), own_resource_advice());
+        let found = self.disk_there(disk);
+        let may_be_exported = found.is_none_or(|it| it.exists && it.stack.is_none());
+        self.found.push(if may_be_exported {
+            objection
+        } else {
+            objection.certain()
+        });
+    }
+
+    fn outside_disk(&mut self, disk: &DiskSeen) {
+        let (path, to) = (&disk.target, &self.migration.to);
+        let is_swap = disk_at(self.here, disk).is_some_and(|it| it.is_swap);
+        let is_swap_there = self.disk_there(disk).is_some_and(|it| it.is_swap);
+        let advice = match self.migration.transfer {
+            _ if !is_swap => put_it_on_drbd(),
+            Transfer::Cold if is_swap_there => return,
+            Transfer::Cold => Advice::Do(msg!(
+                "It is swap space: give {} a volume of that name, and run mkswap on it.",
+                to
+            )),
+            Transfer::Live => Advice::Do(msg!(
+                "It is swap space: put it on DRBD, or move the domU with --cold."
+            )),
+        };
+        let details = self.there.and_then(DomuSnapshot::details);
+        let is_missing = details.is_some_and(|it| it.files.get(path) == Some(&false));
+        let objection = Objection::new(Check::Disks, disk.why_local(), advice.clone());
+        self.found.push(objection);
+        if is_missing {
+            self.object(Check::Files, msg!("{} has no {}", to, path), advice);
+        }
+    }
+
+    fn disk_there(&self, disk: &DiskSeen) -> Option<&'a DiskAtPath> {
+        disk_at(self.there?, disk)
+    }
+
+    /// Both ends of the memory stream check the resource after the suspend.
+    fn handover_can_be_guarded(&mut self) {
+        let here = self.here;
+        let Some(there) = self.there.filter(|_| here.running().is_some()) else {
+            return;
+        };
+        let is_cold = self.migration.transfer == Transfer::Cold;
+        // Before it starts the domU, each end of a cold move asks the other.
+        let needs_key = if is_cold { &[here, there][..] } else { &[here] };
+        if let Some(end) = needs_key.iter().find(|end| end.contact().is_keyless()) {
+            let other = if end.host == here.host { there } else { here };
+            let what = msg!("{} has no migration key", end.host);
+            let setup = Advice::Fix(format!("xen-migrate setup {}", other.host)).on(&end.host);
+            if !is_cold {
+                self.object(Check::Disks, what, setup);
+            } else if here.is_shared_only() {
+                self.object(Check::Host, what, setup);
+            }
+        } else if !is_cold
+            && (here.toolstack == Toolstack::Xm
+                || self.migration.own_transport
+                || is_older_xen(&here.xen, "4.6"))
+        {
+            self.object(
+                Check::Disks,
+                unguarded(),
+                Advice::Do(msg!("Move it with --cold.")),
+            );
+        }
+    }
+}
+
+fn unguarded() -> Message {
+    msg!("a shared resource cannot be checked at the handover with xm, option -s or Xen before 4.6")
+}
+
+/// drbd.conf names its hosts, and the target is not among them.
+fn is_stranger(seen: &ReplicaSeen, checks: &Checks<'_>) -> bool {
+    let file = &seen.configured;
+    let is_other = |there: &DomuSnapshot| !file.has_host(&there.host);
+    file.hosts().next().is_some() && checks.there.is_some_and(is_other)
+}
+
+fn disk_at<'a>(end: &'a DomuSnapshot, disk: &DiskSeen) -> Option<&'a DiskAtPath> {
+    end.details()?.disks.get(&disk.target)
+}
+
+fn is_on_drbd(disk: &DiskSeen) -> bool {
+    disk.kind() != DiskKind::Outside
+}
+
+fn put_it_on_drbd() -> Advice {
+    Advice::Do(msg!("Put it on DRBD, unless both hosts share it."))
+}

@@ -1,0 +1,305 @@
+//! The start of a domU on a shared resource.
+//!
+//! DRBD only has to show that the data here is the current one. That no other host has the domU, each of
+//! them has to say itself. This host asks while it holds the domU's lock, and keeps the lock until the
+//! domain exists. So of two hosts that start it together, at least one finds the other's lock or its
+//! domain.
+//!
+//! A host lists its domains before it reads the lock, and a start there may end in between. So it is
+//! asked twice: the second list is younger than the first look at the lock.
+
+use crate::core::advice::Advice;
+use crate::core::contact::Ability;
+use crate::core::drbd::{Configured, Replica, Role};
+use crate::core::fleet::{DomuOnHost, DrbdLink, links};
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::start::claim::Proof;
+use crate::core::start::replicas::{self, StartObjection};
+use crate::core::start::{Decision, Evidence, LeftAlone, StartCause, StartFacts, absent};
+use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::storage::shared::SharedSplit;
+use crate::core::storage::shared_resources_of;
+use crate::msg;
+
+/// Why a disk is not there, as far as DRBD tells.
+pub(super) fn missing_disk(facts: &StartFacts<'_>) -> Option<Evidence> {
+    let disk = facts.disks.iter().find(|disk| disk.is_missing)?;
+    let mut advice = Vec::new();
+    for file in facts
+        .configured
+        .iter()
+        .filter(|it| it.options.two_primaries)
+    {
+        let name = &file.resource;
+        let condition = msg!("it is on DRBD {}", name);
+        match facts.replica(name) {
+            None => advice.push(Advice::If(condition, format!("drbdadm up {name}"))),
+            Some(replica) if replica.role != Role::Primary => {
+                advice.push(how_to_promote(replica, file).when(condition));
+            }
+            Some(_) => {}
+        }
+    }
+    advice.push(disk.how_to_activate(None));
+    let what = msg!("disk {} ({}) is not there", disk.vdev, disk.target);
+    Some(Evidence::new(what, advice))
+}
+
+/// Without its peer, a promotion may begin a split brain.
+fn how_to_promote(replica: &Replica, file: &Configured) -> Advice {
+    let command = format!("drbdadm primary {}", replica.resource);
+    let links = links(replica, Some(file));
+    match links.iter().find(|link| !link.is_connected()) {
+        Some(link) => Advice::If(msg!("{} is dead", link.called()), command),
+        None => Advice::Fix(command),
+    }
+}
+
+/// What shows that this host has the current data of a shared resource.
+pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof, StartObjection> {
+    let (Some(replica), Some(file)) = (facts.replica(name), facts.file(name)) else {
+        let up = Advice::Fix(format!("drbdadm up {name}"));
+        return Err((msg!("DRBD {} is down", name), Some(up)));
+    };
+    if let Some(unshown) = file.unshown(replica) {
+        return Err(unshown);
+    }
+    if replica.role != Role::Primary {
+        let what = msg!("DRBD {} is {} here", name, replica.role);
+        return Err((what, Some(how_to_promote(replica, file))));
+    }
+    if !replica.suspended.is_empty() || file.lacks_quorum(replica) {
+        let what = msg!("DRBD {} does not take writes here", name);
+        return Err((what, Some(Advice::See(format!("drbdadm status {name}")))));
+    }
+    let proof = proof_by_peers(facts, replica, file)?;
+    if facts.cause.is_failover() {
+        replicas::check_usable(replica)?;
+    } else if let Some(objection) = replicas::objection_to_data(replica, file, facts) {
+        return Err(objection);
+    }
+    Ok(proof)
+}
+
+fn proof_by_peers(
+    facts: &StartFacts<'_>,
+    replica: &Replica,
+    file: &Configured,
+) -> Result<Proof, StartObjection> {
+    let links = links(replica, Some(file));
+    let Some(absent) = links.iter().find(|link| !link.is_connected()) else {
+        return Ok(Proof::EveryPeer);
+    };
+    if facts.cause.is_failover() {
+        return Ok(Proof::DeadPeers);
+    }
+    // A host without a disk cannot write while it is cut off from all disks.
+    let has_no_data = |link: &DrbdLink<'_>| link.is_connected() || link.is_diskless;
+    if links.iter().all(has_no_data) {
+        return Ok(Proof::PeersWithoutData);
+    }
+    if absent::are_called_dead(facts, &replica.resource, &links) {
+        return Ok(Proof::CalledDead);
+    }
+    if replica.is_standalone() {
+        let what = msg!(
+            "DRBD {} is StandAlone, perhaps a split brain",
+            replica.resource
+        );
+        let see = Advice::See("xen-migrate status --fleet".to_string());
+        return Err((what, Some(see)));
+    }
+    let absent = links
+        .iter()
+        .find(|link| !has_no_data(link))
+        .unwrap_or(absent);
+    let answer = absent::answer_of(facts, absent);
+    if let Some(split) = answer.and_then(|there| SharedSplit::of(&replica.resource, &[there])) {
+        let note = split.note();
+        return Err((note.what, note.advice.into_iter().next()));
+    }
+    Err(match absent.peer {
+        Some(peer) => replicas::objection_to_peer(facts, file, peer),
+        None => (msg!("DRBD {} has no peer", replica.resource), None),
+    })
+}
+
+/// The evidence for a start.
+pub(super) fn in_words(replica: &Replica, proof: Proof) -> Message {
+    match proof {
+        Proof::EveryPeer => msg!(
+            "the shared resource {} is connected and UpToDate",
+            replica.resource
+        ),
+        _ => replicas::in_words(replica, proof),
+    }
+}
+
+/// Checks just before the creation that nothing has changed since the decision. A host that has
+/// connected since was not asked.
+pub(crate) fn still_holds(before: &Replica, now: &Replica) -> Result<(), Message> {
+    let connected = |replica: &Replica| -> Vec<String> {
+        let links = links(replica, None).into_iter();
+        let connected = links.filter(DrbdLink::is_connected);
+        connected.map(|link| link.called()).collect()
+    };
+    if now.role == Role::Primary && connected(now) == connected(before) {
+        return Ok(());
+    }
+    Err(msg!("DRBD has changed meanwhile: {}", now.in_words()))
+}
+
+/// Another host has said that it has the domU.
+pub(super) fn found_elsewhere(facts: &StartFacts<'_>) -> Option<Decision> {
+    for there in facts.answers.seen.iter().chain(&facts.answers.earlier) {
+        if there.running().is_some() || there.is_rebooting {
+            return Some(Decision::Ignored(LeftAlone {
+                evidence: msg!("running on {}", there.host).into(),
+                well: true,
+                stopped: false,
+            }));
+        }
+        if let Some(copy) = there.copies.first() {
+            let state = copy.domain.state.to_message();
+            return Some(Decision::wait(msg!("it is {} on {}", state, there.host)));
+        }
+    }
+    None
+}
+
+/// The state file has the domU on another host. Only the answer of that host can contradict it.
+pub(super) fn migrated(facts: &StartFacts<'_>, row: &StatusRow) -> LeftAlone {
+    let (domu, host) = (facts.domu, &row.host);
+    let answers = &facts.answers.seen;
+    let is_stopped = found_elsewhere(facts).is_none()
+        && answers.iter().any(|there| {
+            there.host.same_host(host) && there.went_on_to().is_none() && there.holder().is_none()
+        });
+    let mut sharers = sharers(facts).into_iter();
+    let is_cut_off = sharers.any(|link| !link.is_connected() && link.may_lead_to(host));
+    let is_away = row.state == MigrationState::Away;
+    let evidence = if is_stopped && is_away {
+        let advice = Advice::start_after_stop_on(host, domu);
+        Evidence::new(msg!("stopped on {}", host), [advice])
+    } else if is_stopped {
+        Evidence::new(msg!("stopped on {}", host), [Advice::recover(domu)])
+    } else if is_away && is_cut_off {
+        Evidence::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
+    } else {
+        msg!("on {}", host).into()
+    };
+    LeftAlone {
+        evidence,
+        well: !is_stopped,
+        stopped: false,
+    }
+}
+
+/// Why the answers do not show that no other host has the domU or is starting it. [`proof`] has
+/// dealt with the hosts that are not connected.
+pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Evidence> {
+    let answers = facts.answers;
+    for there in answers.seen.iter().chain(&answers.earlier) {
+        if is_at_work(there, facts.cause, facts.row) {
+            return Err(msg!("{} may be starting it", there.host).into());
+        }
+        if there.in_flight() && !facts.cause.is_cold_move() {
+            let what = msg!("{} has an unfinished migration of it", there.host);
+            return Err(Evidence::new(what, [Advice::recover(facts.domu)]));
+        }
+    }
+    for link in sharers(facts) {
+        // DRBD shows that these do not run it. If one of them is promoted and starts it, it asks here.
+        let is_excused = link.is_secondary() && (link.is_diskless || facts.cause.is_cold_move());
+        if !link.is_connected() || is_excused {
+            continue;
+        }
+        let has_answered = |round: &[DomuSnapshot]| {
+            let mut round = round.iter();
+            round.any(|there| link.leads_only_to(&there.host))
+        };
+        if !has_answered(&answers.seen) || !has_answered(&answers.earlier) {
+            return Err(no_answer(facts, &link));
+        }
+        // It does not tell of a guest that is between two domains of a reboot.
+        let there = absent::answer_of(facts, &link);
+        if there.is_some_and(|there| !there.contact().has(Ability::SharedDisks)) {
+            let what = msg!("{} has an older xen-drbd", link.called());
+            let install = Advice::Do(msg!("Install the same version on both hosts."));
+            return Err(Evidence::new(what, [install]));
+        }
+    }
+    Ok(())
+}
+
+fn no_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Evidence {
+    let host = link.called();
+    // Only a host that has a key knows of silent hosts.
+    if facts.answers.were_asked && facts.answers.silent.is_empty() && facts.answers.seen.is_empty()
+    {
+        let what = msg!(
+            "it is on a shared resource, and there is no migration key to ask {}",
+            host
+        );
+        return Evidence::new(what, [Advice::Fix(format!("xen-migrate setup {host}"))]);
+    }
+    let what = msg!(
+        "it is on a shared resource, and {} does not say whether it runs there",
+        host
+    );
+    Evidence::new(what, [Advice::See(format!("xen-migrate ping {host}"))])
+}
+
+fn sharers<'a>(facts: &StartFacts<'a>) -> Vec<DrbdLink<'a>> {
+    let mut all = Vec::new();
+    for name in shared_resources_of(facts.disks) {
+        if let Some(replica) = facts.replica(name) {
+            all.extend(links(replica, facts.file(name)));
+        }
+    }
+    all
+}
+
+/// That host may be starting the domU. The command of a cold move holds the domU's lock all the time, so
+/// the starts at its two ends take the lock for receiving.
+fn is_at_work(there: &DomuSnapshot, cause: StartCause, row: Option<&StatusRow>) -> bool {
+    let is_partner = |host: &HostName| row.is_some_and(|row| row.host.same_host(host));
+    if cause.is_cold_move() && (is_partner(&there.host) || there.in_flight()) {
+        there.receiving.is_some()
+    } else {
+        there.holder().is_some()
+    }
+}
+
+/// These first answers forbid the start, so there is no need for second ones.
+pub(crate) fn is_settled_by(
+    here: &DomuSnapshot,
+    others: &[DomuSnapshot],
+    cause: StartCause,
+) -> bool {
+    let mut others = others.iter();
+    others.any(|there| !there.copies.is_empty() || is_at_work(there, cause, here.row.as_ref()))
+}
+
+/// Of hosts that start the domU together, one keeps its lock and asks again, and the others give up:
+/// that which the domU belongs on, else the first by name.
+pub(crate) fn asks_again(here: &DomuSnapshot, others: &[DomuSnapshot], cause: StartCause) -> bool {
+    let rank = |end: &DomuSnapshot| {
+        let belongs = end.is_visited() || DomuOnHost::of(end).lists_as_own();
+        (!belongs, end.host.clone())
+    };
+    let mut rivals = others
+        .iter()
+        .filter(|there| is_at_work(there, cause, here.row.as_ref()))
+        .peekable();
+    if rivals.peek().is_none() || others.iter().any(|there| !there.copies.is_empty()) {
+        return false;
+    }
+    match cause {
+        StartCause::ColdRollback => true,
+        StartCause::ColdArrival => false,
+        _ => rivals.all(|there| rank(here) < rank(there)),
+    }
+}

@@ -1,0 +1,286 @@
+//! Makes a [`Stack`] of the devices and files that the kernel shows below a disk.
+
+use super::{Exclusive, Stack};
+use crate::core::drbd::Configured;
+use crate::core::names::{ResourceName, unique};
+
+/// Two hosts can have these mounted at the same time.
+const CLUSTER_FILE_SYSTEMS: [&str; 2] = ["ocfs2", "gfs2"];
+
+/// The uuid of a logical volume is this, 32 letters for its group, and 32 for itself.
+const LVM: &str = "LVM-";
+
+/// The uuids of LVM, kpartx, cryptsetup and multipath begin so. Without one of them, a device could
+/// be a cache or a snapshot that was made with `dmsetup`.
+const KNOWN_MAPPINGS: [&str; 4] = [LVM, "part", "CRYPT-", "mpath-"];
+
+/// A device or a file, and what it is made of.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Layer {
+    pub kind: LayerKind,
+    pub sectors: Option<u64>,
+    pub lower: Vec<Layer>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum LayerKind {
+    Drbd {
+        minor: u32,
+    },
+    /// By device-mapper.
+    Mapped {
+        uuid: String,
+    },
+    Partition {
+        number: u32,
+    },
+    Loop,
+    /// `path` is from the root of its file system.
+    File {
+        file_system: String,
+        path: String,
+    },
+    /// By its name in the kernel.
+    Other(String),
+}
+
+impl Layer {
+    pub(crate) fn has_drbd(&self) -> bool {
+        matches!(self.kind, LayerKind::Drbd { .. }) || self.lower.iter().any(Layer::has_drbd)
+    }
+
+    /// `None`: no resource of drbd.conf is below it.
+    pub(crate) fn stack(&self, configured: &[Configured]) -> Option<Stack> {
+        let mut found = Findings::default();
+        let identity = found.visit(self, configured);
+        if found.resources.is_empty() {
+            return None;
+        }
+        let is_one_primary = found.resources.iter().any(|it| !it.options.two_primaries);
+        let exclusive = found
+            .exclusive
+            .or(found.is_partly_outside.then_some(Exclusive::PartlyOutside))
+            .or(is_one_primary.then_some(Exclusive::OnePrimary));
+        Some(Stack {
+            resources: unique(found.resources.iter().map(|it| it.resource.clone())),
+            identity,
+            sectors: self.sectors,
+            exclusive,
+        })
+    }
+
+    /// The resource, if this is its device itself.
+    pub(crate) fn resource<'a>(&self, configured: &'a [Configured]) -> Option<&'a ResourceName> {
+        let LayerKind::Drbd { minor } = self.kind else {
+            return None;
+        };
+        volume_of(minor, configured).map(|(file, _)| &file.resource)
+    }
+
+    fn volume_group(&self) -> Option<&str> {
+        match &self.kind {
+            LayerKind::Mapped { uuid } => uuid.strip_prefix(LVM)?.get(..32),
+            _ => None,
+        }
+    }
+
+    fn exclusive(&self) -> Option<Exclusive> {
+        match &self.kind {
+            LayerKind::File { file_system, .. } => {
+                let name = file_system.clone();
+                let is_shared = CLUSTER_FILE_SYSTEMS.contains(&name.as_str());
+                (!is_shared).then_some(Exclusive::FileSystem { name })
+            }
+            LayerKind::Mapped { uuid } if !KNOWN_MAPPINGS.iter().any(|it| uuid.starts_with(it)) => {
+                let name = "device-mapper".to_string();
+                Some(Exclusive::Device { name })
+            }
+            // A plain volume lies on the disks of its group. All others are made of hidden volumes.
+            LayerKind::Mapped { .. } => {
+                let group = self.volume_group()?;
+                let mut lower = self.lower.iter();
+                let is_layered = lower.any(|it| it.volume_group() == Some(group));
+                is_layered.then_some(Exclusive::LvmPool)
+            }
+            LayerKind::Other(name) if self.has_drbd() => {
+                Some(Exclusive::Device { name: name.clone() })
+            }
+            _ => None,
+        }
+    }
+}
+
+#[derive(Default)]
+struct Findings<'a> {
+    resources: Vec<&'a Configured>,
+    /// The uppermost reason.
+    exclusive: Option<Exclusive>,
+    is_partly_outside: bool,
+}
+
+impl<'a> Findings<'a> {
+    /// Returns the identity of the layer. It has no name or number that a host gives by itself.
+    fn visit(&mut self, layer: &Layer, configured: &'a [Configured]) -> String {
+        if let LayerKind::Drbd { minor } = layer.kind
+            && let Some((file, number)) = volume_of(minor, configured)
+        {
+            self.resources.push(file);
+            return format!("drbd {}/{number}", file.resource);
+        }
+        self.is_partly_outside |= layer.lower.is_empty();
+        self.exclusive = self.exclusive.take().or_else(|| layer.exclusive());
+        let mut lower = Vec::new();
+        for layer in &layer.lower {
+            lower.push(self.visit(layer, configured));
+        }
+        lower.sort_unstable();
+        let lower = lower.join(", ");
+        let own = match &layer.kind {
+            // kpartx appends the uuid of the device below, or else its number on this host.
+            LayerKind::Mapped { uuid } if uuid.starts_with("part") => {
+                uuid.split('-').next().unwrap_or_default().to_string()
+            }
+            LayerKind::Mapped { uuid } => uuid.clone(),
+            LayerKind::Partition { number } => format!("part{number}"),
+            LayerKind::Loop => "loop".to_string(),
+            LayerKind::File { file_system, path } => format!("{file_system} {path:?}"),
+            LayerKind::Drbd { .. } | LayerKind::Other(_) => "other".to_string(),
+        };
+        format!("{own} on ({lower})")
+    }
+}
+
+fn volume_of(minor: u32, configured: &[Configured]) -> Option<(&Configured, u32)> {
+    configured.iter().find_map(|file| {
+        let volume = file.volumes.iter().find(|volume| volume.minor == minor)?;
+        Some((file, volume.number))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::drbd::{ConfiguredVolume, Options};
+
+    const GROUP: &str = "LVM-aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";
+
+    fn layer(kind: LayerKind, lower: &[Layer]) -> Layer {
+        Layer {
+            kind,
+            sectors: None,
+            lower: lower.to_vec(),
+        }
+    }
+
+    fn drbd(minor: u32) -> Layer {
+        layer(LayerKind::Drbd { minor }, &[])
+    }
+
+    fn mapped(uuid: &str, lower: &[Layer]) -> Layer {
+        let uuid = uuid.to_string();
+        layer(LayerKind::Mapped { uuid }, lower)
+    }
+
+    fn volume(name: &str, lower: &[Layer]) -> Layer {
+        mapped(&format!("{GROUP}{name}"), lower)
+    }
+
+    fn file(file_system: &str, path: &str, lower: Layer) -> Layer {
+        let (file_system, path) = (file_system.to_string(), path.to_string());
+        layer(LayerKind::File { file_system, path }, &[lower])
+    }
+
+    fn other(name: &str, lower: &[Layer]) -> Layer {
+        layer(LayerKind::Other(name.to_string()), lower)
+    }
+
+    fn resource(name: &str, minor: u32, two_primaries: bool) -> Configured {
+        Configured {
+            resource: name.parse().unwrap(),
+            volumes: vec![ConfiguredVolume {
+                number: 0,
+                minor,
+                device: format!("/dev/drbd{minor}"),
+                disk: "/dev/sdb".to_string(),
+                implicit: true,
+            }],
+            options: Options {
+                two_primaries,
+                ..Options::default()
+            },
+            peers: vec![],
+            auto_promote: false,
+            quorum: false,
+        }
+    }
+
+    fn stack(top: &Layer) -> Option<Stack> {
+        top.stack(&[
+            resource("big", 0, true),
+            resource("more", 1, true),
+            resource("single", 2, false),
+        ])
+    }
+
+    #[test]
+    fn plain_volumes_and_cluster_file_systems_are_shared() {
+        let image = file("ocfs2", "/web.img", volume("images", &[drbd(0)]));
+        for top in [
+            volume("web", &[drbd(0)]),
+            volume("web", &[drbd(0), drbd(1)]),
+            volume("web", &[mapped("CRYPT-LUKS2-1-pv", &[drbd(0)])]),
+            mapped("part1-LVM-a", &[volume("web", &[drbd(0)])]),
+            file("gfs2", "/web.img", drbd(0)),
+            layer(LayerKind::Loop, &[image]),
+        ] {
+            assert_eq!(stack(&top).unwrap().exclusive, None, "{top:?}");
+        }
+    }
+
+    #[test]
+    fn what_keeps_its_state_in_one_host_is_not_shared() {
+        let device = |name: &str| Exclusive::Device { name: name.into() };
+        let ext4 = Exclusive::FileSystem {
+            name: "ext4".into(),
+        };
+        let real = volume("web-real", &[drbd(0)]);
+        for (top, why) in [
+            (file("ext4", "/web.img", drbd(0)), ext4.clone()),
+            (file("ext4", "/web.img", drbd(2)), ext4),
+            (volume("web", &[real]), Exclusive::LvmPool),
+            (volume("web", &[drbd(2)]), Exclusive::OnePrimary),
+            (volume("web", &[drbd(0), drbd(2)]), Exclusive::OnePrimary),
+            (volume("web", &[other("md0", &[drbd(0)])]), device("md0")),
+            (mapped("", &[drbd(0)]), device("device-mapper")),
+            (
+                volume("web", &[drbd(0), other("sdc", &[])]),
+                Exclusive::PartlyOutside,
+            ),
+        ] {
+            assert_eq!(stack(&top).unwrap().exclusive, Some(why), "{top:?}");
+        }
+    }
+
+    #[test]
+    fn without_a_resource_of_drbd_conf_there_is_no_stack() {
+        assert_eq!(stack(&volume("web", &[other("sda", &[])])), None);
+        assert_eq!(stack(&volume("web", &[drbd(9)])), None);
+    }
+
+    #[test]
+    fn the_identity_follows_the_data_and_not_the_numbers_of_a_host() {
+        let identity = |top: Layer| stack(&top).unwrap().identity;
+        let web = identity(volume("web", &[drbd(0)]));
+        assert_ne!(web, identity(volume("mail", &[drbd(0)])));
+        assert_ne!(web, identity(volume("web", &[drbd(1)])));
+        assert_ne!(
+            identity(file("ocfs2", "/a/web.img", drbd(0))),
+            identity(file("ocfs2", "/b/web.img", drbd(0)))
+        );
+
+        let here = mapped("part1-devnode_147:0_x", &[drbd(0)]);
+        let there = mapped("part1-devnode_147:7_x", &[drbd(7)]);
+        let there = there.stack(&[resource("big", 7, true)]).unwrap();
+        assert_eq!(identity(here), there.identity);
+    }
+}

@@ -1,0 +1,189 @@
+//! What lies below a disk, and what follows from that: its [`DiskKind`].
+//!
+//! A domU that has a DRBD resource of its own is wherever that resource is Primary. Many domUs can
+//! also share one resource, as logical volumes or as images on a cluster file system. That is Primary
+//! on two hosts all the time, so its roles tell nothing about them, and this program never changes
+//! its role or its options.
+
+mod layers;
+pub(crate) mod shared;
+
+pub(crate) use layers::{Layer, LayerKind};
+
+use crate::core::advice::Advice;
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName, join, unique};
+use crate::core::snapshot::DiskSeen;
+use crate::msg;
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DiskKind<'a> {
+    /// A DRBD device.
+    Own(&'a ResourceName),
+    /// On top of DRBD, and two hosts can have it ready at the same time.
+    Shared(&'a Stack),
+    /// On top of DRBD, and usable on one host at a time.
+    OneHost(&'a Stack, &'a Exclusive),
+    Outside,
+}
+
+/// The way from a disk down to DRBD, as the kernel of one host shows it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stack {
+    pub resources: Vec<ResourceName>,
+    /// The same text on two hosts if it is the same data, whatever it is called.
+    pub identity: String,
+    /// The size of a volume. A host that has missed an `lvextend` still shows the old one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sectors: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exclusive: Option<Exclusive>,
+}
+
+/// Why only one host at a time can use a disk.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "by", rename_all = "snake_case")]
+pub enum Exclusive {
+    FileSystem {
+        name: String,
+    },
+    /// LVM keeps the state of these in the memory of one host.
+    LvmPool,
+    /// Such as md or bcache.
+    Device {
+        name: String,
+    },
+    PartlyOutside,
+    /// drbd.conf has no `allow-two-primaries`.
+    OnePrimary,
+    /// By a later version.
+    #[serde(other)]
+    Unknown,
+}
+
+/// What a host has under the path of a disk.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DiskAtPath {
+    pub exists: bool,
+    pub stack: Option<Stack>,
+    /// It has the signature of Linux's swap space, so a guest that boots needs nothing that is on it.
+    pub is_swap: bool,
+}
+
+impl DiskSeen {
+    pub(crate) fn kind(&self) -> DiskKind<'_> {
+        match (&self.resource, &self.stack) {
+            (Some(name), _) => DiskKind::Own(name),
+            (None, Some(stack)) => match &stack.exclusive {
+                Some(why) => DiskKind::OneHost(stack, why),
+                None => DiskKind::Shared(stack),
+            },
+            (None, None) => DiskKind::Outside,
+        }
+    }
+
+    /// The guest writes to it, and no other host can go on with what it wrote.
+    pub(crate) fn is_local(&self) -> bool {
+        let is_elsewhere_too = matches!(self.kind(), DiskKind::Own(_) | DiskKind::Shared(_));
+        !is_elsewhere_too && self.is_written()
+    }
+
+    pub(crate) fn is_written(&self) -> bool {
+        self.writable && !self.cdrom
+    }
+
+    /// For a local disk.
+    pub(crate) fn why_local(&self) -> Message {
+        let (vdev, target) = (&self.vdev, &self.target);
+        match self.kind() {
+            DiskKind::OneHost(stack, why) => msg!(
+                "disk {} ({}) is on DRBD {}, but usable on one host at a time ({})",
+                vdev,
+                target,
+                join(&stack.resources, ", "),
+                why.in_words()
+            ),
+            _ => msg!("disk {} ({}) is not on DRBD", vdev, target),
+        }
+    }
+
+    /// What makes the disk appear on a host whose resource is Primary.
+    pub(crate) fn how_to_activate(&self, host: Option<&HostName>) -> Advice {
+        let path = &self.target;
+        let is_word = path
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "/._+-".contains(c));
+        match host {
+            _ if path.starts_with("/dev/") && is_word => {
+                let command = format!("lvchange -ay {path}");
+                let advice = Advice::If(msg!("it is a logical volume"), command);
+                host.into_iter().fold(advice, Advice::on)
+            }
+            Some(host) => Advice::Do(msg!("Mount the file system with {} on {}.", path, host)),
+            None => Advice::Do(msg!("Mount the file system with {}.", path)),
+        }
+    }
+}
+
+impl Exclusive {
+    fn in_words(&self) -> Message {
+        match self {
+            Exclusive::FileSystem { name } | Exclusive::Device { name } => Message::plain(name),
+            Exclusive::LvmPool => msg!("an LVM snapshot, thin pool, cache or mirror"),
+            Exclusive::PartlyOutside => msg!("a part of it is on another disk"),
+            Exclusive::OnePrimary => msg!("one Primary"),
+            Exclusive::Unknown => msg!("unknown"),
+        }
+    }
+}
+
+/// The shared resources below these disks, each once.
+pub fn shared_resources_of<'a>(
+    disks: impl IntoIterator<Item = &'a DiskSeen>,
+) -> Vec<&'a ResourceName> {
+    let mut names = Vec::new();
+    for disk in disks {
+        if let DiskKind::Shared(stack) = disk.kind() {
+            names.extend(&stack.resources);
+        }
+    }
+    unique(names)
+}
+
+/// The resources of their own and the shared ones.
+pub(crate) fn all_resources_of(disks: &[DiskSeen]) -> Vec<&ResourceName> {
+    let own = disks.iter().filter_map(|disk| disk.resource.as_ref());
+    unique(own.chain(shared_resources_of(disks)))
+}
+
+/// The domU is on a shared resource, or may be, and writes to no resource of its own. Then DRBD cannot
+/// tell where it is, nor keep it from starting twice.
+pub(crate) fn is_shared_only(disks: &[DiskSeen]) -> bool {
+    let mut has_shared = false;
+    for disk in disks {
+        match disk.kind() {
+            DiskKind::Own(_) if disk.writable => return false,
+            DiskKind::Shared(_) => has_shared = true,
+            _ => has_shared |= disk.is_missing,
+        }
+    }
+    has_shared
+}
+
+/// Why this program does nothing for a domU with these disks; `None` if it does.
+pub(crate) fn why_left_out(disks: &[DiskSeen]) -> Option<Message> {
+    if !all_resources_of(disks).is_empty() || is_shared_only(disks) {
+        return None;
+    }
+    let stacked = disks.iter().find(|disk| disk.stack.is_some());
+    Some(stacked.map_or_else(|| msg!("no disk is on DRBD"), DiskSeen::why_local))
+}
+
+/// For a disk that only one host can use.
+pub(crate) fn own_resource_advice() -> Advice {
+    Advice::Do(msg!(
+        "See \"Give a guest its own resource\" in docs/shared-storage.md."
+    ))
+}

@@ -1,0 +1,133 @@
+//! The state of a shared resource: whether a domU may cross it, and what to say of a split brain.
+
+use crate::core::advice::{Advice, Note};
+use crate::core::drbd::Role;
+use crate::core::fleet::DrbdLink;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
+use crate::msg;
+
+/// Whether both this host and `other` have every write, and can go on writing.
+///
+/// Each host notices a cut link by itself, up to ten seconds apart, and no promotion makes them agree.
+/// So both check this after the guest was suspended.
+pub(crate) fn check_handover(seen: &ReplicaSeen, other: &HostName) -> Result<(), Message> {
+    let replica = &seen.replica;
+    let links = seen.links_towards(other);
+    let is_ready = |link: &DrbdLink<'_>| link.is_primary() && link.is_up_to_date();
+    if replica.role == Role::Primary
+        && replica.is_up_to_date()
+        && !links.is_empty()
+        && links.iter().all(is_ready)
+    {
+        return Ok(());
+    }
+    Err(msg!(
+        "{} is not Primary, UpToDate and connected on both hosts: {}",
+        replica.resource,
+        replica.in_words()
+    ))
+}
+
+/// A shared resource that is StandAlone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SharedSplit {
+    pub resource: ResourceName,
+    pub sides: Vec<SplitSide>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SplitSide {
+    pub host: HostName,
+    /// The domUs that run there on the resource. `None`: that host has not told.
+    pub guests: Option<Vec<DomuName>>,
+    pub is_standalone: bool,
+}
+
+impl SharedSplit {
+    /// As these hosts show it; `None` unless one of them is StandAlone.
+    pub(crate) fn of(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<SharedSplit> {
+        let mut split = SharedSplit::new(name);
+        for end in ends {
+            if let Some(seen) = end.shared_replica(name) {
+                let guests = end.guests_apart.get(name).map(Vec::as_slice);
+                split.add(&end.host, &seen.links(), guests);
+            }
+        }
+        split.finish()
+    }
+
+    pub(crate) fn new(resource: &ResourceName) -> SharedSplit {
+        SharedSplit {
+            resource: resource.clone(),
+            sides: Vec::new(),
+        }
+    }
+
+    /// Adds a host, and those to which it is not connected.
+    pub(crate) fn add(
+        &mut self,
+        host: &HostName,
+        links: &[DrbdLink<'_>],
+        guests: Option<&[DomuName]>,
+    ) {
+        let side = self.side(host);
+        side.guests = guests.map(<[DomuName]>::to_vec);
+        side.is_standalone = links.iter().any(DrbdLink::is_standalone);
+        let apart = links
+            .iter()
+            .filter(|link| !link.is_connected() && !link.is_diskless);
+        for host in apart.filter_map(DrbdLink::host) {
+            self.side(host);
+        }
+    }
+
+    fn side(&mut self, host: &HostName) -> &mut SplitSide {
+        let known = self.sides.iter().position(|it| it.host.same_host(host));
+        let at = known.unwrap_or_else(|| {
+            self.sides.push(SplitSide {
+                host: host.clone(),
+                guests: None,
+                is_standalone: false,
+            });
+            self.sides.len() - 1
+        });
+        &mut self.sides[at]
+    }
+
+    /// `None` unless a host is StandAlone.
+    pub(crate) fn finish(mut self) -> Option<SharedSplit> {
+        self.sides.sort_by(|a, b| a.host.cmp(&b.host));
+        self.sides.iter().any(|it| it.is_standalone).then_some(self)
+    }
+
+    /// It never advises to discard a side: guests that have ended since may have written there.
+    pub(crate) fn note(&self) -> Note {
+        let sides = self.sides.iter().map(SplitSide::in_words);
+        let what = msg!(
+            "the shared resource {} is StandAlone, probably a split brain ({})",
+            self.resource,
+            Message::join(sides, "; ")
+        );
+        let mut advice = vec![Advice::Do(msg!(
+            "Discard neither side. See \"After a split brain\" in docs/shared-storage.md."
+        ))];
+        for side in self.sides.iter().filter(|side| side.is_standalone) {
+            let connect = format!("drbdadm connect {}", self.resource);
+            let by_hand = msg!("it was only disconnected by hand");
+            advice.push(Advice::If(by_hand, connect).on(&side.host));
+        }
+        Note::new(what, advice)
+    }
+}
+
+impl SplitSide {
+    fn in_words(&self) -> Message {
+        match self.guests.as_deref() {
+            None => msg!("{}: not known", self.host),
+            Some([]) => msg!("{} runs no domU on it", self.host),
+            Some(guests) => msg!("{} runs {}", self.host, join(guests, ", ")),
+        }
+    }
+}

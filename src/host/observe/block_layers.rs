@@ -1,0 +1,281 @@
+//! Finds what a disk is made of, by sysfs and the table of mounts. No program is run for it.
+
+use crate::core::storage::{Layer, LayerKind};
+use crate::system::System;
+use std::io;
+use std::path::Path;
+
+const BLOCK: &str = "/sys/class/block";
+
+/// Real stacks have less than half as many layers. An image that was replaced could lead in a circle.
+const DEEPEST: usize = 16;
+
+/// Where `mkswap` puts its signature, with pages of 4 KiB.
+const SWAP_SIGNATURE: (u64, &[u8]) = (4086, b"SWAPSPACE2");
+
+/// What cannot be read further down ends in a layer that is not DRBD.
+pub(super) fn below(system: &dyn System, path: &str) -> io::Result<Layer> {
+    at_path(system, path, 0)
+}
+
+pub(super) fn is_swap(system: &dyn System, path: &str) -> bool {
+    let (offset, signature) = SWAP_SIGNATURE;
+    let found = system.read_part(Path::new(path), offset, signature.len());
+    found.is_ok_and(|bytes| bytes == signature)
+}
+
+fn at_path(system: &dyn System, path: &str, depth: usize) -> io::Result<Layer> {
+    let path = system.resolve(Path::new(path))?;
+    if depth > DEEPEST {
+        return Ok(unknown(&path));
+    }
+    Ok(match device_name(system, &path) {
+        Some(name) => device(system, &name, depth),
+        None => file(system, &path, depth),
+    })
+}
+
+/// The kernel's name for a device. `path` has no links in it.
+fn device_name(system: &dyn System, path: &str) -> Option<String> {
+    let name = path.strip_prefix("/dev/")?;
+    // Without udev, LVM makes a device of its own there instead of a link.
+    if let Some(mapped) = name.strip_prefix("mapper/") {
+        let mut names = system.list(Path::new(BLOCK)).ok()?.into_iter();
+        return names.find(|name| attribute(system, name, "dm/name").as_deref() == Some(mapped));
+    }
+    // sysfs writes `cciss/c0d0` so.
+    let name = name.replace('/', "!");
+    attribute(system, &name, "size").map(|_| name)
+}
+
+fn device(system: &dyn System, name: &str, depth: usize) -> Layer {
+    let sectors = attribute(system, name, "size").and_then(|size| size.parse().ok());
+    let (kind, lower) = if let Some(minor) = drbd_minor(name) {
+        (LayerKind::Drbd { minor }, Vec::new())
+    } else if let Some(number) = attribute(system, name, "partition").and_then(|it| it.parse().ok())
+    {
+        let whole = whole_device(system, name).map(|name| device(system, &name, depth + 1));
+        (LayerKind::Partition { number }, Vec::from_iter(whole))
+    } else if let Some(image) = attribute(system, name, "loop/backing_file") {
+        let image = at_path(system, &image, depth + 1).ok();
+        (LayerKind::Loop, Vec::from_iter(image))
+    } else {
+        let kind = match attribute(system, name, "dm/uuid") {
+            Some(uuid) => LayerKind::Mapped { uuid },
+            None => LayerKind::Other(name.to_string()),
+        };
+        let slaves = system.list(Path::new(&format!("{BLOCK}/{name}/slaves")));
+        let slaves = slaves.unwrap_or_default().into_iter();
+        let lower = slaves.map(|name| device(system, &name, depth + 1));
+        (kind, lower.collect())
+    };
+    Layer {
+        kind,
+        sectors,
+        lower,
+    }
+}
+
+fn drbd_minor(name: &str) -> Option<u32> {
+    name.strip_prefix("drbd")?.parse().ok()
+}
+
+/// In sysfs, a partition is a folder of its device.
+fn whole_device(system: &dyn System, partition: &str) -> Option<String> {
+    let folder = system.resolve(&Path::new(BLOCK).join(partition)).ok()?;
+    let whole = Path::new(&folder).parent()?.file_name()?;
+    Some(whole.to_string_lossy().into_owned())
+}
+
+fn attribute(system: &dyn System, device: &str, name: &str) -> Option<String> {
+    let path = format!("{BLOCK}/{device}/{name}");
+    let bytes = system.read(Path::new(&path)).ok()?;
+    let text = String::from_utf8_lossy(&bytes);
+    Some(text.trim_end_matches('\n').to_string())
+}
+
+fn file(system: &dyn System, path: &str, depth: usize) -> Layer {
+    let table = system.read(Path::new("/proc/self/mountinfo"));
+    let table = String::from_utf8_lossy(&table.unwrap_or_default()).into_owned();
+    let mounts: Vec<Mount> = table.lines().filter_map(Mount::of_line).collect();
+    let Some(mount) = mount_of(&mounts, Path::new(path)) else {
+        return unknown(path);
+    };
+    let inside = Path::new(path).strip_prefix(&mount.at);
+    let inside = inside.unwrap_or(Path::new(path));
+    let source = Some(&mount.source).filter(|source| source.starts_with("/dev/"));
+    let lower = source.and_then(|source| at_path(system, source, depth + 1).ok());
+    let path = Path::new(&mount.root).join(inside);
+    Layer {
+        kind: LayerKind::File {
+            file_system: mount.file_system.clone(),
+            path: path.to_string_lossy().into_owned(),
+        },
+        sectors: None,
+        lower: Vec::from_iter(lower),
+    }
+}
+
+/// Follows the path from the root, as the kernel does. The order of the table does not tell which mount
+/// hides another.
+fn mount_of<'m>(mounts: &'m [Mount], path: &Path) -> Option<&'m Mount> {
+    let mut mount = mounts.iter().find(|mount| mount.at == "/")?;
+    for _ in mounts {
+        let children = mounts
+            .iter()
+            .filter(|it| it.parent == mount.id && it.id != mount.id && path.starts_with(&it.at));
+        match children.min_by_key(|child| child.at.len()) {
+            Some(child) => mount = child,
+            None => break,
+        }
+    }
+    Some(mount)
+}
+
+fn unknown(path: &str) -> Layer {
+    Layer {
+        kind: LayerKind::Other(path.to_string()),
+        sectors: None,
+        lower: Vec::new(),
+    }
+}
+
+/// A line of `/proc/self/mountinfo`; see proc_pid_mountinfo(5).
+struct Mount {
+    id: u64,
+    parent: u64,
+    /// The folder of the file system that is mounted: `/`, unless it is a bind mount.
+    root: String,
+    at: String,
+    file_system: String,
+    source: String,
+}
+
+impl Mount {
+    fn of_line(line: &str) -> Option<Mount> {
+        let (before, after) = line.split_once(" - ")?;
+        let (mut before, mut after) = (before.split(' '), after.split(' '));
+        Some(Mount {
+            id: before.next()?.parse().ok()?,
+            parent: before.next()?.parse().ok()?,
+            root: unescaped(before.nth(1)?),
+            at: unescaped(before.next()?),
+            file_system: after.next()?.to_string(),
+            source: unescaped(after.next()?),
+        })
+    }
+}
+
+fn unescaped(field: &str) -> String {
+    field
+        .replace("\\040", " ")
+        .replace("\\011", "\t")
+        .replace("\\012", "\n")
+        .replace("\\134", "\\")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::real::RealSystem;
+    use std::fs;
+    use std::os::unix::fs::symlink;
+    use tempfile::TempDir;
+
+    const MOUNTS: &str = "\
+31 22 147:0 /guests /srv rw,relatime shared:9 - ocfs2 /dev/drbd0 rw,heartbeat=local
+22 1 254:0 / / rw,relatime shared:1 - ext4 /dev/vda rw
+30 22 147:1 / /srv/old rw - ext4 /dev/drbd1 rw
+32 31 147:1 / /srv/my\\040images rw - xfs /dev/drbd1 rw
+";
+
+    fn host() -> TempDir {
+        let root = tempfile::tempdir().unwrap();
+        let put = |path: &str, text: &str| {
+            let path = root.path().join(path);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        };
+        let link = |path: &str, target: &str| {
+            let path = root.path().join(path);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            symlink(target, path).unwrap();
+        };
+        for folder in ["vda", "drbd0", "drbd1", "dm-3", "loop0", "loop0/loop0p2"] {
+            let name = folder.rsplit('/').next().unwrap();
+            put(&format!("dev/{name}"), "");
+            put(&format!("sys/devices/{folder}/size"), "2048\n");
+            let target = format!("../../devices/{folder}");
+            link(&format!("sys/class/block/{name}"), &target);
+        }
+        put("sys/devices/dm-3/dm/uuid", "LVM-abc\n");
+        put("sys/devices/dm-3/dm/name", "guests-web\n");
+        link("sys/devices/dm-3/slaves/drbd0", "../../drbd0");
+        put("sys/devices/loop0/loop/backing_file", "/srv/web.img\n");
+        put("sys/devices/loop0/loop0p2/partition", "2\n");
+        link("dev/guests/web", "../dm-3");
+        link("dev/own", "drbd1");
+        put("dev/mapper/guests-web", "");
+        for image in ["srv/web.img", "srv/old/a", "srv/my images/a", "srvx/a"] {
+            put(image, "");
+        }
+        put("proc/self/mountinfo", MOUNTS);
+        root
+    }
+
+    fn in_words(layer: &Layer) -> String {
+        let own = match &layer.kind {
+            LayerKind::Drbd { minor } => format!("drbd {minor}"),
+            LayerKind::Mapped { uuid } => uuid.clone(),
+            LayerKind::Partition { number } => format!("partition {number}"),
+            LayerKind::Loop => "loop".to_string(),
+            LayerKind::File { file_system, path } => format!("{file_system} {path}"),
+            LayerKind::Other(name) => name.clone(),
+        };
+        let lower = layer.lower.iter().map(|it| format!(" < {}", in_words(it)));
+        own + &lower.collect::<String>()
+    }
+
+    #[test]
+    fn links_partitions_mappings_loops_and_mounts_are_followed() {
+        let root = host();
+        let system = RealSystem::new(Some(root.path().to_path_buf()));
+        for (path, layers) in [
+            ("/dev/own", "drbd 1"),
+            ("/dev/guests/web", "LVM-abc < drbd 0"),
+            ("/dev/mapper/guests-web", "LVM-abc < drbd 0"),
+            ("/srv/web.img", "ocfs2 /guests/web.img < drbd 0"),
+            ("/srv/old/a", "ocfs2 /guests/old/a < drbd 0"),
+            ("/srv/my images/a", "xfs /a < drbd 1"),
+            ("/srvx/a", "ext4 /srvx/a < vda"),
+            (
+                "/dev/loop0p2",
+                "partition 2 < loop < ocfs2 /guests/web.img < drbd 0",
+            ),
+        ] {
+            assert_eq!(in_words(&below(&system, path).unwrap()), layers);
+        }
+        let missing = below(&system, "/dev/guests/mail").unwrap_err();
+        assert_eq!(missing.kind(), io::ErrorKind::NotFound);
+    }
+
+    #[test]
+    fn a_loop_device_on_itself_comes_to_an_end() {
+        let root = host();
+        let backing_file = root.path().join("sys/devices/loop0/loop/backing_file");
+        fs::write(backing_file, "/dev/loop0\n").unwrap();
+        let system = RealSystem::new(Some(root.path().to_path_buf()));
+        assert!(!below(&system, "/dev/loop0").unwrap().has_drbd());
+    }
+
+    #[test]
+    fn swap_space_is_known_by_its_signature() {
+        let root = host();
+        let system = RealSystem::new(Some(root.path().to_path_buf()));
+        assert!(!is_swap(&system, "/srv/web.img"));
+        let bytes = [&[0; 4086][..], b"SWAPSPACE2", &[0; 100]].concat();
+        fs::write(root.path().join("srv/web.img"), bytes).unwrap();
+        assert!(is_swap(&system, "/srv/web.img"));
+        assert!(!is_swap(&system, "/srv"));
+    }
+}

@@ -1,0 +1,62 @@
+//! The source's last look at the shared resources of a domU, in the transport of `xl migrate`. The
+//! guest is suspended by then, and the end of its memory waits for the result.
+
+use crate::core::drbd::Replica;
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName};
+use crate::core::storage::shared::check_handover;
+use crate::host::observe::hostname;
+use crate::host::observe::inspect::{self, DrbdState};
+use crate::msg;
+use crate::system::System;
+
+/// Begins the line in the log of `xl migrate` that says why the stream was ended.
+const STOPPED: &str = "xen-migrate: no handover: ";
+
+pub(super) struct HandoverGuard<'a> {
+    system: &'a dyn System,
+    resources: Vec<ResourceName>,
+    target: HostName,
+    /// drbd.conf is read before the guest stands still.
+    drbd: Result<DrbdState, Message>,
+}
+
+impl<'a> HandoverGuard<'a> {
+    pub(super) fn new(
+        system: &'a dyn System,
+        resources: &[ResourceName],
+        target: &HostName,
+    ) -> HandoverGuard<'a> {
+        let us = hostname::host(system).map_err(Message::from);
+        HandoverGuard {
+            system,
+            resources: resources.to_vec(),
+            target: target.clone(),
+            drbd: us.map(|us| inspect::drbd_files(system, &us)),
+        }
+    }
+
+    /// The line for the log, if the domU must stay here.
+    pub(super) fn refusal(&self) -> Option<String> {
+        let why = self.check().err()?;
+        Some(format!("{STOPPED}{}", why.english()))
+    }
+
+    fn check(&self) -> Result<(), Message> {
+        let drbd = self.drbd.as_ref().map_err(Message::clone)?;
+        let replicas = drbd.replicas_now(self.system)?;
+        for name in &self.resources {
+            let seen = drbd.replica_without_options(name);
+            let mut seen = seen.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
+            let now = replicas.iter().find(|it| it.resource == *name);
+            seen.replica = now.cloned().unwrap_or_else(|| Replica::unseen(name));
+            check_handover(&seen, &self.target)?;
+        }
+        Ok(())
+    }
+}
+
+/// The reason in a line of [`HandoverGuard::refusal`].
+pub(super) fn refusal_in(line: &str) -> Option<Message> {
+    Some(Message::plain(line.split_once(STOPPED)?.1))
+}
