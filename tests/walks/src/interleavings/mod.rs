@@ -11,7 +11,7 @@
 //! `cargo test --release -p walks interleavings -- --nocapture` prints the number of states, and
 //! for each violated property the shortest sequence of events.
 //!
-//! `failover` has a model of its own, with three hosts.
+//! `failover` has a model of its own, with three hosts, and so has a start on a shared resource.
 //!
 //! Not modelled: migrations, quorum, more than two hosts, more than one disk, a domU
 //! that ends for good, commands of an operator except `xl create` and the one that status names,
@@ -24,6 +24,7 @@ mod failover;
 mod hotplug;
 mod program;
 mod rows;
+mod shared;
 mod state;
 mod story;
 
