@@ -14,6 +14,7 @@ mod play;
 mod reports;
 mod results;
 mod service;
+mod shared;
 mod site;
 mod situations;
 mod steps;
@@ -49,7 +50,8 @@ type History = (Vec<Step>, Site);
 
 fn main() {
     let trials = seeds().map(|seed| Trial::test(format!("history-{seed}"), move || test(seed)));
-    let conclusion = libtest_mimic::run(&Arguments::from_args(), trials.collect());
+    let shared = seeds().map(|seed| Trial::test(format!("shared-{seed}"), move || on_shared(seed)));
+    let conclusion = libtest_mimic::run(&Arguments::from_args(), trials.chain(shared).collect());
     if env::var_os("HISTORIES").is_some() {
         situations::print();
     }
@@ -106,6 +108,15 @@ fn test(seed: u64) -> Result<(), Failed> {
     } else {
         Err(lines.join("\n").into())
     }
+}
+
+fn on_shared(seed: u64) -> Result<(), Failed> {
+    let Some(failed) = shared::play(seed) else {
+        return Ok(());
+    };
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("shared-{seed}.txt"));
+    fs::write(&path, failed.scenario())?;
+    Err(format!("{}\n  in {}", failed.failure.kind(), path.display()).into())
 }
 
 /// A history up to a failure.
