@@ -5,7 +5,7 @@ use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::autostart::diary::{Diary, DiaryEntry, LookResult};
 use crate::core::exit::{Exit, Failure, failed};
 use crate::core::message::Message;
-use crate::core::names::ResourceName;
+use crate::core::names::{DomuName, ResourceName};
 use crate::core::start::Decision;
 use crate::core::start::PeerAnswers;
 use crate::core::start::StartCause;
@@ -23,6 +23,7 @@ use crate::start::claim::{self, Claim};
 use crate::start::facts::{WantedStart, copies};
 use crate::start::peers::Peers;
 use crate::start::single::check_domu;
+use crate::start::takeover;
 use crate::system::{System, To};
 use crate::xen::ConfigError;
 use std::collections::BTreeSet;
@@ -87,7 +88,10 @@ pub(crate) fn run(
     forget_missing_files(context, &mut diary, &files, is_start);
 
     let mut round = Round::new(diary);
-    round.check_configs(context, &host_state, &configs, all);
+    let kept_elsewhere = round.check_configs(context, &host_state, &configs, all);
+    if !system.stopping() {
+        takeover::catch_up(context, &host_state, &kept_elsewhere);
+    }
     round.diary.unfinished &= !all || system.stopping();
     restore_interrupted(context, &mut round.diary);
     let guarded = round.diary.guarded.keys().cloned();
@@ -197,16 +201,17 @@ impl Round {
     }
 
     /// Decides about each domU in the order of the file names, and creates those that are safe, as
-    /// many in parallel as `--jobs` allows.
+    /// many in parallel as `--jobs` allows. Returns those of them that another host had taken over.
     fn check_configs(
         &mut self,
         context: Context<'_>,
         host_state: &HostState,
         configs: &[NamedConfig],
         all: bool,
-    ) {
+    ) -> Vec<DomuName> {
         let system = context.system;
         let mut claims = Vec::new();
+        let mut kept_elsewhere = Vec::new();
         let cause = if all {
             StartCause::Boot
         } else {
@@ -240,7 +245,12 @@ impl Round {
                 peers,
             ) {
                 Err(result) => self.add_result(context, file, planned.as_ref().ok(), result),
-                Ok(claim) => claims.push(claim),
+                Ok(claim) => {
+                    let mut answers = peers.last_seen.iter();
+                    let keeper = answers.find(|there| there.takeover().is_some());
+                    kept_elsewhere.extend(keeper.map(|there| there.domu.clone()));
+                    claims.push(claim);
+                }
             }
             if claims.len() >= usize::from(self.diary.jobs).max(1) {
                 self.create(context, std::mem::take(&mut claims), pause);
@@ -254,6 +264,7 @@ impl Round {
             let planned: Vec<_> = configs.iter().flat_map(|(_, planned)| planned).collect();
             peers.catch_up(system, host_state, &planned);
         }
+        kept_elsewhere
     }
 
     fn create(&mut self, context: Context<'_>, claims: Vec<Claim<'_>>, pause: &mut StartPause) {

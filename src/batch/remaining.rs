@@ -46,7 +46,7 @@ pub(super) fn all(system: &dyn System, host_state: &HostState, except: &[DomuNam
     let table = &host_state.table;
     let entries = table.entries.iter().map(|entry| entry.domu.clone());
     let mut listed: Vec<DomuName> = entries.chain(table.faulty_domus()).collect();
-    listed.extend(host_state.taken_over(system).into_keys());
+    listed.extend(host_state.taken_over(system).keys().cloned());
     let domains = host_state.domains.iter();
     let mut found: Vec<Here> = domains
         .filter(|d| d.id != 0 && !d.state.dying && d.name != "(null)")

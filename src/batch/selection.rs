@@ -33,7 +33,7 @@ impl Run<'_> {
             BatchRequest::Migrate(_) => {
                 let entries = table.entries.iter().map(|entry| entry.domu.clone());
                 let listed = entries.chain(table.faulty_domus());
-                let taken_over = self.here.taken_over(self.context.system).into_keys();
+                let taken_over = self.here.taken_over(self.context.system).keys().cloned();
                 let guests = in_state(MigrationState::Visiting).chain(taken_over);
                 which.meant(listed.chain(guests))
             }

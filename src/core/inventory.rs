@@ -6,7 +6,7 @@ use crate::core::contact::Release;
 use crate::core::dead_host::DeadHost;
 use crate::core::drbd::{Configured, DrbdVersion, Replica};
 use crate::core::fleet::hosts_to_follow;
-use crate::core::lifecycle::notes::StopMark;
+use crate::core::lifecycle::notes::{StopMark, Takeover};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
@@ -95,7 +95,7 @@ pub struct Inventory {
     pub may_go_down: bool,
     /// The domUs that this host starts in place of their homes, which were dead.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub taken_over: BTreeMap<DomuName, HostName>,
+    pub taken_over: BTreeMap<DomuName, Takeover>,
     /// The hosts that count as dead here, each with the disks for which that still holds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dead_hosts: Vec<DeadHost>,

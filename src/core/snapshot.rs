@@ -6,8 +6,8 @@
 use crate::core::advice::Advice;
 use crate::core::asked::Asked;
 use crate::core::dead_host::DeadHost;
-use crate::core::domu_config::COPIES;
 use crate::core::domu_config::settings::Settings;
+use crate::core::domu_config::{BOOT_FOLDER, COPIES};
 use crate::core::drbd::{Configured, DrbdVersion, Options, Replica, Role};
 use crate::core::lifecycle::notes::DomuNotes;
 use crate::core::lock_holder::Holder;
@@ -273,6 +273,10 @@ impl ConfigSeen {
     /// A copy that a peer has sent because this host had no config of its own.
     pub(crate) fn is_copy(&self) -> bool {
         self.path.starts_with(COPIES)
+    }
+
+    pub(crate) fn is_for_boot(&self) -> bool {
+        self.path.starts_with(BOOT_FOLDER)
     }
 }
 

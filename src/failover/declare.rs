@@ -5,7 +5,7 @@ use crate::core::autostart::diary::Diary;
 use crate::core::dead_host::{BitmapUuids, DeadHost};
 use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::exit::{CommandResult, Exit, failed};
-use crate::core::failover::{Declaration, Takeover};
+use crate::core::failover::Declaration;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::start::StartCause;
@@ -31,8 +31,8 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
             context.warn(msg!("Warning: {}: {}", domu, failure.text));
         }
     }
-    for Takeover { domu, home, by } in &declaration.takeovers {
-        takeover::note(context, us, domu, home, by);
+    for change in &declaration.takeovers {
+        takeover::apply(context, us, change);
     }
     let drbd = inspect::drbd_state(system, us);
     for host in &declaration.hosts {

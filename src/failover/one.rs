@@ -11,7 +11,7 @@ use crate::core::autostart::diary::LookResult;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::failover::check_confirmed;
-use crate::core::failover::{Declaration, FailoverPlan, LocalCopies, Takeover, local_copies};
+use crate::core::failover::{Declaration, FailoverPlan, LocalCopies, local_copies};
 use crate::core::fleet::Fleet;
 use crate::core::history::Operation;
 use crate::core::lifecycle::notes::StopMark;
@@ -29,7 +29,7 @@ use crate::host::store::{config_copies, domu_lock, domu_notes, history};
 use crate::migration::session::{self, Session};
 use crate::msg;
 use crate::peer::RemoteHost;
-use crate::start::single;
+use crate::start::{single, takeover};
 use crate::system::SleepEnd;
 use crate::system::To;
 use std::time::Duration;
@@ -152,20 +152,17 @@ fn attempt(
         return Err(failure.advise(Advice::recover(domu)));
     };
     recording.end(Exit::Done);
+    if !cause.is_for_cluster() {
+        let whole = fleet.domu(domu);
+        // A home that answers may have lost its disk.
+        let home = whole.home().filter(|_| !plan.by_force.is_empty());
+        let lost: Vec<HostName> = plan.dead.iter().chain(home).cloned().collect();
+        takeover::follow(context, &whole, &us, &lost);
+    }
     if !cause.is_for_cluster() && !plan.by_force.is_empty() {
-        // If no host that answers is its home, a dead one is.
-        let home = fleet.domu(domu).home().or(plan.dead.first());
-        let takeover = home
-            .filter(|home| !home.same_host(&us))
-            .map(|home| Takeover {
-                domu: domu.clone(),
-                home: home.clone(),
-                by: us.clone(),
-            });
         let declaration = Declaration {
             hosts: plan.dead.clone(),
             disks: plan.by_force.clone(),
-            takeovers: Vec::from_iter(takeover),
             ..Declaration::default()
         };
         declare(context, &us, &declaration);

@@ -263,7 +263,7 @@ pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<D
     let mut domus: Vec<DomuName> = table.entries.iter().map(|it| it.domu.clone()).collect();
     domus.extend(table.faulty_domus());
     domus.extend(status_file.rows.iter().map(|row| row.domu.clone()));
-    domus.extend(host_state.taken_over(context.system).into_keys());
+    domus.extend(host_state.taken_over(context.system).keys().cloned());
     let with_entry: HashSet<DomuName> = domus.iter().cloned().collect();
     for domain in &host_state.domains {
         if let Some(domu) = domu_of(&domain.name)

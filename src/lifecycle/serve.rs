@@ -33,10 +33,10 @@ pub(crate) fn answer(
         } else {
             Ok(())
         }
-    } else if let LifecycleRequest::TakeOver(home) = request {
+    } else if let LifecycleRequest::TakeOver(takeover) = request {
         // Without the lock, too: a `reverse` or a `recover` here holds it while the source cleans up.
         permit(request, &look(context, domu).map_err(text)?, peer)?;
-        domu_notes::take_over(context.system, domu, home)
+        domu_notes::take_over(context.system, domu, takeover)
     } else {
         let locked = match request {
             // The guest is down by now. A live migration does not ask for Pacemaker here either.
@@ -97,7 +97,7 @@ fn act(
             recording(Operation::Forget),
             forget::forget_here(system, here),
         ),
-        LifecycleRequest::TakeOver(home) => domu_notes::take_over(system, &here.domu, home),
+        LifecycleRequest::TakeOver(takeover) => domu_notes::take_over(system, &here.domu, takeover),
         LifecycleRequest::EndTakeOver => {
             domu_notes::end_takeover(system, &here.domu);
             Ok(())

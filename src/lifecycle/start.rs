@@ -88,10 +88,8 @@ fn end_visit(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) -> CommandRes
     let here = domu.here();
     let is_stopped = domu.location == Location::Stopped && here.shows_no_trace();
     // While its home is dead, the host that has sent it stands in for that.
-    let mut snapshots = domu.hosts.iter().filter_map(|on| on.snapshot);
-    let is_taken_over = snapshots.any(|it| it.taken_over_from().is_some());
     let mut rows = domu.hosts[1..].iter().filter_map(|on| on.row);
-    let was_forwarded = is_taken_over
+    let was_forwarded = domu.is_taken_over()
         && here.row_is(MigrationState::Passed)
         && rows.all(|row| row.visits_from(here.host));
     if !(here.is_home() || was_forwarded)

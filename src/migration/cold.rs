@@ -9,6 +9,7 @@ use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::fleet::Domu;
 use crate::core::history::Operation;
 use crate::core::lifecycle::request::{DEFAULT_TIMEOUT, LifecycleRequest};
 use crate::core::message::Message;
@@ -121,7 +122,7 @@ pub(super) fn fetch(
         )));
     }
     context.out(now_running(context, migration, source, began));
-    takeover::inherit(context, us, source);
+    takeover::follow(context, &Domu::of_several(target, [source]), us, &[]);
     // This host had forwarded the domU. Now it is a visitor here again.
     let passed = target
         .row

@@ -18,7 +18,6 @@ use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self};
 use crate::host::store::autostart_files::{self};
-use crate::host::store::domu_notes;
 use crate::host::store::{domu_lock, shutdown_list, status_file};
 use crate::msg;
 use crate::start::claim::Claim;
@@ -122,7 +121,6 @@ pub(crate) fn left(context: Context<'_>, domu: &DomuName) -> Result<(), Message>
     };
     call_again(context, domu, &row.host, &row.open)?;
     let migration = Migration::of_row(row, Moment::from(system.now()));
-    domu_notes::end_takeover(system, domu);
     write_row(context, domu, migration.row_when_arrived(domu))
 }
 

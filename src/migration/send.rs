@@ -2,7 +2,7 @@
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::fleet::{Domu, twice_warning};
+use crate::core::fleet::{DomuOnHost, twice_warning};
 use crate::core::history::Operation;
 use crate::core::migrate_options::{self, BadOption, Checked};
 use crate::core::migration::Transfer;
@@ -321,9 +321,9 @@ pub(crate) fn planned(
     };
     let now = Moment::from(context.system.now());
     let mut migration = Migration::planned(here, to, is_fetched, transfer, now);
-    // A failover beside two dead hosts has only guessed which of them is the home.
-    let is_guessed = here.taken_over_from().is_some() && !here.is_visited();
-    if is_guessed && there.is_some_and(|there| Domu::of(there).here().is_home()) {
+    // The table of the target is newer than the note of a takeover.
+    let is_noted = here.takeover().is_some() && !here.is_visited() && !here.is_at_home();
+    if is_noted && there.is_some_and(|there| DomuOnHost::of(there).is_home_by_table()) {
         migration.home = Some(to.clone());
     }
     migration

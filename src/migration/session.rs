@@ -358,14 +358,21 @@ impl<'a> Session<'a> {
         migration: &Migration,
         reported: bool,
     ) -> Result<Settled, Failure> {
-        let settled = self.look_and_act(migration, reported)?;
-        if matches!(settled.0.ending, Outcome::Arrived(_)) {
-            takeover::pass_on(self, migration);
+        let mut is_followed = false;
+        let settled = self.look_and_act(migration, reported, &mut is_followed)?;
+        if matches!(settled.0.ending, Outcome::Arrived(_)) && !is_followed {
+            takeover::after_unseen_arrival(self, migration);
         }
         Ok(settled)
     }
 
-    fn look_and_act(&mut self, migration: &Migration, reported: bool) -> Result<Settled, Failure> {
+    /// `is_followed`: a takeover has followed the domU, if there is one.
+    fn look_and_act(
+        &mut self,
+        migration: &Migration,
+        reported: bool,
+        is_followed: &mut bool,
+    ) -> Result<Settled, Failure> {
         let system = self.context.system;
         let start = system.clock();
         // After SIGINT or SIGTERM the outcome is still needed, and a domU that is on the target
@@ -396,6 +403,9 @@ impl<'a> Session<'a> {
             migration.was_suspended |= sent.is_some_and(|copy| copy.domain.state.is_suspended());
             migration.now = Moment::from(system.now());
             let verdict = decide(&here, there.as_ref(), &migration, reported);
+            if !*is_followed && let Some(Ok(there)) = &there {
+                *is_followed = takeover::follow(self, &verdict.ending, &here, there);
+            }
             let is_away = matches!(&there, Some(Err(error)) if error.may_pass());
             if is_away {
                 // That the peer is away is reported instead of the step that failed for it.

@@ -51,7 +51,11 @@ pub(super) fn json(inventory: &Inventory) -> Vec<DeadHostJson<'_>> {
             taken_over: inventory
                 .taken_over
                 .iter()
-                .filter(|(_, home)| home.same_host(&dead.host))
+                .filter(|(_, it)| {
+                    it.home
+                        .as_ref()
+                        .is_none_or(|home| home.same_host(&dead.host))
+                })
                 .map(|(domu, _)| domu)
                 .collect(),
         });

@@ -12,6 +12,9 @@ use crate::core::needs::Needs;
 use crate::core::domu_config::settings::Settings;
 use crate::core::xen::DomainDisk;
 
+/// The configs of the domUs that are started at boot.
+pub(crate) const BOOT_FOLDER: &str = "/etc/xen/drbd-auto";
+
 /// The configs that peers have sent.
 pub(crate) const COPIES: &str = "/var/lib/xen-migrate/configs";
 

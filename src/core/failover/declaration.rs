@@ -1,6 +1,6 @@
 //! What `failover ALL` says about a dead host, beside starting its domUs.
 
-use crate::core::fleet::{DiskOnHost, Domu, Fleet, Orphans};
+use crate::core::fleet::{DiskOnHost, Domu, Fleet, Orphans, TakeoverChange};
 use crate::core::names::{DomuName, HostName, ResourceName, has_host};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -11,18 +11,10 @@ pub(crate) struct Declaration {
     /// The disks of the domUs that are down, and whose data here may be old. Only a failover of such
     /// a domU may speak for them: the daemon would start it on the word alone.
     pub doubtful: Vec<ResourceName>,
-    /// The domUs that run in place of their dead homes.
-    pub takeovers: Vec<Takeover>,
+    /// For the domUs that run or are stopped on purpose, and whose homes are dead.
+    pub takeovers: Vec<TakeoverChange>,
     /// Stopped domUs. Their disks must begin a data generation before the word can count for them.
     pub stopped: Vec<DomuName>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Takeover {
-    pub domu: DomuName,
-    pub home: HostName,
-    /// The host that runs it.
-    pub by: HostName,
 }
 
 impl Declaration {
@@ -45,14 +37,15 @@ impl Declaration {
             } else {
                 declaration.disks.extend(disks);
             }
-            if let Some(home) = domu.home().filter(|home| has_host(&hosts, home))
+            // A running domU without a known home is its host's own.
+            if domu.home().is_some_and(|home| has_host(&hosts, home))
                 && let Some(runner) = domu.runner()
             {
-                declaration.takeovers.push(Takeover {
-                    domu: domu.name.clone(),
-                    home: home.clone(),
-                    by: runner.host.clone(),
-                });
+                let change = domu.takeover_change(runner, &hosts);
+                declaration.takeovers.push(change);
+            } else if is_sound && !domu.is_taken_over() {
+                let change = domu.takeover_change(here, &hosts);
+                declaration.takeovers.push(change);
             }
             let has_other_home = domu
                 .home()

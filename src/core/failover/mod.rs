@@ -13,7 +13,7 @@ mod refusal;
 mod tests;
 
 pub(crate) use dead_hosts::check_whole_host;
-pub(crate) use declaration::{Declaration, Takeover};
+pub(crate) use declaration::Declaration;
 pub use disks::LocalFacts;
 pub(crate) use disks::{mutual_warning, quorum_warning};
 pub(crate) use refusal::FailoverRefusal;

@@ -231,6 +231,7 @@ impl<'a> InventoryIndex<'a> {
             is_awaited,
             mark: inventory.marks.get(domu),
             damaged_mark,
+            takeover: inventory.taken_over.get(domu),
             release: inventory.release(),
             unseen: &inventory.unseen,
             snapshot: None,

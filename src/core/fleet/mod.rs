@@ -19,6 +19,7 @@
 //! | whom to ask for a domU that has left | [`Trail`] | `trail.rs` |
 //! | who needs this host to stay up | [`Dependent`] | `dependents.rs` |
 //! | what a dead host leaves behind | [`Orphans`] | `orphans.rs` |
+//! | who keeps it in place of its home | [`TakeoverChange`] | `takeover.rs` |
 //!
 //! The inventories are a few seconds apart, so a domU that migrates meanwhile may be seen on both
 //! hosts or on neither. The model alone never permits to start one.
@@ -37,6 +38,7 @@ mod recovery;
 mod resync;
 mod severity;
 mod state_column;
+mod takeover;
 mod trail;
 
 #[cfg(test)]
@@ -62,4 +64,5 @@ pub(crate) use recovery::EntryCorrection;
 pub(crate) use resync::{ResyncProgress, is_resyncing, resync_progress, stalled_resyncs};
 pub(crate) use severity::Severity;
 pub(crate) use state_column::DomuState;
+pub(crate) use takeover::TakeoverChange;
 pub(crate) use trail::{Leads, Trail, third_primary};

@@ -3,7 +3,7 @@
 use super::links::{DrbdLink, links};
 use crate::core::contact::Release;
 use crate::core::drbd::{Configured, NO_DISK, Replica, Role, Suspension};
-use crate::core::lifecycle::notes::StopMark;
+use crate::core::lifecycle::notes::{StopMark, Takeover};
 use crate::core::lock_holder::Holder;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::snapshot::{CopyName, DiskSeen, DomuSnapshot, ReplicaSeen, resources_of};
@@ -30,6 +30,8 @@ pub struct DomuOnHost<'a> {
     pub mark: Option<&'a StopMark>,
     /// Why the file with that mark cannot be read.
     pub damaged_mark: Option<&'a str>,
+    /// This host keeps the domU in place of its home.
+    pub takeover: Option<&'a Takeover>,
     pub release: Release,
     /// What the host could not find out about itself.
     pub unseen: &'a [String],
@@ -111,6 +113,7 @@ impl<'a> DomuOnHost<'a> {
             is_awaited: false,
             mark: snapshot.mark(),
             damaged_mark: None,
+            takeover: snapshot.takeover(),
             release: snapshot.contact().release,
             unseen: &[],
             snapshot: Some(snapshot),

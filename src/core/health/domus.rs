@@ -65,8 +65,11 @@ fn one(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot, found: &mut 
         if wanted.line.is_some() {
             return;
         }
-        if let Some(home) = facts.here.taken_over.get(domu) {
-            let what = msg!("taken over from {}", home);
+        if let Some(takeover) = facts.here.taken_over.get(domu) {
+            let what = match &takeover.home {
+                Some(home) => msg!("taken over from {}", home),
+                None => msg!("taken over; its home is unknown"),
+            };
             return found.push(Finding::ok(domu, "domu", what));
         }
         let path = migrate_tab::PATH;

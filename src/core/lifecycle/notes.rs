@@ -14,9 +14,16 @@ pub struct DomuNotes {
     /// The last config that a peer has sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config: Option<ReceivedConfig>,
-    /// Its home, in whose place this host starts it at boot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub taken_over_from: Option<HostName>,
+    pub takeover: Option<Takeover>,
+}
+
+/// This host keeps the domU in place of its home.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Takeover {
+    /// `None`: it is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub home: Option<HostName>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,8 +107,8 @@ impl DomuSnapshot {
         self.notes.as_ref()?.mark.as_ref()
     }
 
-    pub(crate) fn taken_over_from(&self) -> Option<&HostName> {
-        self.notes.as_ref()?.taken_over_from.as_ref()
+    pub(crate) fn takeover(&self) -> Option<&Takeover> {
+        self.notes.as_ref()?.takeover.as_ref()
     }
 
     /// This host was told to keep the domU off.

@@ -1,8 +1,8 @@
 //! The requests to a peer for `stop`, `start`, `forget` and `--cold`, and their words. Released
 //! versions refuse them as unknown.
 
-use crate::core::lifecycle::notes::StopMark;
-use crate::core::names::{HostName, ResourceName, join};
+use crate::core::lifecycle::notes::{StopMark, Takeover};
+use crate::core::names::{ResourceName, join};
 use crate::core::protocol::{bytes, hex};
 use std::time::Duration;
 
@@ -31,9 +31,9 @@ pub enum LifecycleRequest {
     Boot(Vec<ResourceName>),
     /// On the source of a cold move: save that the domU runs on the target.
     Left,
-    /// The domU runs here, and this home of it is dead: start it at boot.
-    TakeOver(HostName),
-    /// The peer has started the domU that was taken over here.
+    /// The domU runs here, and is to be kept in place of its home.
+    TakeOver(Takeover),
+    /// The domU that was kept here runs on another host.
     EndTakeOver,
 }
 
@@ -58,7 +58,10 @@ impl LifecycleRequest {
             LifecycleRequest::Boot(used) if used.is_empty() => "boot".to_string(),
             LifecycleRequest::Boot(used) => format!("boot-with {}", join(used, " ")),
             LifecycleRequest::Left => "left".to_string(),
-            LifecycleRequest::TakeOver(home) => format!("take-over {home}"),
+            LifecycleRequest::TakeOver(Takeover { home: Some(home) }) => {
+                format!("take-over {home}")
+            }
+            LifecycleRequest::TakeOver(Takeover { home: None }) => "take-over".to_string(),
             LifecycleRequest::EndTakeOver => "end-take-over".to_string(),
         }
     }
@@ -85,7 +88,10 @@ impl LifecycleRequest {
             ["boot-with", used @ ..] => LifecycleRequest::Boot(resources(used)?),
             ["left"] => LifecycleRequest::Left,
             ["end-take-over"] => LifecycleRequest::EndTakeOver,
-            ["take-over", home] => LifecycleRequest::TakeOver(home.parse().ok()?),
+            ["take-over"] => LifecycleRequest::TakeOver(Takeover { home: None }),
+            ["take-over", home] => LifecycleRequest::TakeOver(Takeover {
+                home: Some(home.parse().ok()?),
+            }),
             _ => return None,
         })
     }
@@ -136,7 +142,10 @@ mod tests {
             LifecycleRequest::Boot(vec!["r0".parse().unwrap(), "r1".parse().unwrap()]),
             LifecycleRequest::Left,
             LifecycleRequest::EndTakeOver,
-            LifecycleRequest::TakeOver("dom0-a".parse().unwrap()),
+            LifecycleRequest::TakeOver(Takeover { home: None }),
+            LifecycleRequest::TakeOver(Takeover {
+                home: Some("dom0-a".parse().unwrap()),
+            }),
         ] {
             assert!(request.words().len() < LONGEST - 600);
             assert_eq!(parsed(&request.words()), Some(request));

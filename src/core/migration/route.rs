@@ -93,15 +93,13 @@ impl Migration {
         // A host that asks for the domU is its home, even if this host's state file has no row that
         // says so: the domU may have been started here at boot or by hand.
         let home = visit.map(|row| row.home_seen_from(&source.host));
-        let guessed_home = if is_fetched {
-            Some(to)
-        } else {
-            source.taken_over_from()
-        };
+        // The state files cannot say that a home is unknown. Such a domU leaves no row, as if it came home.
+        let takeover = source.takeover().filter(|_| !source.is_at_home());
+        let noted = takeover.map(|it| it.home.as_ref().unwrap_or(to));
         Migration {
             transfer,
             is_fetched,
-            home: home.or(guessed_home).cloned(),
+            home: home.or(is_fetched.then_some(to)).or(noted).cloned(),
             from: visit.map(|row| row.host.clone()),
             opened: match transfer {
                 Transfer::Live => plan::opening(source),

@@ -8,6 +8,7 @@ use crate::core::advice::Advice;
 use crate::core::drbd::DrbdVersion;
 use crate::core::exit::{Exit, Failure, failed};
 use crate::core::inventory::Config;
+use crate::core::lifecycle::notes::Takeover;
 use crate::core::migrate_tab::Table;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::needs::Offers;
@@ -24,6 +25,7 @@ use crate::msg;
 use crate::system::System;
 use crate::xen::{self, XenError};
 use std::cell::OnceCell;
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::rc::Rc;
@@ -100,6 +102,7 @@ pub(crate) struct HostState {
     pub(super) all_configs: Rc<OnceCell<Vec<Config>>>,
     /// The names in `/etc/xen/drbd-auto`.
     pub(super) boot_files: Rc<OnceCell<Vec<String>>>,
+    pub(super) taken_over: Rc<OnceCell<BTreeMap<DomuName, Takeover>>>,
     pub(super) info: Rc<OnceCell<xen::Info>>,
     pub(super) offers: OnceCell<Offers>,
     /// What Domain-0 can give up, in MiB.
@@ -219,6 +222,7 @@ impl KnownHost {
             configs: self.configs,
             all_configs: Rc::default(),
             boot_files: Rc::default(),
+            taken_over: Rc::default(),
             fqdn: Rc::default(),
             offers: OnceCell::new(),
             balloon: OnceCell::new(),

@@ -61,7 +61,7 @@ pub(crate) fn survey_of(
     let peers = peers(&host_state);
     let stalled = resyncs::watch(system, &host_state.drbd.replicas);
     let dead_hosts = host_state.drbd.still_dead(system, mine);
-    let mut taken_over = host_state.taken_over(system);
+    let mut taken_over = host_state.taken_over(system).clone();
     taken_over.retain(|domu, _| asked(domu));
     let resources = host_state.drbd.replicas.iter().map(|it| &it.resource);
     let ahead = resources

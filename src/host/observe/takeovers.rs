@@ -1,9 +1,7 @@
 //! The domUs that this host has taken over from a home that was dead.
-//!
-//! That outlasts the word that the home is dead: a home that is back, or its replacement, may not be
-//! able to run them yet. It ends when they run elsewhere.
 
-use crate::core::drbd::Replica;
+use crate::core::drbd::Role;
+use crate::core::lifecycle::notes::Takeover;
 use crate::core::names::{DomuName, HostName, add_host};
 use crate::core::snapshot::resources_of;
 use crate::core::status_file::StatusRow;
@@ -13,32 +11,29 @@ use crate::system::System;
 use std::collections::BTreeMap;
 
 impl HostState {
-    /// Each with its home. The note of one that another host has by now is removed.
-    pub(crate) fn taken_over(&self, system: &dyn System) -> BTreeMap<DomuName, HostName> {
-        let mut found = BTreeMap::new();
-        for (domu, notes) in domu_notes::all(system) {
-            let Some(home) = notes.taken_over_from else {
-                continue;
-            };
-            if self.has_domain(&domu)
-                || self.is_moving(system, &domu)
-                || !self.is_written_elsewhere(system, &domu)
-            {
-                found.insert(domu, home);
-            } else {
-                domu_notes::end_takeover(system, &domu);
-            }
-        }
-        found
+    /// Without those that seem to have left. They count again if that was only a start that failed.
+    pub(crate) fn taken_over(&self, system: &dyn System) -> &BTreeMap<DomuName, Takeover> {
+        self.taken_over.get_or_init(|| {
+            let mut found = domu_notes::takeovers(system);
+            found.retain(|domu, _| !self.has_left(system, domu));
+            found
+        })
+    }
+
+    /// DRBD shows that only another host uses its disks, and no migration is going on.
+    pub(crate) fn has_left(&self, system: &dyn System, domu: &DomuName) -> bool {
+        !self.has_domain(domu)
+            && !self.is_moving(system, domu)
+            && self.is_written_elsewhere(system, domu)
     }
 
     /// Where a domU that was taken over may migrate to: its home, and then the other hosts with its
     /// disks. Its entry is in the table of its home, which cannot be read.
     pub(crate) fn refuges(&self, system: &dyn System, domu: &DomuName) -> Vec<HostName> {
-        let Some(home) = domu_notes::taken_over_from(system, domu) else {
+        let Some(takeover) = domu_notes::takeover(system, domu) else {
             return Vec::new();
         };
-        let mut hosts = vec![home];
+        let mut hosts = Vec::from_iter(takeover.home);
         let (_, disks) = self.config(system, domu);
         for host in self
             .snapshot_with_disks(system, domu, &disks)
@@ -62,6 +57,6 @@ impl HostState {
         resources_of(disks.iter().filter(|disk| disk.writable))
             .into_iter()
             .filter_map(|name| self.drbd.shown(name))
-            .any(Replica::peer_is_primary)
+            .any(|replica| replica.role != Role::Primary && replica.peer_is_primary())
     }
 }

@@ -17,8 +17,7 @@ use std::collections::HashMap;
 use std::io::ErrorKind;
 use std::path::Path;
 
-/// The configs of the domUs that are started at boot.
-pub(crate) const FOLDER: &str = "/etc/xen/drbd-auto";
+pub(crate) const FOLDER: &str = domu_config::BOOT_FOLDER;
 
 /// The decisions since boot.
 pub(crate) const DIARY_FILE: &str = "/run/xen-drbd-auto/diary.json";
@@ -102,9 +101,9 @@ pub(crate) fn configs(
         }
     }
     let mut configs: Vec<NamedConfig> = files.into_iter().zip(found).collect();
-    for domu in host_state.taken_over(system).into_keys() {
-        if !first.contains_key(&domu)
-            && let Some(config) = host_state.config(system, &domu).0
+    for domu in host_state.taken_over(system).keys() {
+        if !first.contains_key(domu)
+            && let Some(config) = host_state.config(system, domu).0
             && !config.path.starts_with(FOLDER)
         {
             let planned = planned(system, host_state, &config.path);

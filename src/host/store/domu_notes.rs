@@ -1,8 +1,8 @@
 //! The [`DomuNotes`] of this host: a small file for each domU that has any.
 
-use crate::core::lifecycle::notes::{DomuNotes, StopMark};
+use crate::core::lifecycle::notes::{DomuNotes, StopMark, Takeover};
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::DomuName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::status_file;
@@ -31,7 +31,7 @@ pub(crate) fn read(system: &dyn System, domu: &DomuName) -> Result<DomuNotes, Me
 }
 
 /// Those of all domUs, as far as they can be read.
-pub(crate) fn all(system: &dyn System) -> BTreeMap<DomuName, DomuNotes> {
+fn all(system: &dyn System) -> BTreeMap<DomuName, DomuNotes> {
     let mut all = BTreeMap::new();
     for name in system.list(Path::new(FOLDER)).unwrap_or_default() {
         if let Some(Ok(domu)) = name.strip_suffix(".json").map(str::parse)
@@ -50,23 +50,30 @@ pub(crate) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
         .collect()
 }
 
-pub(crate) fn taken_over_from(system: &dyn System, domu: &DomuName) -> Option<HostName> {
-    read(system, domu).ok()?.taken_over_from
+pub(crate) fn takeovers(system: &dyn System) -> BTreeMap<DomuName, Takeover> {
+    all(system)
+        .into_iter()
+        .filter_map(|(domu, notes)| Some((domu, notes.takeover?)))
+        .collect()
+}
+
+pub(crate) fn takeover(system: &dyn System, domu: &DomuName) -> Option<Takeover> {
+    read(system, domu).ok()?.takeover
 }
 
 pub(crate) fn take_over(
     system: &dyn System,
     domu: &DomuName,
-    home: &HostName,
+    takeover: &Takeover,
 ) -> Result<(), Message> {
     update(system, domu, |notes| {
-        notes.taken_over_from = Some(home.clone())
+        notes.takeover = Some(takeover.clone())
     })
 }
 
 /// If this fails, the domU is only looked at once more at boot.
 pub(crate) fn end_takeover(system: &dyn System, domu: &DomuName) {
-    if let Err(why) = update(system, domu, |notes| notes.taken_over_from = None) {
+    if let Err(why) = update(system, domu, |notes| notes.takeover = None) {
         system.log(&why.english());
     }
 }

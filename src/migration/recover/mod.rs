@@ -32,6 +32,7 @@ use crate::migration::session::{self, Session, Settled};
 use crate::migration::{pause, reverse, verbosity};
 use crate::msg;
 use crate::peer::{PeerFault, RemoteHost};
+use crate::start::takeover;
 use crate::system::{SleepEnd, To};
 use std::time::Duration;
 
@@ -46,6 +47,7 @@ pub(crate) fn run(
 ) -> CommandResult {
     verbosity::with(context, verbosity, &|context| {
         let host_state = session::host_state(context)?;
+        takeover::catch_up(context, &host_state, &[]);
         match domu {
             None => all(context, &host_state),
             Some(domu) if host_state.knows(context.system, domu) => {

@@ -180,12 +180,11 @@ impl Checks<'_> {
             return;
         };
         let missing = configs::missing_disks(here, there);
-        let seen = if !self
-            .migration
-            .home
-            .as_ref()
-            .is_some_and(|home| home.same_host(to))
-        {
+        let is_home_unknown = here.takeover().is_some_and(|it| it.home.is_none());
+        let home = self.migration.home.as_ref();
+        let comes_home =
+            home.is_some_and(|home| home.same_host(to)) && (!is_home_unknown || there.is_at_home());
+        let seen = if !comes_home {
             msg!("config of {} differs ({})", here.domu, how)
         } else if missing.is_empty() {
             return;
