@@ -4,8 +4,9 @@ use crate::batch::retry::PrintOnce;
 use crate::batch::run::{Run, failed_look};
 use crate::core::batch::Plan;
 use crate::core::exit::CommandResult;
-use crate::core::fleet::{Dependency, Dependent};
+use crate::core::fleet::{Certainty, Dependency, Dependent};
 use crate::host::context::Context;
+use crate::host::observe::inspect::HostState;
 use crate::host::store::shutdown_mark;
 use crate::system::{SleepEnd, To};
 use crate::{fleet, msg};
@@ -20,9 +21,26 @@ pub(super) struct Holds {
     pub dependents: Vec<Dependent>,
     /// DRBD could not be read, so there may be some.
     unseen: Vec<String>,
+    /// These are only warned of.
+    doubts: Vec<Dependent>,
 }
 
 impl Holds {
+    fn new(found: Vec<Dependent>, here: &HostState) -> Holds {
+        let (dependents, doubts) = found.into_iter().partition(Dependent::keeps_host_up);
+        Holds {
+            dependents,
+            unseen: here.drbd.unseen.clone(),
+            doubts,
+        }
+    }
+
+    /// Waiting does not bring a migration key.
+    fn may_end(&self) -> bool {
+        let mut dependents = self.dependents.iter();
+        dependents.any(|dependent| dependent.certainty == Certainty::Certain)
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.dependents.is_empty() && self.unseen.is_empty()
     }
@@ -40,10 +58,8 @@ impl Run<'_> {
                 planned.push((resource, planned_move.to.clone()));
             }
         }
-        Ok(Holds {
-            dependents: fleet::dependents(self.context, &self.here, &planned)?,
-            unseen: self.here.drbd.unseen.clone(),
-        })
+        let found = fleet::dependents(self.context, &self.here, &planned)?;
+        Ok(Holds::new(found, &self.here))
     }
 
     /// `is_empty`: nothing else keeps this host up.
@@ -69,10 +85,8 @@ impl Run<'_> {
     }
 
     fn holds_now(&self) -> CommandResult<Holds> {
-        Ok(Holds {
-            dependents: fleet::dependents(self.context, &self.here, &[]).map_err(failed_look)?,
-            unseen: self.here.drbd.unseen.clone(),
-        })
+        let found = fleet::dependents(self.context, &self.here, &[]).map_err(failed_look)?;
+        Ok(Holds::new(found, &self.here))
     }
 
     /// At a shutdown the host goes down whatever the exit code is, so it is kept up until the
@@ -88,7 +102,7 @@ impl Run<'_> {
         };
         loop {
             let holds = self.holds_now()?;
-            if holds.dependents.is_empty() || context.until.is_none() || context.stopping() {
+            if !holds.may_end() || context.until.is_none() || context.stopping() {
                 return Ok(holds);
             }
             for dependent in &holds.dependents {
@@ -108,6 +122,11 @@ impl Run<'_> {
 
     pub(super) fn tell_holds(&self, holds: &Holds) {
         let (context, us) = (self.context, &self.here.host);
+        for dependent in &holds.doubts {
+            let note = dependent.note();
+            let text = msg!("Warning: {} {}", dependent.name, note.what);
+            context.console.advise(To::Warning, &text, &note.advice, 2);
+        }
         if !holds.is_empty() {
             context.err(msg!("WARNING: {} must stay up:", us));
         }

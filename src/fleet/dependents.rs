@@ -26,7 +26,7 @@ pub(crate) fn dependents(
     }
     let here = inventory::survey_of(context, host_state.clone(), &Scope::default(), None)?;
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
-    let fleet = ask(context.system, here, &request, &[]);
+    let fleet = ask(context.system, here, &request, &facts.tiebreakers());
     let facts = DependencyFacts {
         fleet: Some(&fleet),
         ..facts

@@ -86,7 +86,8 @@ pub(super) fn look(
         domus,
     });
     if everything && args.peer.is_none() {
-        let dependents = fleet::dependents(context, &host_state, &[])?;
+        let mut dependents = fleet::dependents(context, &host_state, &[])?;
+        dependents.retain(|dependent| dependent.keeps_host_up());
         found.extend(dependents.iter().map(Finding::of_dependent));
     }
     if everything {

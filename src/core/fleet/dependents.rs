@@ -1,6 +1,6 @@
 //! Who depends on this host: the domUs on other hosts that would lose their disk without it.
 //!
-//! A third host counts only if it was asked, so answers can only shorten the list.
+//! A third host counts only once the others were asked, so answers can only shorten the list.
 
 use super::hosts::{Fleet, NoAnswer, NoAnswerKind, Reach};
 use super::links::{DrbdLink, links};
@@ -9,7 +9,7 @@ use crate::core::advice::{Advice, Note};
 use crate::core::drbd::{Configured, Disk, Replica};
 use crate::core::inventory::Inventory;
 use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName};
+use crate::core::names::{HostName, ResourceName, add_host};
 use crate::msg;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,6 +19,7 @@ pub(crate) struct Dependent {
     /// Where it runs.
     pub host: String,
     pub need: Dependency,
+    pub certainty: Certainty,
     /// The third hosts that cannot stand in for this one.
     absent: Vec<(String, Absence)>,
 }
@@ -31,11 +32,22 @@ pub(crate) enum Dependency {
     Quorum,
 }
 
+/// Without a migration key, nothing shows whether a third host is about to go down, too.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Certainty {
+    Certain,
+    /// Only if a host with a disk goes down that could not be asked.
+    IfUnaskedHostGoes,
+    /// The same for a tiebreaker. It need not be a Dom0, so this does not keep a host up.
+    IfUnaskedTiebreakerGoes,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Absence {
     NotConnected,
     NotUpToDate,
     NoAnswer,
+    NoKey,
     /// It was emptied, or shuts down.
     MayGoDown(HostName),
 }
@@ -61,7 +73,7 @@ struct Use<'a> {
 impl DependencyFacts<'_> {
     /// Each domU once.
     pub(crate) fn dependents(&self) -> Vec<Dependent> {
-        let mut found: Vec<Dependent> = Vec::new();
+        let mut all = Vec::new();
         for replica in self.replicas {
             let file = self.files.iter().find(|it| it.resource == replica.resource);
             let links = links(replica, file);
@@ -73,14 +85,35 @@ impl DependencyFacts<'_> {
                     user,
                     thirds,
                 };
-                if let Some(dependent) = self.dependent(&used)
-                    && found.iter().all(|it| it.name != dependent.name)
-                {
-                    found.push(dependent);
-                }
+                all.extend(self.dependent(&used));
+            }
+        }
+        all.sort_by_key(|dependent| dependent.certainty);
+        let mut found: Vec<Dependent> = Vec::new();
+        for dependent in all {
+            if found.iter().all(|it| it.name != dependent.name) {
+                found.push(dependent);
             }
         }
         found
+    }
+
+    /// Those that DRBD reaches, and that a quorum may rest on.
+    pub(crate) fn tiebreakers(&self) -> Vec<HostName> {
+        let mut hosts = Vec::new();
+        for replica in self.replicas {
+            let file = self.files.iter().find(|it| it.resource == replica.resource);
+            for link in links(replica, file) {
+                if file.is_some_and(|file| file.quorum)
+                    && link.is_diskless
+                    && link.is_connected()
+                    && let Some(host) = link.host()
+                {
+                    add_host(&mut hosts, host);
+                }
+            }
+        }
+        hosts
     }
 
     fn is_user(&self, replica: &Replica, link: &DrbdLink<'_>) -> bool {
@@ -90,23 +123,31 @@ impl DependencyFacts<'_> {
     }
 
     fn dependent(&self, used: &Use<'_>) -> Option<Dependent> {
-        let (mut staying, mut absent) = (Vec::new(), Vec::new());
+        let (mut staying, mut unasked, mut absent) = (Vec::new(), Vec::new(), Vec::new());
         for third in &used.thirds {
             match self.absence(used, third) {
                 Some(absence) => absent.push((third.called(), absence)),
+                None if self.is_unasked(third) => unasked.push(*third),
                 None => staying.push(*third),
             }
         }
-        let has_other_disk = staying.iter().any(|link| !link.is_diskless);
-        let need = match used.need_of_data() {
-            Some(need) if !has_other_disk => need,
-            _ if !used.keeps_quorum_with(&staying) => Dependency::Quorum,
-            _ => return None,
-        };
+        let mut need = used.need_beside(&staying)?;
+        let mut certainty = Certainty::IfUnaskedTiebreakerGoes;
+        staying.extend(unasked.iter().filter(|link| link.is_diskless));
+        if let Some(still) = used.need_beside(&staying) {
+            (need, certainty) = (still, Certainty::IfUnaskedHostGoes);
+        }
+        staying.extend(unasked.iter().filter(|link| !link.is_diskless));
+        if let Some(still) = used.need_beside(&staying) {
+            (need, certainty) = (still, Certainty::Certain);
+        } else {
+            absent.extend(unasked.iter().map(|link| (link.called(), Absence::NoKey)));
+        }
         Some(Dependent {
             name: self.name_of(used),
             host: used.user.called(),
             need,
+            certainty,
             absent,
         })
     }
@@ -151,11 +192,16 @@ impl DependencyFacts<'_> {
 
     /// A host that only refuses the login, or gives an error, may be half way through its shutdown.
     fn is_unread(&self, link: &DrbdLink<'_>) -> bool {
-        let no_answer = self
-            .fleet
-            .zip(link.host())
-            .and_then(|(fleet, host)| fleet.no_answer(host));
-        self.is_silent(link) || no_answer.is_some_and(|it| it.kind != NoAnswerKind::NoKey)
+        self.is_silent(link) || self.no_answer(link).is_some() && !self.is_unasked(link)
+    }
+
+    fn is_unasked(&self, link: &DrbdLink<'_>) -> bool {
+        self.no_answer(link)
+            .is_some_and(|it| it.kind == NoAnswerKind::NoKey)
+    }
+
+    fn no_answer(&self, link: &DrbdLink<'_>) -> Option<&NoAnswer> {
+        self.fleet?.no_answer(link.host()?)
     }
 
     fn name_of(&self, used: &Use<'_>) -> String {
@@ -171,6 +217,13 @@ impl DependencyFacts<'_> {
 }
 
 impl Use<'_> {
+    /// For what the user needs this host, if these third hosts stay.
+    fn need_beside(&self, staying: &[&DrbdLink<'_>]) -> Option<Dependency> {
+        let has_other_disk = staying.iter().any(|link| !link.is_diskless);
+        let data = self.need_of_data().filter(|_| !has_other_disk);
+        data.or((!self.keeps_quorum_with(staying)).then_some(Dependency::Quorum))
+    }
+
     /// The user's own disk is not UpToDate, and the one here is.
     fn need_of_data(&self) -> Option<Dependency> {
         let is_good_here = |number: u32| {
@@ -203,9 +256,16 @@ impl Use<'_> {
 }
 
 impl Dependent {
+    pub(crate) fn keeps_host_up(&self) -> bool {
+        self.certainty != Certainty::IfUnaskedTiebreakerGoes
+    }
+
     pub(crate) fn note(&self) -> Note {
         let host = &self.host;
         let mut what = match self.need {
+            _ if self.certainty != Certainty::Certain => {
+                msg!("runs on {}, and may need this host", host)
+            }
             Dependency::OnlyDisk => msg!(
                 "runs on {}, and needs this host for its only good disk",
                 host
@@ -223,6 +283,10 @@ impl Dependent {
                 let command = "xen-migrate reverse ALL --evacuated".to_string();
                 advice.push(Advice::If(msg!("{} stays up", third), command).on(third));
             }
+            if *absence == Absence::NoKey {
+                let setup = format!("xen-migrate setup {third}");
+                advice.push(Advice::If(msg!("{} is a Dom0", third), setup));
+            }
         }
         if advice.is_empty() {
             advice.push(Advice::See("xen-migrate status --fleet".to_string()));
@@ -237,6 +301,10 @@ impl Absence {
             Absence::NotConnected => msg!("{} is not connected", host),
             Absence::NotUpToDate => msg!("the disk on {} is not UpToDate", host),
             Absence::NoAnswer => msg!("cannot check whether {} can stand in", host),
+            Absence::NoKey => msg!(
+                "without a migration key, {} cannot be asked whether it stays up",
+                host
+            ),
             Absence::MayGoDown(_) => msg!("{} is about to go down", host),
         }
     }

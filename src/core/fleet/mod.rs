@@ -46,7 +46,7 @@ pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use dependents::{Dependency, DependencyFacts, Dependent};
+pub(crate) use dependents::{Certainty, Dependency, DependencyFacts, Dependent};
 pub(crate) use diagnosis::twice_warning;
 pub(crate) use drbd_column::DrbdHealth;
 pub use hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, Testimony};
