@@ -4,6 +4,7 @@ use crate::cli::common::Verbosity;
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::{third_primary, twice_warning};
@@ -392,6 +393,7 @@ pub(crate) fn not_running(here: &DomuSnapshot, there: &DomuSnapshot) -> Failure 
     let text = msg!("{} is stopped on {} and {}.", domu, us, host);
     Failure::new(Exit::Undecided, text).advise(match here.went_on_to() {
         // `xen-drbd-auto start` would not correct the state file.
+        Some(_) if here.is_at_home() => OwnCommand::StartStopped(domu).fix(),
         Some(_) => Advice::Fix(format!(
             "xen-migrate failover {domu} --reason 'stopped on both hosts'"
         )),

@@ -7,6 +7,7 @@ use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuCopy, DomuOnHost};
 use super::problem::{
     DomuProblem, Interruption, LinkEffect, LinkFix, PeerName, PrimaryFix, Problem, RunningCopy,
+    StartFix,
 };
 use crate::core::advice::Note;
 use crate::core::drbd::{Disk, Replication, verify};
@@ -16,6 +17,21 @@ use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::shared::SharedSplit;
 use crate::core::xen::ShutdownReason;
+
+impl DomuOnHost<'_> {
+    /// For the home of a domU that has ended on `host`.
+    pub(crate) fn start_after_stop_on(&self, host: &HostName) -> StartFix {
+        let is_unused_there =
+            |disk: &DiskOnHost<'_>| disk.link_to(host).is_some_and(DrbdLink::is_secondary);
+        if self.is_stopped_everywhere()
+            || !self.disks.is_empty() && self.own_disks().all(is_unused_there)
+        {
+            StartFix::Start
+        } else {
+            StartFix::Failover
+        }
+    }
+}
 
 impl<'a> Domu<'a> {
     /// Everything that is wrong, host by host.
@@ -242,10 +258,11 @@ impl<'a> Domu<'a> {
                 Some(Problem::RunsHereButRecordedOn(host))
             }
             MigrationState::Away if self.is_stopped_away(on) => {
+                let fix = on.start_after_stop_on(&host);
                 if self.reach(&host) == Reach::NotAsked {
-                    Some(Problem::StoppedOrRebootingAway(host))
+                    Some(Problem::StoppedOrRebootingAway(host, fix))
                 } else {
-                    Some(Problem::StoppedAway(host))
+                    Some(Problem::StoppedAway(host, fix))
                 }
             }
             MigrationState::Passed if self.is_at_home() => Some(Problem::BackHome {

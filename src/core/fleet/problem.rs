@@ -39,9 +39,9 @@ pub enum Problem {
     /// It has not shut down after `stop`, or was created by hand since.
     RunningButKeptOff,
     /// It was migrated to this host, and runs nowhere.
-    StoppedAway(HostName),
+    StoppedAway(HostName, StartFix),
     /// The same, but that host was not asked. DRBD looks the same while a domU reboots.
-    StoppedOrRebootingAway(HostName),
+    StoppedOrRebootingAway(HostName, StartFix),
     /// It runs on another host than its home, and no migration took it there.
     StartedElsewhere,
     /// This is its home. It is on a shared resource, whose other hosts have not said whether they run it.
@@ -187,6 +187,23 @@ pub enum LinkEffect {
     Other,
 }
 
+/// How its home starts a domU that has ended on another host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StartFix {
+    Start,
+    /// That host cannot confirm it.
+    Failover,
+}
+
+impl StartFix {
+    pub(crate) fn advice(self, host: &HostName, domu: &DomuName) -> Advice {
+        match self {
+            StartFix::Start => OwnCommand::StartStopped(domu).when(msg!("{} should run", domu)),
+            StartFix::Failover => Advice::start_after_stop_on(host, domu),
+        }
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LinkFix {
     /// The domU may have run on the peer, and the peer may be dead.
@@ -206,8 +223,8 @@ impl Problem {
                 | Problem::NotFound
                 | Problem::NotRunningHere
                 | Problem::DiskMissing(_)
-                | Problem::StoppedAway(_)
-                | Problem::StoppedOrRebootingAway(_)
+                | Problem::StoppedAway(..)
+                | Problem::StoppedOrRebootingAway(..)
                 | Problem::VisitorGone(_)
         )
     }
@@ -265,7 +282,7 @@ impl Problem {
                     | Problem::MissedStop(_)
                     | Problem::MissedStart { .. }
                     | Problem::Stopped
-                    | Problem::StoppedAway(_)
+                    | Problem::StoppedAway(..)
                     | Problem::OutdatedEntry(_)
                     | Problem::SharedSplit(_)
             )
@@ -323,8 +340,8 @@ impl DomuProblem {
                 msg!("cannot read whether it was stopped on purpose: {}", why)
             }
             Problem::Stopped => msg!("stopped"),
-            Problem::StoppedAway(host) => msg!("stopped on {}", host),
-            Problem::StoppedOrRebootingAway(host) => {
+            Problem::StoppedAway(host, _) => msg!("stopped on {}", host),
+            Problem::StoppedOrRebootingAway(host, _) => {
                 msg!("stopped on {}, or rebooting there", host)
             }
             Problem::StartedElsewhere => msg!("started on the peer, not migrated"),
@@ -478,10 +495,8 @@ impl DomuProblem {
                 }
             }
             Problem::Stopped => vec![OwnCommand::Start(domu).fix()],
-            Problem::StoppedAway(host) => vec![Advice::start_after_stop_on(host, domu)],
-            Problem::StoppedOrRebootingAway(host) => {
-                vec![look, Advice::start_after_stop_on(host, domu)]
-            }
+            Problem::StoppedAway(host, fix) => vec![fix.advice(host, domu)],
+            Problem::StoppedOrRebootingAway(host, fix) => vec![look, fix.advice(host, domu)],
             Problem::StartedElsewhere => {
                 vec![OwnCommand::Reverse(domu).when(msg!("{} should run at home", domu))]
             }

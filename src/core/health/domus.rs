@@ -138,7 +138,8 @@ fn to_partners(
         && is_lost
     {
         let what = msg!("stopped on {}", row.host);
-        let advice = Advice::start_after_stop_on(&row.host, domu);
+        let fix = whole.here().start_after_stop_on(&row.host);
+        let advice = fix.advice(&row.host, domu);
         found.push(Finding::fault(domu, "domu", what, advice));
     }
     // `migrate` refuses an entry that has a fault.
