@@ -6,13 +6,12 @@ use crate::autostart::pause::StartPause;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::exit::{CommandResult, Exit};
 use crate::core::failover::{Declaration, check_whole_host, mutual_warning, quorum_warning};
 use crate::core::fleet::{Fleet, Orphan, Orphans};
 use crate::core::inventory::Scope;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, has_host, join, unique};
-use crate::core::similar::nearest;
 use crate::fleet::{self, FleetRequest, KnownNames, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
@@ -225,29 +224,12 @@ fn ask_about(context: Context<'_>, dead: &HostName) -> CommandResult<Fleet> {
     let request = FleetRequest::about(&here, &[], WithoutKey::CallAnyway);
     let named = std::slice::from_ref(dead);
     let mut fleet = fleet::ask(context.system, here, &request, named);
-    check_known(&fleet, dead)?;
+    fleet::check_host(&fleet, dead)?;
     if fleet.may_be_dead(dead) {
         fleet::ask_witnesses(context.system, &mut fleet, named);
     }
     check_whole_host(&fleet, dead).map_err(|refusal| refusal.failure_of_all(dead))?;
     Ok(fleet)
-}
-
-/// A mistyped name is not a host without domUs.
-fn check_known(fleet: &Fleet, dead: &HostName) -> Result<(), Failure> {
-    let known = unique(fleet.inventories().iter().flat_map(|it| it.known_hosts()));
-    if has_host(&known, dead) {
-        return Ok(());
-    }
-    let text = match nearest(dead.as_str(), &known) {
-        Some(similar) => msg!("host '{}' not found. Did you mean {}?", dead, similar),
-        None => msg!(
-            "host '{}' not found. Known here: {}",
-            dead,
-            join(known, ", ")
-        ),
-    };
-    Err(Failure::new(Exit::Usage, text))
 }
 
 fn ready_on(orphans: &Orphans, host: &HostName) -> Vec<DomuName> {

@@ -10,4 +10,4 @@ pub(crate) use ask::{FleetRequest, WithoutKey, ask, ask_all, ask_closely, ask_wi
 pub(crate) use dependents::dependents;
 pub(crate) use local::{LocalStatus, known_domus, left_out, survey};
 pub(crate) use table_faults::table_faults;
-pub(crate) use unknown_names::{KnownNames, check_except, elsewhere, not_found};
+pub(crate) use unknown_names::{KnownNames, check_except, check_host, elsewhere, not_found};

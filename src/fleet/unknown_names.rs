@@ -1,10 +1,10 @@
-//! What is said about a name that is no domU, as an argument or in `--except`.
+//! What is said about a name that is no domU or no host, as an argument or in an option.
 
 use super::local::known_domus;
 use crate::core::exit::{Exit, Failure};
 use crate::core::fleet::{Domu, Fleet};
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, join};
+use crate::core::names::{DomuName, HostName, has_host, join, unique};
 use crate::core::similar::nearest;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, Purpose};
@@ -94,4 +94,21 @@ pub(crate) fn elsewhere(
     let domu = Domu::of(&snapshot);
     let host = *domu.shown_hosts().first()?;
     (*host != host_state.host).then(|| host.clone())
+}
+
+/// A mistyped name is not a host without domUs.
+pub(crate) fn check_host(fleet: &Fleet, host: &HostName) -> Result<(), Failure> {
+    let known = unique(fleet.inventories().iter().flat_map(|it| it.known_hosts()));
+    if has_host(&known, host) {
+        return Ok(());
+    }
+    let text = match nearest(host.as_str(), &known) {
+        Some(similar) => msg!("host '{}' not found. Did you mean {}?", host, similar),
+        None => msg!(
+            "host '{}' not found. Known here: {}",
+            host,
+            join(known, ", ")
+        ),
+    };
+    Err(Failure::new(Exit::Usage, text))
 }

@@ -36,6 +36,7 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     let locked = LockedDomu::take(context, domu, "forget")?;
     let here = &locked.here;
     let mut fleet = fleet::ask_closely(context, &locked.host_state, here)?;
+    check_dead_hosts(&fleet, args)?;
     check_unreached(context, &mut fleet, args)?;
     let whole = fleet.domu(domu);
     check(&whole, args)?;
@@ -91,6 +92,16 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
         tell_own_files(context, host);
     }
     Ok(exit)
+}
+
+fn check_dead_hosts(fleet: &Fleet, args: &ForgetArgs) -> Result<(), Failure> {
+    for host in &args.dead {
+        // DRBD may have a peer that no file names.
+        if !fleet.here.links().any(|link| link.may_lead_to(host)) {
+            fleet::check_host(fleet, host)?;
+        }
+    }
+    Ok(())
 }
 
 /// A host that only this one cannot reach is not gone, and may be running the domU.
