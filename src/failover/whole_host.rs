@@ -11,7 +11,7 @@ use crate::core::failover::{Declaration, check_whole_host, mutual_warning, quoru
 use crate::core::fleet::{Fleet, Orphan, Orphans};
 use crate::core::inventory::Scope;
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, has_host, join, unique};
+use crate::core::names::{DomuName, HostName, join, unique};
 use crate::fleet::{self, FleetRequest, KnownNames, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
@@ -76,7 +76,7 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
     let cluster = ClusterDomus::started_after_fencing(context.system);
     let left_out = Orphans::of(&fleet.named(&args.except), dead, &args.dead);
     fleet::check_except(context, &args.except, KnownNames::InFleet(&fleet), |domu| {
-        left_out.names().any(|name| name == domu)
+        left_out.names().any(|name| name == domu) || left_out.has_as_stopped(domu)
     })?;
     let mut domus = fleet.domus();
     domus.retain(|domu| !args.except.contains(&domu.name));
@@ -87,6 +87,7 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
     silent.retain(|host| fleet.may_be_dead(host));
     let declaration = Declaration::of_whole_hosts(&fleet, silent, &ours, &orphans);
     tell_kept_off(context, args, &orphans);
+    warn_of_stopped(context, &declaration);
     if orphans.is_empty() && clustered.is_empty() {
         let text = if left_out.is_empty() && orphans.kept_off.is_empty() {
             msg!("Nothing to start: no domU of {} is down.", dead)
@@ -95,6 +96,7 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
         };
         console.tell(To::Out, &text);
         declare_if_confirmed(context, args, us, &declaration);
+        warn_of_absent(context, args, dead, &declaration);
         return Ok(Exit::Done);
     }
 
@@ -140,7 +142,42 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
     if ready.is_empty() && !ours.is_empty() {
         declare_if_confirmed(context, args, us, &declaration);
     }
+    warn_of_absent(context, args, dead, &declaration);
     Ok(exit)
+}
+
+fn warn_of_stopped(context: Context<'_>, declaration: &Declaration) {
+    if declaration.maybe_behind.is_empty() {
+        return;
+    }
+    context.warn(msg!(
+        "Warning: the disks here become the newest of these stopped domUs: {}\n  If one has run on {} while DRBD was disconnected, those writes are lost. --except leaves it out.",
+        join(&declaration.maybe_behind, ", "),
+        join(&declaration.hosts, ", ")
+    ));
+}
+
+/// The word about them may have been lost with the dead host.
+fn warn_of_absent(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    dead: &HostName,
+    declaration: &Declaration,
+) {
+    for host in &declaration.also_absent {
+        let text = msg!(
+            "Warning: {} is absent too, and does not count as dead here. Starts will wait for it.",
+            host
+        );
+        let again = OwnCommand::FailoverAll {
+            host: dead,
+            dead: &[&args.dead[..], std::slice::from_ref(host)].concat(),
+            except: &args.except,
+            reason: Some(&quoted(args.reason.trim())),
+        };
+        let advice = again.when(msg!("{} is dead", host));
+        context.console.advise(To::Warning, &text, &[advice], 2);
+    }
 }
 
 /// `failover DOMU` for a domU that runs here: its absent hosts are called dead for it.

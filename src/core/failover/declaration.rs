@@ -1,7 +1,7 @@
 //! What `failover ALL` says about a dead host, beside starting its domUs.
 
 use crate::core::fleet::{DiskOnHost, Domu, Fleet, Orphans, TakeoverChange};
-use crate::core::names::{DomuName, HostName, ResourceName, has_host};
+use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Declaration {
@@ -15,6 +15,10 @@ pub(crate) struct Declaration {
     pub takeovers: Vec<TakeoverChange>,
     /// Stopped domUs. Their disks must begin a data generation before the word can count for them.
     pub stopped: Vec<DomuName>,
+    /// Those of them for which the word is new. They may have run there while DRBD was disconnected.
+    pub maybe_behind: Vec<DomuName>,
+    /// Further hosts for which the domUs would wait: they may be dead, and no host has that word.
+    pub also_absent: Vec<HostName>,
 }
 
 impl Declaration {
@@ -50,8 +54,18 @@ impl Declaration {
             let has_other_home = domu
                 .home()
                 .is_some_and(|home| !here.is_home() && fleet.has_answered(home));
+            let absent = here.absent_and_not_dead();
             if is_sound && !has_other_home {
                 declaration.stopped.push(domu.name.clone());
+                if absent.iter().any(|host| has_host(&hosts, host)) {
+                    declaration.maybe_behind.push(domu.name.clone());
+                }
+            }
+            for host in &absent {
+                if !has_host(&hosts, host) && fleet.may_be_dead(host) && !is_called_dead(domu, host)
+                {
+                    add_host(&mut declaration.also_absent, host);
+                }
             }
         }
         Declaration {
@@ -59,6 +73,12 @@ impl Declaration {
             ..declaration
         }
     }
+}
+
+/// On any host that has answered. A start asks the others for their word.
+fn is_called_dead(domu: &Domu<'_>, host: &HostName) -> bool {
+    let mut dead = domu.disks().flat_map(|disk| &disk.dead);
+    dead.any(|dead| dead.same_host(host))
 }
 
 /// Nothing here hints at newer data elsewhere, which a new generation would compete with.
