@@ -23,6 +23,7 @@ pub(crate) mod wait;
 pub(crate) mod watch;
 mod wire;
 pub(crate) mod workers;
+mod xenstore;
 
 pub use crate::core::lock_holder::{Holder, HolderState};
 use crate::core::pause::{CopyEvent, Steering};
@@ -129,6 +130,16 @@ pub trait System {
     /// The path by which another program can start this one.
     fn own_program(&self) -> String {
         "xen-drbd".to_string()
+    }
+
+    /// Reads keys of xenstore without starting a program. `None`: that has failed.
+    fn read_xenstore(&self, _keys: &[String]) -> Option<Vec<String>> {
+        None
+    }
+
+    /// Writes keys and their values likewise, all or none. False: that has failed.
+    fn write_xenstore(&self, _pairs: &[[String; 2]]) -> bool {
+        false
     }
 
     /// Whether the processor has instructions for AES-GCM.

@@ -11,6 +11,7 @@ use crate::core::wire::options::WireOptions;
 use crate::messages::Language;
 use crate::system::StreamFollower;
 use crate::system::signals::{Signals, is_readable};
+use crate::system::xenstore;
 use crate::system::{
     Access, Call, CallError, Console, Flow, Holder, LockError, LockGuard, LockSignal, Output,
     ProgramEvent, SleepEnd, StreamStage, System, To, WorkerEvent,
@@ -171,6 +172,14 @@ impl System for RealSystem {
         let file = env::current_exe().ok().filter(|file| file.exists());
         file.and_then(|file| file.into_os_string().into_string().ok())
             .unwrap_or_else(|| format!("/proc/{}/exe", std::process::id()))
+    }
+
+    fn read_xenstore(&self, keys: &[String]) -> Option<Vec<String>> {
+        xenstore::read(&self.at(Path::new(xenstore::SOCKET)), keys)
+    }
+
+    fn write_xenstore(&self, pairs: &[[String; 2]]) -> bool {
+        xenstore::write(&self.at(Path::new(xenstore::SOCKET)), pairs).is_some()
     }
 
     fn has_aes(&self) -> bool {

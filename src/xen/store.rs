@@ -1,4 +1,5 @@
-//! The block backends in xenstore, through Xen's `xenstore-*` programs.
+//! The block backends in xenstore, through Xen's `xenstore-*` programs. What a paused guest waits
+//! for is first tried without them.
 
 use crate::core::message::Message;
 use crate::core::start::hotplug::{DRBD_MAJOR, Mode};
@@ -54,7 +55,7 @@ fn backend(path: &str, target: &str, mode: &str, kind: &str) -> Option<Backend> 
     })
 }
 
-/// One backend and the name of its domain, with one program.
+/// One backend and the name of its domain.
 pub(crate) fn read(system: &dyn System, path: &str) -> Result<(Backend, String), Message> {
     let keys = [
         format!("{path}/params"),
@@ -63,7 +64,10 @@ pub(crate) fn read(system: &dyn System, path: &str) -> Result<(Backend, String),
         name_key(domid(path).unwrap_or_default()),
     ];
     let call = Call::new("xenstore-read", keys);
-    let text = run(system, &call)?;
+    let text = match system.read_xenstore(&call.args) {
+        Some(values) => values.join("\n"),
+        None => run(system, &call)?,
+    };
     if let [target, mode, kind, name] = text.lines().collect::<Vec<_>>()[..]
         && let Some(backend) = backend(path, target, mode, kind)
     {
@@ -146,15 +150,16 @@ fn listed(path: &str, keys: &BTreeMap<&str, &str>) -> Option<ListedBackend> {
 
 /// Hands a DRBD device to the kernel, which opens it at once, and to qemu.
 pub(crate) fn connect(system: &dyn System, path: &str, minor: u32) -> Result<(), Message> {
-    let words = [
-        format!("{path}/physical-device"),
-        format!("{DRBD_MAJOR:x}:{minor:x}"),
-        format!("{path}/physical-device-path"),
-        format!("/dev/drbd{minor}"),
-        format!("{path}/hotplug-status"),
-        "connected".to_string(),
+    let pairs = [
+        ("physical-device", format!("{DRBD_MAJOR:x}:{minor:x}")),
+        ("physical-device-path", format!("/dev/drbd{minor}")),
+        ("hotplug-status", "connected".to_string()),
     ];
-    run(system, &Call::new("xenstore-write", words)).map(drop)
+    let pairs = pairs.map(|(key, value)| [format!("{path}/{key}"), value]);
+    if system.write_xenstore(&pairs) {
+        return Ok(());
+    }
+    run(system, &Call::new("xenstore-write", pairs.concat())).map(drop)
 }
 
 /// Gives the toolstack the line to print. xend learns of a failure only by this.
