@@ -29,12 +29,46 @@ last_pause() {
 		awk 'p && $2 != on { gap = $1 - p } { p = $1; on = $2 } END { printf "%.1f", gap }'
 }
 
-median() { # list
-	xargs -n 1 <<<"$1" | sort -n | awk '{ v[NR] = $1 } END { printf "%.1f", (v[int((NR + 1) / 2)] + v[int(NR / 2) + 1]) / 2 }'
+median() { # list [digits]
+	xargs -n 1 <<<"$1" | sort -n | awk -v form="%.${2:-1}f" '{ v[NR] = $1 } END { printf form, (v[int((NR + 1) / 2)] + v[int(NR / 2) + 1]) / 2 }'
 }
 
 # The cap of the domU in Xen's scheduler; 0 is none.
 cap_is() { # a|b percent
 	on "$1" "xl sched-credit2 -d $domu"
 	[ "${out##* }" = "$2" ] || fail "the cap on dom0-$1 is not $2"
+}
+
+# For busy_domu: says "tick" four times a second. Unlike a beat, that needs no program and no disk, so it shows when the guest runs.
+TICKS='mkfifo /t; while :; do echo tick; read -t 0.25 <>/t; done >/dev/hvc0'
+
+# For busy_domu: keeps rewriting 4 MB that cannot be compressed. Starting dd for each piece makes it a few times as fast as 8 Mbit/s.
+REWRITES='n=0; while :; do dd if=/dev/urandom of=/b bs=192k count=1 seek=$n conv=notrunc; n=$(((n + 1) % 21)); done 2>/dev/null'
+
+# Before a domU with TICKS is created. Without its files, the watch would look at the console only once a second.
+watch_ticks() {
+	local host
+	together 'a b' 0 'cd /var/log/xen/console && touch guest-web.log guest-web--incoming.log'
+	for host in a b; do watch_beats "$host"; done
+}
+
+# How many seconds the clock of a Dom0 is ahead of ours, by the quickest of five lines.
+clock_ahead() { # a|b
+	local time
+	dom0 "$1" 'for _ in 1 2 3 4 5; do echo $EPOCHREALTIME; sleep 0.1; done' </dev/null |
+		while read -r time; do echo "$time $EPOCHREALTIME"; done |
+		awk 'NR == 1 || $1 - $2 > most { most = $1 - $2 } END { printf "%.3f", most }'
+}
+
+# Two times between ticks: the one with the last change of the Dom0 in it, and the longest.
+tick_gaps() { # since when, by our clock
+	local host ahead
+	for host in a b; do
+		ahead=$(clock_ahead "$host")
+		dom0 "$host" 'grep -a " tick" /root/beats' </dev/null | awk -v ahead="$ahead" '{ printf "%.3f %s\n", $1 - ahead, $2 }'
+	done | sort -n | awk -v since="$1" '$1 < since { next }
+		p && $2 != on { change = $1 - p }
+		p && $1 - p > longest { longest = $1 - p }
+		{ p = $1; on = $2 }
+		END { printf "%.1f %.1f\n", change, longest }'
 }

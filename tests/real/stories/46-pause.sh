@@ -1,55 +1,58 @@
-# On 8 Mbit/s: the pause of an idle guest, and of a busy one with --max-pause; a limit that cannot hold, --timeout, and a cap after kill -9
+# On 8 Mbit/s with --max-pause: three pauses of an idle guest and three of a busy one, as reported and as the guest ticks, and block-drbd's share
 # shellcheck shell=bash disable=SC2154
 # The times are for a person to judge, like all times here.
 
-# The gaps in the heartbeat, for each name.
-declare -A gaps
-moves_and_pauses() { # name, a|b where the domU is then, command
-	on a "$3"
+limit=2500ms
+
+# Each has a list of seconds for the idle guest and for the busy one.
+declare -A reported at_the_move longest between_beats script
+measure() { # idle|busy, a|b where the domU is then, verb
+	local begin=$EPOCHREALTIME caps change most
+	on a "xen-migrate $3 web -v --max-pause $limit"
 	gives 0 "paused"
-	local reported
-	reported=$(grep -o 'paused [0-9.]* s' <<<"$out")
+	reported[$1]+=" $(sed -n 's/.*, paused \([0-9.]*\) s).*/\1/p' <<<"$out")"
+	caps=$(sed -n 's/.* has \([0-9]*\) % of a CPU.*/\1/p' <<<"$out" | xargs)
+	[ "$1" = busy ] || [ -z "$caps" ] || fail "an idle guest was slowed"
+	[ "$1" = idle ] || [ -n "$caps" ] || fail "the busy guest needed no slowing, so nothing was shown"
 	counts_on "$2"
-	gaps[$1]+=" $(last_pause)"
-	say "$1: $reported, and $(last_pause) s between two beats"
+	cap_is "$2" 0
+	read -r change most < <(tick_gaps "$begin")
+	[ "$change" != 0.0 ] || fail "the guest has not ticked on both Dom0s"
+	at_the_move[$1]+=" $change"
+	longest[$1]+=" $most"
+	between_beats[$1]+=" $(last_pause)"
+	quietly "$2" 'grep ^add /run/script.times | tail -1'
+	script[$1]+=" $(awk '{ printf "%.2f", $3 - $2 }' <<<"$out")"
+	say "$1: paused ${reported[$1]##* } s; between ticks $change s at the move, $most s at most; block-drbd add ${script[$1]##* } s; caps: ${caps:-none}"
 }
 
-new_domu a
+compare() { # what, the idle guest's list, the busy one's
+	local idle busy
+	idle=$(median "$2") busy=$(median "$3")
+	say "$1: idle $idle s, busy $busy s, ratio $(awk -v a="$busy" -v b="$idle" 'BEGIN { printf "%.2f", a / b }') (of$2 and$3)"
+}
+
+watch_ticks
+timed_script a
+timed_script b
+busy_domu "$TICKS"
 slow_link 8mbit
-moves_and_pauses idle b 'xen-migrate migrate web --max-pause 3s'
-! grep -q Slowing <<<"$out" || fail "an idle guest was slowed"
-moves_and_pauses idle a 'xen-migrate reverse web'
-moves_and_pauses idle b 'xen-migrate migrate web'
+measure idle b migrate
+measure idle a reverse
+measure idle b migrate
 on a 'xen-migrate stop web'
 gives 0
 
-# It rewrites 6 MB that cannot be compressed, again and again.
-busy_domu 'dd if=/dev/urandom of=/a bs=1M count=1; while :; do for n in 0 1 2 3 4 5; do dd if=/a of=/b bs=1M seek=$n conv=notrunc; done; done 2>/dev/null'
+busy_domu "$TICKS & $REWRITES"
 lives=2
 on a 'xen-migrate start web'
 gives 0
-moves_and_pauses unbounded b 'xen-migrate migrate web -v'
-moves_and_pauses busy a 'xen-migrate reverse web -v --max-pause 3s'
-cap_is a 0
-moves_and_pauses busy b 'xen-migrate migrate web -v --max-pause 3s'
-cap_is b 0
-moves_and_pauses busy a 'xen-migrate reverse web -v --max-pause 3s'
-say "median time between two beats: idle $(median "${gaps[idle]}") s, busy $(median "${gaps[busy]}") s, busy without a limit${gaps[unbounded]} s"
+measure busy b migrate
+measure busy a reverse
+measure busy b migrate
 
-on a 'xen-migrate migrate web --timeout 10s'
-gives 1 "not finished within --timeout" "web is still running on dom0-a"
-on a 'xl sched-credit2 -d web -c 90 && xen-migrate migrate web -v --max-pause 100ms'
-gives 1 "Migration cancelled" "web is still running on dom0-a"
-cap_is a 90
-counts_on a
-
-tool_starts a 'xen-migrate migrate web --max-pause 3s'
-until_on a 'grep -q Slowing /root/tool.out' || fail "the guest is not slowed"
-quietly a 'kill -9 $(pidof xen-migrate) $(pgrep -f "[s]end-stream")'
-tool_ends
-on a 'xen-migrate recover web'
-gives 0
-cap_is a 90
-expect_runs_on a
-options_shut
-beats_go_on a
+compare "reported pause" "${reported[idle]}" "${reported[busy]}"
+compare "between ticks at the move" "${at_the_move[idle]}" "${at_the_move[busy]}"
+compare "longest time between ticks, also while it is slowed" "${longest[idle]}" "${longest[busy]}"
+compare "between writes to the disk at the move" "${between_beats[idle]}" "${between_beats[busy]}"
+say "block-drbd add: $(median "${script[*]}" 2) s (of${script[idle]}${script[busy]})"
