@@ -44,7 +44,7 @@ struct Figures {
     gigabit: Times,
     unlimited: Times,
     /// Measured once and on the slow link: it takes minutes, and the processor is its limit.
-    ssh_compressing: f64,
+    ssh_compressing: Option<f64>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -76,7 +76,7 @@ pub fn rows() -> Vec<Row> {
     rows
 }
 
-fn rows_of(kind: Kind, figures: &Figures) -> [Row; 7] {
+fn rows_of(kind: Kind, figures: &Figures) -> Vec<Row> {
     let (gigabit, unlimited) = (&figures.gigabit, &figures.unlimited);
     let on_gigabit = Limit::AtMost(match kind {
         Kind::FreshGuest => 0.30,
@@ -99,13 +99,12 @@ fn rows_of(kind: Kind, figures: &Figures) -> [Row; 7] {
         beside: "its memory",
         limit: Limit::None,
     };
-    let (plain, compressing) = ("plain ssh", figures.ssh_compressing);
+    let plain = "plain ssh";
     let on_unlimited = Limit::AtMost(0.9);
-    [
+    let mut rows = vec![
         size("all with LZ4", figures.mib * figures.left_by_lz4),
         size("all with zstd", figures.mib * figures.left_by_zstd),
         time("1 Gbit/s", gigabit.ours, gigabit.plain, plain, on_gigabit),
-        time("1 Gbit/s", gigabit.ours, compressing, "ssh -C", Limit::None),
         size("on the wire at 1 Gbit/s", gigabit.wire),
         time(
             "unlimited",
@@ -115,7 +114,11 @@ fn rows_of(kind: Kind, figures: &Figures) -> [Row; 7] {
             on_unlimited,
         ),
         size("on the unlimited wire", unlimited.wire),
-    ]
+    ];
+    if let Some(other) = figures.ssh_compressing {
+        rows.push(time("1 Gbit/s", gigabit.ours, other, "ssh -C", Limit::None));
+    }
+    rows
 }
 
 /// The figures of a benchmark. `None`: this machine cannot run it.
@@ -194,7 +197,8 @@ fn measure(hosts: &Hosts, kind: Kind) -> Figures {
     let unlimited = in_turns(hosts, &memory);
     let _link = Link::gigabit();
     let gigabit = in_turns(hosts, &memory);
-    let ssh_compressing = hosts.copy(Way::SshCompressing, &memory).seconds;
+    let is_quick = env::var_os("XEN_DRBD_BENCH_QUICK").is_some();
+    let ssh_compressing = (!is_quick).then(|| hosts.copy(Way::SshCompressing, &memory).seconds);
     Figures {
         mib: memory.mib as f64,
         left_by_lz4: memory.compression_ratio(Packing::Fast),
