@@ -142,7 +142,7 @@ impl Run<'_> {
             option("--ignore", check.to_string());
         }
         if let Some(timeout) = request.flags().timeout {
-            option("--timeout", format!("{}s", timeout.as_secs().max(1)));
+            option("--timeout", humantime::format_duration(timeout).to_string());
         }
         words.extend(request.flags().max_pause.map(MaxPause::argument));
         if matches!(request, BatchRequest::Migrate(args) if args.shutdown) {
