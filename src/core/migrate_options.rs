@@ -34,13 +34,11 @@ pub(crate) struct Checked {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{word:?} cannot be passed to {toolstack} migrate: {why}")]
+#[error("{text}")]
 pub(crate) struct BadOption {
-    pub word: String,
-    /// Its index.
+    /// The index of its word.
     pub place: usize,
-    pub toolstack: Toolstack,
-    pub why: String,
+    text: String,
 }
 
 /// What follows an option, for messages, and whether a word is that.
@@ -140,16 +138,19 @@ fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, B
     };
     let mut rest = words.iter().enumerate();
     while let Some((place, word)) = rest.next() {
+        let shown: String = word.chars().take(80).collect();
         let bad = |why: &str| BadOption {
-            word: word.chars().take(80).collect(),
             place,
-            toolstack,
-            why: why.to_string(),
+            text: format!("{shown:?} cannot be passed to {toolstack} migrate: {why}"),
+        };
+        let bad_value = |why: &str| BadOption {
+            place,
+            text: format!("invalid value for {shown:?}: {why}"),
         };
         if let Some(inline) = own_option(MAX_PAUSE, word) {
             let time = inline.or_else(|| rest.next().map(|(_, next)| next.as_str()));
             let time = time.unwrap_or_default().parse();
-            checked.max_pause = Some(time.map_err(|what| bad(&format!("expected {what}")))?);
+            checked.max_pause = Some(time.map_err(|what| bad_value(&format!("expected {what}")))?);
             continue;
         }
         if let Some(inline) = own_option(IGNORE, word) {
@@ -157,7 +158,7 @@ fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, B
             for name in list.unwrap_or_default().split(',') {
                 checked
                     .ignored
-                    .push(name.parse().map_err(|why: String| bad(&why))?);
+                    .push(name.parse().map_err(|why: String| bad_value(&why))?);
             }
             continue;
         }
