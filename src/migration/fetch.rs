@@ -24,7 +24,7 @@ use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
 use crate::system::console::Redirected;
 use crate::system::{LockSignal, To};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 #[derive(Clone, Copy)]
@@ -98,7 +98,7 @@ pub(super) fn live(
         return Ok(Exit::Done);
     }
 
-    if reply.has_timed_out {
+    if reply.was_cancelled {
         recording.note_cancelled();
     }
     for line in &reply.said {
@@ -221,7 +221,8 @@ struct Reply {
     said: Vec<String>,
     took: Message,
     pause: Option<Duration>,
-    has_timed_out: bool,
+    /// By `--timeout` here, or by the peer.
+    was_cancelled: bool,
 }
 
 fn ask_to_send(
@@ -233,6 +234,7 @@ fn ask_to_send(
     let (console, domu) = (session.context.console, &session.domu);
     let progress = RefCell::new(Progress::new(session.context, domu));
     let said = RefCell::new(Vec::new());
+    let has_peer_cancelled = Cell::new(false);
     let say = |to, line: &str| match to {
         To::Progress {
             sent_bytes,
@@ -257,6 +259,10 @@ fn ask_to_send(
             }
         }
         To::Notice => progress.borrow().above_bar(|| console.say(to, line)),
+        To::Cancelled => {
+            has_peer_cancelled.set(true);
+            said.borrow_mut().push(line.to_string());
+        }
         _ => said.borrow_mut().push(line.to_string()),
     };
     let redirected = Redirected::new(console, &say);
@@ -280,7 +286,7 @@ fn ask_to_send(
         answer,
         took: progress.took(),
         pause: progress.pause,
-        has_timed_out,
+        was_cancelled: has_timed_out || has_peer_cancelled.get(),
         said: said.take(),
     }
 }

@@ -26,7 +26,7 @@ use crate::migration::{
 };
 use crate::msg;
 use crate::peer::PeerError;
-use crate::system::SleepEnd;
+use crate::system::{SleepEnd, To};
 use std::time::Duration;
 
 /// Migrates the domU from this host, of which much is known already.
@@ -193,14 +193,24 @@ fn send_live(
     };
     let sent = transfer::run(session, here, &order, &mut progress);
     // The transport has lifted its cap, unless it was killed.
-    if let Err(failure) = pause::lift_left_cap(context, domu) {
-        context.err(failure.text);
+    let lifted = pause::lift_left_cap(context, domu);
+    if let Err(failure) = &lifted {
+        context.err(failure.text.clone());
     }
     recording.note_pause(progress.pause);
-    if sent.as_ref().is_err_and(|failure| failure.is_over_limit) {
+    let is_over_limit = sent.as_ref().is_err_and(|failure| failure.is_over_limit);
+    if is_over_limit {
         recording.note_cancelled();
     }
-    let outcome = match settle(session, migration, &sent) {
+    let settled = settle(session, migration, &sent);
+    // A guest that reboots takes the cap along, and may have had no domain a moment ago.
+    if sent.is_err()
+        && lifted.is_ok()
+        && let Err(failure) = pause::lift_left_cap(context, domu)
+    {
+        context.err(failure.text);
+    }
+    let outcome = match settled {
         Ok(outcome) => outcome,
         Err(failure) => return recording.end_with(Err(failure)),
     };
@@ -216,7 +226,10 @@ fn send_live(
         // The domU has arrived, and only the end of the connection was lost.
         Err(failure) if arrived => context.step(failure.why.clone()),
         Err(failure) if failure.cancelled => {
-            context.err(msg!("Migration cancelled: {}", failure.why));
+            let is_wanted = is_over_limit || context.stopping();
+            let to = if is_wanted { To::Cancelled } else { To::Err };
+            let text = msg!("Migration cancelled: {}", failure.why);
+            context.console.tell(to, &text);
         }
         Err(failure) => context.err(msg!("Migration failed: {}", failure.why)),
         Ok(_) => {}

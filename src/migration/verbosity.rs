@@ -36,7 +36,7 @@ pub(crate) struct Chosen<'a> {
 impl Console for Chosen<'_> {
     fn say(&self, to: To, text: &str) {
         let chosen = match to {
-            To::Err | To::Machine => true,
+            To::Err | To::Machine | To::Cancelled => true,
             To::Out | To::Warning | To::Notice => !self.verbosity.quiet,
             To::Step | To::Progress { .. } | To::Copied { .. } | To::Paused { .. } => {
                 self.verbosity.verbose

@@ -16,6 +16,7 @@ pub(crate) fn tagged(to: To, text: &str) -> String {
         To::Copied { sent_mib, wire_mib } => format!("@copied,{sent_mib},{wire_mib}"),
         To::Paused { pause_ms } => format!("@paused,{pause_ms}"),
         To::Notice => "@notice".to_string(),
+        To::Cancelled => "@cancelled".to_string(),
         To::Out | To::Machine | To::Err | To::Warning => return text.to_string(),
     };
     join(text.lines().map(|line| format!("{tag} {line}")), "\n")
@@ -46,6 +47,7 @@ fn of_tag(tag: &str) -> Option<To> {
             pause_ms: time.parse().ok()?,
         },
         ["@notice"] => To::Notice,
+        ["@cancelled"] => To::Cancelled,
         _ => return None,
     })
 }
@@ -153,6 +155,7 @@ mod tests {
             To::Step,
             To::Err,
             To::Notice,
+            To::Cancelled,
             To::Paused { pause_ms: 800 },
             To::Progress {
                 sent_bytes: 3,

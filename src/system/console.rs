@@ -149,6 +149,8 @@ pub enum To {
     Paused { pause_ms: u32 },
     /// A warning during a migration, which a peer that has asked for it shows at once.
     Notice,
+    /// Standard error: a migration was cancelled, which a peer that has asked for it records.
+    Cancelled,
 }
 
 /// A console whose lines go to a function.

@@ -17,6 +17,8 @@ pub(crate) struct Throttle<'a> {
     id: u32,
     /// `None`: the domain has its own cap.
     record: Option<CapRecord>,
+    /// The cap that was set last. `None`: that command has failed.
+    last_set: Option<u32>,
 }
 
 impl<'a> Throttle<'a> {
@@ -26,11 +28,13 @@ impl<'a> Throttle<'a> {
             domu: domu.clone(),
             id,
             record: None,
+            last_set: None,
         }
     }
 
     /// Leaves the guest so many percent of its speed. Returns [`CapRecord::cap_for`].
     pub(crate) fn slow_to(&mut self, percent: u32) -> Result<(u32, f64), Message> {
+        self.adopt_operators_cap();
         let mut record = match self.record.clone() {
             Some(record) => record,
             None => {
@@ -47,18 +51,34 @@ impl<'a> Throttle<'a> {
         record.ours.push(cap);
         caps::write(self.system, &self.domu, &record).map_err(|why| of_file(&self.domu, &why))?;
         let scheduler = self.record.insert(record).scheduler;
+        self.last_set = None;
         scheduler::set_cap(self.system, scheduler, self.id, cap).map_err(plain)?;
+        self.last_set = Some(cap);
         Ok((cap, share))
     }
 
     /// The record stays for [`lift_if_left`]: a guest that reboots may have taken the cap along.
     pub(crate) fn lift(&mut self) -> Result<(), Message> {
+        self.adopt_operators_cap();
         let Some(record) = &self.record else {
             return Ok(());
         };
         scheduler::set_cap(self.system, record.scheduler, self.id, record.own).map_err(plain)?;
         self.record = None;
         Ok(())
+    }
+
+    /// A cap that somebody else has set meanwhile is the domain's own from now on.
+    fn adopt_operators_cap(&mut self) {
+        if let (Some(record), Some(last_set)) = (&mut self.record, self.last_set)
+            && let Ok(cap) = scheduler::cap(self.system, record.scheduler, self.id)
+            && cap != last_set
+        {
+            record.own = cap;
+            if let Err(why) = caps::write(self.system, &self.domu, record) {
+                self.system.log(&of_file(&self.domu, &why).english());
+            }
+        }
     }
 }
 

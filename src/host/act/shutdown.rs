@@ -4,7 +4,7 @@ use crate::core::drbd::Role;
 use crate::core::message::Message;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::xen::ShutdownReason;
-use crate::host::act::actions;
+use crate::host::act::{actions, cap};
 use crate::host::context::Context;
 use crate::{msg, xen};
 use std::time::Duration;
@@ -42,6 +42,10 @@ pub(crate) fn end_guest(
     on_signal: OnSignal,
 ) -> Result<bool, Message> {
     let (system, domu, toolstack) = (context.system, &here.domu, here.toolstack);
+    // With a cap that a migration has left, it might take for ever.
+    if let Err(why) = cap::lift_if_left(system, domu) {
+        system.log(&format!("{domu} may still be slowed: {}", why.english()));
+    }
     let until = system.clock() + timeout;
     let mut asked_id = None;
     let mut powered_off_at = None;

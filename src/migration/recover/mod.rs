@@ -25,6 +25,7 @@ use crate::fleet::{self, LocalStatus};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
+use crate::host::store::caps;
 use crate::host::store::domu_lock;
 use crate::host::store::history::Recording;
 use crate::migration::search;
@@ -170,9 +171,17 @@ pub(crate) fn interrupted(context: Context<'_>, domu: &DomuName) -> CommandResul
 
 fn recover(context: Context<'_>, domu: &DomuName, extent: Extent) -> CommandResult {
     let us = hostname::host(context.system)?;
-    let session = Session::start(context, &us, domu, &format!("xen-migrate recover {domu}"))?;
-    let lifted = pause::lift_left_cap(context, domu);
+    let purpose = format!("xen-migrate recover {domu}");
+    let session = Session::start(context, &us, domu, &purpose)?;
+    let mut lifted = pause::lift_left_cap(context, domu);
     let recovered = in_session(session, domu, extent);
+    // A guest that reboots takes its cap along, and may have had no domain a moment ago.
+    if lifted.is_ok()
+        && matches!(caps::read(context.system, domu), Ok(Some(_)))
+        && let Ok(_locked) = Session::start(context, &us, domu, &purpose)
+    {
+        lifted = pause::lift_left_cap(context, domu);
+    }
     // A cap that cannot be lifted must not keep the domU from being recovered.
     recovered.and_then(|exit| lifted.map(|()| exit))
 }

@@ -642,6 +642,7 @@ impl Console for SimSystem<'_> {
             | To::Progress { .. }
             | To::Copied { .. }
             | To::Paused { .. }
+            | To::Cancelled
             | To::Notice => {
                 if let Some(reader) = self.reader {
                     line.lines().for_each(|l| reader.line(l));
