@@ -65,9 +65,15 @@ impl<'a> Governor<'a> {
             return Steering::Stop;
         }
         let mut steering = self.controller.on_event(self.system.clock(), event);
-        if event == CopyEvent::Tick && self.controller.take_doubt() && self.is_suspended() {
-            self.controller.guest_is_suspended();
-            steering = Steering::Stop;
+        if event == CopyEvent::Tick && self.controller.take_doubt() {
+            match self.is_suspended() {
+                Some(true) => {
+                    self.controller.guest_is_suspended();
+                    steering = Steering::Stop;
+                }
+                Some(false) => self.controller.guest_runs(),
+                None => {}
+            }
         }
         for note in self.controller.take_notes() {
             self.note(&note);
@@ -90,11 +96,11 @@ impl<'a> Governor<'a> {
         }
     }
 
-    fn is_suspended(&self) -> bool {
-        let domains = xen::domains(self.system, Toolstack::Xl).unwrap_or_default();
-        domains
-            .iter()
-            .any(|it| Some(it.id) == self.domid && it.state.is_suspended())
+    /// `None`: `xl` does not tell.
+    fn is_suspended(&self) -> Option<bool> {
+        let domains = xen::domains(self.system, Toolstack::Xl).ok()?;
+        let domain = domains.iter().find(|it| Some(it.id) == self.domid)?;
+        Some(domain.state.is_suspended())
     }
 
     fn slow_to(&mut self, percent: u32) {

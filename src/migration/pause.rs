@@ -96,6 +96,9 @@ impl<'a, 'p> PauseWatch<'a, 'p> {
             }
             CopyNote::FullSpeed => {}
             CopyNote::NoCap(why) => notice(msg!("Warning: cannot slow {}: {}", domu, why)),
+            CopyNote::NotFollowed => notice(msg!(
+                "Warning: max-pause has no effect, because this Xen copies memory in an unknown way."
+            )),
             CopyNote::WouldTake(time) => {
                 self.cancelled = Some(msg!(
                     "the last copy would take {}, more than --max-pause",

@@ -5,27 +5,28 @@
 //! deadline.
 
 use super::outlook::Outlook;
-use super::rounds::{LIVE_ROUNDS, Rounds, SeenRound};
+use super::rounds::{FULL_BATCH, LIVE_ROUNDS, Rounds, SeenRound};
 use super::{CopyEvent, CopyNote, Steering, millis};
 use std::time::Duration;
 
 /// The part of the limit that a cap aims at. The rest is for what cannot be foreseen.
-const AIM: f64 = 0.5;
+const AIM: f64 = 0.8;
 
-/// A cap is not changed by less than this factor.
+/// In the middle of a round, a cap stays as long as it keeps this part of the limit.
+const TOLERATED: f64 = 0.9;
+
+/// A cap is not raised, nor lowered within a round, by less than this factor.
 const LEAST_CHANGE: f64 = 1.3;
 
-/// `MAX_BATCH_SIZE` pages.
-const FULL_BATCH: u64 = 1024 * 4096;
-
-/// How long a guest runs on after the end of the last live round, on a host that is not slow.
-const TIME_TO_SUSPEND: Duration = Duration::from_millis(50);
-
-/// So long after the last live round, the guest has been asked to suspend.
-const SUSPEND_IS_ASKED: Duration = Duration::from_millis(200);
-
-/// The same after any other batch: not every last round can be recognised.
+/// A round that ends with a full batch cannot be held back. After so long a silence, the guest has
+/// probably been asked to suspend.
 const LONGEST_SILENCE: Duration = Duration::from_secs(1);
+
+/// The same in the round that Xen makes its last in any case.
+const LONGEST_LAST_SILENCE: Duration = Duration::from_millis(200);
+
+/// In bytes a second.
+const VERY_SLOW_LINK: f64 = 512.0 * 1024.0;
 
 /// The target promotes its disks before it confirms the last few bytes.
 const CONFIRMED_LATE: u64 = 8192;
@@ -64,13 +65,13 @@ pub(crate) struct Controller {
     needs_cap: bool,
     has_caps: bool,
     has_warned: bool,
-    /// The last round for which [`Controller::take_doubt`] was true.
-    doubted_round: usize,
+    /// The last round that is known to be a live one.
+    live_round: usize,
+    /// When [`Controller::take_doubt`] was last true.
+    doubted: Duration,
     now: Duration,
     /// When the stream last moved.
     moved: Duration,
-    /// How long it took to set the last cap.
-    command_time: Duration,
     notes: Vec<CopyNote>,
 }
 
@@ -84,10 +85,10 @@ impl Controller {
             needs_cap: false,
             has_caps: true,
             has_warned: false,
-            doubted_round: 1,
+            live_round: 1,
+            doubted: Duration::ZERO,
             now: Duration::ZERO,
             moved: Duration::ZERO,
-            command_time: Duration::ZERO,
             notes: Vec::new(),
         }
     }
@@ -101,7 +102,13 @@ impl Controller {
         }
         match event {
             _ if matches!(self.phase, CopyPhase::Over | CopyPhase::Cancelled) => {}
-            CopyEvent::Batch { round, bytes, end } => self.on_batch(round as usize, bytes, end),
+            CopyEvent::Batch {
+                round,
+                bytes,
+                end,
+                is_last,
+            } => self.on_batch(round as usize, bytes, end, is_last),
+            CopyEvent::UnknownFormat => self.stop_following(),
             CopyEvent::RoundEnds { sent } if self.phase == CopyPhase::Live => {
                 self.phase = CopyPhase::Held(sent);
             }
@@ -117,14 +124,13 @@ impl Controller {
         }
     }
 
-    /// `None`: full speed.
+    /// `None`: full speed. The caller lifts a cap that is left when the stream has ended.
     pub(crate) fn percent(&self) -> Option<u32> {
         self.percent.filter(|_| self.has_caps)
     }
 
     /// From now on the guest has this share of its speed.
     pub(crate) fn cap_is_set(&mut self, now: Duration, share: Option<f64>) {
-        self.command_time = now.saturating_sub(self.now);
         self.moved = now;
         self.rounds.pass_until(now);
         self.rounds.share = share;
@@ -134,39 +140,44 @@ impl Controller {
         self.has_caps = false;
     }
 
-    /// Xen sends nothing for a round without pages, and suspends the guest after it. So a small round
-    /// that outlasts the limit may be the last copy. True once for such a round.
+    /// Xen sends nothing for a round without pages, and suspends the guest after it. So a round that
+    /// outlasts the limit may be the last copy. If the doubt gets no answer, it comes again later.
     pub(crate) fn take_doubt(&mut self) -> bool {
-        let number = self.rounds.all.len();
-        let is_suspect = |round: &SeenRound| {
-            round.bytes <= FULL_BATCH && self.is_too_long(Duration::from_secs_f64(round.elapsed))
-        };
+        let elapsed = self.rounds.all.last().map_or(0.0, |round| round.elapsed);
         let has_doubt = matches!(self.phase, CopyPhase::Live | CopyPhase::Held(_))
-            && number > self.doubted_round
-            && self.rounds.all.last().is_some_and(is_suspect);
+            && self.rounds.all.len() > self.live_round
+            && self.is_too_long(Duration::from_secs_f64(elapsed))
+            && self.is_too_long(self.now.saturating_sub(self.doubted));
         if has_doubt {
-            self.doubted_round = number;
+            self.doubted = self.now;
         }
         has_doubt
     }
 
-    /// The answer to [`Controller::take_doubt`], if the guest is suspended.
+    /// One answer to [`Controller::take_doubt`].
     pub(crate) fn guest_is_suspended(&mut self) {
         self.cancel(CopyNote::TooLong);
+    }
+
+    /// The other.
+    pub(crate) fn guest_runs(&mut self) {
+        self.live_round = self.rounds.all.len();
     }
 
     pub(crate) fn take_notes(&mut self) -> Vec<CopyNote> {
         std::mem::take(&mut self.notes)
     }
 
-    fn on_batch(&mut self, number: usize, bytes: u64, end: u64) {
+    fn on_batch(&mut self, number: usize, bytes: u64, end: u64, is_last: bool) {
         if number == 0 || number > LIVE_ROUNDS + 1 {
-            return self.end(CopyPhase::Over);
+            return self.stop_following();
         }
         let is_new_round = number > self.rounds.all.len();
-        self.rounds.add_batch(number, bytes, end);
+        self.rounds.add_batch(number, bytes, end, is_last);
         if is_new_round && self.rounds.is_last_live(number - 1) {
-            return self.end(CopyPhase::LastCopy(self.now, None));
+            // A cap no longer matters, and lifting it now would hold up the stream.
+            self.phase = CopyPhase::LastCopy(self.now, None);
+            return;
         }
         if is_new_round {
             self.phase = CopyPhase::Live;
@@ -180,12 +191,17 @@ impl Controller {
         let Some(outlook) = self.outlook(&self.rounds.all) else {
             return;
         };
-        let is_lost = outlook.is_round_lost();
-        let wanted = self.wanted(outlook);
+        let wanted = self.wanted(outlook, AIM);
+        let must_fall = self
+            .wanted(outlook, TOLERATED)
+            .is_some_and(|most| self.percent.is_none_or(|now| most < now));
         // In the middle of a round, its length is not known well enough to raise the cap.
-        let is_lower = wanted.is_some_and(|wanted| self.percent.is_none_or(|now| wanted < now));
-        if is_new_round || is_lower && !is_lost {
+        if is_new_round {
             self.slow_to(wanted);
+        } else if must_fall && !outlook.is_round_lost() {
+            let lower = |now| (f64::from(now) / LEAST_CHANGE).round() as u32;
+            let most = self.percent.map_or(100, lower);
+            self.slow_to(wanted.map(|wanted| wanted.min(most)));
         }
     }
 
@@ -194,33 +210,37 @@ impl Controller {
             let time = Duration::from_secs_f64(last.elapsed);
             self.notes.push(CopyNote::LastCopy(millis(time)));
         }
-        self.end(match self.phase {
+        self.phase = match self.phase {
             CopyPhase::LastCopy(began, _) => CopyPhase::LastCopy(began, Some(sent)),
             _ => CopyPhase::Over,
-        });
+        };
     }
 
     fn on_tick(&mut self) {
-        let silence = self.now.saturating_sub(self.moved);
         match self.phase {
             CopyPhase::Held(sent) if self.has_arrived(sent) => self.end_round(),
-            CopyPhase::Suspending if silence >= SUSPEND_IS_ASKED => self.percent = None,
-            CopyPhase::Live
-                if silence >= LONGEST_SILENCE
-                    && self.rounds.is_confirmed(self.rounds.announced) =>
-            {
-                self.percent = None;
-            }
+            CopyPhase::Live if self.has_fallen_silent() => self.percent = None,
             CopyPhase::LastCopy(_, Some(end))
                 if self.rounds.is_confirmed(end.saturating_sub(CONFIRMED_LATE)) =>
             {
-                self.end(CopyPhase::Over);
+                self.phase = CopyPhase::Over;
             }
             CopyPhase::LastCopy(began, _) if self.is_too_long(self.now.saturating_sub(began)) => {
                 self.cancel(CopyNote::TooLong);
             }
             _ => {}
         }
+    }
+
+    fn has_fallen_silent(&self) -> bool {
+        let longest = if self.rounds.all.len() >= LIVE_ROUNDS {
+            LONGEST_LAST_SILENCE
+        } else {
+            LONGEST_SILENCE
+        };
+        self.rounds.all.last().is_some_and(|round| !round.is_whole)
+            && self.now.saturating_sub(self.moved) >= longest
+            && self.has_arrived(self.rounds.announced)
     }
 
     /// What is still on its way at the end of a round would lengthen the next.
@@ -238,9 +258,14 @@ impl Controller {
             return self.gate();
         }
         self.phase = CopyPhase::Live;
+        let outlook = self.outlook(&self.rounds.all);
+        if self.percent.is_some() && outlook.is_some_and(|it| it.has_few_batches()) {
+            // The next batch comes at once, and tells more.
+            return;
+        }
         let wanted = self.wanted_for_next_round(0);
         self.slow_to(wanted);
-        if wanted.is_none() {
+        if wanted.is_none() && self.rounds.speed().is_some_and(|it| it < VERY_SLOW_LINK) {
             // On a very slow link the next batch can be the proof, and a cap would then come too
             // late for that round. This one is lifted at once if the batch is small.
             let last = self.rounds.all.last().map_or(0, |round| round.bytes);
@@ -248,37 +273,33 @@ impl Controller {
         }
     }
 
-    /// The guest is about to be suspended.
+    /// The guest is about to be asked to suspend, for which it needs its full speed.
     fn gate(&mut self) {
-        self.phase = CopyPhase::Suspending;
-        let (Some(limit), Some(outlook)) = (self.limit, self.outlook(&self.rounds.all)) else {
+        (self.phase, self.percent) = (CopyPhase::Suspending, None);
+        let Some(outlook) = self.outlook(&self.rounds.all) else {
             return;
         };
         let least = Duration::try_from_secs_f64(outlook.least_last_copy()).unwrap_or_default();
-        let moment = (TIME_TO_SUSPEND + self.command_time).as_secs_f64();
-        // On a very slow link, even that moment at full speed would undo what the cap has gained.
-        let can_be_let_go = outlook.last_copy_after(moment) <= limit.time.as_secs_f64();
         if self.is_too_long(least) {
             self.cancel(CopyNote::WouldTake(millis(least)));
-        } else if can_be_let_go || least > limit.time {
-            self.percent = None;
         }
     }
 
     fn wanted_for_next_round(&self, bytes: u64) -> Option<u32> {
         let rounds = [&self.rounds.all[..], &[SeenRound::of(bytes)]].concat();
-        self.wanted(self.outlook(&rounds)?)
+        self.wanted(self.outlook(&rounds)?, AIM)
     }
 
-    fn wanted(&self, outlook: Outlook<'_>) -> Option<u32> {
+    fn wanted(&self, outlook: Outlook<'_>, part_of_limit: f64) -> Option<u32> {
         let limit = self.limit?.time.as_secs_f64();
-        (self.needs_cap || outlook.unslowed() > limit).then(|| outlook.percent_for(AIM * limit))
+        (self.needs_cap || outlook.unslowed() > limit)
+            .then(|| outlook.percent_for(limit, part_of_limit))
     }
 
     fn slow_to(&mut self, wanted: Option<u32>) {
         self.needs_cap |= wanted.is_some();
         if let (Some(now), Some(wanted)) = (self.percent, wanted)
-            && f64::from(now.max(wanted)) < LEAST_CHANGE * f64::from(now.min(wanted))
+            && (1.0..LEAST_CHANGE).contains(&(f64::from(wanted) / f64::from(now)))
         {
             return;
         }
@@ -310,12 +331,11 @@ impl Controller {
 
     fn cancel(&mut self, note: CopyNote) {
         self.notes.push(note);
-        self.end(CopyPhase::Cancelled);
+        (self.phase, self.percent) = (CopyPhase::Cancelled, None);
     }
 
-    /// No live round follows.
-    fn end(&mut self, phase: CopyPhase) {
-        self.phase = phase;
-        self.percent = None;
+    fn stop_following(&mut self) {
+        self.notes.extend(self.limit.map(|_| CopyNote::NotFollowed));
+        (self.phase, self.percent) = (CopyPhase::Over, None);
     }
 }

@@ -42,6 +42,9 @@ impl FromStr for MaxPause {
         if text == "0" {
             return Ok(MaxPause(Duration::ZERO));
         }
+        if text.parse::<f64>().is_ok() {
+            return Err("a unit, as in 1s");
+        }
         let time = humantime::parse_duration(text).map_err(|_| "e.g. 1s or 500ms")?;
         if !time.is_zero() && !(MaxPause::SHORTEST..=MaxPause::LONGEST).contains(&time) {
             return Err("100ms to 1h");
@@ -63,7 +66,15 @@ impl fmt::Display for MaxPause {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CopyEvent {
     /// A batch of pages begins, which ends at the position `end`. With it, the round has `bytes`.
-    Batch { round: u32, bytes: u64, end: u64 },
+    Batch {
+        round: u32,
+        bytes: u64,
+        end: u64,
+        /// It is short, which only the last of a round is.
+        is_last: bool,
+    },
+    /// The format of the stream is unknown, so no rounds will be reported.
+    UnknownFormat,
     /// Only the end of a round is missing. The stream, and with it `xl`, waits for [`Steering::On`].
     RoundEnds { sent: u64 },
     /// The target has everything up to this position.
@@ -95,6 +106,8 @@ pub(crate) enum CopyNote {
     FullSpeed,
     /// Why the guest cannot be slowed.
     NoCap(String),
+    /// The rounds cannot be followed, so the limit does not hold.
+    NotFollowed,
     /// Cancelled before the suspend, because the last copy would take so long.
     WouldTake(u32),
     /// Cancelled during the last copy.

@@ -1,22 +1,48 @@
 //! Foresees the last copy, and finds the highest cap that keeps it short.
 //!
-//! Each round carries what the guest has changed during the one before, and at most its working
-//! set. Sizes are given here as the seconds that the link needs for them.
+//! Each round carries what the guest has changed during the one before. The plan gives the guest the
+//! same share of its speed in all rounds that are left, because that is the least that it must bear.
+//!
+//! Two things are hidden. The stream tells the size of a round only with its last batch. And a guest
+//! that rewrites its whole working set in a round does not show how fast it is. So the plan follows
+//! the guest that is likely, and keeps enough in hand for the worst that the rounds allow.
+//!
+//! Sizes are given here as the seconds that the link needs for them, rates as multiples of the
+//! link's, and work as seconds at full speed.
 
-use super::rounds::{LIVE_ROUNDS, SeenRound};
+use super::rounds::{FULL_BATCH, LIVE_ROUNDS, SeenRound};
 
-/// How many bytes a second one processor is taken to change, while the rounds hide the true rate.
-/// The first write to each page costs a fault, so real guests stay below it.
-const FASTEST_GUEST: f64 = 2.0 * 1024.0 * 1024.0 * 1024.0;
+const MIB: f64 = 1024.0 * 1024.0;
+
+/// How many bytes a second one processor can change. The first write to each page costs a fault.
+const FASTEST_GUEST: f64 = 2048.0 * MIB;
+
+/// No plan gives up a guest that changes so many bytes a second, however slow the link is.
+const MODEST_GUEST: f64 = 16.0 * MIB;
+
+/// The rate that is tried first for a guest that hides its own.
+const LIKELY_RATE: f64 = 4.0;
+
+/// Rounds that shrink at no more than this rate may owe that to a slow writer beside a fast one.
+const TRICKLE: f64 = 0.35;
 
 /// A round with this part of the one before has not shrunk.
 const NOT_SHRUNK: f64 = 0.8;
 
-/// Two rates that differ by no more than this factor are the same.
-const SAME_RATE: f64 = 1.25;
+/// Two rates, or two amounts of work, that differ by no more than this factor are the same.
+const SAME: f64 = 1.25;
+
+/// The part of the limit that the worst guest may need.
+const RESCUED: f64 = 0.95;
 
 /// The lowest cap is 1 %.
 const LEAST_SHARE: f64 = 0.01;
+
+/// How long a guest works on at full speed after the last live round.
+const TIME_TO_SUSPEND: f64 = 0.03;
+
+/// What it changes in order to suspend itself, in bytes.
+const SUSPENDING: f64 = MIB;
 
 /// The copy as it is in its third round or later.
 #[derive(Debug, Clone, Copy)]
@@ -29,12 +55,64 @@ pub(super) struct Outlook<'a> {
     speed: f64,
 }
 
+/// A round, and the work in which the guest has changed that much.
+#[derive(Debug, Clone, Copy)]
+struct Sample {
+    work: f64,
+    size: f64,
+}
+
 /// A guess about the guest.
 #[derive(Debug, Clone, Copy)]
 struct Guest {
-    /// How many times as fast as the link it changes its memory.
     rate: f64,
     working_set: f64,
+    curve: Option<Curve>,
+}
+
+impl Guest {
+    fn changes_in(self, work: f64) -> f64 {
+        let size = (self.rate * work).min(self.working_set);
+        self.curve.map_or(size, |curve| size.min(curve.at(work)))
+    }
+}
+
+/// How much a guest changes in a given work, by its samples. The less it works, the fewer pages it
+/// writes twice, so a round does not shrink as fast as the work before it.
+#[derive(Debug, Clone, Copy)]
+struct Curve {
+    /// The sample with the least work.
+    least: Sample,
+    /// The next one that has clearly more.
+    next: Option<Sample>,
+}
+
+impl Curve {
+    fn through(samples: &[Sample]) -> Option<Curve> {
+        let by_work = |a: &&Sample, b: &&Sample| a.work.total_cmp(&b.work);
+        let least = *samples.iter().min_by(by_work)?;
+        let larger = samples.iter().filter(|it| it.work > SAME * least.work);
+        let next = larger.min_by(by_work).copied();
+        (least.size > 0.0).then_some(Curve { least, next })
+    }
+
+    fn at(self, work: f64) -> f64 {
+        let least = self.least;
+        let in_proportion = least.size * work / least.work;
+        let Some(next) = self.next.filter(|next| next.size > least.size) else {
+            return in_proportion.max(least.size);
+        };
+        let slope = (next.size - least.size) / (next.work - least.work);
+        let size = if work >= least.work {
+            in_proportion
+        } else if slope <= TRICKLE {
+            least.size - slope * (least.work - work)
+        } else {
+            let power = (next.size / least.size).ln() / (next.work / least.work).ln();
+            least.size * (work / least.work).powf(power)
+        };
+        size.max(in_proportion)
+    }
 }
 
 impl<'a> Outlook<'a> {
@@ -56,27 +134,39 @@ impl<'a> Outlook<'a> {
         let guest = Guest {
             rate: self.least_rate(),
             working_set: self.time(self.last.bytes.max(self.current.bytes)),
+            curve: None,
         };
-        self.last_copy(guest, 1.0, 1.0)
+        guest.changes_in(self.last_work(guest, 1.0, 1.0))
     }
 
-    /// How many percent of its speed the guest can keep, if the last copy is to take `aim`.
-    pub(super) fn percent_for(&self, aim: f64) -> u32 {
-        let guest = self.guest(aim);
+    /// How many percent of its speed the guest can keep, if the last copy is to take this part of
+    /// the limit.
+    pub(super) fn percent_for(&self, limit: f64, part: f64) -> u32 {
+        let aim = (part * limit - SUSPENDING / self.speed).max(part * limit / 2.0);
+        let worst = self.worst_guest(limit);
+        let likely = self.likely_guest(worst);
+        let at_the_end = self.guest_at_the_end(likely, worst);
         let will_do = |percent: &u32| {
             let share = f64::from(*percent) / 100.0;
-            self.last_copy(guest, share, share) <= aim
+            let planned = self.last_work(likely, share, share);
+            let rescued = self.last_work_if_mistaken(likely, worst, share);
+            at_the_end.changes_in(planned + TIME_TO_SUSPEND) <= aim
+                && worst.changes_in(rescued + TIME_TO_SUSPEND) <= RESCUED * limit
         };
         (1..=100).rev().find(will_do).unwrap_or(1)
     }
 
-    /// The guest has changed its whole working set in this round already, so a lower cap is of no
-    /// use before the next.
+    /// The guest has probably changed its whole working set in this round already, so a lower cap is
+    /// of no use before the next.
     pub(super) fn is_round_lost(&self) -> bool {
-        let fastest = self.fastest_guest();
         self.rounds.len() < LIVE_ROUNDS
-            && self.is_saturated()
-            && fastest.rate * self.current.work() >= fastest.working_set
+            && self.hides_its_rate()
+            && LIKELY_RATE * self.current.work() >= self.working_set()
+    }
+
+    /// A round that has shrunk tells its size with its first batch.
+    pub(super) fn has_few_batches(&self) -> bool {
+        self.working_set() <= self.time(3 * FULL_BATCH)
     }
 
     /// At the end of the last live round: the last copy takes at least this long.
@@ -85,31 +175,96 @@ impl<'a> Outlook<'a> {
         self.time(self.current.bytes) * ratio(1.0).min(ratio(64.0)).min(1.0)
     }
 
-    /// The same, as it is expected if the guest first has its full speed for so many seconds.
-    pub(super) fn last_copy_after(&self, seconds: f64) -> f64 {
-        self.least_rate() * (self.current.work() + seconds)
+    fn likely_guest(&self, worst: Guest) -> Guest {
+        let at_rate = |rate| Guest {
+            rate,
+            curve: None,
+            ..worst
+        };
+        if !self.hides_its_rate() {
+            return at_rate(self.least_rate());
+        }
+        if !self.can_learn_in_time() {
+            return worst;
+        }
+        at_rate(self.least_rate().max(LIKELY_RATE.min(worst.rate)))
     }
 
-    /// The guest to plan for. It may be as slow as the rounds allow if they agree on its rate, or
-    /// if the later rounds could still make up for the mistake.
-    fn guest(&self, aim: f64) -> Guest {
-        let fastest = self.fastest_guest();
-        let can_wait = self.last_copy(fastest, 1.0, LEAST_SHARE) <= aim;
-        if self.is_saturated() || !(self.is_rate_known() || can_wait) {
-            return fastest;
+    /// The last live round is planned for the worst guest that is possible by then.
+    fn guest_at_the_end(&self, likely: Guest, worst: Guest) -> Guest {
+        if !self.hides_its_rate() {
+            // The first sample says nothing of the curve.
+            return if self.rounds.len() == 3 {
+                likely
+            } else {
+                worst
+            };
         }
         Guest {
-            rate: self.least_rate(),
-            ..fastest
+            rate: worst.rate.min(2.0 * likely.rate),
+            ..worst
         }
     }
 
-    fn fastest_guest(&self) -> Guest {
-        let largest = self.rounds[1..].iter().map(|round| round.bytes).max();
-        Guest {
-            rate: self.least_rate().max(FASTEST_GUEST / self.speed),
-            working_set: self.time(largest.unwrap_or_default()),
+    /// Whether the rate can show before the last live round has gone far.
+    fn can_learn_in_time(&self) -> bool {
+        match LIVE_ROUNDS.saturating_sub(self.rounds.len()) {
+            0 => false,
+            1 => self.last.work() < self.last.elapsed / 2.0 || self.has_few_batches(),
+            _ => true,
         }
+    }
+
+    fn worst_guest(&self, limit: f64) -> Guest {
+        let fastest = self.fastest_to_save(limit).max(MODEST_GUEST / self.speed);
+        let mut guest = Guest {
+            rate: self
+                .least_rate()
+                .max(fastest.min(FASTEST_GUEST / self.speed)),
+            working_set: self.working_set(),
+            curve: None,
+        };
+        let mut samples = self.samples();
+        let current = samples.pop();
+        guest.curve = Curve::through(&samples);
+        if let Some(current) = current
+            && (self.current.is_whole || current.size > guest.changes_in(current.work))
+        {
+            samples.push(current);
+            guest.curve = Curve::through(&samples);
+        }
+        guest
+    }
+
+    /// Half the rate at which two rounds at the lowest cap just keep the limit. To be ready for a
+    /// faster guest, every guest would need the lowest cap.
+    fn fastest_to_save(&self, limit: f64) -> f64 {
+        // The positive solution of square * rate^2 + TIME_TO_SUSPEND * rate = limit.
+        let square = self.working_set() * LEAST_SHARE * LEAST_SHARE;
+        let root = (TIME_TO_SUSPEND * TIME_TO_SUSPEND + 4.0 * square * limit).sqrt();
+        limit / (TIME_TO_SUSPEND + root)
+    }
+
+    /// What the guest changes in a round without a cap.
+    fn working_set(&self) -> f64 {
+        let mut bytes = 0;
+        for pair in self.rounds.windows(2) {
+            let is_over = !std::ptr::eq(&pair[1], self.current) || self.current.is_whole;
+            bytes = if is_over && !pair[0].was_capped() {
+                pair[1].bytes
+            } else {
+                bytes.max(pair[1].bytes)
+            };
+        }
+        self.time(bytes)
+    }
+
+    fn samples(&self) -> Vec<Sample> {
+        let sample = |pair: &[SeenRound]| Sample {
+            work: pair[0].work().max(0.001),
+            size: self.time(pair[1].bytes),
+        };
+        self.rounds.windows(2).map(sample).collect()
     }
 
     fn least_rate(&self) -> f64 {
@@ -117,31 +272,48 @@ impl<'a> Outlook<'a> {
         of_last.max(self.current.rate_during(self.last)) / self.speed
     }
 
-    fn is_saturated(&self) -> bool {
-        let has_not_shrunk = |round: &SeenRound, before: &SeenRound| {
-            round.bytes as f64 >= NOT_SHRUNK * before.bytes as f64
+    /// A guest that writes the same pages again and again has rounds that do not shrink, or seems
+    /// the faster, the shorter a round is.
+    fn hides_its_rate(&self) -> bool {
+        let has_shrunk = |round: &SeenRound, before: &SeenRound| {
+            (round.bytes as f64) < NOT_SHRUNK * before.bytes as f64
         };
-        has_not_shrunk(self.last, self.before) || has_not_shrunk(self.current, self.last)
+        let seems_faster =
+            self.current.rate_during(self.last) > SAME * self.last.rate_during(self.before);
+        !has_shrunk(self.current, self.last)
+            || !has_shrunk(self.last, self.before) && !self.current.is_whole
+            || seems_faster && !self.last.was_capped()
     }
 
-    /// A guest that writes the same pages again and again seems the faster, the shorter a round is.
-    fn is_rate_known(&self) -> bool {
-        let [.., earlier, _, _, _] = self.rounds else {
-            return false;
-        };
-        self.least_rate() <= SAME_RATE * self.before.rate_during(earlier) / self.speed
+    /// The guest's work in the last live round, with these shares of its speed for the rest of this
+    /// round and in the later ones.
+    fn last_work(&self, guest: Guest, share_now: f64, share_later: f64) -> f64 {
+        let work = self.current.work() + share_now * self.rest_of_round(guest);
+        self.work_after(work, guest, share_later)
     }
 
-    /// With these shares of its speed, for the rest of this round and in the later ones.
-    fn last_copy(&self, guest: Guest, share_now: f64, share_later: f64) -> f64 {
-        let changed_in = |work: f64| (guest.rate * work).min(guest.working_set);
-        let length = changed_in(self.last.work()).max(self.time(self.current.bytes));
-        let rest = (length - self.current.elapsed).max(0.0);
-        let mut next = changed_in(self.current.work() + share_now * rest);
+    /// The same for the worst guest, which gets the lowest cap once it has outlasted the likely one.
+    fn last_work_if_mistaken(&self, likely: Guest, worst: Guest, share: f64) -> f64 {
+        let rest = self.rest_of_round(worst);
+        let unnoticed = self.rest_of_round(likely).min(rest);
+        let work = self.current.work() + share * unnoticed + LEAST_SHARE * (rest - unnoticed);
+        self.work_after(work, worst, LEAST_SHARE)
+    }
+
+    /// The work in the last live round, from that in this one.
+    fn work_after(&self, mut work: f64, guest: Guest, share: f64) -> f64 {
         for _ in self.rounds.len()..LIVE_ROUNDS {
-            next = changed_in(share_later * next);
+            work = share * guest.changes_in(work);
         }
-        next
+        work
+    }
+
+    fn rest_of_round(&self, guest: Guest) -> f64 {
+        let mut length = self.time(self.current.bytes);
+        if !self.current.is_whole {
+            length = length.max(guest.changes_in(self.last.work()));
+        }
+        (length - self.current.elapsed).max(0.0)
     }
 
     fn time(&self, bytes: u64) -> f64 {

@@ -6,6 +6,9 @@ use std::time::Duration;
 /// `SPP_MAX_ITERATIONS`.
 pub(super) const LIVE_ROUNDS: usize = 5;
 
+/// `MAX_BATCH_SIZE` pages.
+pub(super) const FULL_BATCH: u64 = 1024 * 4096;
+
 /// `SPP_TARGET_DIRTY_COUNT`: after a round of fewer pages, the guest is suspended.
 const FEW_PAGES: u64 = 50 * 4096;
 
@@ -15,6 +18,8 @@ const SHORTEST_MEASUREMENT: Duration = Duration::from_millis(100);
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct SeenRound {
     pub bytes: u64,
+    /// Its last batch has begun, so it gets no larger.
+    pub is_whole: bool,
     /// The seconds that it has lasted.
     pub elapsed: f64,
     /// Those in which the guest had no cap.
@@ -30,6 +35,10 @@ impl SeenRound {
             bytes,
             ..SeenRound::default()
         }
+    }
+
+    pub(super) fn was_capped(&self) -> bool {
+        self.capped > 0.0
     }
 
     /// The time in which the guest would have changed as much at full speed.
@@ -92,14 +101,14 @@ impl Rounds {
         }
     }
 
-    pub(super) fn add_batch(&mut self, number: usize, bytes: u64, end: u64) {
+    pub(super) fn add_batch(&mut self, number: usize, bytes: u64, end: u64, is_last: bool) {
         if number >= self.measured_round {
             self.measured_from.get_or_insert(self.announced);
         }
         // Rounds of a few pages can pass unseen.
         self.all.resize(number, SeenRound::default());
         if let Some(round) = self.all.last_mut() {
-            round.bytes = bytes;
+            (round.bytes, round.is_whole) = (bytes, is_last);
         }
         self.announced = end;
     }

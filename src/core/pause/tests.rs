@@ -11,6 +11,9 @@ const PAGE: u64 = 4096;
 /// What the transport holds back of a round.
 const TAIL: u64 = 68 * 1024;
 
+/// In MiB/s.
+const FASTEST_GUEST: f64 = 2048.0;
+
 /// Sizes are in MiB, speeds in MiB/s, and times in seconds.
 #[derive(Debug, Clone, Copy)]
 struct Case {
@@ -19,9 +22,13 @@ struct Case {
     rate: f64,
     /// A second, slow writer, which never meets a page twice.
     trickle: f64,
+    /// What it changes grows with this power of its work: below 1 if it favours some pages.
+    power: f64,
     link: f64,
     /// How long `xl sched-credit2` takes.
     command: f64,
+    /// How long it works on at full speed after the last live round.
+    time_to_suspend: f64,
     has_caps: bool,
     limit: Option<f64>,
     may_cancel: bool,
@@ -33,19 +40,22 @@ const DATABASE: Case = Case {
     working_set: 2048.0,
     rate: 1024.0,
     trickle: 0.0,
+    power: 1.0,
     link: 220.0,
     command: 0.02,
+    time_to_suspend: 0.03,
     has_caps: true,
     limit: Some(1.0),
     may_cancel: true,
 };
 
-/// Random bytes on 2 Mbit/s, between slow hosts.
+/// Random bytes on 2 Mbit/s, between slow hosts. It has no operating system that must suspend.
 const SMALL_GUEST: Case = Case {
     memory: 10.0,
     working_set: 6.0,
     link: 0.238,
     command: 0.3,
+    time_to_suspend: 0.0,
     ..DATABASE
 };
 
@@ -85,7 +95,7 @@ impl Model {
             pages = self.take_dirty_pages();
         }
         self.outcome.was_capped_at_suspend = self.cap.is_some();
-        self.pass(0.03);
+        self.pass(self.case.time_to_suspend);
         self.outcome.was_suspended = true;
         let (pages, began) = (self.take_dirty_pages(), self.outcome.time);
         let copied = self.copy(number + 1, pages);
@@ -98,7 +108,9 @@ impl Model {
 
     fn take_dirty_pages(&mut self) -> u64 {
         let (case, work) = (self.case, std::mem::take(&mut self.work));
-        let dirty = (case.rate * work).min(case.working_set) + case.trickle * work;
+        let passes = (case.rate * work / case.working_set).min(1.0);
+        let rewritten = (case.working_set * passes.powf(case.power)).min(FASTEST_GUEST * work);
+        let dirty = rewritten + case.trickle * work;
         (dirty.min(case.memory) * MIB) as u64 / PAGE
     }
 
@@ -108,8 +120,14 @@ impl Model {
             let batch = (pages * PAGE - bytes).min(1024 * PAGE);
             bytes += batch;
             let end = self.sent + batch;
-            self.tell(CopyEvent::Batch { round, bytes, end })?;
-            if batch < 1024 * PAGE && self.case.limit.is_some() {
+            let is_last = batch < 1024 * PAGE;
+            self.tell(CopyEvent::Batch {
+                round,
+                bytes,
+                end,
+                is_last,
+            })?;
+            if is_last && self.case.limit.is_some() {
                 self.send(batch.saturating_sub(TAIL))?;
                 self.tell(CopyEvent::RoundEnds { sent: self.sent })?;
                 while self.tell(CopyEvent::Tick)? == Steering::Hold {
@@ -198,7 +216,8 @@ fn migrate(case: Case) -> Outcome {
         outcome: Outcome::default(),
     };
     model.outcome.is_cancelled = model.migrate().is_none();
-    assert_eq!(model.cap, None, "a cap is left: {case:?}");
+    let is_capped = model.cap.is_some() && !model.outcome.was_suspended;
+    assert!(!is_capped, "a guest goes on with a cap: {case:?}");
     model.outcome
 }
 
@@ -245,7 +264,22 @@ fn a_small_guest_on_a_slow_link_reaches_the_limit() {
             });
             let what = format!("{times_the_link} {memory} {ours:?}");
             assert!(!ours.is_cancelled && ours.last_copy <= limit, "{what}");
+            assert!(!ours.was_capped_at_suspend, "{what}");
         }
+    }
+}
+
+#[test]
+fn on_a_slow_link_too_the_cap_is_lifted_before_the_suspend() {
+    for (times_the_link, limit) in [(15.0, 1.45), (25.0, 1.75), (40.0, 4.2)] {
+        let ours = migrate(Case {
+            rate: times_the_link * SMALL_GUEST.link,
+            limit: Some(limit),
+            time_to_suspend: DATABASE.time_to_suspend,
+            ..SMALL_GUEST
+        });
+        assert!(!ours.is_cancelled && ours.last_copy <= limit, "{ours:?}");
+        assert!(!ours.was_capped_at_suspend, "{ours:?}");
     }
 }
 
@@ -260,6 +294,89 @@ fn a_guest_that_is_only_a_little_too_fast_keeps_much_of_its_speed() {
     assert!(!ours.is_cancelled && ours.last_copy <= 1.0, "{ours:?}");
     let gentle = ours.caps.iter().all(|cap| *cap >= 30);
     assert!(gentle && !ours.caps.is_empty(), "{ours:?}");
+}
+
+/// Guests with a working set that takes 3 or 9 s, on links from 10 Mbit/s to 10 Gbit/s.
+fn grid(memory_in_sets: f64, rates: &[f64]) -> Vec<Case> {
+    let mut cases = Vec::new();
+    for link in [1.3, 11.0, 112.0, 220.0, 1000.0] {
+        for seconds in [3.01, 9.01] {
+            for rate in rates.iter().filter(|rate| **rate * link <= FASTEST_GUEST) {
+                // The slowest link needs most of a second for the suspend alone.
+                let limit = if link < 2.0 { 2.5 } else { 1.0 };
+                cases.push(Case {
+                    memory: memory_in_sets * seconds * limit * link,
+                    working_set: seconds * limit * link,
+                    rate: rate * link,
+                    link,
+                    limit: Some(limit),
+                    ..DATABASE
+                });
+            }
+        }
+    }
+    cases
+}
+
+/// The highest cap that keeps the limit in so many rounds, for somebody who knows the guest.
+fn best_cap(case: Case, rounds: i32) -> f64 {
+    let rate = case.rate / case.link;
+    let left = case.limit.unwrap() - rate * case.time_to_suspend;
+    100.0 / rate * (left * case.link / case.working_set).powf(1.0 / f64::from(rounds))
+}
+
+fn lowest_cap(outcome: &Outcome) -> f64 {
+    f64::from(*outcome.caps.iter().min().unwrap())
+}
+
+#[test]
+fn a_guest_that_shows_its_rate_gets_nearly_the_best_cap_and_uses_the_limit() {
+    for case in grid(1.01, &[0.75]) {
+        let ours = migrate(case);
+        let (limit, what) = (case.limit.unwrap(), format!("{case:?}\n{ours:?}"));
+        assert!(!ours.is_cancelled && ours.last_copy <= limit, "{what}");
+        assert!(ours.last_copy >= 0.4 * limit, "{what}");
+        assert!(ours.caps.iter().all(|cap| *cap >= 50), "{what}");
+    }
+}
+
+#[test]
+fn three_rounds_share_the_slowing_of_a_guest_that_hides_its_rate() {
+    for case in grid(1.01, &[1.5, 2.0, 3.0, 4.65]) {
+        let ours = migrate(case);
+        let (limit, what) = (case.limit.unwrap(), format!("{case:?}\n{ours:?}"));
+        assert!(!ours.is_cancelled && ours.last_copy <= limit, "{what}");
+        assert!(lowest_cap(&ours) > 1.0, "{what}");
+        // On the slowest link, a round is over after two or three batches.
+        let is_near_the_best = lowest_cap(&ours) >= best_cap(case, 3) / 5.0;
+        assert!(is_near_the_best || case.link < 2.0, "{what}");
+        let was_let_go = ours.caps.last() == Some(&100);
+        assert!(was_let_go || ours.last_copy >= 0.25 * limit, "{what}");
+    }
+}
+
+/// The last live round then has to be planned before anything is known of the rate.
+#[test]
+fn with_two_rounds_left_no_guest_gets_less_than_the_fastest_would_need() {
+    for case in grid(8.0, &[1.5, 3.0, 4.65]) {
+        let ours = migrate(case);
+        let (limit, what) = (case.limit.unwrap(), format!("{case:?}\n{ours:?}"));
+        assert!(!ours.is_cancelled && ours.last_copy <= limit, "{what}");
+        let rate = FASTEST_GUEST.min(12.0 * case.link);
+        let needed = best_cap(Case { rate, ..case }, 2);
+        assert!(lowest_cap(&ours) >= (0.7 * needed).floor(), "{what}");
+    }
+}
+
+#[test]
+fn a_guest_that_favours_some_pages_is_not_cancelled_for_that() {
+    for memory in [1.01, 8.0] {
+        let fast_links = grid(memory, &[1.0, 2.0, 4.65]).into_iter();
+        for case in fast_links.filter(|case| case.link > 200.0) {
+            let ours = migrate(Case { power: 0.5, ..case });
+            assert!(!ours.is_cancelled, "{case:?}\n{ours:?}");
+        }
+    }
 }
 
 #[test]
@@ -328,9 +445,10 @@ fn any_guest_is_within_the_limit_or_cancelled_and_slowed_only_if_it_must_be() {
         if alone.last_copy <= 0.9 * limit {
             assert!(ours.caps.is_empty() && !ours.is_cancelled, "{what}");
         }
-        // Caps can do it if two rounds at the lowest one would.
-        let shrinks_to = (case.rate + case.trickle) / link / 100.0;
-        let is_reachable = alone.last_copy * shrinks_to.powi(2) < limit / 4.0;
+        // Caps can do it if two rounds at the lowest one would, for a guest twice as fast.
+        let rate = 2.0 * (case.rate + case.trickle) / link;
+        let is_reachable =
+            alone.last_copy * (rate / 100.0).powi(2) + rate * case.time_to_suspend < limit;
         if case.has_caps && is_reachable && alone.last_copy > 1.2 * limit {
             assert!(!ours.is_cancelled && ours.last_copy <= limit, "{what}");
         }
@@ -355,23 +473,50 @@ fn a_limit_is_read_as_people_write_it() {
 }
 
 #[test]
-fn a_small_round_that_outlasts_the_limit_may_be_the_last_copy() {
+fn a_round_that_outlasts_the_limit_may_be_the_last_copy() {
     let limit = PauseLimit {
         time: Duration::from_secs(1),
         may_cancel: true,
     };
     let mut controller = Controller::new(Some(limit), false);
     let at = Duration::from_secs;
-    let batch = |round, bytes, end| CopyEvent::Batch { round, bytes, end };
+    let batch = |round, bytes, end| CopyEvent::Batch {
+        round,
+        bytes,
+        end,
+        is_last: false,
+    };
     controller.on_event(at(0), batch(1, 900 * PAGE, 900 * PAGE));
     controller.on_event(at(5), CopyEvent::Tick);
     assert!(!controller.take_doubt());
-    controller.on_event(at(5), batch(2, 300 * PAGE, 1200 * PAGE));
+    controller.on_event(at(5), batch(2, 3000 * PAGE, 3900 * PAGE));
     controller.on_event(at(6), CopyEvent::Tick);
     assert!(!controller.take_doubt());
     controller.on_event(at(7), CopyEvent::Tick);
     assert!(controller.take_doubt());
     assert!(!controller.take_doubt());
+    // Nobody has answered.
+    controller.on_event(at(9), CopyEvent::Tick);
+    assert!(controller.take_doubt());
+    controller.guest_runs();
+    controller.on_event(at(12), CopyEvent::Tick);
+    assert!(!controller.take_doubt());
+    controller.on_event(at(12), batch(3, 3000 * PAGE, 6900 * PAGE));
+    controller.on_event(at(14), CopyEvent::Tick);
+    assert!(controller.take_doubt());
     controller.guest_is_suspended();
-    assert_eq!(controller.on_event(at(7), CopyEvent::Tick), Steering::Stop);
+    assert_eq!(controller.on_event(at(14), CopyEvent::Tick), Steering::Stop);
+}
+
+#[test]
+fn a_limit_that_cannot_hold_for_an_unknown_stream_is_reported() {
+    let limit = PauseLimit {
+        time: Duration::from_secs(1),
+        may_cancel: true,
+    };
+    for (limit, notes) in [(Some(limit), vec![CopyNote::NotFollowed]), (None, vec![])] {
+        let mut controller = Controller::new(limit, false);
+        controller.on_event(Duration::ZERO, CopyEvent::UnknownFormat);
+        assert_eq!(controller.take_notes(), notes);
+    }
 }

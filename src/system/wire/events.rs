@@ -1,7 +1,7 @@
 //! Takes what the sending thread sees of the rounds to the caller of
 //! [`System::send_stream`](crate::system::System::send_stream), and holds the stream back for it.
 
-use crate::core::migration::stream::{CopyRound, Stream};
+use crate::core::migration::stream::{CopyRound, Mark, Stream};
 use crate::core::pause::{CopyEvent, Steering};
 use crate::core::wire::receipts::PER_RECEIPT;
 use crate::system::signals::is_readable;
@@ -73,7 +73,7 @@ impl Reporter {
 
     /// xl has written so many bytes, which were fed to the stream. Waits if they are the last ones, and
     /// the follower guards the end.
-    pub(super) fn has_read(&mut self, stream: &Stream, sent: u64, is_complete: bool) -> Flow {
+    pub(super) fn has_read(&mut self, stream: &Stream, sent: u64, mark: Option<Mark>) -> Flow {
         if stream.round() != self.round
             && let CopyRound::Pages { number, bytes } = stream.round()
         {
@@ -82,9 +82,13 @@ impl Reporter {
                 round: number,
                 bytes,
                 end: sent.saturating_add(stream.body()),
+                is_last: stream.rest_of_round().is_some(),
             });
         }
-        if is_complete {
+        if mark == Some(Mark::Unknown) {
+            self.tell(CopyEvent::UnknownFormat);
+        }
+        if mark == Some(Mark::Complete) {
             self.tell(CopyEvent::Complete { sent });
             if self.holds_end && self.released.recv().is_err() {
                 return Flow::Stop;

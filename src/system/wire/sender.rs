@@ -234,12 +234,11 @@ impl Pump {
             };
             self.chooser.note(packing, length, bytes.len());
             let sent = lock(&self.tally).add(length, bytes.len());
-            let is_complete = mark == Some(Mark::Complete);
-            if self.reporter.has_read(&stream, sent, is_complete) == Flow::Stop {
+            if self.reporter.has_read(&stream, sent, mark) == Flow::Stop {
                 return;
             }
             // Now, because xl does not wait for this process to end.
-            if is_complete {
+            if mark == Some(Mark::Complete) {
                 lock(&self.tally).report();
             }
             if self.to.write_all(bytes).is_err()

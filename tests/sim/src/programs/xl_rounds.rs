@@ -71,6 +71,7 @@ impl<'a> Rounds<'a> {
             round: 1,
             bytes: memory,
             end: memory,
+            is_last: false,
         });
         Some(rounds)
     }
@@ -96,17 +97,19 @@ impl<'a> Rounds<'a> {
         let bytes = STEP.min(self.size - self.copied);
         self.copied += bytes;
         self.sent += bytes;
+        let is_last = self.is_round_over() && !self.size.is_multiple_of(FULL_BATCH);
         self.tell(CopyEvent::Batch {
             round: self.number,
             bytes: self.copied,
             end: self.sent,
+            is_last,
         });
         self.lab.pass(bytes / LINK);
         if let Some(real) = self.lab.real_programs() {
             real.send_round(self.lab, self.id, self.copied - bytes, bytes);
         }
         self.tell(CopyEvent::Confirmed(self.sent));
-        if self.is_round_over() && !self.size.is_multiple_of(FULL_BATCH) {
+        if is_last {
             self.tell(CopyEvent::RoundEnds { sent: self.sent });
         }
         while self.tell(CopyEvent::Tick) == Steering::Hold {
