@@ -9,10 +9,16 @@ pub(crate) mod sender;
 use rustix::pipe::fcntl_setpipe_size;
 use std::os::fd::AsFd;
 
-/// Makes room for two frames. What waits in a pipe when the domU is suspended adds to its pause, so
-/// no more than that. It also works with a smaller pipe.
-fn widen(pipe: impl AsFd) {
-    let _ = fcntl_setpipe_size(pipe, 2 * crate::core::wire::frames::LARGEST);
+/// For a pipe whose content no receipt accounts for. What waits there when the domU is suspended
+/// adds to its pause.
+const FEW_FRAMES: usize = 2;
+
+/// For the others. The link then has work for a moment in which this program gets no processor.
+const MORE_FRAMES: usize = 4;
+
+/// Makes room for so many frames. It also works with a smaller pipe.
+fn widen(pipe: impl AsFd, frames: usize) {
+    let _ = fcntl_setpipe_size(pipe, frames * crate::core::wire::frames::LARGEST);
 }
 
 /// Whether the processor has instructions for AES-GCM.

@@ -1,7 +1,7 @@
 //! The target's end of the wire: turns frames back into the stream that `xl` wrote.
 
 use crate::core::wire::frames::{BadFrame, FrameDecoder};
-use crate::system::wire::widen;
+use crate::system::wire::{MORE_FRAMES, widen};
 use std::fs::File;
 use std::io::{self, BufReader, Write};
 use std::os::fd::OwnedFd;
@@ -16,8 +16,8 @@ const BUFFER: usize = 64;
 /// The thread is not waited for: it may wait for a source that never sends again.
 pub(crate) fn decode(frames: File) -> io::Result<(File, Receiver<BadFrame>)> {
     let (plain, mut to) = io::pipe()?;
-    widen(&frames);
-    widen(&to);
+    widen(&frames, MORE_FRAMES);
+    widen(&to, MORE_FRAMES);
     let (report, reported) = channel();
     thread::Builder::new().spawn(move || {
         let mut decoder = FrameDecoder::new(BufReader::with_capacity(BUFFER, frames));

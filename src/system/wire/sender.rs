@@ -15,7 +15,7 @@ use crate::system::real::{RealSystem, now};
 use crate::system::signals::is_readable;
 use crate::system::wire::bandwidth::Bandwidth;
 use crate::system::wire::events::{self, Listener, Reporter};
-use crate::system::wire::widen;
+use crate::system::wire::{FEW_FRAMES, MORE_FRAMES, widen};
 use crate::system::{Call, CallError, Flow, Output, StreamFollower, System};
 use crate::system::{process, transport};
 use rustix::process::{Pid, Signal};
@@ -210,11 +210,14 @@ struct Pump {
 impl Pump {
     /// Sends each piece as soon as it is read: after some of them xl waits for an answer.
     fn run(mut self) {
-        widen(&self.to);
+        match self.compression {
+            Compression::Never => widen(&self.to, FEW_FRAMES),
+            Compression::Auto | Compression::Always => widen(&self.to, MORE_FRAMES),
+        }
         // With a limit, what waits here when the domU is suspended would go slowly. And the end of
         // a round can be held back only if it does not fit in.
         if self.bandwidth.is_none() && !self.reporter.holds {
-            widen(&self.from);
+            widen(&self.from, FEW_FRAMES);
         }
         let mut encoder = FrameEncoder::default();
         let mut stream = Stream::default();
