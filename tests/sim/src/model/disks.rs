@@ -5,7 +5,7 @@ use crate::model::Fleet;
 use crate::model::drbd::{JUST_CREATED, replace};
 use crate::model::fencing::is_old;
 use crate::model::sync::Comparison;
-use xen_drbd::core::drbd::{Connection, Disk, Replication, Role};
+use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Replication, Role};
 
 impl Fleet {
     /// It has `disk none`.
@@ -39,27 +39,60 @@ impl Fleet {
         let Some(replica) = self.replica(host, resource) else {
             return;
         };
+        let is_v9 = self.host(host).drbd == DrbdVersion::V9;
+        let is_contradicted = replica.connected().any(|(peer, _)| {
+            let exposed = self.exposed_by_primary(peer, resource);
+            exposed.is_some_and(|generation| generation != replica.current)
+        });
         let is_in_doubt = replica.peers.iter().any(|(peer, link)| {
-            // A Primary without a disk still knows which generation its guest has seen.
-            let is_vouched_for = link.seen_role == Role::Primary && self.is_newest(host, resource);
+            // DRBD 8 trusts each disk that is connected (`sanitize_state`).
             let is_compared = link.state == Connection::Connected
-                && (!link.seen_disks.contains(&Disk::Diskless) || is_vouched_for);
+                && (!link.seen_disks.contains(&Disk::Diskless) || !is_v9);
             replica.options.net(peer).fencing.guards()
                 && !self.is_client(peer, resource)
                 && !is_compared
                 && !is_old(&link.seen_disks)
         });
-        if !is_in_doubt {
+        if !is_in_doubt && !is_contradicted {
             let replica = self.replica_mut(host, resource).expect("just seen");
             replace(&mut replica.disks, &Disk::Consistent, &Disk::UpToDate);
         }
     }
 
-    fn is_newest(&self, host: &str, resource: &str) -> bool {
-        self.other_hosts(host, resource).iter().all(|other| {
-            let comparison = self.compare(resource, host, other);
-            matches!(comparison, Comparison::Same | Comparison::FirstNewer)
-        })
+    /// The generation that the guest has seen, if this host is Primary without a disk.
+    pub(crate) fn exposed_by_primary(&self, host: &str, resource: &str) -> Option<u64> {
+        let replica = self.replica(host, resource)?;
+        (replica.role == Role::Primary && replica.is_diskless()).then_some(replica.exposed)
+    }
+
+    /// A Primary without a disk vouches for a disk with the generation that its guest has seen, and
+    /// DRBD 9 distrusts any other (`sanitize_state`). That is decided when the two connect.
+    pub(crate) fn meet_diskless_primary(&mut self, host: &str, resource: &str, peer: &str) {
+        let Some(exposed) = self.exposed_by_primary(peer, resource) else {
+            return;
+        };
+        let replica = self.replica_mut(host, resource).expect("a replica");
+        if replica.current == exposed {
+            replace(&mut replica.disks, &Disk::Consistent, &Disk::UpToDate);
+            replace(&mut replica.disks, &Disk::Outdated, &Disk::UpToDate);
+        } else {
+            replace(&mut replica.disks, &Disk::UpToDate, &Disk::Consistent);
+        }
+    }
+
+    /// The hosts without a disk learn the generation of the peers from which they read.
+    pub(crate) fn follow_generations(&mut self) {
+        for resource in &mut self.resources {
+            let mut learned = Vec::new();
+            for (host, replica) in resource.on.iter().filter(|(_, it)| it.is_diskless()) {
+                let mut peers = replica.connected();
+                let good = peers.find(|(_, it)| it.silent_since.is_none() && it.is_up_to_date());
+                learned.extend(good.map(|(peer, _)| (host.clone(), resource.on[peer].current)));
+            }
+            for (host, generation) in learned {
+                resource.on.get_mut(&host).expect("just seen").exposed = generation;
+            }
+        }
     }
 
     /// Lets each disk follow what its connected peers show.
@@ -147,6 +180,9 @@ impl Fleet {
     /// Its resyncs end, in both directions.
     pub fn detach(&mut self, host: &str, resource: &str) {
         if let Some(replica) = self.replica_mut(host, resource) {
+            if replica.is_up_to_date() {
+                replica.exposed = replica.current;
+            }
             replica.disks.fill(Disk::Diskless);
         }
         for peer in self.other_hosts(host, resource) {

@@ -124,6 +124,9 @@ pub struct Replica {
     pub corrupt: u64,
     /// The current data generation (UUID).
     pub current: u64,
+    /// Without a disk: the generation that it has read last, from its own disk or that of a peer.
+    #[serde(default)]
+    pub exposed: u64,
     /// Older generations whose data is contained in the current one.
     pub history: Vec<u64>,
     /// DRBD 9: the next write without a peer begins a new generation.
@@ -251,6 +254,7 @@ impl Replica {
             crashed: false,
             corrupt: 0,
             current: generation,
+            exposed: generation,
             history: Vec::new(),
             bump_on_write: false,
             peers: BTreeMap::new(),

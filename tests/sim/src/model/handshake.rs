@@ -3,7 +3,7 @@
 use crate::model::drbd::replace;
 use crate::model::sync::Comparison;
 use crate::model::{Fleet, PeerLink, Replica};
-use xen_drbd::core::drbd::{Connection, Disk, Replication, Role};
+use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Replication, Role};
 
 /// One of the two, as it was before they met.
 struct End<'a> {
@@ -103,6 +103,14 @@ impl Fleet {
             }
             return self.refuse_connection(resource, a, b, why);
         }
+        let meets_other_data = ends.iter().any(|end| {
+            let exposed = self.exposed_by_primary(end.peer, resource);
+            !end.replica.is_diskless() && exposed.is_some_and(|it| it != end.replica.current)
+        });
+        // `receive_uuids`: "Can only connect to data with current UUID".
+        if meets_other_data && self.host(a).drbd != DrbdVersion::V9 {
+            return self.refuse_connection(resource, a, b, "the Primary has seen other data");
+        }
         // A diskless replica is neither the source nor the target of a resync.
         let are_compared = !ends.iter().any(|end| end.replica.is_diskless());
         let older = match self.compare(resource, a, b) {
@@ -127,6 +135,7 @@ impl Fleet {
         // a new disk).
         let target = older.or(only(&ends, |end| !end.is_whole()).filter(|_| are_compared));
         for end in &ends {
+            self.meet_diskless_primary(end.host, resource, end.peer);
             let replica = self.replica_mut(end.host, resource).expect("a replica");
             replica.crashed &= !are_compared;
             let link = replica.peers.get_mut(end.peer).expect("a connection");

@@ -126,6 +126,7 @@ impl Fleet {
                 }
             }
         }
+        self.follow_generations();
         self.log(format!("{host}: {resource} new data generation"));
     }
 
@@ -503,6 +504,7 @@ impl Fleet {
                 link.seen_disks = disks;
             }
         }
+        self.follow_generations();
         self.count_votes();
     }
 }

@@ -99,6 +99,36 @@ fn a_primary_with_a_failed_disk_depends_on_its_peer_until_it_has_a_new_one() {
 }
 
 #[test]
+fn a_primary_without_a_disk_vouches_for_the_data_that_its_guest_has_seen() {
+    for version in [DrbdVersion::V84, DrbdVersion::V9] {
+        let it = pair(version);
+        it.lead(A);
+        it.0.with(|f| f.fail_disk(A, "r0"));
+        it.power_off(B);
+        it.boot(B);
+        assert_eq!(it.disks(B), "UpToDate/Diskless");
+        assert!(it.writes(A));
+    }
+}
+
+#[test]
+fn a_primary_without_a_disk_takes_no_older_data() {
+    for (version, connection) in [
+        (DrbdVersion::V84, "StandAlone"),
+        (DrbdVersion::V9, "Connected"),
+    ] {
+        let it = pair(version);
+        it.lead(A);
+        it.cut(A, &[B]);
+        assert!(it.writes(A));
+        it.0.with(|f| f.fail_disk(A, "r0"));
+        it.mend(A, &[B]);
+        assert_eq!(it.connections(A), connection);
+        assert!(!it.writes(A));
+    }
+}
+
+#[test]
 fn suspended_io_is_shown_and_holds_writes_back() {
     for version in [DrbdVersion::V84, DrbdVersion::V9] {
         let it = pair(version);
