@@ -650,12 +650,12 @@ fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
         let mut away = disk
             .links
             .iter()
-            .filter(|link| link.is_lost() && !link.is_diskless);
+            .filter(|link| !link.is_connected() && !link.is_diskless);
         match (substitute, away.next()) {
             (None, Some(link)) => {
                 return vec![Problem::OnlyDiskAway(name.clone(), peer_name(link))];
             }
-            (None, None) => return vec![Problem::LocalDiskFailed(name.clone(), None)],
+            (None, None) => return vec![without_good_disk(disk)],
             (substitute, _) => problems.push(Problem::LocalDiskFailed(name.clone(), substitute)),
         }
     }
@@ -672,6 +672,19 @@ fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
         }
     }
     problems
+}
+
+/// DRBD calls a connected disk UpToDate if it has what the guest has seen, so any other is older.
+fn without_good_disk(disk: &DiskOnHost<'_>) -> Problem {
+    let name = disk.name().clone();
+    let has_older_data = |link: &&DrbdLink<'_>| {
+        let mut volumes = link.peer.into_iter().flat_map(|peer| &peer.volumes);
+        volumes.any(|it| matches!(it.disk, Disk::Consistent | Disk::Outdated))
+    };
+    match disk.links.iter().find(has_older_data) {
+        Some(link) => Problem::OnlyOlderDisk(name, peer_name(link)),
+        None => Problem::LocalDiskFailed(name, None),
+    }
 }
 
 /// The domU runs on this disk, and cannot write to it.

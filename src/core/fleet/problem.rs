@@ -115,6 +115,8 @@ pub enum Problem {
     LocalDiskFailed(ResourceName, Option<PeerName>),
     /// The disk here has failed, and this peer, which has another, is not connected.
     OnlyDiskAway(ResourceName, PeerName),
+    /// The local disk has failed, and that of this peer lacks the last writes.
+    OnlyOlderDisk(ResourceName, PeerName),
     PeerDiskFailed {
         resource: ResourceName,
         peer: PeerName,
@@ -418,6 +420,11 @@ impl DomuProblem {
             Problem::LocalDiskFailed(name, None) => {
                 msg!("no disk of {} is left, neither here nor connected", name)
             }
+            Problem::OnlyOlderDisk(name, peer) => msg!(
+                "local disk of {} failed, and {} has only older data",
+                name,
+                peer.called
+            ),
             Problem::OnlyDiskAway(name, peer) => msg!(
                 "local disk of {} failed, and {} is not connected",
                 name,
@@ -543,8 +550,7 @@ impl DomuProblem {
                 LinkFix::Nothing => vec![],
             },
             Problem::LocalDiskFailed(name, peer) => {
-                let attach = format!("drbdadm attach {name}");
-                let attach = Advice::If(msg!("the disk is in order"), attach);
+                let attach = attach_again(name);
                 if peer.is_none() {
                     let restore =
                         msg!("Else shut the domU down, and restore its disk from a backup.");
@@ -554,6 +560,12 @@ impl DomuProblem {
                 let migrate = Advice::If(msg!("it should run on a good disk meanwhile"), migrate);
                 vec![attach, Advice::replace_disk(name), migrate]
             }
+            Problem::OnlyOlderDisk(name, _) => vec![
+                attach_again(name),
+                Advice::Do(msg!(
+                    "Else shut the domU down, and choose between that data and a backup."
+                )),
+            ],
             Problem::OnlyDiskAway(_, peer) => vec![Advice::Do(msg!(
                 "Bring {} back: it may have the only good copy.",
                 peer.called
@@ -680,4 +692,9 @@ impl LinkEffect {
             LinkEffect::Other => msg!("DRBD is not connected to {}", peer),
         }
     }
+}
+
+fn attach_again(name: &ResourceName) -> Advice {
+    let attach = format!("drbdadm attach {name}");
+    Advice::If(msg!("the disk is in order"), attach)
 }

@@ -46,6 +46,7 @@ impl Problem {
             | Problem::WithoutDisk(_)
             | Problem::LocalDiskFailed(_, None)
             | Problem::OnlyDiskAway(..)
+            | Problem::OnlyOlderDisk(..)
             | Problem::NoQuorum(..)
             | Problem::Suspended(..)
             | Problem::NotConnected {
