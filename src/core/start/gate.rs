@@ -81,7 +81,7 @@ impl Permit {
     }
 
     /// The resources to claim, each with what shows that no other host uses it.
-    pub(crate) fn proofs(&self) -> &[(ResourceName, Proof)] {
+    pub fn proofs(&self) -> &[(ResourceName, Proof)] {
         &self.proofs
     }
 

@@ -11,13 +11,15 @@
 //! `cargo test --release -p walks interleavings -- --nocapture` prints the number of states, and
 //! for each violated property the shortest sequence of events.
 //!
-//! `failover` has a model of its own, with three hosts, and so has a start on a shared resource.
+//! `failover`, the word that a host is dead, a cold move without a third replica, and a start on a
+//! shared resource have models of their own.
 //!
 //! Not modelled: migrations, quorum, more than two hosts, more than one disk, a domU
 //! that ends for good, commands of an operator except `xl create` and the one that status names,
 //! toolstacks that lie, and the moment in which `xl create` runs while `xl list` does not show the
 //! domain yet.
 
+mod cold_move;
 mod dead_host;
 mod drbd;
 mod failover;
