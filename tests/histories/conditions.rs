@@ -58,6 +58,7 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         | "a start was interrupted"
         | "HOST stays up"
         | "this host stays up"
+        | "no snapshot is being taken"
         | "nothing uses it" => true,
         "you can log in to HOST another way, look there"
         | "it should run on a good disk meanwhile"
@@ -101,9 +102,7 @@ fn of_domu(fleet: &Fleet, pattern: &str, host: &str, domu: &Domu) -> Option<bool
         "it has, or you are unsure" => !has_latest_memory && running != Some(host),
         // Both are about another host than that of the command.
         "it is running only here" | "it is running there" => running.is_some_and(|on| on != host),
-        "it is running on both hosts" => {
-            copies.iter().filter(|(_, copy)| copy.executes()).count() > 1
-        }
+        "it is running on both hosts" => truth::runs_twice(fleet, domu),
         "its host is dead" => domu
             .hosts
             .iter()

@@ -125,6 +125,34 @@ fn declare(game: &mut Game<'_>, dead: &str, options: &str) -> Verdict<Vec<Ran>> 
     Ok(said)
 }
 
+pub fn change_places(game: &mut Game<'_>, pick: Pick) -> Verdict {
+    let dead = Vec::from_iter(game.dead.iter().copied());
+    let Some(&host) = pick.of(&dead) else {
+        return Ok(());
+    };
+    let mut domus = game.site.domus.iter();
+    let Some(domu) = domus.find(|domu| domu.hosts.contains(&host)) else {
+        return Ok(());
+    };
+    let Some(survivor) = game.runs_on(domu) else {
+        return Ok(());
+    };
+    game.dead.remove(host);
+    game.dead.insert(survivor);
+    // A third replica would bring the host up to date.
+    for other in domu.hosts.iter().filter(|it| **it != host) {
+        game.play(format!("power off {other}"))?;
+    }
+    play::boot(game, host)?;
+    game.play("wait 40s")?;
+    declare(game, survivor, " --accept-old-data")?;
+    if game.words.are_mutual(domu) {
+        game.situations
+            .add("each of two hosts was called dead on the other");
+    }
+    Ok(())
+}
+
 pub fn come_back(game: &mut Game<'_>, comeback: Comeback, pick: Pick) -> Verdict {
     let dead = Vec::from_iter(game.dead.iter().copied());
     let Some(&host) = pick.of(&dead) else {

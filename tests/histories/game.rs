@@ -5,8 +5,8 @@ use crate::losses::Losses;
 use crate::site::{Domu, Site};
 use crate::situations::Situations;
 use crate::stops::Stops;
-use crate::truth;
 use crate::words::Words;
+use crate::{caps, truth};
 use sim::io_errors::IoErrors;
 use sim::{Finding, Fleet, Kind, Lab, Millis, Ran, script};
 use std::collections::BTreeSet;
@@ -34,6 +34,8 @@ pub struct Game<'a> {
     pub dead: BTreeSet<&'static str>,
     /// `migrate ALL` has succeeded on these, and nothing else has happened since.
     pub emptied: Vec<&'static str>,
+    /// A domU, and a host on which all processes of its migration were killed.
+    pub may_be_slowed: BTreeSet<(&'static str, &'static str)>,
     pub situations: Situations,
     losses: Losses,
     errors: IoErrors,
@@ -62,6 +64,7 @@ impl<'a> Game<'a> {
             words: Words::default(),
             dead: BTreeSet::new(),
             emptied: vec![],
+            may_be_slowed: BTreeSet::new(),
             situations: Situations::default(),
             losses: Losses::default(),
             results_seen: 0,
@@ -139,7 +142,8 @@ impl<'a> Game<'a> {
         self.was_disturbed = self.lab.planned() > 0;
         self.was_calm = !self.was_disturbed && self.truth(truth::is_whole);
         self.lab.with(|fleet| self.losses.look(self.site, fleet));
-        self.lab.with(|fleet| self.words.look(self.site, fleet));
+        self.lab
+            .with(|fleet| self.words.look(self.site, fleet, self.was_disturbed));
         self.script.push(line.clone());
         script::perform(&self.lab, &line).unwrap_or_else(|why| panic!("{line}: {why}"))
     }
@@ -200,6 +204,7 @@ impl<'a> Game<'a> {
             }
         }
         self.losses.use_up();
+        caps::judge(self, &results);
         Ok(())
     }
 
@@ -210,7 +215,7 @@ impl<'a> Game<'a> {
         let domu = domu.expect("a finding begins with a domU or its resource");
         let is_about = |resource: String| text.contains(&format!("whose {resource} "));
         let is_at_risk = self.at_risk.contains(domu.name);
-        if finding.kind == Kind::TwoRun && self.words.are_mutual(domu) {
+        if finding.kind == Kind::TwoRun && self.words.excuse_two_copies(domu) {
             self.situations
                 .add("excused: two hosts called each other dead");
             self.at_risk.insert(domu.name);

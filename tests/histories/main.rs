@@ -1,12 +1,15 @@
 //! Random histories of commands and faults on simulated hosts, judged against the simulator's
 //! truth. README.md says what must hold, and how to play more of them.
 
+mod caps;
 mod conditions;
 mod deaths;
 mod disks;
+mod episodes;
 mod evacuation;
 mod failure;
 mod game;
+mod hangs;
 mod losses;
 mod obstacles;
 mod operator;
@@ -19,6 +22,7 @@ mod site;
 mod situations;
 mod steps;
 mod stops;
+mod thirds;
 mod truth;
 mod words;
 
@@ -79,7 +83,7 @@ fn history(seed: u64) -> impl ValueTree<Value = History> {
         failure_persistence: None,
         ..Config::default()
     });
-    let strategy = (steps::any_steps(), site::any_site());
+    let strategy = (episodes::any_steps(), site::any_site());
     strategy
         .new_tree(&mut runner)
         .expect("no history is rejected")

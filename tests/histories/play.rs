@@ -6,7 +6,10 @@ use crate::site::{Domu, Keys};
 use crate::steps::{
     Accident, Command, Fault, Interruption, Moment, Pick, Side, Step, Target, Verb,
 };
-use crate::{deaths, disks, obstacles, operator, reports, results, service, stops, truth};
+use crate::{
+    caps, deaths, disks, hangs, obstacles, operator, reports, results, service, stops, thirds,
+    truth,
+};
 use sim::model::Process;
 use sim::{Fleet, Ran};
 use std::collections::BTreeSet;
@@ -40,6 +43,7 @@ pub fn history(game: &mut Game<'_>, steps: &[Step]) -> Verdict {
         play(game, *step)?;
         game.play("wait 1s")?;
         game.forget_past_risks();
+        caps::forget_lifted(game);
         stops::judge(game);
         for (domu, was_well) in game.site.domus.iter().zip(ran) {
             if game.runs_on(domu).is_some() || !leaves_it_to_the_boot(step) {
@@ -77,6 +81,8 @@ fn leaves_it_to_the_boot(step: &Step) -> bool {
         Step::Boot(_) | Step::Repair | Step::Wait(_) | Step::Look => true,
         Step::Type(_, None) | Step::Put(..) | Step::FollowAdvice(_) => false,
         Step::Die(..) | Step::Try(..) | Step::ComeBack(..) | Step::LeaveFailedDisk(_) => false,
+        Step::ChangePlaces(_) | Step::MoveWithoutThird(..) | Step::Hang(..) => false,
+        Step::MakeBusy(_) | Step::SetCap(..) => true,
     }
 }
 
@@ -128,7 +134,14 @@ fn judge_unattended(game: &Game<'_>, without_power: &BTreeSet<&str>) -> Verdict 
 
 fn play(game: &mut Game<'_>, step: Step) -> Verdict {
     match step {
-        Step::Type(command, accident) => type_command(game, command, accident),
+        Step::Type(command, accident) => type_command(game, command, accident).map(drop),
+        Step::MoveWithoutThird(absence, command, accident) => {
+            thirds::move_without(game, absence, command, accident)
+        }
+        Step::Hang(hang, pick) => hangs::cause(game, hang, pick),
+        Step::MakeBusy(target) => caps::make_busy(game, resolve(game, target).0),
+        Step::SetCap(target, cap) => caps::set_own(game, resolve(game, target).0, cap),
+        Step::ChangePlaces(pick) => deaths::change_places(game, pick),
         Step::Fail(target, Fault::GuestReboots) => reboot(game, resolve(game, target).0),
         Step::Fail(target, fault) => {
             let domu = resolve(game, target).0;
@@ -211,6 +224,7 @@ pub fn power_cycle(game: &mut Game<'_>, hosts: &[&str]) -> Verdict {
 
 fn repair(game: &mut Game<'_>) -> Verdict {
     obstacles::remove_all(game)?;
+    hangs::end_all(game)?;
     let links: Vec<String> = game.truth(|fleet| fleet.links.keys().cloned().collect());
     for link in links {
         game.play(format!("mend {link}"))?;
@@ -223,22 +237,28 @@ fn repair(game: &mut Game<'_>) -> Verdict {
     disks::replace_all(game)
 }
 
-fn type_command(game: &mut Game<'_>, command: Command, accident: Option<Accident>) -> Verdict {
+/// `None`: nobody could type it now.
+pub fn type_command(
+    game: &mut Game<'_>,
+    command: Command,
+    accident: Option<Accident>,
+) -> Verdict<Option<Ran>> {
     if command.verb.trusts_the_config() {
         obstacles::correct_mistakes(game)?;
     }
     let Some(mut typed) = typed(game, command) else {
-        return Ok(());
+        return Ok(None);
     };
-    let ran = run(game, command, &typed, accident)?;
+    let mut ran = run(game, command, &typed, accident)?;
     let advice = " --ignore config";
     if ran.code == 3 && ran.err.lines().any(|line| line.ends_with(advice)) {
         typed.text += " --ignore config";
         if game.is_on(typed.host) {
-            run(game, command, &typed, accident)?;
+            ran = run(game, command, &typed, accident)?;
         }
     }
-    Ok(())
+    caps::judge_command(game, &typed, &ran);
+    Ok(Some(ran))
 }
 
 fn run(
@@ -250,17 +270,24 @@ fn run(
     if accident.is_some_and(|accident| matches!(accident.what, Interruption::CreateFails)) {
         return run_while_create_fails(game, typed);
     }
-    let Some(line) = accident.and_then(|accident| accident_line(game, accident, command, typed))
-    else {
+    let lines = accident.and_then(|accident| accident_lines(game, accident, command, typed));
+    let Some(lines) = lines else {
         return results::run_undisturbed(game, typed);
     };
-    let position = game.script.len();
-    game.play(line)?;
+    if accident.is_some_and(|accident| matches!(accident.what, Interruption::KillAll)) {
+        let place = game.runs_on(typed.domu);
+        game.may_be_slowed
+            .extend(place.map(|host| (typed.domu.name, host)));
+    }
+    let planned = game.script.len()..game.script.len() + lines.len();
+    for line in lines {
+        game.play(line)?;
+    }
     let verdict = results::run_disturbed(game, typed);
     if game.lab.planned() > 0 {
         // The command has ended before that moment.
         game.lab.clear_plan();
-        game.script.remove(position);
+        game.script.drain(planned);
     }
     verdict
 }
@@ -316,7 +343,7 @@ fn typed<'a>(game: &Game<'a>, command: Command) -> Option<Typed<'a>> {
     } else {
         ""
     };
-    let (host, text) = match command.verb {
+    let (host, mut text) = match command.verb {
         Verb::Migrate | Verb::MigrateCold => {
             let (from, to) = way(game, domu, picked);
             destination = Some(to);
@@ -376,6 +403,10 @@ fn typed<'a>(game: &Game<'a>, command: Command) -> Option<Typed<'a>> {
         Verb::Forget => (domu.home(), format!("xen-migrate forget {name}")),
         Verb::Disconnect => (picked, format!("drbdadm disconnect {name}")),
     };
+    // xm does not let the stream pass through this program.
+    if let Some(time) = command.max_pause.filter(|_| tool == "xl") {
+        text += &format!(" --max-pause {time}");
+    }
     game.is_on(host).then_some(Typed {
         verb: command.verb,
         domu,
@@ -402,18 +433,26 @@ pub fn sees_all_living_hosts(game: &Game<'_>, host: &str) -> bool {
     game.hosts_on().iter().all(answers)
 }
 
-fn accident_line(
+fn accident_lines(
     game: &Game<'_>,
     accident: Accident,
     command: Command,
     first: &Typed<'_>,
-) -> Option<String> {
+) -> Option<Vec<String>> {
     let (domu, name) = (first.domu, first.domu.name);
     let host = one_of(domu, accident.host);
     let moment = match accident.moment {
         Moment::Stage(stage) => format!("at stage {name} {stage}"),
         Moment::Call(side, on, nth) => format!("{side} {} #{nth} run", one_of(domu, on)),
         Moment::Program(side, on, words) => format!("{side} {} {words}", one_of(domu, on)),
+        Moment::Cap(side, nth) => {
+            let (on, id) = game.truth(|fleet| truth::running_domain(fleet, domu))?;
+            format!("{side} {on} #{nth} xl sched-credit2 -d {id} -c")
+        }
+    };
+    let at_that_moment = |actions: Vec<String>| {
+        let lines = actions.iter().map(|action| format!("{moment}: {action}"));
+        Some(lines.collect()).filter(|_| !actions.is_empty())
     };
     let action = match accident.what {
         // A cut would make false what the operator has just vouched for.
@@ -424,6 +463,11 @@ fn accident_line(
             fault_line(game, fault, domu, member_of(domu, accident.host))?
         }
         Interruption::KillCaller => "kill caller".to_string(),
+        Interruption::KillAll => {
+            let tools = format!("kill tools {}", game.runs_on(domu)?);
+            return at_that_moment(vec![tools, "kill caller".to_string()]);
+        }
+        Interruption::Return => return at_that_moment(return_of_absent(game, domu)),
         Interruption::Terminate => format!("terminate {host}"),
         Interruption::EndOf(words) => format!("{words} {name}"),
         Interruption::SecondCommand(Verb::XlCreate) if game.site.toolstack == "xm" => return None,
@@ -438,11 +482,26 @@ fn accident_line(
                 host: accident.host,
                 ..command.target
             };
-            let second = typed(game, Command { verb, target })?;
+            let second = typed(game, Command::new(verb, target))?;
             format!("{}$ {}", second.host, second.text)
         }
     };
-    Some(format!("{moment}: {action}"))
+    at_that_moment(vec![action])
+}
+
+fn return_of_absent(game: &Game<'_>, domu: &Domu) -> Vec<String> {
+    let links: Vec<String> = game.truth(|fleet| fleet.links.keys().cloned().collect());
+    let mut actions: Vec<String> = links.iter().map(|link| format!("mend {link}")).collect();
+    for host in domu.members() {
+        let is_cut_off = links.iter().filter(|link| link.contains(host)).count() > 1;
+        if !game.is_on(host) {
+            actions.push(format!("boot {host}"));
+        }
+        if !game.is_on(host) || is_cut_off {
+            actions.push(format!("{host}$ xen-drbd-auto start"));
+        }
+    }
+    actions
 }
 
 fn fault_line(game: &Game<'_>, fault: Fault, domu: &Domu, host: &str) -> Option<String> {

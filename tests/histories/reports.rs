@@ -111,6 +111,7 @@ pub fn judge(game: &mut Game<'_>) -> Verdict {
         }
         game.note(judge_exit_codes(game, &truth, view));
         judge_hanging(game, &truth, view);
+        judge_caps(game, &truth, view);
     }
     for domu in &game.site.domus {
         game.note(compare_hosts(&views, domu));
@@ -190,10 +191,36 @@ fn judge_hanging(game: &mut Game<'_>, truth: &Fleet, view: &View) {
         if truth::runs_on(truth, domu) != Some(view.host) || truth::writer(truth, domu).is_some() {
             continue;
         }
+        let cause = if truth::lacks_quorum(truth, domu, view.host) {
+            "no quorum"
+        } else if truth::is_suspended_by_user(truth, domu, view.host) {
+            "suspended"
+        } else {
+            "no disk"
+        };
         game.situations
-            .add("judged: a guest that hangs is reported");
+            .add(format!("judged: a guest that hangs is reported, {cause}"));
         if !view.local.has_problem() || view.local.first_note(domu).is_none() {
             let what = format!("{} and no problem, but it hangs", view.local.says(domu));
+            game.note(fail(Rule::Truth, what, &[&view.local.ran]));
+        }
+    }
+}
+
+/// A cap that is left is a problem on its host, and no other cap is.
+fn judge_caps(game: &mut Game<'_>, truth: &Fleet, view: &View) {
+    for domu in &game.site.domus {
+        if truth::runs_on(truth, domu) != Some(view.host) {
+            continue;
+        }
+        let is_slowed = truth::slowed_on(truth, domu).contains(&view.host);
+        if is_slowed {
+            game.situations
+                .add("judged: a cap that is left is reported");
+        }
+        let notes = view.local.line(domu)["notes"].to_string();
+        if is_slowed != (notes.contains("still slowed") && view.local.has_problem()) {
+            let what = format!("`status` is wrong about the cap of {}", domu.name);
             game.note(fail(Rule::Truth, what, &[&view.local.ran]));
         }
     }

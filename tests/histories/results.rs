@@ -154,6 +154,10 @@ fn check(copy: &Lab, typed: &Typed<'_>) -> Option<Ran> {
 impl Forecast {
     fn judge(&self, ran: &Ran) -> Verdict {
         let (dry_run, succeeds) = (&self.dry_run, ran.code == 0);
+        // Only the copy shows whether a guest is too busy for `--max-pause`.
+        if ran.err.contains("cancelled: the last copy") {
+            return Ok(());
+        }
         // A dry run says that it cannot tell what follows a recovery, nor see a host without a key.
         let said = format!("{}{}", dry_run.out, dry_run.err);
         let is_open = said.contains("would be recovered") || said.contains("was not checked");

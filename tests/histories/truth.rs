@@ -19,8 +19,45 @@ pub fn copies<'a>(fleet: &'a Fleet, domu: &Domu) -> Vec<(&'static str, &'a Domai
 }
 
 pub fn runs_on(fleet: &Fleet, domu: &Domu) -> Option<&'static str> {
+    running_domain(fleet, domu).map(|(host, _)| host)
+}
+
+/// The host and the id of the domain that runs.
+pub fn running_domain(fleet: &Fleet, domu: &Domu) -> Option<(&'static str, u32)> {
     let mut copies = copies(fleet, domu).into_iter();
-    copies.find_map(|(host, domain)| domain.executes().then_some(host))
+    copies.find_map(|(host, domain)| domain.executes().then_some((host, domain.id)))
+}
+
+pub fn runs_twice(fleet: &Fleet, domu: &Domu) -> bool {
+    let copies = copies(fleet, domu);
+    copies.iter().filter(|(_, copy)| copy.executes()).count() > 1
+}
+
+/// The hosts on which a domain of the domU has another cap than the operator has given it.
+pub fn slowed_on(fleet: &Fleet, domu: &Domu) -> Vec<&'static str> {
+    let mut copies = copies(fleet, domu);
+    copies.retain(|(_, copy)| copy.config.cap != copy.config.own_cap);
+    copies.into_iter().map(|(host, _)| host).collect()
+}
+
+pub fn has_own_cap(fleet: &Fleet, domu: &Domu) -> bool {
+    let copies = copies(fleet, domu);
+    copies.iter().any(|(_, copy)| copy.config.own_cap != 0)
+}
+
+pub fn is_suspended_by_user(fleet: &Fleet, domu: &Domu, host: &str) -> bool {
+    let replica = fleet.replica(host, domu.name);
+    replica.is_some_and(|it| it.suspended_by_user)
+}
+
+pub fn has_stalled_resync(fleet: &Fleet, domu: &Domu, host: &str) -> bool {
+    let replica = fleet.replica(host, domu.name);
+    replica.is_some_and(|it| it.connected().any(|(_, link)| link.stalled.is_some()))
+}
+
+pub fn lacks_quorum(fleet: &Fleet, domu: &Domu, host: &str) -> bool {
+    let replica = fleet.replica(host, domu.name);
+    replica.is_some_and(|it| !it.has_quorum())
 }
 
 /// The host of a guest that runs and does not hang.
@@ -284,8 +321,10 @@ pub fn in_order_among_the_living(fleet: &Fleet, domu: &Domu) -> Option<&'static 
             Connection::Connecting => !is_on(fleet, peer),
             _ => false,
         });
-        let is_in_order =
-            is_as_it_can_be && is_sound(replica) && replica.options == replica.configured;
+        let is_in_order = !replica.suspended_by_user
+            && is_as_it_can_be
+            && is_sound(replica)
+            && replica.options == replica.configured;
         if is_on(fleet, on) && !is_in_order {
             return None;
         }
@@ -320,7 +359,13 @@ pub fn in_order(fleet: &Fleet, domu: &Domu) -> Result<&'static str, String> {
     if domain.disks.iter().any(|disk| disk.state != 4) {
         return Err(format!("it runs without a disk on {host}"));
     }
+    if !slowed_on(fleet, domu).is_empty() {
+        return Err(format!("it is slowed on {host}"));
+    }
     for (on, resource, replica) in replicas(fleet, domu) {
+        if replica.suspended_by_user {
+            return Err(format!("{resource} is suspended on {on}"));
+        }
         if (replica.role == Role::Primary) != (on == host) {
             return Err(format!("{resource} is {} on {on}", replica.role));
         }

@@ -18,11 +18,15 @@ pub struct Words {
     said: BTreeSet<Word>,
     /// The domU ran when this was said, and the dead host has been off ever since.
     promised: BTreeSet<Word>,
+    /// The two hosts could not reach each other when the last line began, or an accident was planned.
+    unheard: BTreeSet<Word>,
+    /// These ran twice when the last line began.
+    twice: BTreeSet<&'static str>,
 }
 
 impl Words {
     /// Before each line.
-    pub fn look(&mut self, site: &Site, fleet: &Fleet) {
+    pub fn look(&mut self, site: &Site, fleet: &Fleet, is_disturbed: bool) {
         self.promised.retain(|word| !truth::is_on(fleet, word.dead));
         for domu in &site.domus {
             self.said.retain(|word| {
@@ -30,6 +34,14 @@ impl Words {
                     || !truth::are_connected(fleet, domu, word.said_on, word.dead)
             });
         }
+        self.unheard.clone_from(&self.said);
+        self.unheard.retain(|word| {
+            let (a, b) = (word.said_on, word.dead);
+            is_disturbed || !fleet.ssh_path(a, b) && !fleet.drbd_path(a, b)
+        });
+        let domus = site.domus.iter();
+        let twice = domus.filter(|domu| truth::runs_twice(fleet, domu));
+        self.twice = twice.map(|domu| domu.name).collect();
     }
 
     pub fn note(&mut self, site: &Site, fleet: &Fleet, ran: &Ran, was_disturbed: bool) {
@@ -73,6 +85,12 @@ impl Words {
         self.promised.iter().any(|word| {
             word.domu == domu.name && word.dead == dead && truth::is_on(fleet, word.said_on)
         })
+    }
+
+    /// The second copy has begun while two hosts that were called dead on each other were cut apart.
+    pub fn excuse_two_copies(&self, domu: &Domu) -> bool {
+        let is_unheard = self.unheard.iter().any(|word| word.domu == domu.name);
+        self.are_mutual(domu) && (is_unheard || self.twice.contains(domu.name))
     }
 
     /// Each of two hosts was called dead on the other.

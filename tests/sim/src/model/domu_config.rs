@@ -38,6 +38,9 @@ pub struct DomuConfig {
     /// The cap of the scheduler. xl takes it along in a migration and a reboot.
     #[serde(default)]
     pub cap: u32,
+    /// The last cap that a person has set. Xen does not know that; tests compare with it.
+    #[serde(default)]
+    pub own_cap: u32,
     /// `03:00.0`.
     #[serde(default)]
     pub pci: Vec<String>,

@@ -16,6 +16,8 @@ pub fn run(ctx: &Ctx<'_>, version: Version, wanted: &str, args: &[&str]) -> Prin
             _ => None,
         });
         let scheduler = chosen.unwrap_or_else(|| "credit2".to_string());
+        let caller = f.host(ctx.host).process(ctx.caller);
+        let is_typed = caller.is_some_and(|it| it.command.starts_with("xl sched-"));
         let id = xl::find(f.host(ctx.host), word);
         let Some(domain) = id.and_then(|id| f.host_mut(ctx.host).domain_by_id(id)) else {
             return xl::no_such(version, word);
@@ -31,6 +33,9 @@ pub fn run(ctx: &Ctx<'_>, version: Version, wanted: &str, args: &[&str]) -> Prin
             ));
         };
         domain.config.cap = cap;
+        if is_typed {
+            domain.config.own_cap = cap;
+        }
         Printed::ok("")
     })
 }
