@@ -62,7 +62,13 @@ pub fn history(game: &mut Game<'_>, steps: &[Step]) -> Verdict {
     stops::judge(game);
     game.note(judge_unattended(game, &without_power));
     reports::judge(game)?;
+    let was_in_order = operator::disorder(game).is_none();
+    let lines = game.script.len();
     operator::put_in_order(game)?;
+    // The operator has only looked.
+    if was_in_order && game.script.len() == lines + 1 {
+        return Ok(());
+    }
     reports::judge(game)
 }
 

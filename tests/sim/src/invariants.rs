@@ -77,14 +77,11 @@ impl Fleet {
     fn check_two_primaries(&mut self) {
         let mut found = Vec::new();
         for resource in &self.resources {
-            let primaries: Vec<String> = resource
-                .on
-                .iter()
-                .filter(|(_, r)| r.up && r.role == Role::Primary)
-                .map(|(h, _)| h.clone())
-                .collect();
-            if primaries.len() > 1 && !resource.is_shared() {
-                found.push((resource.name.clone(), primaries));
+            let replicas = resource.on.iter();
+            let primaries = replicas.filter(|(_, r)| r.up && r.role == Role::Primary);
+            if primaries.clone().count() > 1 && !resource.is_shared() {
+                let hosts: Vec<String> = primaries.map(|(h, _)| h.clone()).collect();
+                found.push((resource.name.clone(), hosts));
             }
         }
         let clock = self.clock;
@@ -139,7 +136,12 @@ impl Fleet {
         for resource in &self.resources {
             for (host, replica) in &resource.on {
                 for peer in replica.peers.keys().filter(|p| host < *p) {
-                    if self.compare(&resource.name, host, peer) == Comparison::SplitBrain {
+                    let differs = resource
+                        .on
+                        .get(peer)
+                        .is_some_and(|it| it.current != replica.current);
+                    if differs && self.compare(&resource.name, host, peer) == Comparison::SplitBrain
+                    {
                         found.push((resource.name.clone(), host.clone(), peer.clone()));
                     }
                 }

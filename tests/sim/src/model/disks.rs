@@ -86,8 +86,12 @@ impl Fleet {
             let mut learned = Vec::new();
             for (host, replica) in resource.on.iter().filter(|(_, it)| it.is_diskless()) {
                 let mut peers = replica.connected();
-                let good = peers.find(|(_, it)| it.silent_since.is_none() && it.is_up_to_date());
-                learned.extend(good.map(|(peer, _)| (host.clone(), resource.on[peer].current)));
+                let good = peers.find(|(_, it)| it.is_heard() && it.is_up_to_date());
+                if let Some((peer, _)) = good
+                    && resource.on[peer].current != replica.exposed
+                {
+                    learned.push((host.clone(), resource.on[peer].current));
+                }
             }
             for (host, generation) in learned {
                 resource.on.get_mut(&host).expect("just seen").exposed = generation;
@@ -100,7 +104,9 @@ impl Fleet {
         let mut unsettled = Vec::new();
         for resource in &self.resources {
             for (host, replica) in &resource.on {
-                let may_change = replica.peers.len() > 1 || !replica.is_up_to_date();
+                let has_some_peers =
+                    (1..replica.peers.len()).contains(&replica.connected().count());
+                let may_change = has_some_peers || !replica.is_up_to_date();
                 if replica.up && !replica.is_diskless() && may_change {
                     unsettled.push((host.clone(), resource.name.clone()));
                 }

@@ -381,6 +381,11 @@ impl PeerLink {
         }
     }
 
+    /// It is Connected, and the peer's packets arrive.
+    pub(crate) fn is_heard(&self) -> bool {
+        self.state == Connection::Connected && self.silent_since.is_none()
+    }
+
     /// In KiB.
     pub fn out_of_sync(&self) -> u64 {
         4 * self.written + self.marked + self.differing

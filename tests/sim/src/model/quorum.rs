@@ -66,8 +66,11 @@ impl Fleet {
         for resource in &mut self.resources {
             let mut results = Vec::new();
             for (host, replica) in &resource.on {
-                if replica.up && replica.options.quorum {
-                    results.push((host.clone(), has_quorum(resource, replica)));
+                if replica.up
+                    && replica.options.quorum
+                    && has_quorum(resource, replica) != replica.quorate
+                {
+                    results.push((host.clone(), !replica.quorate));
                 }
             }
             for (host, quorate) in results {

@@ -5,7 +5,7 @@
 //! read or write. When two replicas connect, they compare their generations.
 
 use crate::model::drbd::{JUST_CREATED, replace};
-use crate::model::{Fleet, Millis, Quirk};
+use crate::model::{Fleet, Millis, PeerLink, Quirk};
 use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Replication, Role};
 
 /// How long DRBD takes to notice that its peer is silent (measured: 4 to 11 s).
@@ -288,15 +288,16 @@ impl Fleet {
         let mut pairs = Vec::new();
         for resource in &self.resources {
             for (host, replica) in &resource.on {
-                for peer in replica.peers.keys().filter(|p| host < *p) {
-                    pairs.push((resource.name.clone(), host.clone(), peer.clone()));
+                for (peer, link) in replica.peers.iter().filter(|(p, _)| host < *p) {
+                    let back = resource.on.get(peer).and_then(|it| it.peers.get(host));
+                    let is_at_rest = link.is_heard() && back.is_some_and(PeerLink::is_heard);
+                    if !is_at_rest && self.drbd_path(host, peer) {
+                        pairs.push((resource.name.clone(), host.clone(), peer.clone()));
+                    }
                 }
             }
         }
         for (resource, a, b) in pairs {
-            if !self.drbd_path(&a, &b) {
-                continue;
-            }
             let state = |fleet: &Fleet, h: &str, p: &str| {
                 fleet
                     .replica(h, &resource)
@@ -482,6 +483,7 @@ impl Fleet {
                 for (peer, link) in replica.connected() {
                     if link.silent_since.is_none()
                         && let Some(other) = resource.on.get(peer)
+                        && (link.seen_role != other.role || link.seen_disks != other.disks)
                     {
                         seen.push((
                             at,
