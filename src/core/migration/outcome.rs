@@ -340,12 +340,28 @@ impl BothHosts<'_> {
                 };
                 let looks = [list(here), list(there)].into_iter();
                 let copies = looks.chain(copies(here)).chain(copies(there));
-                copies.chain([recover(&here.domu)]).collect()
+                let ways_on = self.unpause_last_copy().into_iter();
+                copies.chain(ways_on).chain([recover(&here.domu)]).collect()
             }
         };
         let copies = self.both_copies();
         let what = msg!("it is unclear which {} is right{}", here.domu, copies);
         Settlement::new(Outcome::Undecided(what), commands)
+    }
+
+    /// The domU ran twice, both copies were paused, and that on this host was destroyed. The other
+    /// one has kept its disks, so its memory fits them.
+    fn unpause_last_copy(&self) -> Option<Advice> {
+        let there = self.there;
+        let is_last = self.here.copies.is_empty() && there.copies.len() == 1;
+        let mut replicas = there.replicas.iter();
+        let has_disks = replicas.all(|seen| seen.replica.role == Role::Primary);
+        if !is_last || !has_disks || !matches!(self.t.plain, Some((_, Is::Paused))) {
+            return None;
+        }
+        let keep = msg!("{} has the data to keep", there.host);
+        let unpause = format!("{} unpause {}", there.toolstack, there.domu);
+        Some(Advice::If(keep, unpause).on(&there.host))
     }
 
     /// Another process is still at work on the domU.
