@@ -181,15 +181,21 @@ fn if_standalone_again(
         return Vec::new();
     }
     let [disconnect, _, discard] = discarding(Some(DrbdVersion::V9), name);
-    let can_go = msg!("the changes of {} can be discarded", host);
+    let discard_on = |host: &str| {
+        let can_go = msg!("the changes of {} can be discarded", host);
+        on(host, Advice::If(can_go, format!("{disconnect}; {discard}")))
+    };
+    let connect_on = |host: &str| on(host, Advice::Then(format!("drbdadm connect {name}")));
     let mut commands = vec![
         Advice::Do(msg!(
             "If it is StandAlone again, decide whose changes to discard for good."
         )),
-        Advice::If(can_go, format!("{disconnect}; {discard}")).on(host),
+        discard_on(host.as_str()),
     ];
-    for other in names {
-        commands.push(on(other, Advice::Then(format!("drbdadm connect {name}"))));
+    commands.extend(names.iter().map(|other| connect_on(other)));
+    // The data to keep may be that of this host. DRBD refuses to discard that of a Primary.
+    for link in seen.links().iter().filter(|link| !link.is_diskless) {
+        commands.extend([discard_on(&link.called()), connect_on(host.as_str())]);
     }
     commands
 }
