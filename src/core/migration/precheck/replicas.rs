@@ -9,7 +9,7 @@ use crate::core::drbd::{
 use crate::core::fleet::is_resyncing;
 use crate::core::message::Message;
 use crate::core::migration::precheck::{Check, Checks};
-use crate::core::migration::thirds;
+use crate::core::migration::{Transfer, thirds};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, Promoter, ReplicaSeen};
 use crate::core::start::claim::with_data_of_peers;
@@ -32,8 +32,13 @@ impl Checks<'_> {
             let advice = Advice::Do(msg!("Give each domU its own DRBD resources."));
             self.object(Check::Drbd, seen, advice);
         }
+        // A host without a key cannot see that the target has lost a third host, too.
+        let is_blind = self.migration.transfer == Transfer::Live && here.contact().is_keyless();
         for seen in &here.replicas {
             let (mut ours, mut theirs) = match self.there {
+                Some(there) if is_blind => {
+                    (seen.clone(), there.replica(&seen.replica.resource).cloned())
+                }
                 Some(there) => as_pair(seen, &here.host, there),
                 None => (seen.clone(), None),
             };
