@@ -20,11 +20,12 @@ pub fn judge(game: &mut Game<'_>, host: &'static str, ran: &Ran) {
     let mut fleet = game.frozen_copy().fleet();
     let mut hosts = game.emptied.clone();
     hosts.retain(|other| *other != host && is_empty(&fleet, other));
-    // A host that is not asked cannot tell that it is about to go down.
-    hosts.retain(|other| game.site.has_disks(other) && game.site.has_key(host));
     hosts.push(host);
     let mut writing = Vec::from_iter(&game.site.domus);
     writing.retain(|domu| truth::writer(&fleet, domu).is_some());
+    // A tiebreaker that cannot be asked cannot tell that it is about to go down.
+    let is_unheard = |other: &str| hosts.contains(&other) && !truth::can_ask(&fleet, host, other);
+    writing.retain(|domu| !domu.tiebreaker.is_some_and(is_unheard));
     for host in &hosts {
         fleet.power_off(host);
     }

@@ -175,8 +175,8 @@ impl Site {
         HOSTS.into_iter().filter(is_used).collect()
     }
 
-    /// A host without any is only a tiebreaker, and no other host asks it anything.
-    pub fn has_disks(&self, host: &str) -> bool {
+    /// A host without any is only a tiebreaker.
+    fn has_disks(&self, host: &str) -> bool {
         self.domus.iter().any(|domu| domu.hosts.contains(&host))
     }
 
