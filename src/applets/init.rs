@@ -84,6 +84,13 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
             let new = |host: &HostName| !peers.iter().any(|peer| peer.same_host(host));
             let new: Vec<HostName> = hosts.into_iter().filter(new).collect();
             peers.extend(new);
+        } else if snapshot.is_shared_only() && !hosts.iter().all(|host| fleet.has_answered(host)) {
+            let text = msg!(
+                "{} does not run here. If its home is here, add: {}",
+                domu,
+                line
+            );
+            console.tell(To::Err, &text);
         } else {
             let text = msg!("{} is stopped. If its home is here, add: {}", domu, line);
             console.tell(To::Err, &text);

@@ -311,10 +311,15 @@ fn looks(
 ) -> Result<Vec<DomuSnapshot>, Message> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
     let all = host_state.for_many(context.system);
-    domus
-        .iter()
-        .map(|(domu, known)| Ok(all.snapshot(context.system, domu, known, Purpose::General)?))
-        .collect()
+    let mut snapshots = Vec::new();
+    for (domu, known) in domus {
+        snapshots.push(all.snapshot(context.system, domu, known, Purpose::General)?);
+    }
+    // A start asks about one domU.
+    if let [only] = &mut snapshots[..] {
+        only.disks_in_use = all.disks_in_use(context.system);
+    }
+    Ok(snapshots)
 }
 
 /// Actions of a migration that the peer controls. Each is checked against the state of this host

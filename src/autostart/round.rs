@@ -316,7 +316,7 @@ impl Round {
             let has_shared = planned
                 .disks
                 .iter()
-                .any(|it| it.is_missing || it.stack.is_some());
+                .any(|it| it.is_missing() || it.stack.is_some());
             self.waits_without_event |= has_shared;
         }
         let was_claimed = !matches!(result, LookResult::Decided(_));

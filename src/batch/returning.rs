@@ -193,13 +193,13 @@ impl Run<'_> {
                 elsewhere.push(domu);
             } else if snapshot.is_shared_only() && is_connected {
                 let fleet = fleet::ask_closely(self.context, here, &snapshot);
-                if fleet.is_ok_and(|fleet| fleet.domu(domu).runner().is_some()) {
-                    elsewhere.push(domu);
+                match fleet {
+                    Ok(fleet) if fleet.domu(domu).runner().is_some() => elsewhere.push(domu),
+                    Ok(fleet) if fleet.is_complete() => {}
+                    _ => candidates.apart.push(left(domu, us, not_seen(domu))),
                 }
             } else if !is_connected {
-                let seen = msg!("not here, and its peer is unreachable");
-                let o = Objection::new(Check::Domu, seen, where_is(domu));
-                candidates.apart.push(left(domu, us, o));
+                candidates.apart.push(left(domu, us, not_seen(domu)));
             }
         }
         let all = msg!("they should run at home");
@@ -214,6 +214,11 @@ impl Run<'_> {
         }
         Ok(())
     }
+}
+
+fn not_seen(domu: &DomuName) -> Objection {
+    let seen = msg!("not here, and its peer is unreachable");
+    Objection::new(Check::Domu, seen, where_is(domu))
 }
 
 fn where_is(domu: &DomuName) -> Advice {

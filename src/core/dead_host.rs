@@ -9,7 +9,7 @@
 //! guest and be cut off again without a trace in the metadata here.
 
 use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName};
+use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::status_file::Moment;
 use crate::msg;
 use serde::{Deserialize, Serialize};
@@ -24,6 +24,9 @@ pub struct DeadHost {
     pub reason: String,
     /// The disks for which it was said.
     pub disks: BTreeMap<ResourceName, BitmapUuids>,
+    /// The domUs for which it was said. On a shared resource it counts for no others.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub domus: Vec<DomuName>,
 }
 
 /// For each volume of a resource, the last data generation that an absent peer has of it.

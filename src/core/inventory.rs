@@ -141,7 +141,7 @@ pub struct Config {
     /// Those of them that it only reads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub read_only: Vec<ResourceName>,
-    /// The resources that it shares with other domUs.
+    /// The resources that it shares with other domUs, or may.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shared: Vec<ResourceName>,
     /// A disk that is not there, and may be on a shared resource.

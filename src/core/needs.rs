@@ -206,12 +206,13 @@ impl DomuSnapshot {
             .flat_map(|boot| boot.needs.all_files())
     }
 
-    /// The writable disks, in use or in its config, of which only the kernel tells what they are.
+    /// The disks, in use or in its config, of which only the kernel tells what they are.
     fn disks_by_path(&self) -> impl Iterator<Item = &DiskSeen> {
         let of_config = self.boot().into_iter().flat_map(|boot| &boot.disks);
         self.disks.iter().chain(of_config).filter(|disk| {
             let is_named = disk.resource.is_some() && disk.stack.is_none();
-            disk.is_written() && disk.target.starts_with('/') && !is_named
+            let is_wanted = disk.is_written() || disk.stack.is_some();
+            is_wanted && disk.target.starts_with('/') && !is_named
         })
     }
 

@@ -60,6 +60,9 @@ pub struct DomuSnapshot {
     /// For each of those that is not connected: all domUs that run on it here.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub guests_apart: BTreeMap<ResourceName, Vec<DomuName>>,
+    /// For a host that may start it: the disks to which the domUs here write, by [`Stack::identity`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub disks_in_use: BTreeMap<String, DomuName>,
     pub generation: Option<DrbdVersion>,
     #[serde(default)]
     pub config: Asked<Option<ConfigSeen>>,
@@ -215,13 +218,12 @@ pub struct DiskSeen {
     pub target: String,
     /// `None`: it is no DRBD device. Decisions go by [`DiskSeen::kind`].
     pub resource: Option<ResourceName>,
-    /// For a writable disk that does not name DRBD, and yet leads there.
+    /// For a disk that does not name DRBD, and yet leads there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stack: Option<Stack>,
-    /// Its path does not exist, and may be on a shared resource that is not ready yet. Only for a domU
-    /// without a resource of its own.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_missing: bool,
+    /// If its path does not exist: the shared resources on which it may appear once they are ready.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub may_be_on: Vec<ResourceName>,
     pub promoter: Promoter,
     pub writable: bool,
     pub cdrom: bool,

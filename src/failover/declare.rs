@@ -7,7 +7,7 @@ use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::failover::Declaration;
 use crate::core::message::{Message, ToMessage};
-use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::start::StartCause;
 use crate::core::status_file::Moment;
 use crate::drbd::get_gi;
@@ -46,6 +46,7 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
             by: history::who(context).unwrap_or_else(|| us.to_string()),
             reason: context.reason.unwrap_or_default().to_string(),
             disks,
+            domus: declaration.domus.clone(),
         };
         if let Err(why) = dead_hosts::add(system, dead) {
             context.warn(msg!("Warning: {}", why));
@@ -58,7 +59,7 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
             msg!(
                 "{} counts as dead until it answers, but not for DRBD {}.",
                 host,
-                join(unproved, ", ")
+                join(unique(unproved), ", ")
             )
         };
         context.console.tell(To::Warning, &text);

@@ -8,7 +8,7 @@ use crate::core::fleet::Fleet;
 use crate::core::inventory::Scope;
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen, resources_of};
 use crate::core::start::{PeerAnswers, StartCause};
-use crate::core::storage::is_shared_only;
+use crate::core::storage::needs_answers;
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
@@ -41,7 +41,7 @@ impl LocalLook {
         // The copy that a migration has left is removed before the start. The other hosts are asked
         // as a fleet; on a shared resource, the start itself needs their answers, too.
         let without = unfinished::as_if_removed(&host_state, domu);
-        let answers = if is_shared_only(&planned.disks) {
+        let answers = if needs_answers(&planned.disks) {
             let mut peers = Peers::only_connected(&host_state, planned);
             peers.ask_under_lock(context.system, &host_state, planned, cause)
         } else {

@@ -163,6 +163,7 @@ fn attempt(
         let declaration = Declaration {
             hosts: plan.dead.clone(),
             disks: plan.by_force.clone(),
+            domus: vec![domu.clone()],
             ..Declaration::default()
         };
         declare(context, &us, &declaration);

@@ -11,6 +11,7 @@ use crate::core::failover::{FailoverPlan, check_unchanged};
 use crate::core::fleet::DomuOnHost;
 use crate::core::names::ResourceName;
 use crate::core::status_file::{Moment, StatusRow};
+use crate::core::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::migration::session::{self, Session};
@@ -101,7 +102,11 @@ fn wait_for_reboot(
         .filter(|name| !plan.by_force.contains(name))
         .filter_map(|name| local.snapshot.replica(name))
         .any(|seen| seen.configured.options.two_primaries);
-    if !may_be_shared {
+    // xend does not tell of a guest that is between two domains of a reboot.
+    let mut shared = local.snapshot.shared_replicas.iter();
+    let is_untold = local.snapshot.toolstack == Toolstack::Xm
+        && shared.any(|seen| seen.replica.peer_is_primary());
+    if !may_be_shared && !is_untold {
         return Ok(());
     }
     let text = msg!("Waiting a minute, in case it is rebooting on another host ...");

@@ -87,7 +87,8 @@ pub(crate) fn elsewhere(
     host_state: &HostState,
     domu: &DomuName,
 ) -> Option<HostName> {
-    let resource = domu.as_str().parse().ok();
+    let mut resource = domu.as_str().parse().ok();
+    resource.take_if(|name| host_state.is_below_a_guest(system, name));
     let snapshot = host_state
         .snapshot(system, domu, resource.as_slice(), Purpose::General)
         .ok()?;

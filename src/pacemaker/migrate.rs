@@ -6,8 +6,8 @@ use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fencing::{ClusterView, PeerInCluster};
 use crate::core::migrate_options;
 use crate::core::names::DomuName;
-use crate::core::snapshot::resources_of;
 use crate::core::status_file::MigrationState;
+use crate::core::storage::all_resources_of;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::domu_lock;
@@ -77,7 +77,7 @@ fn after_a_resync(context: Context<'_>, resource: &Resource) -> CommandResult<Ho
     loop {
         let host_state = session::host_state(context)?;
         let (_, disks) = host_state.config(context.system, &resource.domu);
-        let replicas = resources_of(&disks);
+        let replicas = all_resources_of(&disks);
         let replicas = replicas
             .into_iter()
             .filter_map(|n| host_state.drbd.shown(n));

@@ -4,8 +4,8 @@ use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fencing::DataState;
 use crate::core::fleet::links;
 use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::resources_of;
 use crate::core::start::StartCause;
+use crate::core::storage::all_resources_of;
 use crate::failover;
 use crate::host::context::Context;
 use crate::host::observe::inspect;
@@ -54,7 +54,7 @@ fn attempt(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
     };
     let host_state = inspect::host_state(context.system, context.toolstack).map_err(failed)?;
     let (_, disks) = host_state.config(context.system, domu);
-    let resources = resources_of(&disks);
+    let resources = all_resources_of(&disks);
     let missing = missing_peers(&host_state.drbd, &resources)?;
     let down = cluster::hosts_down(context.system);
     let is_down = |(host, _): &Lost| down.iter().any(|down| down.same_host(host));

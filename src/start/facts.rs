@@ -6,7 +6,7 @@ use crate::core::names::DomuName;
 use crate::core::snapshot::copy_name;
 use crate::core::start::{self, Decision, PeerAnswers, Permit, Residence, StartCause, StartFacts};
 use crate::core::status_file::MigrationState;
-use crate::core::storage::all_resources_of;
+use crate::core::storage::{all_resources_of, shared_resources_of};
 use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::autostart_files::PlannedStart;
@@ -54,7 +54,11 @@ impl<'a> WantedStart<'a> {
     ) -> T {
         let domu = &self.planned.domu;
         let drbd = &host_state.drbd;
-        let said = [drbd.called_dead(system), answers.called_dead.clone()].concat();
+        let mut said = [drbd.called_dead(system), answers.called_dead.clone()].concat();
+        let shared = shared_resources_of(&self.planned.disks);
+        for dead in said.iter_mut().filter(|dead| !dead.domus.contains(domu)) {
+            dead.disks.retain(|name, _| !shared.contains(&name));
+        }
         let dead_peers = drbd.dead_peers(system, &said, &all_resources_of(&self.planned.disks));
         decide(&StartFacts {
             cause: self.cause,

@@ -9,7 +9,7 @@ use crate::core::snapshot::{DomuSnapshot, ReplicaSeen, resources_of};
 use crate::core::start::Decision;
 use crate::core::start::PeerAnswers;
 use crate::core::start::{StartCause, shared};
-use crate::core::storage::{all_resources_of, is_shared_only};
+use crate::core::storage::{all_resources_of, is_shared_only, needs_answers, shared_resources_of};
 use crate::host::observe::inspect::{HostState, Purpose};
 use crate::host::observe::inventory;
 use crate::host::store::autostart_files::PlannedStart;
@@ -36,6 +36,8 @@ pub(crate) struct Peers {
     held_off: Vec<ResourceName>,
     /// The hosts that have answered earlier in this command.
     answering: Vec<HostName>,
+    /// The hosts without a disk that may run a domU on a shared resource.
+    diskless: Vec<HostName>,
     /// The answers about the domU that was asked about last.
     pub last_seen: Vec<DomuSnapshot>,
 }
@@ -71,6 +73,7 @@ impl Peers {
         planned: &PlannedStart,
     ) -> PeerAnswers {
         let resources = all_resources_of(&planned.disks);
+        self.diskless = diskless_sharers(host_state, planned);
         let said_here = host_state.drbd.called_dead(system);
         self.seek(system, host_state, &said_here, &resources);
         let seen = self.learn(system, host_state, &[(&planned.domu, resources.clone())]);
@@ -80,7 +83,7 @@ impl Peers {
         called_dead.retain(|dead| !has_host(&self.alive, &dead.host));
         let mut silent = Vec::new();
         if ssh::has_key(system, &host_state.host) {
-            silent = inventory::peers(host_state);
+            silent = self.hosts(host_state);
             silent.retain(|host| !seen.iter().any(|there| there.host.same_host(host)));
         }
         self.last_seen.clone_from(&seen);
@@ -104,7 +107,7 @@ impl Peers {
         cause: StartCause,
     ) -> PeerAnswers {
         let mut first = self.ask(system, host_state, planned);
-        if !is_shared_only(&planned.disks) {
+        if !needs_answers(&planned.disks) {
             return first;
         }
         let here = host_state.snapshot_to_permit(system, &planned.domu, &[]);
@@ -143,6 +146,14 @@ impl Peers {
             unreachable: absent,
             ..Peers::default()
         }
+    }
+
+    fn hosts(&self, host_state: &HostState) -> Vec<HostName> {
+        let mut hosts = inventory::peers(host_state);
+        for host in &self.diskless {
+            add_host(&mut hosts, host);
+        }
+        hosts
     }
 
     /// Looks for the hosts that were called dead for one of these resources, once for each.
@@ -296,7 +307,7 @@ impl Peers {
         let Some((first, _)) = domus.first() else {
             return Vec::new();
         };
-        let mut hosts = inventory::peers(host_state);
+        let mut hosts = self.hosts(host_state);
         hosts.retain(|host| !self.unreachable.contains(host));
         let requests: Vec<_> = hosts.iter().map(|host| (host, &domus[..])).collect();
 
@@ -317,6 +328,21 @@ impl Peers {
         snapshots.retain(|there| there.host != *us);
         snapshots
     }
+}
+
+fn diskless_sharers(host_state: &HostState, planned: &PlannedStart) -> Vec<HostName> {
+    let mut hosts = Vec::new();
+    for name in shared_resources_of(&planned.disks) {
+        let Some(seen) = host_state.drbd.replica_without_options(name) else {
+            continue;
+        };
+        for link in seen.links() {
+            if link.is_diskless && !link.is_secondary() {
+                hosts.extend(link.hosts);
+            }
+        }
+    }
+    hosts
 }
 
 /// A host with a disk is absent, and another one is connected. That one may know more about it.

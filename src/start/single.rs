@@ -170,7 +170,7 @@ pub(crate) fn check_domu<'a>(
     });
     // xend does not tell of a guest that is between two domains of a reboot.
     let two_primaries = two_primaries
-        || host_state.toolstack == Toolstack::Xm && storage::is_shared_only(&planned.disks);
+        || host_state.toolstack == Toolstack::Xm && storage::needs_answers(&planned.disks);
     let now = Moment::from(system.now());
     let file = planned.file().unwrap_or(&planned.path);
     let decision = match diary.delay_claim(file, now, decided, two_primaries) {

@@ -8,6 +8,8 @@ pub(crate) struct Declaration {
     pub hosts: Vec<HostName>,
     /// The word is for those of them that are ahead of one of the hosts.
     pub disks: Vec<ResourceName>,
+    /// Those that have these disks.
+    pub domus: Vec<DomuName>,
     /// The disks of the domUs that are down, and whose data here may be old. Only a failover of such
     /// a domU may speak for them: the daemon would start it on the word alone.
     pub doubtful: Vec<ResourceName>,
@@ -40,6 +42,7 @@ impl Declaration {
                 declaration.doubtful.extend(disks);
             } else {
                 declaration.disks.extend(disks);
+                declaration.domus.push(domu.name.clone());
             }
             // A running domU without a known home is its host's own.
             if domu.home().is_some_and(|home| has_host(&hosts, home))

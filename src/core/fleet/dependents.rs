@@ -209,8 +209,10 @@ impl DependencyFacts<'_> {
         let here = self.fleet.map(|fleet| &fleet.here);
         let inventories = self.inventory_of(used.user).into_iter().chain(here);
         let mut configs = inventories.flat_map(|inventory| &inventory.configs);
+        let is_shared = configs.clone().any(|config| config.shared.contains(name));
         match configs.find(|config| config.resources.contains(name)) {
             Some(config) => config.domu.to_string(),
+            None if is_shared => format!("DRBD {name}"),
             None => name.to_string(),
         }
     }

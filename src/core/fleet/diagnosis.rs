@@ -15,8 +15,9 @@ use crate::core::lock_holder::HolderState;
 use crate::core::names::{DomuName, HostName, unique};
 use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::core::status_file::{MigrationState, StatusRow};
-use crate::core::storage::shared::SharedSplit;
+use crate::core::storage::shared::{SharedSplit, how_to_prepare};
 use crate::core::xen::ShutdownReason;
+use crate::msg;
 
 impl DomuOnHost<'_> {
     /// For the home of a domU that has ended on `host`.
@@ -530,9 +531,8 @@ impl<'a> Domu<'a> {
                 let is_used = self.is_shared_only() || on.own_links().any(DrbdLink::is_primary);
                 is_used.then_some(Problem::StartedElsewhere)
             }
-            _ if is_home && on.missing_disk.is_some() => {
-                let disk = on.missing_disk?;
-                Some(Problem::DiskMissing(Box::new(disk.clone())))
+            _ if on.missing_disk.is_some() && (is_home || self.has_nobody_else(on)) => {
+                disk_missing(on)
             }
             // A lost connection is reported as such.
             Location::Unknown(_) if is_home && on.is_shared_only() => {
@@ -545,6 +545,21 @@ impl<'a> Domu<'a> {
             }
             _ => None,
         }
+    }
+
+    /// It runs on no host that has answered, and its home is not among them.
+    fn has_nobody_else(&self, on: &DomuOnHost<'a>) -> bool {
+        let has_home = self.home().is_some_and(|home| self.on(home).is_some());
+        on.host == self.here().host
+            && !has_home
+            && self.runner().is_none()
+            && !self.may_be_elsewhere()
+    }
+
+    /// A connected Primary that has not answered may run it.
+    fn may_be_elsewhere(&self) -> bool {
+        let mut primaries = self.here().links().filter(|link| link.is_primary());
+        primaries.any(|link| link.host().is_none_or(|host| self.on(host).is_none()))
     }
 
     /// The host on which a stopped domU can simply be started: its home, if that has answered.
@@ -569,6 +584,23 @@ pub(crate) fn twice_warning(snapshot: &DomuSnapshot) -> Option<Note> {
         .iter()
         .find_map(|disk| domu.split_brain_suspect(here, disk))?;
     Some(domu.seen_on(here, problem).note(here.host))
+}
+
+fn disk_missing(on: &DomuOnHost<'_>) -> Option<Problem> {
+    let missing = on.missing_disk?;
+    let mut advice = Vec::new();
+    for name in &missing.may_be_on {
+        let disk = on.disk(name);
+        let (replica, file) = (disk.map(|it| it.replica), disk.and_then(|it| it.file));
+        advice.extend(how_to_prepare(name, replica, file));
+    }
+    advice.push(missing.how_to_activate(None));
+    let what = msg!(
+        "not running here, and disk {} ({}) is not there",
+        missing.vdev,
+        missing.target
+    );
+    Some(Problem::DiskMissing(Note::new(what, advice)))
 }
 
 fn of_worker(on: &DomuOnHost<'_>) -> Option<Problem> {

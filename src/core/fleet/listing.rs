@@ -79,6 +79,11 @@ impl Fleet {
                         .extend(theirs.map(|it| if disk.is_shared { it.shared() } else { it }));
                 }
             }
+            // Also for a domU that names the whole device: its role tells nothing, and must stay.
+            for disk in &mut on.disks {
+                disk.is_shared |=
+                    index.shared.contains(disk.name()) && disk.replica.peer_is_primary();
+            }
             on.mark_shareable(&read_only);
             for disk in &mut on.disks {
                 let (name, inventory) = (disk.name(), index.inventory);
@@ -122,6 +127,8 @@ struct InventoryIndex<'a> {
     awaited: HashSet<&'a DomuName>,
     /// The domUs that have a domain here, by the resources in their configs.
     users: HashMap<&'a ResourceName, &'a DomuName>,
+    /// The resources on which some domU has a volume or an image.
+    shared: HashSet<&'a ResourceName>,
     replicas: HashMap<&'a ResourceName, &'a Replica>,
     files: HashMap<&'a ResourceName, &'a Configured>,
     unshown: HashMap<&'a ResourceName, Vec<Option<HostName>>>,
@@ -159,6 +166,7 @@ impl<'a> InventoryIndex<'a> {
         InventoryIndex {
             inventory,
             users,
+            shared: inventory.configs.iter().flat_map(|it| &it.shared).collect(),
             copies,
             rows: inventory.rows.iter().map(|it| (&it.domu, it)).collect(),
             listed: inventory

@@ -108,7 +108,7 @@ impl<'a> DomuOnHost<'a> {
                 .iter()
                 .map(|seen| DiskOnHost::new(&seen.replica, Some(&seen.configured)))
                 .collect(),
-            missing_disk: snapshot.disks.iter().find(|disk| disk.is_missing),
+            missing_disk: snapshot.disks.iter().find(|disk| disk.is_missing()),
             activity,
             is_awaited: false,
             mark: snapshot.mark(),

@@ -177,8 +177,9 @@ impl DomuOnHost<'_> {
     pub fn can_start(&self) -> bool {
         let is_usable = |disk: &DiskOnHost<'_>| {
             let volumes = &disk.replica.volumes;
-            // Nothing promotes a shared resource.
-            let is_ready = disk.replica.is_up() && (!disk.is_shared || disk.is_primary());
+            // Nothing promotes a shared resource, and nothing starts across its split brain.
+            let is_ready = disk.replica.is_up()
+                && (!disk.is_shared || disk.is_primary() && !disk.replica.is_standalone());
             is_ready && !volumes.iter().any(|volume| volume.disk.is_unusable())
         };
         self.has_config

@@ -7,7 +7,6 @@ use crate::core::lock_holder::Holder;
 use crate::core::message::Message;
 use crate::core::migration::by_hand::pause_all;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
-use crate::core::snapshot::DiskSeen;
 use crate::core::status_file::{Moment, StatusRow};
 use crate::core::storage::shared::SharedSplit;
 use crate::core::xen::{Domain, Toolstack};
@@ -105,7 +104,7 @@ pub enum Problem {
     StandAloneAfterMigration,
     SharedSplit(SharedSplit),
     /// A volume is not active, or a file system is not mounted.
-    DiskMissing(Box<DiskSeen>),
+    DiskMissing(Note),
     NotConnected {
         peer: PeerName,
         effect: LinkEffect,
@@ -351,11 +350,7 @@ impl DomuProblem {
                 msg!("not running here; a shared resource does not show whether it runs elsewhere")
             }
             Problem::SharedSplit(split) => split.note().what,
-            Problem::DiskMissing(disk) => msg!(
-                "not running here, and disk {} ({}) is not there",
-                disk.vdev,
-                disk.target
-            ),
+            Problem::DiskMissing(note) => note.what.clone(),
             Problem::Interrupted(host, interruption) => interruption.in_words(host),
             Problem::CleanupPending { open, .. } => msg!(
                 "cleanup pending, dual-primary mode of {} is still enabled",
@@ -489,7 +484,7 @@ impl DomuProblem {
             Problem::NotFound => vec![OwnCommand::Check.see()],
             Problem::NotRunningHere => vec![look],
             Problem::SharedSplit(split) => split.note().advice,
-            Problem::DiskMissing(disk) => vec![disk.how_to_activate(None)],
+            Problem::DiskMissing(note) => note.advice.clone(),
             Problem::RunningButKeptOff => start_or_stop(domu, &self.host),
             Problem::DamagedMark(_, teller) => start_or_stop(domu, teller),
             Problem::MissedStop(teller) => vec![OwnCommand::Stop(domu).fix().on(teller)],

@@ -5,7 +5,7 @@ use crate::core::drbd::{Configured, ConfiguredPeer, DrbdVersion, Role, verify};
 use crate::core::health::{Finding, HostFacts, Level};
 use crate::core::inventory::{AfterSplitBrain, Health, Inventory};
 use crate::core::message::Message;
-use crate::core::names::join;
+use crate::core::names::{join, unique};
 use crate::core::snapshot::ReplicaSeen;
 use crate::msg;
 
@@ -191,8 +191,12 @@ fn fencing_without_helper(inventory: &Inventory, health: &Health, found: &mut Ve
 /// LINSTOR runs `drbdadm adjust` whenever it looks at a resource, and so takes back the options of a
 /// migration.
 fn linstor(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
-    let is_managed = |r: &&ReplicaSeen| health.managed_by_linstor.contains(&r.replica.resource);
-    if let Some(names) = those(&health.resources, is_managed) {
+    let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
+    let used = health.resources.iter().chain(shared);
+    let mut names = unique(used.map(|seen| &seen.replica.resource));
+    names.retain(|name| health.managed_by_linstor.contains(name));
+    if !names.is_empty() {
+        let names = join(names, " ");
         let what = msg!(
             "LINSTOR manages {}: it may reset the DRBD options during a migration, which then fails",
             names

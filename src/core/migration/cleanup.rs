@@ -45,6 +45,7 @@ pub(crate) fn clean_up(
         Outcome::Moving(_) | Outcome::Undecided(_) => {}
     }
     cleanup.call_thirds();
+    cleanup.report_shared();
     cleanup.settlement.commands.extend(commands);
     cleanup.settlement
 }
@@ -326,6 +327,29 @@ impl Cleanup<'_> {
     fn wait_for(&mut self, what: Message) {
         self.settlement.pending.push(what);
         self.settlement.waits = true;
+    }
+
+    /// Two Primaries that have lost each other are a split brain before DRBD says so.
+    fn report_shared(&mut self) {
+        let splits = split_brain::of_shared(self.here, self.there);
+        let has_arrived = matches!(self.settlement.ending, Outcome::Arrived(_));
+        for seen in &self.here.shared_replicas {
+            let name = &seen.replica.resource;
+            let is_told = splits.iter().any(|split| split.resource == *name);
+            if has_arrived && !is_told && !is_connected(seen, &self.migration.to) {
+                self.report(Split {
+                    resource: name.clone(),
+                    what: msg!(
+                        "the shared resource {} has lost its connection, which may be a split brain",
+                        name
+                    ),
+                    commands: vec![Advice::See("xen-migrate status --fleet".to_string())],
+                });
+            }
+        }
+        for split in splits {
+            self.report(split);
+        }
     }
 
     fn report(&mut self, split: Split) {

@@ -11,7 +11,7 @@ use crate::core::fleet::{DrbdLink, is_left_over};
 use crate::core::message::Message;
 use crate::core::migration::by_hand::recover;
 use crate::core::migration::{Migration, promoted_early};
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::snapshot::{CopyName, DomuSnapshot, ReplicaSeen};
 use crate::core::storage::shared::SharedSplit;
 use crate::msg;
@@ -99,11 +99,19 @@ pub(crate) fn apart(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Sp
             found.push(of_two(seen, here, None, None, &mut destroyed));
         }
     }
-    let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(there).collect();
-    for seen in &here.shared_replicas {
-        found.extend(SharedSplit::of(&seen.replica.resource, &ends).map(Split::from));
-    }
+    found.extend(of_shared(here, there));
     found
+}
+
+/// The shared resources that are StandAlone on one of the two hosts.
+pub(crate) fn of_shared(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Split> {
+    let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(there).collect();
+    let replicas = ends.iter().flat_map(|end| &end.shared_replicas);
+    unique(replicas.map(|seen| &seen.replica.resource))
+        .into_iter()
+        .filter_map(|name| SharedSplit::of(name, &ends))
+        .map(Split::from)
+        .collect()
 }
 
 impl From<SharedSplit> for Split {
@@ -231,6 +239,16 @@ pub(crate) fn of_two(
     migration: Option<&Migration>,
     destroyed: &mut Vec<HostName>,
 ) -> Split {
+    // Other domUs have their volumes on it.
+    let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(there).collect();
+    let resource = &seen.replica.resource;
+    if ends
+        .iter()
+        .any(|end| end.guests_apart.contains_key(resource))
+        && let Some(split) = SharedSplit::of(resource, &ends)
+    {
+        return split.into();
+    }
     let (name, domu) = (&seen.replica.resource, &here.domu);
     // It was connected, and is StandAlone again.
     let is_certain = migration.is_some_and(|it| it.reconnected.contains(name));

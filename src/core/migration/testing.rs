@@ -64,7 +64,7 @@ pub(crate) fn disk(resource: Option<&str>) -> DiskSeen {
         target: resource.unwrap_or("/dev/vg0/x").into(),
         resource: resource.map(|r| r.parse().unwrap()),
         stack: None,
-        is_missing: false,
+        may_be_on: Vec::new(),
         promoter: Promoter::Script,
         writable: true,
         cdrom: false,
@@ -123,6 +123,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         replicas: vec![],
         shared_replicas: vec![],
         guests_apart: Default::default(),
+        disks_in_use: Default::default(),
         generation: Some(DrbdVersion::V84),
         config: Asked::Yes(Some(ConfigSeen {
             path: "/etc/xen/web.cfg".into(),

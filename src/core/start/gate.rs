@@ -106,7 +106,7 @@ type Replicas<'a> = [(&'a ResourceName, Option<&'a Replica>)];
 /// Whether the domU may be started here. The error is never [`Decision::Claim`].
 pub fn may_start(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     let permit = finds_nothing_against(facts)?;
-    if facts.is_shared_only() {
+    if facts.needs_answers() {
         shared::check_answers(facts).map_err(Decision::Wait)?;
     }
     Ok(permit)
@@ -380,6 +380,11 @@ impl<'a> StartFacts<'a> {
     /// The resource in drbd.conf.
     pub(super) fn file(&self, name: &ResourceName) -> Option<&'a Configured> {
         self.configured.iter().find(|c| c.resource == *name)
+    }
+
+    /// `xl create` asks nobody.
+    fn needs_answers(&self) -> bool {
+        self.cause != StartCause::Hotplug && storage::needs_answers(self.disks)
     }
 
     pub(super) fn is_shared_only(&self) -> bool {

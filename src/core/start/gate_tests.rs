@@ -16,7 +16,7 @@ fn disk(resource: Option<&str>) -> DiskSeen {
         target: "x".into(),
         resource: resource.map(name),
         stack: None,
-        is_missing: false,
+        may_be_on: Vec::new(),
         promoter: Promoter::Script,
         writable: true,
         cdrom: false,

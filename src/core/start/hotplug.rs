@@ -100,7 +100,7 @@ fn start(facts: &AttachFacts<'_>) -> Attach {
         target: name.to_string(),
         resource: Some(name.clone()),
         stack: None,
-        is_missing: false,
+        may_be_on: Vec::new(),
         promoter: Promoter::Script,
         writable: true,
         cdrom: false,

@@ -19,42 +19,20 @@ use crate::core::start::claim::Proof;
 use crate::core::start::replicas::{self, StartObjection};
 use crate::core::start::{Decision, Evidence, LeftAlone, StartCause, StartFacts, absent};
 use crate::core::status_file::{MigrationState, StatusRow};
-use crate::core::storage::shared::SharedSplit;
-use crate::core::storage::shared_resources_of;
+use crate::core::storage::shared::{SharedSplit, how_to_prepare, how_to_promote};
+use crate::core::storage::{DiskKind, shared_resources_of};
 use crate::msg;
 
 /// Why a disk is not there, as far as DRBD tells.
 pub(super) fn missing_disk(facts: &StartFacts<'_>) -> Option<Evidence> {
-    let disk = facts.disks.iter().find(|disk| disk.is_missing)?;
+    let disk = facts.disks.iter().find(|disk| disk.is_missing())?;
     let mut advice = Vec::new();
-    for file in facts
-        .configured
-        .iter()
-        .filter(|it| it.options.two_primaries)
-    {
-        let name = &file.resource;
-        let condition = msg!("it is on DRBD {}", name);
-        match facts.replica(name) {
-            None => advice.push(Advice::If(condition, format!("drbdadm up {name}"))),
-            Some(replica) if replica.role != Role::Primary => {
-                advice.push(how_to_promote(replica, file).when(condition));
-            }
-            Some(_) => {}
-        }
+    for name in &disk.may_be_on {
+        advice.extend(how_to_prepare(name, facts.replica(name), facts.file(name)));
     }
     advice.push(disk.how_to_activate(None));
     let what = msg!("disk {} ({}) is not there", disk.vdev, disk.target);
     Some(Evidence::new(what, advice))
-}
-
-/// Without its peer, a promotion may begin a split brain.
-fn how_to_promote(replica: &Replica, file: &Configured) -> Advice {
-    let command = format!("drbdadm primary {}", replica.resource);
-    let links = links(replica, Some(file));
-    match links.iter().find(|link| !link.is_connected()) {
-        Some(link) => Advice::If(msg!("{} is dead", link.called()), command),
-        None => Advice::Fix(command),
-    }
 }
 
 /// What shows that this host has the current data of a shared resource.
@@ -68,7 +46,7 @@ pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof
     }
     if replica.role != Role::Primary {
         let what = msg!("DRBD {} is {} here", name, replica.role);
-        return Err((what, Some(how_to_promote(replica, file))));
+        return Err((what, Some(how_to_promote(replica, Some(file)))));
     }
     if !replica.suspended.is_empty() || file.lacks_quorum(replica) {
         let what = msg!("DRBD {} does not take writes here", name);
@@ -92,24 +70,31 @@ fn proof_by_peers(
     let Some(absent) = links.iter().find(|link| !link.is_connected()) else {
         return Ok(Proof::EveryPeer);
     };
-    if facts.cause.is_failover() {
-        return Ok(Proof::DeadPeers);
+    // The guest has just written to this side, so it goes on here. The other end has to answer.
+    if links
+        .iter()
+        .all(|it| it.is_connected() || is_rollback_from(facts, it))
+    {
+        return Ok(Proof::HeldOff);
     }
     // A host without a disk cannot write while it is cut off from all disks.
     let has_no_data = |link: &DrbdLink<'_>| link.is_connected() || link.is_diskless;
-    if links.iter().all(has_no_data) {
-        return Ok(Proof::PeersWithoutData);
-    }
-    if absent::are_called_dead(facts, &replica.resource, &links) {
-        return Ok(Proof::CalledDead);
-    }
-    if replica.is_standalone() {
+    if links.iter().any(|it| it.is_standalone() && !it.is_diskless) {
         let what = msg!(
             "DRBD {} is StandAlone, perhaps a split brain",
             replica.resource
         );
         let see = Advice::See("xen-migrate status --fleet".to_string());
         return Err((what, Some(see)));
+    }
+    if facts.cause.is_failover() {
+        return Ok(Proof::DeadPeers);
+    }
+    if links.iter().all(has_no_data) {
+        return Ok(Proof::PeersWithoutData);
+    }
+    if absent::are_called_dead(facts, &replica.resource, &links) {
+        return Ok(Proof::CalledDead);
     }
     let absent = links
         .iter()
@@ -133,6 +118,7 @@ pub(super) fn in_words(replica: &Replica, proof: Proof) -> Message {
             "the shared resource {} is connected and UpToDate",
             replica.resource
         ),
+        Proof::HeldOff => msg!("it has just run here on {}", replica.resource),
         _ => replicas::in_words(replica, proof),
     }
 }
@@ -198,7 +184,7 @@ pub(super) fn migrated(facts: &StartFacts<'_>, row: &StatusRow) -> LeftAlone {
 }
 
 /// Why the answers do not show that no other host has the domU or is starting it. [`proof`] has
-/// dealt with the hosts that are not connected.
+/// dealt with the hosts that have a disk and are not connected.
 pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Evidence> {
     let answers = facts.answers;
     for there in answers.seen.iter().chain(&answers.earlier) {
@@ -209,11 +195,20 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Evidence> {
             let what = msg!("{} has an unfinished migration of it", there.host);
             return Err(Evidence::new(what, [Advice::recover(facts.domu)]));
         }
+        if let Some(copy) = there.copies.iter().find(|it| !it.domain.state.dying) {
+            let state = copy.domain.state.to_message();
+            return Err(msg!("it is {} on {}", state, there.host).into());
+        }
+        if there.is_rebooting {
+            return Err(msg!("running on {}", there.host).into());
+        }
+        if facts.cause != StartCause::ColdRollback {
+            check_links(facts, there)?;
+        }
+        check_disks(facts, there)?;
     }
     for link in sharers(facts) {
-        // DRBD shows that these do not run it. If one of them is promoted and starts it, it asks here.
-        let is_excused = link.is_secondary() && (link.is_diskless || facts.cause.is_cold_move());
-        if !link.is_connected() || is_excused {
+        if !must_answer(facts, &link) {
             continue;
         }
         let has_answered = |round: &[DomuSnapshot]| {
@@ -234,6 +229,68 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Evidence> {
     Ok(())
 }
 
+/// The link leads to the target of a cold move that has failed.
+fn is_rollback_from(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
+    facts.cause == StartCause::ColdRollback
+        && facts.row.is_some_and(|row| link.leads_only_to(&row.host))
+}
+
+fn must_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
+    let cause = facts.cause;
+    if is_rollback_from(facts, link) && !link.is_connected() {
+        return true;
+    }
+    if link.is_connected() {
+        // A Secondary does not run it. If it is promoted and starts it, it asks here.
+        return !(link.is_secondary() && (link.is_diskless || cause.is_cold_move()));
+    }
+    // A guest on a host without a disk goes on when the link is back.
+    link.is_diskless && !cause.is_failover() && !cause.is_cold_move()
+}
+
+/// That host may have lost this one and written alone, before DRBD notices it here.
+fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
+    for seen in &there.shared_replicas {
+        let name = &seen.replica.resource;
+        let Some(replica) = facts.replica(name) else {
+            continue;
+        };
+        let ours = links(replica, facts.file(name));
+        let is_third = |host: &HostName| ours.iter().any(|link| link.leads_to(host));
+        let has_lost_us =
+            |link: &DrbdLink<'_>| !link.is_connected() && !link.hosts.iter().any(is_third);
+        let seems_connected =
+            |link: &DrbdLink<'_>| link.is_connected() && link.may_lead_to(&there.host);
+        if ours.iter().any(seems_connected) && seen.links().iter().any(has_lost_us) {
+            let what = msg!("DRBD {} is not connected on {}", name, there.host);
+            let see = Advice::See("xen-migrate status --fleet".to_string());
+            return Err(Evidence::new(what, [see]));
+        }
+    }
+    Ok(())
+}
+
+/// That host may use a disk under the name of another domU, or know that it has grown.
+fn check_disks(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
+    for disk in facts.disks {
+        let DiskKind::Shared(stack) = disk.kind() else {
+            continue;
+        };
+        if let Some(user) = there.disks_in_use.get(&stack.identity)
+            && disk.writable
+        {
+            let what = msg!("{} uses {} on {}", user, disk.target, there.host);
+            return Err(what.into());
+        }
+        let mut theirs = there.disks.iter().filter_map(|disk| disk.stack.as_ref());
+        if theirs.any(|it| it.identity == stack.identity && it.sectors > stack.sectors) {
+            let what = msg!("{} has another size on {}", disk.target, there.host);
+            return Err(Evidence::new(what, [disk.how_to_refresh()]));
+        }
+    }
+    Ok(())
+}
+
 fn no_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Evidence {
     let host = link.called();
     // Only a host that has a key knows of silent hosts.
@@ -249,7 +306,11 @@ fn no_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Evidence {
         "it is on a shared resource, and {} does not say whether it runs there",
         host
     );
-    Evidence::new(what, [Advice::See(format!("xen-migrate ping {host}"))])
+    if link.is_connected() || facts.cause.is_cold_move() {
+        Evidence::new(what, [Advice::See(format!("xen-migrate ping {host}"))])
+    } else {
+        Evidence::new(what, [Advice::failover_if_dead(host, facts.domu)])
+    }
 }
 
 fn sharers<'a>(facts: &StartFacts<'a>) -> Vec<DrbdLink<'a>> {

@@ -10,9 +10,12 @@ const CLUSTER_FILE_SYSTEMS: [&str; 2] = ["ocfs2", "gfs2"];
 /// The uuid of a logical volume is this, 32 letters for its group, and 32 for itself.
 const LVM: &str = "LVM-";
 
-/// The uuids of LVM, kpartx, cryptsetup and multipath begin so. Without one of them, a device could
-/// be a cache or a snapshot that was made with `dmsetup`.
-const KNOWN_MAPPINGS: [&str; 4] = [LVM, "part", "CRYPT-", "mpath-"];
+/// The uuids of LVM, kpartx, LUKS and multipath begin so. Any other device could be a cache or a snapshot
+/// that was made with `dmsetup`, or have a key that only this host knows.
+const KNOWN_MAPPINGS: [&str; 4] = [LVM, "part", "CRYPT-LUKS", "mpath-"];
+
+/// Their types begin so.
+const NETWORK_FILE_SYSTEMS: [&str; 6] = ["nfs", "cifs", "smb", "ceph", "fuse.", "autofs"];
 
 /// A device or a file, and what it is made of.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,6 +52,25 @@ impl Layer {
         matches!(self.kind, LayerKind::Drbd { .. }) || self.lower.iter().any(Layer::has_drbd)
     }
 
+    pub(crate) fn has_minor(&self, minor: u32) -> bool {
+        self.kind == LayerKind::Drbd { minor } || self.lower.iter().any(|it| it.has_minor(minor))
+    }
+
+    pub(crate) fn is_on_network(&self) -> bool {
+        let LayerKind::File { file_system, .. } = &self.kind else {
+            return false;
+        };
+        let mut types = NETWORK_FILE_SYSTEMS.iter();
+        self.lower.is_empty() && types.any(|name| file_system.starts_with(name))
+    }
+
+    pub(crate) fn lvm_uuid(&self) -> Option<&str> {
+        match &self.kind {
+            LayerKind::Mapped { uuid } if uuid.starts_with(LVM) => Some(uuid),
+            _ => None,
+        }
+    }
+
     /// `None`: no resource of drbd.conf is below it.
     pub(crate) fn stack(&self, configured: &[Configured]) -> Option<Stack> {
         let mut found = Findings::default();
@@ -78,10 +100,7 @@ impl Layer {
     }
 
     fn volume_group(&self) -> Option<&str> {
-        match &self.kind {
-            LayerKind::Mapped { uuid } => uuid.strip_prefix(LVM)?.get(..32),
-            _ => None,
-        }
+        self.lvm_uuid()?.strip_prefix(LVM)?.get(..32)
     }
 
     fn exclusive(&self) -> Option<Exclusive> {

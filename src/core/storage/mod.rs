@@ -70,6 +70,17 @@ pub struct DiskAtPath {
     pub stack: Option<Stack>,
     /// It has the signature of Linux's swap space, so a guest that boots needs nothing that is on it.
     pub is_swap: bool,
+    /// It is a file that another machine serves.
+    pub is_on_network: bool,
+    pub lvm_uuid: Option<String>,
+}
+
+impl DiskAtPath {
+    /// It is the logical volume at the top of this stack, whatever lies below it there.
+    pub(crate) fn is_volume_of(&self, stack: &Stack) -> bool {
+        let top = stack.identity.split(' ').next();
+        self.lvm_uuid.is_some() && self.lvm_uuid.as_deref() == top
+    }
 }
 
 impl DiskSeen {
@@ -88,6 +99,10 @@ impl DiskSeen {
     pub(crate) fn is_local(&self) -> bool {
         let is_elsewhere_too = matches!(self.kind(), DiskKind::Own(_) | DiskKind::Shared(_));
         !is_elsewhere_too && self.is_written()
+    }
+
+    pub(crate) fn is_missing(&self) -> bool {
+        !self.may_be_on.is_empty()
     }
 
     pub(crate) fn is_written(&self) -> bool {
@@ -109,14 +124,26 @@ impl DiskSeen {
         }
     }
 
+    /// For a disk that is there, and has missed an `lvextend` on another host.
+    pub(crate) fn how_to_refresh(&self) -> Advice {
+        match self.volume_path() {
+            Some(path) => Advice::Fix(format!("lvchange --refresh {path}")),
+            None => Advice::Do(msg!("Run lvchange --refresh on it.")),
+        }
+    }
+
+    /// Its path, if that may be a logical volume and is one word to a shell.
+    fn volume_path(&self) -> Option<&str> {
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._+-".contains(c);
+        let path = self.target.as_str();
+        (path.starts_with("/dev/") && path.chars().all(is_plain)).then_some(path)
+    }
+
     /// What makes the disk appear on a host whose resource is Primary.
     pub(crate) fn how_to_activate(&self, host: Option<&HostName>) -> Advice {
         let path = &self.target;
-        let is_word = path
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "/._+-".contains(c));
         match host {
-            _ if path.starts_with("/dev/") && is_word => {
+            _ if self.volume_path().is_some() => {
                 let command = format!("lvchange -ay {path}");
                 let advice = Advice::If(msg!("it is a logical volume"), command);
                 host.into_iter().fold(advice, Advice::on)
@@ -128,7 +155,7 @@ impl DiskSeen {
 }
 
 impl Exclusive {
-    fn in_words(&self) -> Message {
+    pub(crate) fn in_words(&self) -> Message {
         match self {
             Exclusive::FileSystem { name } | Exclusive::Device { name } => Message::plain(name),
             Exclusive::LvmPool => msg!("an LVM snapshot, thin pool, cache or mirror"),
@@ -166,10 +193,17 @@ pub(crate) fn is_shared_only(disks: &[DiskSeen]) -> bool {
         match disk.kind() {
             DiskKind::Own(_) if disk.writable => return false,
             DiskKind::Shared(_) => has_shared = true,
-            _ => has_shared |= disk.is_missing,
+            _ => has_shared |= disk.is_missing(),
         }
     }
     has_shared
+}
+
+/// Before the domU starts, every host of its shared resources has to say that it does not have it. A
+/// resource of its own does not replace that: it may run there from an older config without it.
+pub(crate) fn needs_answers(disks: &[DiskSeen]) -> bool {
+    let written = disks.iter().filter(|disk| disk.is_written());
+    is_shared_only(disks) || !shared_resources_of(written).is_empty()
 }
 
 /// Why this program does nothing for a domU with these disks; `None` if it does.

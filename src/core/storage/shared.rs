@@ -1,8 +1,8 @@
 //! The state of a shared resource: whether a domU may cross it, and what to say of a split brain.
 
 use crate::core::advice::{Advice, Note};
-use crate::core::drbd::Role;
-use crate::core::fleet::DrbdLink;
+use crate::core::drbd::{Configured, Replica, Role};
+use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
@@ -30,6 +30,30 @@ pub(crate) fn check_handover(seen: &ReplicaSeen, other: &HostName) -> Result<(),
     ))
 }
 
+/// Without its peer, a promotion may begin a split brain.
+pub(crate) fn how_to_promote(replica: &Replica, file: Option<&Configured>) -> Advice {
+    let command = format!("drbdadm primary {}", replica.resource);
+    let links = links(replica, file);
+    match links.iter().find(|link| !link.is_connected()) {
+        Some(link) => Advice::If(msg!("{} is dead", link.called()), command),
+        None => Advice::Fix(command),
+    }
+}
+
+/// For a resource on which a missing disk may be. `None`: it is ready.
+pub(crate) fn how_to_prepare(
+    name: &ResourceName,
+    replica: Option<&Replica>,
+    file: Option<&Configured>,
+) -> Option<Advice> {
+    let condition = msg!("it is on DRBD {}", name);
+    match replica.filter(|it| it.is_up()) {
+        None => Some(Advice::If(condition, format!("drbdadm up {name}"))),
+        Some(replica) if replica.role == Role::Primary => None,
+        Some(replica) => Some(how_to_promote(replica, file).when(condition)),
+    }
+}
+
 /// A shared resource that is StandAlone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SharedSplit {
@@ -50,7 +74,7 @@ impl SharedSplit {
     pub(crate) fn of(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<SharedSplit> {
         let mut split = SharedSplit::new(name);
         for end in ends {
-            if let Some(seen) = end.shared_replica(name) {
+            if let Some(seen) = end.shared_replica(name).or(end.replica(name)) {
                 let guests = end.guests_apart.get(name).map(Vec::as_slice);
                 split.add(&end.host, &seen.links(), guests);
             }

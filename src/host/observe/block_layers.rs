@@ -18,6 +18,22 @@ pub(super) fn below(system: &dyn System, path: &str) -> io::Result<Layer> {
     at_path(system, path, 0)
 }
 
+/// The same without touching a file system that may never answer: one on the network, or one on these
+/// suspended DRBD devices. There the path is taken as it is written.
+pub(super) fn without_waiting(
+    system: &dyn System,
+    path: &str,
+    suspended: &[u32],
+) -> io::Result<Layer> {
+    if !path.starts_with("/dev/") {
+        let as_written = file(system, path, 0);
+        if as_written.is_on_network() || suspended.iter().any(|it| as_written.has_minor(*it)) {
+            return Ok(as_written);
+        }
+    }
+    below(system, path)
+}
+
 pub(super) fn is_swap(system: &dyn System, path: &str) -> bool {
     let (offset, signature) = SWAP_SIGNATURE;
     let found = system.read_part(Path::new(path), offset, signature.len());
@@ -187,6 +203,7 @@ mod tests {
 22 1 254:0 / / rw,relatime shared:1 - ext4 /dev/vda rw
 30 22 147:1 / /srv/old rw - ext4 /dev/drbd1 rw
 32 31 147:1 / /srv/my\\040images rw - xfs /dev/drbd1 rw
+33 22 0:51 / /nas rw - nfs4 nas:/images rw
 ";
 
     fn host() -> TempDir {
@@ -257,6 +274,17 @@ mod tests {
         }
         let missing = below(&system, "/dev/guests/mail").unwrap_err();
         assert_eq!(missing.kind(), io::ErrorKind::NotFound);
+    }
+
+    #[test]
+    fn a_file_system_that_may_hang_is_not_touched() {
+        let root = host();
+        let system = RealSystem::new(Some(root.path().to_path_buf()));
+        // Only a look into the file system could tell that these do not exist.
+        let found = |path, suspended| without_waiting(&system, path, suspended).ok();
+        assert!(found("/nas/none.img", &[]).unwrap().is_on_network());
+        assert!(found("/srv/none.img", &[0]).unwrap().has_drbd());
+        assert_eq!(found("/srv/none.img", &[1]), None);
     }
 
     #[test]

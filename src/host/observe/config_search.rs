@@ -2,7 +2,7 @@
 
 use crate::core::domu_config;
 use crate::core::inventory::Config;
-use crate::core::names::{DomuName, ResourceName};
+use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::plain_text;
 use crate::core::snapshot::{ConfigSeen, DiskSeen, resources_of};
 use crate::core::storage::shared_resources_of;
@@ -178,7 +178,8 @@ impl HostState {
                 first.also.extend((!is_copy).then_some(file.path));
                 continue;
             }
-            let disks = self.standby_disks(system, &config.disks);
+            let disks = self.present_disks(system, &config.disks);
+            let absent = disks.iter().find(|disk| self.is_absent(system, disk));
             let resources: Vec<_> = resources_of(&disks).into_iter().cloned().collect();
             let written = resources_of(disks.iter().filter(|disk| disk.writable));
             let mut read_only = resources.clone();
@@ -189,9 +190,17 @@ impl HostState {
                 resources,
                 read_only,
                 shared: shared_resources_of(&disks).into_iter().cloned().collect(),
-                missing_disk: disks.iter().find(|disk| disk.is_missing).cloned(),
+                missing_disk: absent.cloned(),
                 also: Vec::new(),
             });
+        }
+        let shareable = self.shareable(&found);
+        for config in &mut found {
+            config.missing_disk.take_if(|_| shareable.is_empty());
+            if let Some(disk) = &mut config.missing_disk {
+                disk.may_be_on.clone_from(&shareable);
+                config.shared = unique(config.shared.iter().chain(&shareable).cloned());
+            }
         }
         found
     }

@@ -114,7 +114,12 @@ fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
     });
     for path in &inquiry.disks {
         let mut disk = DiskAtPath::default();
-        match block_layers::below(system, path) {
+        let found = block_layers::below(system, path);
+        if let Ok(top) = &found {
+            disk.is_on_network = top.is_on_network();
+            disk.lvm_uuid = top.lvm_uuid().map(str::to_string);
+        }
+        match found {
             Ok(top) if top.has_drbd() => {
                 let Some(drbd) = &*drbd else { continue };
                 disk.exists = true;

@@ -6,13 +6,13 @@ use crate::core::drbd::DrbdVersion;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::BootSeen;
 use crate::core::snapshot::{DiskSeen, Promoter};
-use crate::core::storage::DiskKind;
+use crate::core::storage::{DiskKind, Layer};
 use crate::core::xen::DomainDisk;
 use crate::host::observe::block_layers;
 use crate::host::observe::hotplug_script;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::Path;
 
 impl HostState {
@@ -38,7 +38,13 @@ impl HostState {
                 }
                 None
             });
-            self.disk(system, disk, resource)
+            let seen = self.disk(system, disk, resource);
+            if seen.kind() == DiskKind::Outside
+                && let Some(why) = self.why_not_outside(system, disk)
+            {
+                not_seen(disk, why);
+            }
+            seen
         };
         disks.iter().map(seen).collect()
     }
@@ -46,32 +52,40 @@ impl HostState {
     /// The disks in the config of a domU that does not run. Errors in them matter only when it is
     /// started: see [`HostState::planned_disk`].
     pub(super) fn standby_disks(&self, system: &dyn System, disks: &[DomainDisk]) -> Vec<DiskSeen> {
+        let mut disks = self.present_disks(system, disks);
+        self.mark_missing(system, &mut disks);
+        disks
+    }
+
+    /// The same, where a disk that is not there counts as one outside DRBD.
+    pub(super) fn present_disks(&self, system: &dyn System, disks: &[DomainDisk]) -> Vec<DiskSeen> {
         let seen = |disk: &DomainDisk| {
             let used = disk.drbd_use().ok()?;
             let resource = domu_config::resolve(&used, &self.drbd.files.resources);
             Some(self.disk(system, disk, resource.unwrap_or_default()))
         };
-        let mut disks: Vec<DiskSeen> = disks.iter().filter_map(seen).collect();
-        self.mark_missing(system, &mut disks);
-        disks
+        disks.iter().filter_map(seen).collect()
     }
 
-    /// A volume that is not active does not show what it lies on. If nothing else of the domU is on DRBD,
-    /// that may be a shared resource, and the domU has to wait for it.
+    /// A volume that is not active does not show what it lies on. That may be a shared resource, and then
+    /// the domU has to wait for it.
     pub(crate) fn mark_missing(&self, system: &dyn System, disks: &mut [DiskSeen]) {
-        if disks.iter().any(|it| it.resource.is_some() && it.writable)
-            || !self.may_share_a_resource()
-        {
-            return;
-        }
         for disk in disks {
-            disk.is_missing = disk.is_written()
-                && disk.kind() == DiskKind::Outside
-                && disk.target.starts_with('/')
-                && system
-                    .resolve(Path::new(&disk.target))
-                    .is_err_and(|why| why.kind() == ErrorKind::NotFound);
+            if self.is_absent(system, disk) {
+                disk.may_be_on = self.shareable(self.all_configs(system));
+            }
         }
+    }
+
+    /// It is not there, on a host that may have a shared resource.
+    pub(super) fn is_absent(&self, system: &dyn System, disk: &DiskSeen) -> bool {
+        self.may_share_a_resource()
+            && disk.is_written()
+            && disk.kind() == DiskKind::Outside
+            && disk.target.starts_with('/')
+            && self
+                .below(system, &disk.target)
+                .is_err_and(|why| why.kind() == ErrorKind::NotFound)
     }
 
     /// What a start from this config would use here, without the state of its resources.
@@ -140,7 +154,41 @@ impl HostState {
         })
     }
 
-    /// `resource`: by its name. Only a writable disk without one is looked up in the kernel.
+    fn below(&self, system: &dyn System, path: &str) -> io::Result<Layer> {
+        let replicas = self.drbd.replicas.iter();
+        let suspended = replicas.filter(|replica| !replica.suspended.is_empty());
+        let files = suspended.filter_map(|replica| self.drbd.file(&replica.resource));
+        let minors: Vec<u32> = files
+            .flat_map(|file| &file.volumes)
+            .map(|volume| volume.minor)
+            .collect();
+        block_layers::without_waiting(system, path, &minors)
+    }
+
+    /// What the kernel shows below a disk that does not name DRBD. `None`: it is a CD, or has no path.
+    fn layers(&self, system: &dyn System, disk: &DomainDisk) -> Option<io::Result<Layer>> {
+        match disk.drbd_use() {
+            Ok(DrbdUse::Plain(path)) if !disk.cdrom && path.starts_with('/') => {
+                Some(self.below(system, &path))
+            }
+            _ => None,
+        }
+    }
+
+    /// For a disk below which no resource was found: why it may have one all the same.
+    fn why_not_outside(&self, system: &dyn System, disk: &DomainDisk) -> Option<String> {
+        match self.layers(system, disk)? {
+            Ok(top) if top.has_drbd() && self.drbd.unseen.is_empty() => {
+                Some("its DRBD device is not in drbd.conf".to_string())
+            }
+            Err(why) if why.kind() != ErrorKind::NotFound && self.may_share_a_resource() => {
+                Some(why.to_string())
+            }
+            _ => None,
+        }
+    }
+
+    /// `resource`: by its name. Only a disk without one is looked up in the kernel.
     fn disk(
         &self,
         system: &dyn System,
@@ -150,10 +198,7 @@ impl HostState {
         let configured = &self.drbd.files.resources;
         let mut stack = None;
         if resource.is_none()
-            && disk.writable
-            && let Ok(DrbdUse::Plain(path)) = disk.drbd_use()
-            && path.starts_with('/')
-            && let Ok(top) = block_layers::below(system, &path)
+            && let Some(Ok(top)) = self.layers(system, disk)
         {
             resource = top.resource(configured).cloned();
             stack = top.stack(configured);
@@ -168,7 +213,7 @@ impl HostState {
             target: disk.target.clone(),
             resource,
             stack,
-            is_missing: false,
+            may_be_on: Vec::new(),
             promoter,
             writable: disk.writable,
             cdrom: disk.cdrom,

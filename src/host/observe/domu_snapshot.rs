@@ -1,7 +1,6 @@
 //! Looks at one domU on this host: a [`DomuSnapshot`].
 
 use crate::core::asked::Asked;
-use crate::core::domu_config;
 use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::migrate_options::{self, Checked};
 use crate::core::names::{DomuName, ResourceName, unique};
@@ -15,6 +14,7 @@ use crate::core::wire::WireAbilities;
 use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
 use crate::host::observe::inspect::{HostState, LookError};
+use crate::host::observe::shared_resources::resources_below;
 use crate::host::observe::{details, hostname, inventory};
 use crate::host::store::caps;
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
@@ -92,7 +92,10 @@ impl HostState {
         }
         let of_config = seen.boot().into_iter().flat_map(|boot| &boot.disks);
         seen.shared_replicas = self.shared_replicas(seen.disks.iter().chain(of_config));
-        seen.guests_apart = self.guests_apart(system, |name| seen.shared_replica(name).is_some());
+        seen.guests_apart = self.guests_apart(system, |name| {
+            seen.shared_replica(name).is_some()
+                || seen.replica(name).is_some() && self.is_below_a_guest(system, name)
+        });
         let with_thirds = seen.all_replicas().filter(|it| has_third_host(it));
         let with_thirds: Vec<_> = with_thirds.map(|it| it.replica.resource.clone()).collect();
         if purpose != Purpose::Arrival && !with_thirds.is_empty() {
@@ -234,6 +237,7 @@ impl HostState {
             replicas: replicas.collect(),
             shared_replicas: Vec::new(),
             guests_apart: BTreeMap::new(),
+            disks_in_use: Default::default(),
             generation: self.drbd.generation,
             config: Asked::No,
             shared: Asked::No,
@@ -350,9 +354,10 @@ impl HostState {
             let Some(user) = domain.name.parse::<DomuName>().ok().filter(|_| is_other) else {
                 continue;
             };
-            for resource in domu_config::resources(&long.disks, &self.drbd.files.resources) {
-                if replicas.iter().any(|r| r.replica.resource == resource) {
-                    shared.push((resource, user.clone()));
+            let disks = self.present_disks(system, &long.disks);
+            for resource in unique([resources_of(&disks), resources_below(&disks)].concat()) {
+                if replicas.iter().any(|r| r.replica.resource == *resource) {
+                    shared.push((resource.clone(), user.clone()));
                 }
             }
         }

@@ -10,10 +10,11 @@ use crate::core::exit::{Exit, Failure, failed};
 use crate::core::inventory::Config;
 use crate::core::lifecycle::notes::Takeover;
 use crate::core::migrate_tab::Table;
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::names::{DomuName, HostName};
 use crate::core::needs::Offers;
 use crate::core::snapshot::copy_name;
 use crate::core::status_file::{PATH, StatusFile};
+use crate::core::storage::Stack;
 use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
 use crate::host::observe::domu_configs::ConfigReader;
@@ -110,7 +111,7 @@ pub(crate) struct HostState {
     /// `xl list -l`.
     pub(super) longs: Rc<OnceCell<Vec<xen::Long>>>,
     /// The running domUs whose disks lie on top of a resource.
-    pub(super) stacked_guests: OnceCell<Vec<(ResourceName, DomuName)>>,
+    pub(super) stacked_guests: OnceCell<Vec<(Stack, DomuName)>>,
     /// The DRBD options in force, of all resources.
     pub(super) options: OnceCell<drbd::Shown>,
     /// [`HostState::for_many`] was called.

@@ -1,9 +1,10 @@
 //! The resources with two Primaries on which domUs have their volumes or images.
 
-use crate::core::drbd::Replica;
-use crate::core::inventory::domu_of;
+use crate::core::drbd::{Replica, Role};
+use crate::core::inventory::{Config, domu_of};
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
+use crate::core::storage::Stack;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 use crate::xen;
@@ -15,12 +16,49 @@ impl HostState {
         files.any(|file| file.options.two_primaries)
     }
 
+    /// The resources that allow two Primaries, and are not the disk of one of these domUs.
+    pub(super) fn shareable(&self, configs: &[Config]) -> Vec<ResourceName> {
+        let mut names = Vec::new();
+        for file in &self.drbd.files.resources {
+            let is_owned = configs
+                .iter()
+                .any(|it| it.resources.contains(&file.resource));
+            if file.options.two_primaries && !is_owned {
+                names.push(file.resource.clone());
+            }
+        }
+        names
+    }
+
+    /// Some domU has a volume or an image on it.
+    pub(crate) fn is_below_a_guest(&self, system: &dyn System, name: &ResourceName) -> bool {
+        if !self.may_share_a_resource() {
+            return false;
+        }
+        let mut configs = self.all_configs(system).iter();
+        let mut in_use = self.stacked_guests(system).iter();
+        configs.any(|config| config.shared.contains(name))
+            || in_use.any(|(stack, _)| stack.resources.contains(name))
+    }
+
+    /// See [`DomuSnapshot::disks_in_use`]. They only matter to a host that is Primary, too.
+    pub(crate) fn disks_in_use(&self, system: &dyn System) -> BTreeMap<String, DomuName> {
+        let is_dual = |it: &Replica| it.role == Role::Primary && it.peer_is_primary();
+        if !self.may_share_a_resource() || !self.drbd.replicas.iter().any(is_dual) {
+            return BTreeMap::new();
+        }
+        let guests = self.stacked_guests(system).iter();
+        guests
+            .map(|(stack, domu)| (stack.identity.clone(), domu.clone()))
+            .collect()
+    }
+
     /// Also for a disk that only one host can use: it must not cross a split brain either.
     pub(super) fn shared_replicas<'d>(
         &self,
         disks: impl IntoIterator<Item = &'d DiskSeen>,
     ) -> Vec<ReplicaSeen> {
-        unique(resources_below(disks))
+        resources_below(disks)
             .into_iter()
             .filter_map(|name| self.drbd.replica_without_options(name))
             .filter(|seen| seen.configured.options.two_primaries)
@@ -37,17 +75,18 @@ impl HostState {
         let is_apart = |replica: &&Replica| {
             let file = || self.drbd.file(&replica.resource);
             !replica.is_connected()
-                && is_wanted(&replica.resource)
                 && file().is_some_and(|file| file.options.two_primaries)
+                && is_wanted(&replica.resource)
         };
         let apart = self.drbd.replicas.iter().filter(is_apart);
         let mut found: BTreeMap<_, _> = apart.map(|it| (it.resource.clone(), vec![])).collect();
-        if !found.is_empty() {
-            for (name, domu) in self.stacked_guests(system) {
-                if let Some(guests) = found.get_mut(name) {
+        for (name, guests) in &mut found {
+            for (stack, domu) in self.stacked_guests(system) {
+                if stack.resources.contains(name) && !guests.contains(domu) {
                     guests.push(domu.clone());
                 }
             }
+            guests.sort();
         }
         found
     }
@@ -60,28 +99,33 @@ impl HostState {
             && xen::is_watched(system, seen.domu.as_str())
     }
 
-    fn stacked_guests(&self, system: &dyn System) -> &[(ResourceName, DomuName)] {
+    /// The disks on top of DRBD to which the domUs here write. The copies of a migration write nothing.
+    fn stacked_guests(&self, system: &dyn System) -> &[(Stack, DomuName)] {
         self.stacked_guests.get_or_init(|| {
             let mut found = Vec::new();
             for (domain, long) in self.domains_with_longs(system) {
-                let Some(domu) = domu_of(&domain.name) else {
+                let Some(domu) = domu_of(&domain.name).filter(|it| it.as_str() == domain.name)
+                else {
                     continue;
                 };
-                let disks = self.standby_disks(system, &long.disks);
-                found.extend(resources_below(&disks).map(|name| (name.clone(), domu.clone())));
+                for disk in self.present_disks(system, &long.disks) {
+                    if disk.resource.is_none() && disk.writable {
+                        found.extend(disk.stack.map(|stack| (stack, domu.clone())));
+                    }
+                }
             }
-            found.sort();
-            found.dedup();
             found
         })
     }
 }
 
-fn resources_below<'d>(
+pub(super) fn resources_below<'d>(
     disks: impl IntoIterator<Item = &'d DiskSeen>,
-) -> impl Iterator<Item = &'d ResourceName> {
-    let stacked = disks.into_iter().filter(|disk| disk.resource.is_none());
-    stacked
-        .flat_map(|disk| &disk.stack)
-        .flat_map(|stack| &stack.resources)
+) -> Vec<&'d ResourceName> {
+    let mut names = Vec::new();
+    for disk in disks.into_iter().filter(|disk| disk.resource.is_none()) {
+        names.extend(disk.stack.iter().flat_map(|stack| &stack.resources));
+        names.extend(&disk.may_be_on);
+    }
+    unique(names)
 }

@@ -2,7 +2,7 @@
 
 use crate::core::dead_host::DeadHost;
 use crate::core::message::Message;
-use crate::core::names::HostName;
+use crate::core::names::{HostName, unique};
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;
 use crate::system::System;
@@ -24,6 +24,7 @@ pub(crate) fn add(system: &dyn System, new: DeadHost) -> Result<(), Message> {
             Some(known) => {
                 (known.since, known.by, known.reason) = (new.since, new.by, new.reason);
                 known.disks.extend(new.disks);
+                known.domus = unique([&known.domus[..], &new.domus].concat());
             }
             None => all.push(new),
         }

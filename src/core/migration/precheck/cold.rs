@@ -385,7 +385,7 @@ impl Checks<'_> {
         );
         let advice = match evidence.advice.into_iter().next() {
             // An absent host that shares the resource cannot be held off.
-            Some(_) if storage::is_shared_only(disks) => {
+            Some(_) if storage::needs_answers(disks) => {
                 Advice::Do(msg!("Migrate it live, or wait until that host is back."))
             }
             Some(advice) => advice.on(&host.host),

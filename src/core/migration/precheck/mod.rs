@@ -363,12 +363,13 @@ pub(crate) fn would_not_send(there: &DomuSnapshot, us: &HostName) -> Option<Obje
 }
 
 /// Whether `there` could not send the domU back. Without a migration key a host can still do that
-/// over root's own ssh, or with xend, but not with disks that only `migrate2` would promote.
+/// over root's own ssh, or with xend, but not with disks that only `migrate2` would promote or check.
 pub(crate) fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
     let needs_migrate2 = here
         .disks
         .iter()
-        .any(|disk| disk.resource.is_some() && disk.promoter == Promoter::Nobody);
+        .any(|disk| disk.resource.is_some() && disk.promoter == Promoter::Nobody)
+        || !here.shared_resources().is_empty();
     let has_no_root_ssh = there.details().is_some_and(|it| it.root_ssh == Some(false));
     there.contact().is_keyless() && (needs_migrate2 || has_no_root_ssh)
 }

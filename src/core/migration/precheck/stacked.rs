@@ -10,7 +10,9 @@ use crate::core::migration::precheck::{Check, Checks, Objection};
 use crate::core::migration::{Transfer, is_older_xen};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
 use crate::core::storage::shared::{SharedSplit, check_handover};
-use crate::core::storage::{DiskAtPath, DiskKind, Stack, own_resource_advice};
+use crate::core::storage::{
+    DiskAtPath, DiskKind, Exclusive, Stack, needs_answers, own_resource_advice,
+};
 use crate::core::xen::Toolstack;
 use crate::msg;
 
@@ -21,16 +23,18 @@ impl<'a> Checks<'a> {
         for seen in &here.shared_replicas {
             self.shared_resource(seen);
         }
+        self.resources_of_target();
         // Without its resource the target has no volume either.
         let are_resources_ready = self.found.len() == before;
-        for disk in here.disks.iter().filter(|disk| disk.is_written()) {
+        for disk in here.disks.iter().filter(|disk| !disk.cdrom) {
             match (disk.kind(), &disk.stack) {
                 (DiskKind::Own(_) | DiskKind::Shared(_), Some(stack)) if are_resources_ready => {
                     self.same_disk(disk, stack);
                 }
                 (DiskKind::Own(_) | DiskKind::Shared(_), _) => {}
-                (DiskKind::OneHost(..), _) => self.one_host_disk(disk),
-                (DiskKind::Outside, _) if disk.is_missing => {
+                _ if !disk.writable => {}
+                (DiskKind::OneHost(stack, why), _) => self.one_host_disk(disk, stack, why),
+                (DiskKind::Outside, _) if disk.is_missing() => {
                     let what = msg!("{} has no {}", here.host, disk.target);
                     self.object(Check::Files, what, disk.how_to_activate(Some(&here.host)));
                 }
@@ -43,6 +47,21 @@ impl<'a> Checks<'a> {
         }
         if !here.shared_resources().is_empty() {
             self.handover_can_be_guarded();
+        }
+    }
+
+    /// A source of an older version does not tell what lies below its disks. The config on the target does.
+    fn resources_of_target(&mut self) {
+        let is_older = !self.here.contact().has(Ability::SharedDisks);
+        let Some(there) = self.there.filter(|_| is_older) else {
+            return;
+        };
+        for name in there.shared_resources() {
+            let seen = there.shared_replica(name);
+            if let Some(Err(what)) = seen.map(|seen| check_handover(seen, &self.here.host)) {
+                let see = Advice::See("xen-migrate status".to_string());
+                self.object(Check::Drbd, what, see.on(&there.host));
+            }
         }
     }
 
@@ -99,13 +118,28 @@ impl<'a> Checks<'a> {
                 msg!("{} has no {}", to, path),
                 disk.how_to_activate(Some(to)),
             ),
-            Some(theirs) if theirs.identity == ours.identity => {
-                if theirs.sectors == ours.sectors {
-                    return;
-                }
+            Some(theirs) if theirs.identity == ours.identity && theirs.sectors == ours.sectors => {
+                return;
+            }
+            Some(Stack {
+                exclusive: Some(why),
+                ..
+            }) if found.is_volume_of(ours) => (
+                msg!(
+                    "on {}, {} is usable on one host at a time ({})",
+                    to,
+                    path,
+                    why.in_words()
+                ),
+                Advice::Do(msg!("If it has a snapshot there, wait until that is gone.")),
+            ),
+            Some(theirs) if theirs.identity == ours.identity || found.is_volume_of(ours) => {
+                // A volume is hardly ever made smaller.
+                let is_old_here = ours.sectors < theirs.sectors;
+                let host = if is_old_here { &self.here.host } else { to };
                 (
                     msg!("{} has another size on {}", path, to),
-                    Advice::Do(msg!("Run lvchange --refresh on it, on both hosts.")),
+                    disk.how_to_refresh().on(host),
                 )
             }
             _ => (
@@ -123,17 +157,32 @@ impl<'a> Checks<'a> {
         let what = msg!("{} has not shown what {} is there", to, disk.target);
         let advice = match self.there {
             None => Advice::Fix(format!("xen-migrate setup {to}")),
-            Some(there) if there.contact().has(Ability::SharedDisks) => super::try_later(),
+            Some(_) if self.can_target_show_disks() => super::try_later(),
             Some(_) => Advice::Do(msg!("Install the same version on both hosts.")),
         };
-        self.object(Check::Disks, what, advice);
+        let objection = Objection::new(Check::Disks, what, advice);
+        self.found.push(if self.can_target_show_disks() {
+            objection.certain()
+        } else {
+            objection
+        });
     }
 
-    /// `--ignore disks` is for a host that may get the same file over NFS.
-    fn one_host_disk(&mut self, disk: &DiskSeen) {
+    fn can_target_show_disks(&self) -> bool {
+        self.there
+            .is_some_and(|there| there.contact().has(Ability::SharedDisks))
+    }
+
+    /// `--ignore disks` is for a target that gets the same disk from this host, over NFS or iSCSI.
+    fn one_host_disk(&mut self, disk: &DiskSeen, stack: &Stack, why: &Exclusive) {
         let objection = Objection::new(Check::Disks, disk.why_local(), own_resource_advice());
-        let found = self.disk_there(disk);
-        let may_be_exported = found.is_none_or(|it| it.exists && it.stack.is_none());
+        let may_be_exported = match self.disk_there(disk) {
+            _ if *why == Exclusive::LvmPool => false,
+            Some(found) => {
+                found.is_on_network || found.stack.is_none() && found.is_volume_of(stack)
+            }
+            None => !self.can_target_show_disks(),
+        };
         self.found.push(if may_be_exported {
             objection
         } else {
@@ -149,7 +198,7 @@ impl<'a> Checks<'a> {
             _ if !is_swap => put_it_on_drbd(),
             Transfer::Cold if is_swap_there => return,
             Transfer::Cold => Advice::Do(msg!(
-                "It is swap space: give {} a volume of that name, and run mkswap on it.",
+                "It is swap space: give {} a volume of that name, and run mkswap -U with the same UUID.",
                 to
             )),
             Transfer::Live => Advice::Do(msg!(
@@ -184,7 +233,7 @@ impl<'a> Checks<'a> {
             let setup = Advice::Fix(format!("xen-migrate setup {}", other.host)).on(&end.host);
             if !is_cold {
                 self.object(Check::Disks, what, setup);
-            } else if here.is_shared_only() {
+            } else if needs_answers(here.disks.iter().as_slice()) {
                 self.object(Check::Host, what, setup);
             }
         } else if !is_cold

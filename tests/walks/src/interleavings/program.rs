@@ -31,7 +31,7 @@ pub static DISKS: LazyLock<[DiskSeen; 1]> = LazyLock::new(|| {
         target: "/dev/drbd1".into(),
         resource: Some(RESOURCE.clone()),
         stack: None,
-        is_missing: false,
+        may_be_on: Vec::new(),
         promoter: Promoter::Nobody,
         writable: true,
         cdrom: false,
