@@ -119,9 +119,13 @@ impl<'a> Governor<'a> {
         }
     }
 
-    /// What fails here is tried again by `xen-migrate`, which reports it.
+    /// A failure is tried once more, since the guest is about to suspend. After that it is left to
+    /// `xen-migrate`, which reports it.
     fn lift(&mut self) {
-        if self.throttle.as_mut().is_some_and(|it| it.lift().is_ok()) {
+        let Some(throttle) = &mut self.throttle else {
+            return;
+        };
+        if throttle.lift().or_else(|_| throttle.lift()).is_ok() {
             self.controller.cap_is_set(self.system.clock(), None);
             self.note(&CopyNote::FullSpeed);
         }
