@@ -282,6 +282,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         read_only: vec![],
         shared: vec![],
         missing_disk: None,
+        one_host_disk: None,
         also: vec![],
     };
     Inventory {

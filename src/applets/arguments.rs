@@ -9,7 +9,7 @@ use crate::cli::send_stream::{self, SendStreamCli};
 use crate::cli::xen_drbd_auto::{XenDrbdAutoCli, XenDrbdAutoVerb};
 use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
 use crate::core::file_error::printable;
-use crate::messages::{Language, help};
+use crate::messages::{Language, help, usage};
 use crate::msg;
 use crate::status::nagios::{self, PluginOutput};
 use crate::system::{To, shortened};
@@ -191,7 +191,10 @@ fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<
         .map_err(|error| {
             let error = with_tips(without_migrate2(with_printable_input(error)), &verbs);
             let to = if error.use_stderr() { To::Err } else { To::Out };
-            let text = error.render().to_string();
+            let text = match usage::in_words(&error, name, language) {
+                Some(message) if !language.is_english() => language.text(&message),
+                _ => error.render().to_string(),
+            };
             (to, text.trim_end().to_string(), error.exit_code())
         })
 }

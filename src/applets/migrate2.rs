@@ -317,7 +317,7 @@ fn looks(
     }
     // A start asks about one domU.
     if let [only] = &mut snapshots[..] {
-        only.disks_in_use = all.disks_in_use(context.system);
+        all.add_disks_in_use(context.system, only);
     }
     Ok(snapshots)
 }

@@ -193,9 +193,10 @@ impl Run<'_> {
                 elsewhere.push(domu);
             } else if snapshot.is_shared_only() && is_connected {
                 let fleet = fleet::ask_closely(self.context, here, &snapshot);
+                let hosts = snapshot.hosts_with_all_disks();
                 match fleet {
                     Ok(fleet) if fleet.domu(domu).runner().is_some() => elsewhere.push(domu),
-                    Ok(fleet) if fleet.is_complete() => {}
+                    Ok(fleet) if hosts.iter().all(|host| fleet.has_answered(host)) => {}
                     _ => candidates.apart.push(left(domu, us, not_seen(domu))),
                 }
             } else if !is_connected {

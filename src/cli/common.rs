@@ -73,12 +73,12 @@ pub(crate) fn domu(word: &str) -> Result<DomuName, String> {
     if word == "ALL" {
         return Err("name one domU, not ALL".to_string());
     }
-    word.parse().map_err(|bad: BadName| bad.why.to_string())
+    word.parse().map_err(|bad: BadName| bad.why.english())
 }
 
 /// For clap.
 pub(crate) fn host(word: &str) -> Result<HostName, String> {
-    word.parse().map_err(|bad: BadName| bad.why.to_string())
+    word.parse().map_err(|bad: BadName| bad.why.english())
 }
 
 fn toolstack(word: &str) -> Result<Toolstack, String> {

@@ -3,8 +3,10 @@
 //! All files use this type (the table, the state file), so that an error looks the same everywhere:
 //! `file:line:column: what is wrong, expected what`, the line itself, and `^~~~` under the place.
 
+use crate::core::message::{Message, ToMessage};
+use crate::msg;
 use serde::{Deserialize, Serialize};
-use std::fmt::{self, Write as _};
+use std::fmt;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
@@ -12,39 +14,47 @@ pub struct Fault {
     pub line: u32,
     /// Counted from 1, in characters; a tab is one.
     pub column: u32,
-    pub what: String,
+    pub what: Message,
     /// What is expected instead. May be empty.
-    pub expected: String,
+    pub expected: Message,
 }
 
 impl Fault {
-    pub fn new(
-        line: u32,
-        column: u32,
-        what: impl Into<String>,
-        expected: impl Into<String>,
-    ) -> Fault {
+    pub fn new(line: u32, column: u32, what: impl ToMessage, expected: impl ToMessage) -> Fault {
         Fault {
             line,
             column,
-            what: what.into(),
-            expected: expected.into(),
+            what: what.to_message(),
+            expected: expected.to_message(),
         }
+    }
+
+    /// `line:column: what is wrong, expected what`.
+    pub(crate) fn message(&self) -> Message {
+        let mut text = Message::plain(format!("{}:{}: ", self.line, self.column));
+        if self.expected.english().is_empty() {
+            text += &self.what;
+        } else {
+            text += msg!("{}, expected {}", self.what, self.expected);
+        }
+        text
     }
 
     /// The fault with its path, its line and a mark under the place, without a final newline.
     ///
     /// `text` is the whole file. A long line is shortened around the place. Characters that would
     /// move a terminal's cursor are shown as `?`, because the file may be hostile.
-    pub(crate) fn render(&self, path: &str, text: impl AsRef<[u8]>) -> String {
+    pub(crate) fn render(&self, path: &str, text: impl AsRef<[u8]>) -> Message {
         let line = (self.line as usize)
             .checked_sub(1)
             .and_then(|n| text.as_ref().split(|b| *b == b'\n').nth(n));
         self.render_with(path, line)
     }
 
-    fn render_with(&self, path: &str, line: Option<&[u8]>) -> String {
-        let mut out = format!("{}:{self}", printable(path));
+    fn render_with(&self, path: &str, line: Option<&[u8]>) -> Message {
+        // Editors jump to a place that is on one line with its message.
+        let mut out = Message::command(format!("{}:", printable(path)));
+        out += self.message();
         let Some(line) = line.filter(|line| !line.trim_ascii().is_empty()) else {
             return out;
         };
@@ -57,30 +67,25 @@ impl Fault {
         let shown: Vec<char> = line.chars().skip(from).take(WINDOW).map(harmless).collect();
         let marked = word_length(&shown[at - from..]);
         let part: String = shown.iter().collect();
-        let _ = write!(
+        let tildes = "~".repeat(marked.saturating_sub(1));
+        let mark = format!("{}^{tildes}", " ".repeat(at - from));
+        let lines = [
             out,
-            "\n{}\n{}^{}",
-            part.trim_end(),
-            " ".repeat(at - from),
-            "~".repeat(marked.saturating_sub(1))
-        );
-        out
+            Message::command(part.trim_end()),
+            Message::command(mark),
+        ];
+        Message::join(lines, "\n")
     }
 }
 
 impl fmt::Display for Fault {
-    /// `line:column: what is wrong, expected what`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}: {}", self.line, self.column, self.what)?;
-        if !self.expected.is_empty() {
-            write!(f, ", expected {}", self.expected)?;
-        }
-        Ok(())
+        f.write_str(&self.message().english())
     }
 }
 
 /// [`Fault::render`] for each fault, with one pass over the file.
-pub(crate) fn render_all(faults: &[Fault], path: &str, text: &str) -> Vec<String> {
+pub(crate) fn render_all(faults: &[Fault], path: &str, text: &str) -> Vec<Message> {
     let lines: Vec<&str> = text.split('\n').collect();
     faults
         .iter()
@@ -150,7 +155,9 @@ mod tests {
     fn a_fault_shows_its_line_and_a_mark_under_the_word() {
         let fault = Fault::new(2, 8, "upper-case letter in `NAME`", "a lower-case key");
         assert_eq!(
-            fault.render("/etc/xen/web.cfg", "a = 1\nb = 1; NAME = 2\n"),
+            fault
+                .render("/etc/xen/web.cfg", "a = 1\nb = 1; NAME = 2\n")
+                .english(),
             "/etc/xen/web.cfg:2:8: upper-case letter in `NAME`, expected a lower-case key\nb = 1; NAME = 2\n       ^~~~"
         );
     }
@@ -161,6 +168,7 @@ mod tests {
         assert!(
             Fault::new(1, 5, "w", "")
                 .render("f", text)
+                .english()
                 .ends_with("f:1:5: w\nx = 'a b' 'c'\n    ^~~~~")
         );
     }
@@ -170,14 +178,18 @@ mod tests {
         assert!(
             Fault::new(1, 2, "w", "")
                 .render("f", "\tx y\r\n")
+                .english()
                 .ends_with("\n x y\n ^")
         );
     }
 
     #[test]
     fn a_place_outside_of_the_text_does_no_harm() {
-        let render =
-            |line, column, text: &str| Fault::new(line, column, "w", "e").render("f", text);
+        let render = |line, column, text: &str| {
+            Fault::new(line, column, "w", "e")
+                .render("f", text)
+                .english()
+        };
         assert_eq!(render(9, 9, "a\n"), "f:9:9: w, expected e");
         assert_eq!(render(0, 0, "a\n"), "f:0:0: w, expected e");
         assert_eq!(render(1, 99, "ab"), "f:1:99: w, expected e\nab\n  ^");
@@ -186,7 +198,9 @@ mod tests {
 
     #[test]
     fn nothing_in_a_file_reaches_the_terminal_as_a_control_character() {
-        let shown = Fault::new(1, 1, "w", "").render("p\x1b[2J", "\x1b[31mred\u{202e}\n");
+        let shown = Fault::new(1, 1, "w", "")
+            .render("p\x1b[2J", "\x1b[31mred\u{202e}\n")
+            .english();
         assert!(
             shown.chars().all(|c| c == '\n' || !c.is_control()),
             "{shown:?}"
@@ -199,7 +213,7 @@ mod tests {
     #[test]
     fn a_very_long_line_is_cut_around_the_place() {
         let text = format!("{}HERE {}", "x ".repeat(50_000), "y".repeat(100_000));
-        let shown = Fault::new(1, 100_001, "w", "").render("f", text);
+        let shown = Fault::new(1, 100_001, "w", "").render("f", text).english();
         assert!(
             shown.len() < 400 && shown.contains("HERE") && shown.contains("^~~~"),
             "{shown}"

@@ -147,6 +147,9 @@ pub struct Config {
     /// A disk that is not there, and may be on a shared resource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_disk: Option<DiskSeen>,
+    /// A disk on a resource with two Primaries that only one of them can use.
+    #[serde(skip)]
+    pub one_host_disk: Option<DiskSeen>,
     /// The other files that define it.
     #[serde(default)]
     pub also: Vec<String>,

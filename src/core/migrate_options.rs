@@ -6,9 +6,11 @@
 //!
 //! Two options are our own, and are not passed on: `--ignore CHECK` and `--max-pause TIME`.
 
+use crate::core::message::Message;
 use crate::core::migration::precheck::Check;
 use crate::core::pause::MaxPause;
 use crate::core::xen::Toolstack;
+use crate::msg;
 use thiserror::Error;
 
 const IGNORE: &str = "--ignore";
@@ -34,11 +36,11 @@ pub(crate) struct Checked {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{text}")]
+#[error("{}", text.english())]
 pub(crate) struct BadOption {
     /// The index of its word.
     pub place: usize,
-    text: String,
+    pub text: Message,
 }
 
 /// What follows an option, for messages, and whether a word is that.
@@ -138,27 +140,33 @@ fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, B
     };
     let mut rest = words.iter().enumerate();
     while let Some((place, word)) = rest.next() {
-        let shown: String = word.chars().take(80).collect();
-        let bad = |why: &str| BadOption {
+        let shown = format!("{:?}", word.chars().take(80).collect::<String>());
+        let bad = |why: Message| BadOption {
             place,
-            text: format!("{shown:?} cannot be passed to {toolstack} migrate: {why}"),
+            text: msg!(
+                "{} cannot be passed to {} migrate: {}",
+                shown,
+                toolstack,
+                why
+            ),
         };
-        let bad_value = |why: &str| BadOption {
+        let bad_value = |why: Message| BadOption {
             place,
-            text: format!("invalid value for {shown:?}: {why}"),
+            text: msg!("invalid value for {}: {}", shown, why),
         };
         if let Some(inline) = own_option(MAX_PAUSE, word) {
             let time = inline.or_else(|| rest.next().map(|(_, next)| next.as_str()));
-            let time = time.unwrap_or_default().parse();
-            checked.max_pause = Some(time.map_err(|what| bad_value(&format!("expected {what}")))?);
+            let time = time.unwrap_or_default().parse::<MaxPause>();
+            checked.max_pause = Some(time.map_err(|what| bad_value(msg!("expected {}", what)))?);
             continue;
         }
         if let Some(inline) = own_option(IGNORE, word) {
             let list = inline.or_else(|| rest.next().map(|(_, next)| next.as_str()));
             for name in list.unwrap_or_default().split(',') {
-                checked
-                    .ignored
-                    .push(name.parse().map_err(|why: String| bad_value(&why))?);
+                checked.ignored.push(
+                    name.parse()
+                        .map_err(|why: String| bad_value(Message::plain(why)))?,
+                );
             }
             continue;
         }
@@ -166,20 +174,25 @@ fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, B
             let Some(option) = find(all, &name) else {
                 let names = all.iter().flat_map(|option| option.names);
                 let names: Vec<&str> = names.copied().collect();
-                return Err(bad(&format!("its options are {}", names.join(" "))));
+                let own = format!("{IGNORE} {MAX_PAUSE}");
+                return Err(bad(msg!(
+                    "its options are {}, and ours {}",
+                    names.join(" "),
+                    own
+                )));
             };
             if peer && !option.peer {
-                return Err(bad("a peer may not ask for it"));
+                return Err(bad(msg!("a peer may not ask for it")));
             }
             let value = match (option.value, inline) {
                 (None, None) => None,
-                (None, Some(_)) => return Err(bad("it takes no value")),
+                (None, Some(_)) => return Err(bad(msg!("it takes no value"))),
                 (Some((what, is_good)), inline) => {
                     let next = || rest.next().map(|(place, next)| (next.clone(), place));
                     let value = inline.map(|inline| (inline, place)).or_else(next);
                     let is_plain = |word: &str| !word.contains(char::is_control) && is_good(word);
                     let value = value.filter(|(value, _)| is_plain(value));
-                    Some(value.ok_or_else(|| bad(&format!("it needs {what}")))?)
+                    Some(value.ok_or_else(|| bad(msg!("it needs {}", what)))?)
                 }
             };
             match (toolstack, name.as_str()) {

@@ -7,9 +7,11 @@
 
 use crate::core::advice::Advice;
 use crate::core::file_error::{self, Fault};
+use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::core::plain_text;
 use crate::core::similar::did_you_mean;
+use crate::msg;
 use std::collections::BTreeMap;
 
 /// Relative to the root directory.
@@ -148,13 +150,13 @@ fn without_comment(line: &str) -> &str {
 
 fn row(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntry, Vec<Fault>> {
     let mut faults = Vec::new();
-    let mut fault = |column: u32, what: String, expected: &str| {
+    let mut fault = |column: u32, what: Message, expected: Message| {
         faults.push(Fault::new(line, column, what, expected));
     };
     let (column, first) = words[0];
     let domu = first.parse::<DomuName>().map_err(|bad| {
-        let expected = "the domU's name as `xl list` shows it";
-        fault(column, bad.to_string(), expected);
+        let expected = msg!("the domU's name as `xl list` shows it");
+        fault(column, bad.message(), expected);
     });
     let (hosts, rest) = hosts(words, text, &mut fault);
     let (host_columns, hosts) = hosts.into_iter().unzip();
@@ -162,8 +164,15 @@ fn row(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntry, Vec<F
     let mut columns = Vec::new();
     for &(column, word) in rest {
         if word.chars().any(char::is_control) {
-            let what = format!("the option {word:?} contains a control character");
-            fault(column, what, "options of `xl migrate` or `xm migrate`");
+            let what = msg!(
+                "the option {} contains a control character",
+                format!("{word:?}")
+            );
+            fault(
+                column,
+                what,
+                msg!("options of `xl migrate` or `xm migrate`"),
+            );
             break;
         }
         options.push(word.to_string());
@@ -188,12 +197,12 @@ type Words<'a> = &'a [(u32, &'a str)];
 fn hosts<'a>(
     words: Words<'a>,
     text: &str,
-    fault: &mut impl FnMut(u32, String, &str),
+    fault: &mut impl FnMut(u32, Message, Message),
 ) -> (Vec<(u32, HostName)>, Words<'a>) {
     let Some(&(column, _)) = words.get(1) else {
         let end = text.trim_end().chars().count() as u32 + 1;
-        let expected = "the partner Dom0, or several with commas between them";
-        fault(end, "there is no second column".into(), expected);
+        let expected = msg!("the partner Dom0, or several with commas between them");
+        fault(end, msg!("there is no second column"), expected);
         return (vec![], &[]);
     };
     // `a, b` and `a ,b` are one list.
@@ -207,8 +216,8 @@ fn hosts<'a>(
     let list = text.chars().skip(column as usize - 1);
     let list: String = list.take(length as usize).collect();
     if list.split(',').nth(MOST_HOSTS).is_some() {
-        let expected = format!("{MOST_HOSTS} at most");
-        fault(column, "too many hosts".into(), &expected);
+        let expected = msg!("{} at most", MOST_HOSTS);
+        fault(column, msg!("too many hosts"), expected);
         return (vec![], &[]);
     }
     let mut hosts: Vec<(u32, HostName)> = Vec::new();
@@ -218,17 +227,17 @@ fn hosts<'a>(
         next += word.chars().count() as u32 + 1;
         match word.trim().parse::<HostName>() {
             Ok(host) if hosts.iter().any(|(_, other)| other.same_host(&host)) => {
-                let what = format!("host {host} is listed twice");
-                fault(at, what, "each host once, the preferred first");
+                let what = msg!("host {} is listed twice", host);
+                fault(at, what, msg!("each host once, the preferred first"));
             }
             // The state file and the peer know the host by its name, and a domU does not return
             // from a host that is unknown there.
             Ok(host) if host.is_address() => {
-                let expected = "the Dom0's name, as its own `hostname` says it";
-                fault(at, format!("{host} is an address"), expected);
+                let expected = msg!("the Dom0's name, as its own `hostname` says it");
+                fault(at, msg!("{} is an address", host), expected);
             }
             Ok(host) => hosts.push((at, host)),
-            Err(bad) => fault(at, bad.to_string(), "a host, or several as host1,host2"),
+            Err(bad) => fault(at, bad.message(), msg!("a host, or several as host1,host2")),
         }
     }
     (hosts, &words[end..])
@@ -249,8 +258,8 @@ fn refuse_duplicates(table: &mut Table) {
                 table.faults.push(Fault::new(
                     entry.line,
                     1,
-                    format!("{} has another entry on line {}", entry.domu, other),
-                    "one entry for each domU, with its hosts as host1,host2",
+                    msg!("{} has another entry on line {}", entry.domu, other),
+                    msg!("one entry for each domU, with its hosts as host1,host2"),
                 ));
             }
         }
@@ -336,7 +345,10 @@ mod tests {
             parse(&format!("web {}", names.join(",")))
         };
         assert_eq!(entry(MOST_HOSTS).faults, []);
-        assert_eq!(entry(MOST_HOSTS + 1).faults[0].expected, "100 at most");
+        assert_eq!(
+            entry(MOST_HOSTS + 1).faults[0].expected.english(),
+            "100 at most"
+        );
     }
 
     #[test]

@@ -4,24 +4,33 @@
 //! (`xl_migrate.c`, `create_migration_child`), and `ssh` takes a leading `-` for an option. So a
 //! name is checked once, when it is read, and has a type of its own from then on.
 
+use crate::core::message::Message;
+use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 use thiserror::Error;
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{word:?} is not a {what}: {why}")]
+#[error("{}", self.message().english())]
 pub struct BadName {
     /// `domU name`, `host name` or `DRBD resource name`.
-    pub what: &'static str,
+    pub what: Message,
     /// Shortened to fit a line.
     pub word: String,
     /// What is wrong with it, and what is expected.
-    pub why: &'static str,
+    pub why: Message,
+}
+
+impl BadName {
+    pub(crate) fn message(&self) -> Message {
+        let word = format!("{:?}", self.word);
+        msg!("{} is not a {}: {}", word, self.what, self.why)
+    }
 }
 
 macro_rules! name_type {
-    ($(#[$doc:meta])* $name:ident, $what:literal, $check:path) => {
+    ($(#[$doc:meta])* $name:ident, $what:expr, $check:path) => {
         $(#[$doc])*
         #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(try_from = "String", into = "String")]
@@ -73,15 +82,15 @@ macro_rules! name_type {
 name_type!(
     /// What both `xm` (`XendDomainInfo.py`, `_checkName`) and a shell accept as a name, and what
     /// `xl` does not take for a domain id.
-    DomuName, "domU name", check_domu
+    DomuName, msg!("domU name"), check_domu
 );
 name_type!(
     /// A host's name or address, as `ssh` and `xl migrate` accept it.
-    HostName, "host name", check_host
+    HostName, msg!("host name"), check_host
 );
 name_type!(
     /// Without a volume.
-    ResourceName, "DRBD resource name", check_resource
+    ResourceName, msg!("DRBD resource name"), check_resource
 );
 
 impl DomuName {
@@ -164,25 +173,25 @@ fn begins_well(word: &str) -> bool {
     word.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_')
 }
 
-fn check_domu(word: &str) -> Result<(), &'static str> {
+fn check_domu(word: &str) -> Result<(), Message> {
     let is_number = || word.bytes().all(|b| b.is_ascii_digit());
     let is_copy = word.ends_with("--incoming")
         || word.ends_with("--migratedaway")
         || word.starts_with("migrating-");
     Err(match word {
-        "" => "it is empty",
-        "Domain-0" => "Domain-0 is this host itself",
-        _ if word.len() > 100 => "it is longer than 100 characters",
-        _ if word.eq_ignore_ascii_case("all") => "to mean every domU, write ALL",
-        _ if !begins_well(word) => "it must begin with a letter, a digit or _",
-        _ if !is_made_of(word, "_-.:+") => "use letters, digits, _ - . : +",
-        _ if is_number() => "xl takes a name of digits only for a domain id",
-        _ if is_copy => "the toolstack gives such a name to the copies of a migration",
+        "" => msg!("it is empty"),
+        "Domain-0" => msg!("Domain-0 is this host itself"),
+        _ if word.len() > 100 => msg!("it is longer than 100 characters"),
+        _ if word.eq_ignore_ascii_case("all") => msg!("to mean every domU, write ALL"),
+        _ if !begins_well(word) => msg!("it must begin with a letter, a digit or _"),
+        _ if !is_made_of(word, "_-.:+") => msg!("use letters, digits, _ - . : +"),
+        _ if is_number() => msg!("xl takes a name of digits only for a domain id"),
+        _ if is_copy => msg!("the toolstack gives such a name to the copies of a migration"),
         _ => return Ok(()),
     })
 }
 
-fn check_host(word: &str) -> Result<(), &'static str> {
+fn check_host(word: &str) -> Result<(), Message> {
     let is_label = |label: &str| {
         !label.is_empty()
             && !label.starts_with('-')
@@ -190,23 +199,23 @@ fn check_host(word: &str) -> Result<(), &'static str> {
             && is_made_of(label, "-_")
     };
     Err(match word {
-        "" => "it is empty",
-        _ if word.len() > 253 => "it is longer than 253 characters",
+        "" => msg!("it is empty"),
+        _ if word.len() > 253 => msg!("it is longer than 253 characters"),
         _ if word.parse::<std::net::Ipv6Addr>().is_ok() => return Ok(()),
-        _ if word.eq_ignore_ascii_case("all") => "ALL is a reserved word",
+        _ if word.eq_ignore_ascii_case("all") => msg!("ALL is a reserved word"),
         _ if word.split('.').all(is_label) => return Ok(()),
-        _ => "only letters, digits, - and dots between them are allowed, or an address",
+        _ => msg!("only letters, digits, - and dots between them are allowed, or an address"),
     })
 }
 
-fn check_resource(word: &str) -> Result<(), &'static str> {
+fn check_resource(word: &str) -> Result<(), Message> {
     Err(match word {
-        "" => "it is empty",
-        "all" => "drbdadm takes it for every resource",
-        _ if word.len() > 127 => "it is longer than 127 characters",
-        _ if !begins_well(word) => "it must begin with a letter, a digit or _",
-        _ if !is_made_of(word, "_-.+") => "only letters, digits and _ - . + are allowed",
-        _ if word.starts_with("minor-") => "drbdadm takes it for a minor number",
+        "" => msg!("it is empty"),
+        "all" => msg!("drbdadm takes it for every resource"),
+        _ if word.len() > 127 => msg!("it is longer than 127 characters"),
+        _ if !begins_well(word) => msg!("it must begin with a letter, a digit or _"),
+        _ if !is_made_of(word, "_-.+") => msg!("only letters, digits and _ - . + are allowed"),
+        _ if word.starts_with("minor-") => msg!("drbdadm takes it for a minor number"),
         _ => return Ok(()),
     })
 }

@@ -63,6 +63,9 @@ pub struct DomuSnapshot {
     /// For a host that may start it: the disks to which the domUs here write, by [`Stack::identity`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub disks_in_use: BTreeMap<String, DomuName>,
+    /// The toolstack has not told the disks of some domU.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unread_disks: bool,
     pub generation: Option<DrbdVersion>,
     #[serde(default)]
     pub config: Asked<Option<ConfigSeen>>,

@@ -392,9 +392,19 @@ mod tests {
     #[test]
     fn empty_newer_or_unknown_files_are_refused_with_a_place() {
         assert_eq!(parse("").unwrap_err()[0].line, 1);
-        assert!(parse("\n \n").unwrap_err()[0].what.contains("empty"));
+        assert!(
+            parse("\n \n").unwrap_err()[0]
+                .what
+                .english()
+                .contains("empty")
+        );
         let newer = sample().to_text().replace("version 1", "version 2");
-        assert!(parse(&newer).unwrap_err()[0].what.contains("newer"));
+        assert!(
+            parse(&newer).unwrap_err()[0]
+                .what
+                .english()
+                .contains("newer")
+        );
         for row in [
             "web gone beta 2026-01-01T00:00:00Z",
             "web away -beta 2026-01-01T00:00:00Z",

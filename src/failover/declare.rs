@@ -1,8 +1,10 @@
 //! Saves the operator's word that hosts are dead, and takes it back.
 
 use super::facts::LocalLook;
+use crate::core::advice::Advice;
 use crate::core::autostart::diary::Diary;
 use crate::core::dead_host::{BitmapUuids, DeadHost};
+use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::failover::Declaration;
@@ -33,6 +35,20 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
     }
     for change in &declaration.takeovers {
         takeover::apply(context, us, change);
+    }
+    if !declaration.not_at_boot.is_empty() {
+        let domus = join(&declaration.not_at_boot, ", ");
+        let text = msg!(
+            "Warning: these domUs run, but no host would start them at boot: {}",
+            domus
+        );
+        let advice = msg!(
+            "For that, put their configs into {} where they run.",
+            BOOT_FOLDER
+        );
+        context
+            .console
+            .advise(To::Warning, &text, &[Advice::Do(advice)], 2);
     }
     let drbd = inspect::drbd_state(system, us);
     for host in &declaration.hosts {

@@ -8,7 +8,7 @@ use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::failover::{Declaration, check_whole_host, mutual_warning, quorum_warning};
-use crate::core::fleet::{Fleet, Orphan, Orphans};
+use crate::core::fleet::{Domu, Fleet, Orphan, Orphans, Problem};
 use crate::core::inventory::Scope;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join, unique};
@@ -36,8 +36,8 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
     })
 }
 
-/// A domU whose config cannot be read, or whose volume is not active, is in no list, and may be one of the dead host. Returns whether
-/// there is such a config.
+/// A domU whose config cannot be read, or whose volume cannot be used, may be one of the dead host.
+/// Returns whether there is such a config.
 fn tell_broken_configs(context: Context<'_>) -> bool {
     let Ok(here) = session::host_state(context) else {
         return false;
@@ -53,13 +53,8 @@ fn tell_broken_configs(context: Context<'_>) -> bool {
             is_any = true;
         }
     }
-    for (domu, disk) in here.domus_without_disk(context.system) {
-        let text = msg!(
-            "{} may be down, and cannot be started: disk {} ({}) is not there",
-            domu,
-            disk.vdev,
-            disk.target
-        );
+    for (domu, why) in here.domus_without_disk(context.system) {
+        let text = msg!("{} may be down, and cannot be started: {}", domu, why);
         let see = Advice::Do(msg!(
             "See \"When a host is dead\" in docs/shared-storage.md."
         ));
@@ -413,9 +408,19 @@ fn tell_the_rest(
     if !lost.is_empty() {
         let text = msg!(
             "No host that answers has the config and usable disks of: {}",
-            join(lost, ", ")
+            join(&lost, ", ")
         );
         console.tell(To::Err, &text);
+        let mut splits = Vec::new();
+        for found in fleet.named(lost).iter().flat_map(Domu::problems) {
+            if let Problem::SharedSplit(split) = found.problem {
+                splits.push(split.note());
+            }
+        }
+        splits.dedup();
+        for note in splits {
+            console.advise(To::Err, &note.what, &note.advice, 2);
+        }
     }
     for Orphan { domu, start_on, .. } in &orphans.stopped_at_home {
         let home = start_on.as_ref().unwrap_or(us);

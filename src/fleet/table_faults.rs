@@ -5,6 +5,7 @@ use crate::core::migrate_options;
 use crate::core::migrate_tab::TableEntry;
 use crate::core::names::DomuName;
 use crate::host::observe::inspect::HostState;
+use crate::msg;
 use crate::system::System;
 use std::path::Path;
 
@@ -38,23 +39,18 @@ fn entry_faults(system: &dyn System, host_state: &HostState, entry: &TableEntry)
     let mut faults = Vec::new();
     for (host, column) in entry.hosts.iter().zip(&entry.host_columns) {
         if host.same_host(&host_state.host) {
-            let found = format!("{host} is this host");
-            faults.push(Fault::new(entry.line, *column, found, "another host"));
+            let found = msg!("{} is this host", host);
+            faults.push(Fault::new(entry.line, *column, found, msg!("another host")));
         }
     }
     let column = |place: usize| entry.columns.get(place).copied().unwrap_or(1);
     match migrate_options::check(host_state.toolstack, &entry.options) {
-        Err(bad) => faults.push(Fault::new(
-            entry.line,
-            column(bad.place),
-            bad.to_string(),
-            "",
-        )),
+        Err(bad) => faults.push(Fault::new(entry.line, column(bad.place), bad.text, "")),
         Ok(checked) => {
             if let Some((path, place)) = checked.config
                 && let Err(why) = system.read(Path::new(&path))
             {
-                let (found, expected) = (format!("{path}: {why}"), "a file that can be read");
+                let (found, expected) = (format!("{path}: {why}"), msg!("a file that can be read"));
                 faults.push(Fault::new(entry.line, column(place), found, expected));
             }
         }

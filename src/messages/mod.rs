@@ -8,6 +8,7 @@ pub(crate) mod layout;
 pub(crate) mod locale;
 pub(crate) mod po;
 mod stored;
+pub(crate) mod usage;
 
 use crate::core::message::Message;
 use std::borrow::Cow;

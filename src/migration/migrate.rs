@@ -139,10 +139,10 @@ fn choose<'r>(
 
 fn bad_option(table: &Table, route: &Route<'_>, bad: &BadOption) -> Failure {
     let Some(entry) = route.entry else {
-        return Failure::new(Exit::Usage, bad.to_string());
+        return Failure::new(Exit::Usage, &bad.text);
     };
     let column = entry.columns.get(bad.place).copied().unwrap_or(1);
-    let fault = Fault::new(entry.line, column, bad.to_string(), "");
+    let fault = Fault::new(entry.line, column, &bad.text, "");
     Failure::new(Exit::Usage, fault.render(migrate_tab::PATH, &table.text))
 }
 
@@ -150,7 +150,7 @@ fn bad_option(table: &Table, route: &Route<'_>, bad: &BadOption) -> Failure {
 pub(crate) fn tell_faults(context: Context<'_>, table: &Table, domu: &DomuName) {
     for fault in table.faults_of(domu) {
         let text = fault.render(migrate_tab::PATH, &table.text);
-        context.console.say(To::Err, &text);
+        context.console.tell(To::Err, &text);
     }
     tell_others(context, table.faults_of_others(domu));
 }

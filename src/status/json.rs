@@ -32,7 +32,7 @@ struct StatusJson<'a> {
     host: &'a HostName,
     toolstack: &'a str,
     domus: Vec<LocalDomuJson<'a>>,
-    faults: Vec<String>,
+    faults: Vec<Message>,
     unseen: &'a [String],
     #[serde(skip_serializing_if = "Option::is_none")]
     maintenance: Option<&'a str>,

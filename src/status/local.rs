@@ -10,7 +10,6 @@ use crate::core::exit::{CommandResult, Exit};
 use crate::core::file_error;
 use crate::core::fleet::{Domu, is_resyncing};
 use crate::core::lock_holder::HolderState;
-use crate::core::message::Message;
 use crate::core::migrate_tab;
 use crate::core::names::join;
 use crate::core::status_file::MigrationState;
@@ -58,14 +57,14 @@ pub(super) fn run(
         table::print_maintenance(context, here);
         super::dead_hosts::print(context, here, &here.host);
         for text in file_error::render_all(&faults, migrate_tab::PATH, &host_state.table.text) {
-            console.say(To::Err, &text);
+            console.tell(To::Err, &text);
         }
         report.print(context);
     }
     // Only for `--notify`: they were printed above, with the line in question.
     for fault in &faults {
         let place = format!("{}:{}:{}", migrate_tab::PATH, fault.line, fault.column);
-        report.add(place, Note::new(Message::plain(&fault.what), None));
+        report.add(place, Note::new(fault.what.clone(), None));
     }
     if let Some(domu) = unknown.first() {
         return Err(not_found(context, host_state, &domu.name));

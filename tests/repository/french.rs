@@ -126,3 +126,34 @@ fn first_string(code: &str) -> Option<String> {
         }
     }
 }
+
+#[test]
+fn errors_in_the_table_and_in_the_command_line_are_french() {
+    let lab = Lab::article();
+    lab.set_language(Language::french());
+    let table = "my-domu-1 dom0-alpha\nmy-domu-2\nmy-domu-3 dom0-beta --fast\nmy/domu dom0-beta\n";
+    lab.put("dom0-alpha", "/etc/xen/migrate-tab.txt", table);
+    for (line, french) in [
+        (
+            "status",
+            "dom0-alpha est cet hôte ; attendu : un autre hôte",
+        ),
+        ("check", "il manque la deuxième colonne"),
+        ("migrate my-domu-3", "ne peut pas être passé à xl migrate"),
+        ("status", "n'est pas un nom de domU : utiliser des lettres"),
+        ("migrat", "la commande migrat n'existe pas"),
+        ("migrate", "arguments manquants"),
+        ("status --fleat", "argument inattendu : --fleat"),
+        ("where 12", "un numéro de domaine"),
+    ] {
+        let argv: Vec<&str> = ["xen-migrate"].into_iter().chain(line.split(' ')).collect();
+        let ran = lab.run("dom0-alpha", &argv);
+        let text = format!("{} {}", ran.out, ran.err);
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(text.contains(french), "{line}: {text}");
+        assert!(
+            !text.contains("expected") && !text.contains("error:"),
+            "{text}"
+        );
+    }
+}

@@ -1,6 +1,8 @@
 //! What `failover ALL` says about a dead host, beside starting its domUs.
 
+use crate::core::domu_config::{BOOT_FOLDER, COPIES};
 use crate::core::fleet::{DiskOnHost, Domu, Fleet, Orphans, TakeoverChange};
+use crate::core::inventory::Config;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -10,6 +12,8 @@ pub(crate) struct Declaration {
     pub disks: Vec<ResourceName>,
     /// Those that have these disks.
     pub domus: Vec<DomuName>,
+    /// The running domUs that may be those of a dead host, and that no host would start at boot.
+    pub not_at_boot: Vec<DomuName>,
     /// The disks of the domUs that are down, and whose data here may be old. Only a failover of such
     /// a domU may speak for them: the daemon would start it on the word alone.
     pub doubtful: Vec<ResourceName>,
@@ -44,12 +48,28 @@ impl Declaration {
                 declaration.disks.extend(disks);
                 declaration.domus.push(domu.name.clone());
             }
-            // A running domU without a known home is its host's own.
-            if domu.home().is_some_and(|home| has_host(&hosts, home))
-                && let Some(runner) = domu.runner()
-            {
-                let change = domu.takeover_change(runner, &hosts);
-                declaration.takeovers.push(change);
+            if let Some(runner) = domu.runner() {
+                let config = config_on(fleet, runner.host, &domu.name);
+                let is_in = |folder: &str| config.is_some_and(|it| it.path.starts_with(folder));
+                // Without a known home it is its host's own, unless a home has sent its config.
+                let is_theirs = match domu.home() {
+                    Some(home) => has_host(&hosts, home),
+                    None => is_in(COPIES),
+                };
+                let is_linked = runner
+                    .links()
+                    .any(|link| hosts.iter().any(|it| link.leads_to(it)));
+                if is_theirs {
+                    declaration
+                        .takeovers
+                        .push(domu.takeover_change(runner, &hosts));
+                } else if is_linked
+                    && domu.home().is_none()
+                    && !domu.is_taken_over()
+                    && !is_in(BOOT_FOLDER)
+                {
+                    declaration.not_at_boot.push(domu.name.clone());
+                }
             } else if is_sound && !domu.is_taken_over() {
                 let change = domu.takeover_change(here, &hosts);
                 declaration.takeovers.push(change);
@@ -82,6 +102,14 @@ impl Declaration {
 fn is_called_dead(domu: &Domu<'_>, host: &HostName) -> bool {
     let mut dead = domu.disks().flat_map(|disk| &disk.dead);
     dead.any(|dead| dead.same_host(host))
+}
+
+fn config_on<'a>(fleet: &'a Fleet, host: &HostName, domu: &DomuName) -> Option<&'a Config> {
+    let inventory = fleet
+        .inventories()
+        .into_iter()
+        .find(|it| it.host == *host)?;
+    inventory.configs.iter().find(|config| config.domu == *domu)
 }
 
 /// Nothing here hints at newer data elsewhere, which a new generation would compete with.

@@ -81,8 +81,7 @@ impl Fleet {
             }
             // Also for a domU that names the whole device: its role tells nothing, and must stay.
             for disk in &mut on.disks {
-                disk.is_shared |=
-                    index.shared.contains(disk.name()) && disk.replica.peer_is_primary();
+                disk.is_shared |= index.shared.contains(disk.name());
             }
             on.mark_shareable(&read_only);
             for disk in &mut on.disks {
@@ -163,10 +162,15 @@ impl<'a> InventoryIndex<'a> {
                 users.extend(config.resources.iter().map(|name| (name, &config.domu)));
             }
         }
+        // What lies below a missing disk is only a guess.
+        let with_disks = inventory
+            .configs
+            .iter()
+            .filter(|it| it.missing_disk.is_none());
         InventoryIndex {
             inventory,
             users,
-            shared: inventory.configs.iter().flat_map(|it| &it.shared).collect(),
+            shared: with_disks.flat_map(|config| &config.shared).collect(),
             copies,
             rows: inventory.rows.iter().map(|it| (&it.domu, it)).collect(),
             listed: inventory

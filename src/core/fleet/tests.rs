@@ -350,6 +350,7 @@ fn only_domus_that_may_be_on_drbd_or_were_named_are_listed() {
         read_only: vec![],
         shared: vec![],
         missing_disk: None,
+        one_host_disk: None,
         also: vec![],
     });
     assert_eq!(names(&hosts.local("alpha"), &[]), ["web"]);

@@ -47,7 +47,7 @@ pub(crate) fn key(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
 
 pub(crate) fn table(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     for fault in &facts.table {
-        let what = msg!("{}:{}; entry ignored", migrate_tab::PATH, fault);
+        let what = msg!("{}:{}; entry ignored", migrate_tab::PATH, fault.message());
         found.push(Finding::fault("table", "table", what, None));
     }
     if !facts.has_table {

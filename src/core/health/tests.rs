@@ -380,6 +380,7 @@ fn auto(fixture: &mut Fixture, also: &[&str]) {
         read_only: vec![],
         shared: vec![],
         missing_disk: None,
+        one_host_disk: None,
         also: also.iter().map(|p| p.to_string()).collect(),
     });
 }

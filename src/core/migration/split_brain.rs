@@ -201,7 +201,11 @@ fn if_standalone_again(
         discard_on(host.as_str()),
     ];
     commands.extend(names.iter().map(|other| connect_on(other)));
-    // The data to keep may be that of this host. DRBD refuses to discard that of a Primary.
+    // This host cannot see whether one of the others is Primary.
+    commands.push(Advice::Do(msg!(
+        "To keep the data of {} instead, first shut the domU down wherever it runs.",
+        host
+    )));
     for link in seen.links().iter().filter(|link| !link.is_diskless) {
         commands.extend([discard_on(&link.called()), connect_on(host.as_str())]);
     }

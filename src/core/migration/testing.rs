@@ -124,6 +124,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         shared_replicas: vec![],
         guests_apart: Default::default(),
         disks_in_use: Default::default(),
+        has_unread_disks: false,
         generation: Some(DrbdVersion::V84),
         config: Asked::Yes(Some(ConfigSeen {
             path: "/etc/xen/web.cfg".into(),

@@ -205,7 +205,8 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Evidence> {
         if facts.cause != StartCause::ColdRollback {
             check_links(facts, there)?;
         }
-        check_disks(facts, there)?;
+        check_users(facts, there)?;
+        check_sizes(facts, there)?;
     }
     for link in sharers(facts) {
         if !must_answer(facts, &link) {
@@ -270,18 +271,37 @@ fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
     Ok(())
 }
 
-/// That host may use a disk under the name of another domU, or know that it has grown.
-fn check_disks(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
+/// That host may run the domU under another name: then all its disks are in use there. A single disk
+/// may be common to several guests.
+fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
+    if !facts.is_shared_only() || facts.cause.is_cold_move() {
+        return Ok(());
+    }
+    if there.has_unread_disks {
+        let what = msg!("{} does not tell which disks its domUs use", there.host);
+        let see = Advice::See("xl list -l".to_string()).on(&there.host);
+        return Err(Evidence::new(what, [see]));
+    }
+    let mut users = Vec::new();
+    for disk in facts.disks.iter().filter(|disk| disk.is_written()) {
+        if let DiskKind::Shared(stack) = disk.kind() {
+            users.push((disk, there.disks_in_use.get(&stack.identity)));
+        }
+    }
+    match users.first() {
+        Some((disk, Some(user))) if users.iter().all(|(_, other)| other.is_some()) => {
+            Err(msg!("{} uses {} on {}", user, disk.target, there.host).into())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// That host may know that a disk has grown.
+fn check_sizes(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
     for disk in facts.disks {
         let DiskKind::Shared(stack) = disk.kind() else {
             continue;
         };
-        if let Some(user) = there.disks_in_use.get(&stack.identity)
-            && disk.writable
-        {
-            let what = msg!("{} uses {} on {}", user, disk.target, there.host);
-            return Err(what.into());
-        }
         let mut theirs = there.disks.iter().filter_map(|disk| disk.stack.as_ref());
         if theirs.any(|it| it.identity == stack.identity && it.sectors > stack.sectors) {
             let what = msg!("{} has another size on {}", disk.target, there.host);

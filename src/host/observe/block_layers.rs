@@ -34,6 +34,17 @@ pub(super) fn without_waiting(
     below(system, path)
 }
 
+/// Another volume of the same group, or another file in the same folder.
+pub(super) fn neighbour(system: &dyn System, path: &str) -> Option<String> {
+    let folder = Path::new(path).parent()?;
+    // These have the devices of all groups.
+    if ["/dev", "/dev/mapper"].map(Path::new).contains(&folder) || folder.starts_with("/dev/disk") {
+        return None;
+    }
+    let name = system.list(folder).ok()?.into_iter().min()?;
+    Some(folder.join(name).to_string_lossy().into_owned())
+}
+
 pub(super) fn is_swap(system: &dyn System, path: &str) -> bool {
     let (offset, signature) = SWAP_SIGNATURE;
     let found = system.read_part(Path::new(path), offset, signature.len());

@@ -2,6 +2,7 @@
 
 use crate::core::domu_config;
 use crate::core::inventory::Config;
+use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::plain_text;
 use crate::core::snapshot::{ConfigSeen, DiskSeen, resources_of};
@@ -10,6 +11,7 @@ use crate::core::xen::Toolstack;
 use crate::host::observe::domu_configs::{ConfigText, FOLDERS};
 use crate::host::observe::inspect::HostState;
 use crate::host::store::autostart_files::FOLDER as BOOT_FOLDER;
+use crate::msg;
 use crate::system::System;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -191,16 +193,18 @@ impl HostState {
                 read_only,
                 shared: shared_resources_of(&disks).into_iter().cloned().collect(),
                 missing_disk: absent.cloned(),
+                one_host_disk: disks.iter().find(|it| self.is_pinned(it)).cloned(),
                 also: Vec::new(),
             });
         }
-        let shareable = self.shareable(&found);
-        for config in &mut found {
-            config.missing_disk.take_if(|_| shareable.is_empty());
-            if let Some(disk) = &mut config.missing_disk {
-                disk.may_be_on.clone_from(&shareable);
-                config.shared = unique(config.shared.iter().chain(&shareable).cloned());
-            }
+        for at in 0..found.len() {
+            let Some(mut disk) = found[at].missing_disk.take() else {
+                continue;
+            };
+            disk.may_be_on = self.places_for(system, &disk, &found);
+            let config = &mut found[at];
+            config.shared = unique(config.shared.iter().chain(&disk.may_be_on).cloned());
+            config.missing_disk = disk.is_missing().then_some(disk);
         }
         found
     }
@@ -218,13 +222,19 @@ impl HostState {
         paths
     }
 
-    /// The domUs that do not run here, each with a disk that may be on a shared resource and is not there.
-    pub(crate) fn domus_without_disk(&self, system: &dyn System) -> Vec<(&DomuName, &DiskSeen)> {
-        let configs = self.all_configs(system).iter();
-        configs
-            .filter(|config| !self.has_domain(&config.domu))
-            .filter_map(|config| Some((&config.domu, config.missing_disk.as_ref()?)))
-            .collect()
+    /// The domUs that do not run here, each with what keeps it from using a shared resource.
+    pub(crate) fn domus_without_disk(&self, system: &dyn System) -> Vec<(&DomuName, Message)> {
+        let mut found = Vec::new();
+        for config in self.all_configs(system) {
+            let why = match (&config.missing_disk, &config.one_host_disk) {
+                _ if self.has_domain(&config.domu) => continue,
+                (Some(disk), _) => msg!("disk {} ({}) is not there", disk.vdev, disk.target),
+                (None, Some(disk)) => disk.why_local(),
+                (None, None) => continue,
+            };
+            found.push((&config.domu, why));
+        }
+        found
     }
 
     /// The domUs whose configs have a disk on a shared resource.

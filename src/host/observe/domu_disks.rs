@@ -3,6 +3,7 @@
 use crate::core::domu_config::DomuConfig;
 use crate::core::domu_config::{self, DrbdUse};
 use crate::core::drbd::DrbdVersion;
+use crate::core::inventory::Config;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::BootSeen;
 use crate::core::snapshot::{DiskSeen, Promoter};
@@ -72,7 +73,7 @@ impl HostState {
     pub(crate) fn mark_missing(&self, system: &dyn System, disks: &mut [DiskSeen]) {
         for disk in disks {
             if self.is_absent(system, disk) {
-                disk.may_be_on = self.shareable(self.all_configs(system));
+                disk.may_be_on = self.places_for(system, disk, self.all_configs(system));
             }
         }
     }
@@ -86,6 +87,23 @@ impl HostState {
             && self
                 .below(system, &disk.target)
                 .is_err_and(|why| why.kind() == ErrorKind::NotFound)
+    }
+
+    /// The shared resources on which an absent disk may appear. It would lie where its neighbours do.
+    pub(super) fn places_for(
+        &self,
+        system: &dyn System,
+        disk: &DiskSeen,
+        configs: &[Config],
+    ) -> Vec<ResourceName> {
+        let neighbour = block_layers::neighbour(system, &disk.target);
+        let Some(Ok(top)) = neighbour.map(|path| self.below(system, &path)) else {
+            return self.shareable(configs);
+        };
+        let stack = top.stack(&self.drbd.files.resources);
+        let mut names = stack.map(|stack| stack.resources).unwrap_or_default();
+        names.retain(|name| self.allows_two_primaries(name));
+        names
     }
 
     /// What a start from this config would use here, without the state of its resources.

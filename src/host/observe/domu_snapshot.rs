@@ -238,6 +238,7 @@ impl HostState {
             shared_replicas: Vec::new(),
             guests_apart: BTreeMap::new(),
             disks_in_use: Default::default(),
+            has_unread_disks: false,
             generation: self.drbd.generation,
             config: Asked::No,
             shared: Asked::No,

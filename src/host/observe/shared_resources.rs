@@ -4,7 +4,7 @@ use crate::core::drbd::{Replica, Role};
 use crate::core::inventory::{Config, domu_of};
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
-use crate::core::storage::Stack;
+use crate::core::storage::{DiskKind, Stack};
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 use crate::xen;
@@ -16,18 +16,32 @@ impl HostState {
         files.any(|file| file.options.two_primaries)
     }
 
-    /// The resources that allow two Primaries, and are not the disk of one of these domUs.
+    pub(super) fn allows_two_primaries(&self, name: &ResourceName) -> bool {
+        let file = self.drbd.file(name);
+        file.is_some_and(|file| file.options.two_primaries)
+    }
+
+    /// The resources that allow two Primaries, but for those that one of these domUs has all to itself.
     pub(super) fn shareable(&self, configs: &[Config]) -> Vec<ResourceName> {
         let mut names = Vec::new();
         for file in &self.drbd.files.resources {
-            let is_owned = configs
-                .iter()
-                .any(|it| it.resources.contains(&file.resource));
+            let name = &file.resource;
+            let writes = |it: &Config| it.resources.contains(name) && !it.read_only.contains(name);
+            let is_owned = file.volumes.len() == 1 && configs.iter().any(writes);
             if file.options.two_primaries && !is_owned {
                 names.push(file.resource.clone());
             }
         }
         names
+    }
+
+    /// One host at a time can use it, and the other Primary of its resource may be that host.
+    pub(super) fn is_pinned(&self, disk: &DiskSeen) -> bool {
+        let DiskKind::OneHost(stack, _) = disk.kind() else {
+            return false;
+        };
+        let mut resources = stack.resources.iter();
+        disk.is_written() && resources.any(|name| self.allows_two_primaries(name))
     }
 
     /// Some domU has a volume or an image on it.
@@ -41,16 +55,25 @@ impl HostState {
             || in_use.any(|(stack, _)| stack.resources.contains(name))
     }
 
-    /// See [`DomuSnapshot::disks_in_use`]. They only matter to a host that is Primary, too.
-    pub(crate) fn disks_in_use(&self, system: &dyn System) -> BTreeMap<String, DomuName> {
+    /// Fills in [`DomuSnapshot::disks_in_use`]. They only matter to a host that is Primary, too.
+    pub(crate) fn add_disks_in_use(&self, system: &dyn System, seen: &mut DomuSnapshot) {
         let is_dual = |it: &Replica| it.role == Role::Primary && it.peer_is_primary();
         if !self.may_share_a_resource() || !self.drbd.replicas.iter().any(is_dual) {
-            return BTreeMap::new();
+            return;
         }
-        let guests = self.stacked_guests(system).iter();
-        guests
-            .map(|(stack, domu)| (stack.identity.clone(), domu.clone()))
-            .collect()
+        for (stack, domu) in self.stacked_guests(system) {
+            seen.disks_in_use
+                .insert(stack.identity.clone(), domu.clone());
+        }
+        let read: Vec<u32> = self
+            .domains_with_longs(system)
+            .map(|(it, _)| it.id)
+            .collect();
+        let mut running = self
+            .domains
+            .iter()
+            .filter(|it| it.id != 0 && it.state.executes());
+        seen.has_unread_disks = running.any(|domain| !read.contains(&domain.id));
     }
 
     /// Also for a disk that only one host can use: it must not cross a split brain either.

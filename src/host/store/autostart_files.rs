@@ -200,7 +200,10 @@ fn plan(
 ) -> Result<PlannedStart, ConfigError> {
     let domu = config.name.parse::<DomuName>().map_err(|bad| {
         let name = quoted(&config.name);
-        let why = format!("{path}: the domU's name {name} cannot be used: {}", bad.why);
+        let why = format!(
+            "{path}: the domU's name {name} cannot be used: {}",
+            bad.why.english()
+        );
         ConfigError::Refused(vec![why])
     })?;
     if let Some(why) = host_state.drbd.files_unseen() {

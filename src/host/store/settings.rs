@@ -22,7 +22,7 @@ pub(crate) fn read(context: Context<'_>, file: SettingsFile) -> HostSettings {
     let (settings, mut faults) = file.parse(&text);
     faults.truncate(MOST_WARNINGS);
     for fault in file_error::render_all(&faults, file.path(), &text) {
-        context.console.say(To::Warning, &fault);
+        context.console.tell(To::Warning, &fault);
     }
     settings
 }

@@ -1,5 +1,6 @@
 //! Reads the state file of this host, `/etc/xen/migrate-status.txt`, and changes it under a lock.
 
+use crate::core::message::Message;
 use crate::core::migrate_tab::MOST_ENTRIES;
 use crate::core::names::HostName;
 use crate::core::rename::HostRename;
@@ -136,7 +137,7 @@ fn read_file(system: &dyn System, path: &str) -> Result<Option<StatusFile>, Look
         let faults = file_error::render_all(&faults, path, &text);
         let advice = "Correct the file, or move it away and run xen-migrate status --fleet";
         LookError::Faulty {
-            why: faults.join("\n"),
+            why: Message::join(faults, "\n").english(),
             advice: advice.to_string(),
         }
     })

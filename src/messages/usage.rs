@@ -1,0 +1,52 @@
+//! The usual errors in a command line, as messages. clap has them only in English.
+
+use crate::core::message::Message;
+use crate::messages::Language;
+use crate::msg;
+use clap::error::{ContextKind, ErrorKind};
+use std::error::Error as _;
+
+/// `None`: it is no error, or a rare one. `command` is the name of the applet.
+pub(crate) fn in_words(error: &clap::Error, command: &str, language: &Language) -> Option<Message> {
+    let part = |kind| error.get(kind).map(ToString::to_string);
+    let argument = part(ContextKind::InvalidArg);
+    let mut text = match error.kind() {
+        ErrorKind::UnknownArgument => msg!("unexpected argument {}", argument?),
+        ErrorKind::InvalidSubcommand => {
+            msg!(
+                "there is no command {}",
+                part(ContextKind::InvalidSubcommand)?
+            )
+        }
+        ErrorKind::MissingRequiredArgument => msg!("missing arguments: {}", argument?),
+        ErrorKind::ArgumentConflict => {
+            msg!(
+                "{} cannot be used with {}",
+                argument?,
+                part(ContextKind::PriorArg)?
+            )
+        }
+        ErrorKind::InvalidValue | ErrorKind::ValueValidation => {
+            let value = part(ContextKind::InvalidValue)?;
+            let why = match (error.source(), part(ContextKind::ValidValue)) {
+                (Some(why), _) => Message::plain(language.stored(&Message::plain(why.to_string()))),
+                (None, Some(valid)) if !valid.is_empty() => msg!("expected {}", valid),
+                (None, _) => msg!("it is empty"),
+            };
+            msg!(
+                "invalid value for {}: {}",
+                format!("{} '{value}'", argument?),
+                why
+            )
+        }
+        _ => return None,
+    };
+    let meant = part(ContextKind::SuggestedSubcommand).or_else(|| part(ContextKind::SuggestedArg));
+    if let Some(meant) = meant {
+        text += "\n";
+        text += msg!("Similar: {}", meant);
+    }
+    text += "\n";
+    text += msg!("For help: {}", format!("{command} --help"));
+    Some(text)
+}
