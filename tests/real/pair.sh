@@ -42,6 +42,8 @@ start_pair() { # [--fresh]
 	together 'a b' 0 "$USUAL_KEYS"
 	for host in a b; do install_program "$host" || return $?; done
 	for host in a b; do make_key "$host" || return 1; done
+	if [ -n "$fresh" ]; then rm -f "$SHARED_MARK"; fi
+	if [ -e "$SHARED_MARK" ]; then unshare_r0 || return 1; fi
 	drbd_up || return 1
 	for host in a b; do watch_beats "$host"; done
 }
