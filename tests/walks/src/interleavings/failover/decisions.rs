@@ -20,7 +20,10 @@ const NAMES: [&str; 3] = ["dom0-alpha", "dom0-beta", "dom0-gamma"];
 pub enum Verdict {
     Refused,
     AskWitnesses,
-    Start { dead: [bool; 3], plan: FailoverPlan },
+    Start {
+        dead: [bool; 3],
+        plan: Box<FailoverPlan>,
+    },
 }
 
 /// The host to which the domU was migrated, the host that decides, and what that one knows.
@@ -100,7 +103,7 @@ fn decide(away_on: Option<usize>, here: usize, findings: Findings) -> Verdict {
         Ok(FailoverDecision::AskWitnesses(_)) => Verdict::AskWitnesses,
         Ok(FailoverDecision::Start(plan)) => Verdict::Start {
             dead: HOSTS.map(|host| plan.dead.contains(&name(host))),
-            plan,
+            plan: Box::new(plan),
         },
     }
 }
