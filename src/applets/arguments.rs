@@ -189,7 +189,11 @@ fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<
         .try_get_matches_from(argv)
         .and_then(|matches| C::from_arg_matches(&matches))
         .map_err(|error| {
-            let error = with_tips(without_migrate2(with_printable_input(error)), &verbs);
+            let error = with_tips(
+                without_migrate2(with_printable_input(error)),
+                &verbs,
+                language,
+            );
             let to = if error.use_stderr() { To::Err } else { To::Out };
             let text = match usage::in_words(&error, name, language) {
                 Some(message) if !language.is_english() => language.text(&message),
@@ -216,13 +220,13 @@ fn with_printable_input(mut error: clap::Error) -> clap::Error {
 
 /// Adds a tip for options of similar tools, and replaces clap's tip to pass an unknown option as a
 /// name with `--`.
-fn with_tips(mut error: clap::Error, verbs: &[String]) -> clap::Error {
+fn with_tips(mut error: clap::Error, verbs: &[String], language: &Language) -> clap::Error {
     let tip = match (error.kind(), error.get(ContextKind::InvalidArg)) {
         (ErrorKind::UnknownArgument, Some(ContextValue::String(option))) => match option.as_str() {
-            "--all" | "-a" => "ALL stands for every domU".to_string(),
-            "--live" | "-l" => "options of xl migrate belong in migrate-tab.txt".to_string(),
-            "-n" => "to change nothing: --dry-run".to_string(),
-            "-f" | "--force" => "to ignore a failed check: --ignore CHECK".to_string(),
+            "--all" | "-a" => msg!("ALL stands for every domU"),
+            "--live" | "-l" => msg!("options of xl migrate belong in migrate-tab.txt"),
+            "-n" => msg!("to change nothing: --dry-run"),
+            "-f" | "--force" => msg!("to ignore a failed check: --ignore CHECK"),
             _ => {
                 error.remove(ContextKind::Suggested);
                 return error;
@@ -231,13 +235,13 @@ fn with_tips(mut error: clap::Error, verbs: &[String]) -> clap::Error {
         (ErrorKind::InvalidSubcommand, _)
             if error.get(ContextKind::SuggestedSubcommand).is_none() =>
         {
-            format!("commands: {}", verbs.join(", "))
+            msg!("commands: {}", verbs.join(", "))
         }
         _ => return error,
     };
     error.insert(
         ContextKind::Suggested,
-        ContextValue::StyledStrs(vec![tip.into()]),
+        ContextValue::StyledStrs(vec![language.text(&tip).into()]),
     );
     error
 }

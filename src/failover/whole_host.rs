@@ -16,7 +16,7 @@ use crate::fleet::{self, FleetRequest, KnownNames, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
 use crate::host::observe::inventory;
-use crate::host::store::autostart_files;
+use crate::host::store::{autostart_files, domu_notes};
 use crate::migration::recover;
 use crate::migration::session;
 use crate::msg;
@@ -29,16 +29,18 @@ const AT_ONCE: usize = 8;
 
 pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
     let exit = start_orphans(context, args, dead)?;
-    Ok(if tell_broken_configs(context) && exit == Exit::Done {
-        Exit::Partly
-    } else {
-        exit
-    })
+    Ok(
+        if tell_broken_configs(context, args) && exit == Exit::Done {
+            Exit::Partly
+        } else {
+            exit
+        },
+    )
 }
 
 /// A domU whose config cannot be read, or whose volume cannot be used, may be one of the dead host.
 /// Returns whether there is such a config.
-fn tell_broken_configs(context: Context<'_>) -> bool {
+fn tell_broken_configs(context: Context<'_>, args: &FailoverArgs) -> bool {
     let Ok(here) = session::host_state(context) else {
         return false;
     };
@@ -53,7 +55,11 @@ fn tell_broken_configs(context: Context<'_>) -> bool {
             is_any = true;
         }
     }
+    let marks = domu_notes::marks(context.system);
     for (domu, why) in here.domus_without_disk(context.system) {
+        if args.except.contains(domu) || marks.get(domu).is_some_and(|mark| mark.off) {
+            continue;
+        }
         let text = msg!("{} may be down, and cannot be started: {}", domu, why);
         let see = Advice::Do(msg!(
             "See \"When a host is dead\" in docs/shared-storage.md."

@@ -46,6 +46,9 @@ pub(crate) fn in_words(error: &clap::Error, command: &str, language: &Language) 
         text += "\n";
         text += msg!("Similar: {}", meant);
     }
+    if let Some(tip) = part(ContextKind::Suggested) {
+        text += format!("\n{tip}");
+    }
     text += "\n";
     text += msg!("For help: {}", format!("{command} --help"));
     Some(text)

@@ -144,6 +144,7 @@ fn errors_in_the_table_and_in_the_command_line_are_french() {
         ("migrat", "la commande migrat n'existe pas"),
         ("migrate", "arguments manquants"),
         ("status --fleat", "argument inattendu : --fleat"),
+        ("migrate --all", "ALL désigne tous les domU"),
         ("where 12", "un numéro de domaine"),
     ] {
         let argv: Vec<&str> = ["xen-migrate"].into_iter().chain(line.split(' ')).collect();

@@ -108,10 +108,8 @@ fn has_only_local_disks(domu: &DomuName, indexes: &[InventoryIndex<'_>]) -> bool
         .iter()
         .filter_map(|index| index.configs.get(domu))
         .collect();
-    let is_local = |config: &&&Config| {
-        config.all_resources().next().is_none() && config.missing_disk.is_none()
-    };
-    !configs.is_empty() && configs.iter().all(|config| is_local(&config))
+    let is_local = |config: &Config| config.all_resources().next().is_none();
+    !configs.is_empty() && configs.iter().all(|config| is_local(config))
 }
 
 /// An inventory by names, so that the time grows linearly with the number of domUs.

@@ -271,10 +271,10 @@ fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
     Ok(())
 }
 
-/// That host may run the domU under another name: then all its disks are in use there. A single disk
-/// may be common to several guests.
+/// That host may run the domU under another name, or the guest from whose config this one was copied.
+/// Only their first disks count: a further one may be common to several guests on purpose.
 fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
-    if !facts.is_shared_only() || facts.cause.is_cold_move() {
+    if facts.cause.is_cold_move() {
         return Ok(());
     }
     if there.has_unread_disks {
@@ -282,18 +282,14 @@ fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
         let see = Advice::See("xl list -l".to_string()).on(&there.host);
         return Err(Evidence::new(what, [see]));
     }
-    let mut users = Vec::new();
     for disk in facts.disks.iter().filter(|disk| disk.is_written()) {
-        if let DiskKind::Shared(stack) = disk.kind() {
-            users.push((disk, there.disks_in_use.get(&stack.identity)));
+        if let DiskKind::Shared(stack) = disk.kind()
+            && let Some(user) = there.disks_in_use.get(&stack.identity)
+        {
+            return Err(msg!("{} uses {} on {}", user, disk.target, there.host).into());
         }
     }
-    match users.first() {
-        Some((disk, Some(user))) if users.iter().all(|(_, other)| other.is_some()) => {
-            Err(msg!("{} uses {} on {}", user, disk.target, there.host).into())
-        }
-        _ => Ok(()),
-    }
+    Ok(())
 }
 
 /// That host may know that a disk has grown.

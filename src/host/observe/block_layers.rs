@@ -34,15 +34,26 @@ pub(super) fn without_waiting(
     below(system, path)
 }
 
-/// Another volume of the same group, or another file in the same folder.
+/// Another volume of the same group. The files beside an image tell nothing: they may lie in the bare
+/// mount point.
 pub(super) fn neighbour(system: &dyn System, path: &str) -> Option<String> {
-    let folder = Path::new(path).parent()?;
-    // These have the devices of all groups.
-    if ["/dev", "/dev/mapper"].map(Path::new).contains(&folder) || folder.starts_with("/dev/disk") {
-        return None;
+    let (folder, name) = path.strip_prefix("/dev/")?.split_once('/')?;
+    let mut names = system.list(&Path::new("/dev").join(folder)).ok()?;
+    match folder {
+        "disk" => return None,
+        "mapper" => {
+            let group = mapped_group(name)?;
+            names.retain(|other| mapped_group(other).as_ref() == Some(&group));
+        }
+        _ => {}
     }
-    let name = system.list(folder).ok()?.into_iter().min()?;
-    Some(folder.join(name).to_string_lossy().into_owned())
+    Some(format!("/dev/{folder}/{}", names.into_iter().min()?))
+}
+
+/// In `/dev/mapper`, one hyphen ends the name of the group, and two stand for a hyphen in it.
+fn mapped_group(name: &str) -> Option<String> {
+    let name = name.replace("--", "/");
+    Some(name.split_once('-')?.0.to_string())
 }
 
 pub(super) fn is_swap(system: &dyn System, path: &str) -> bool {

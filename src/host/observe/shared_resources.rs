@@ -5,10 +5,14 @@ use crate::core::inventory::{Config, domu_of};
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
 use crate::core::storage::{DiskKind, Stack};
+use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 use crate::xen;
 use std::collections::BTreeMap;
+
+/// The domain in which xenstored may run. It has no config.
+const XENSTORE: &str = "Xenstore";
 
 impl HostState {
     pub(super) fn may_share_a_resource(&self) -> bool {
@@ -61,19 +65,21 @@ impl HostState {
         if !self.may_share_a_resource() || !self.drbd.replicas.iter().any(is_dual) {
             return;
         }
-        for (stack, domu) in self.stacked_guests(system) {
-            seen.disks_in_use
-                .insert(stack.identity.clone(), domu.clone());
+        let mut read = Vec::new();
+        for (domain, long) in self.domains_with_longs(system) {
+            read.push(domain.id);
+            let disks = self.present_disks(system, &long.disks);
+            if let Some(domu) = writer(domain)
+                && let Some(first) = disks.into_iter().find(DiskSeen::is_written)
+                && let Some(stack) = first.stack
+            {
+                seen.disks_in_use.insert(stack.identity, domu);
+            }
         }
-        let read: Vec<u32> = self
-            .domains_with_longs(system)
-            .map(|(it, _)| it.id)
-            .collect();
-        let mut running = self
-            .domains
-            .iter()
-            .filter(|it| it.id != 0 && it.state.executes());
-        seen.has_unread_disks = running.any(|domain| !read.contains(&domain.id));
+        let mut guests = self.domains.iter().filter(|it| it.is_guest(&self.domains));
+        seen.has_unread_disks = guests.any(|domain| {
+            writer(domain).is_some() && domain.name != XENSTORE && !read.contains(&domain.id)
+        });
     }
 
     /// Also for a disk that only one host can use: it must not cross a split brain either.
@@ -122,13 +128,12 @@ impl HostState {
             && xen::is_watched(system, seen.domu.as_str())
     }
 
-    /// The disks on top of DRBD to which the domUs here write. The copies of a migration write nothing.
+    /// The disks on top of DRBD to which the domUs here write.
     fn stacked_guests(&self, system: &dyn System) -> &[(Stack, DomuName)] {
         self.stacked_guests.get_or_init(|| {
             let mut found = Vec::new();
             for (domain, long) in self.domains_with_longs(system) {
-                let Some(domu) = domu_of(&domain.name).filter(|it| it.as_str() == domain.name)
-                else {
+                let Some(domu) = writer(domain) else {
                     continue;
                 };
                 for disk in self.present_disks(system, &long.disks) {
@@ -140,6 +145,11 @@ impl HostState {
             found
         })
     }
+}
+
+/// `None` for the copies of a migration, which write nothing.
+fn writer(domain: &Domain) -> Option<DomuName> {
+    domu_of(&domain.name).filter(|domu| domu.as_str() == domain.name)
 }
 
 pub(super) fn resources_below<'d>(
