@@ -24,7 +24,7 @@ use crate::system::{Console, SleepEnd, To};
 use std::cell::RefCell;
 use std::time::Duration;
 
-/// How long to wait for the resyncs after a recovery.
+/// How long to wait for the resyncs.
 const LONGEST_RESYNC: Duration = Duration::from_secs(600);
 
 /// A domU that runs on another host than its home.
@@ -51,7 +51,11 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
     for (domu, host) in &unsettled {
         context.out(msg!("{}: to be recovered first, on {}", domu, host));
     }
-    if unsettled.is_empty() || args.dry_run {
+    if args.dry_run || unsettled.is_empty() && !has_resync(&fleet, args) {
+        return migrate_all(context, &fleet, args, !args.yes, &[]);
+    }
+    if unsettled.is_empty() {
+        let fleet = after_resyncs(context, args)?;
         return migrate_all(context, &fleet, args, !args.yes, &[]);
     }
     if !args.yes {
@@ -142,13 +146,7 @@ fn after_resyncs(context: Context<'_>, args: &RebalanceArgs) -> CommandResult<Fl
     let mut is_told = false;
     loop {
         let fleet = fleet::ask_all(context, &[])?;
-        let has_resync = fleet.domus().iter().any(|domu| {
-            let mut disks = domu.hosts.iter().flat_map(|on| &on.disks);
-            away_from_home(domu).is_some()
-                && !args.except.contains(&domu.name)
-                && disks.any(|disk| is_resyncing(disk.replica))
-        });
-        if !has_resync || context.system.clock() >= until {
+        if !has_resync(&fleet, args) || context.system.clock() >= until {
             return Ok(fleet);
         }
         if !std::mem::replace(&mut is_told, true) {
@@ -159,6 +157,15 @@ fn after_resyncs(context: Context<'_>, args: &RebalanceArgs) -> CommandResult<Fl
             return Ok(fleet);
         }
     }
+}
+
+fn has_resync(fleet: &Fleet, args: &RebalanceArgs) -> bool {
+    fleet.domus().iter().any(|domu| {
+        let mut disks = domu.hosts.iter().flat_map(|on| &on.disks);
+        away_from_home(domu).is_some()
+            && !args.except.contains(&domu.name)
+            && disks.any(|disk| is_resyncing(disk.replica))
+    })
 }
 
 /// `recovered`: the domUs for which `recover` has run, with its exit code.
