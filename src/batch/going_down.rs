@@ -3,6 +3,7 @@
 use crate::batch::retry::PrintOnce;
 use crate::batch::run::{Run, failed_look};
 use crate::core::batch::Plan;
+use crate::core::drbd::Role;
 use crate::core::exit::CommandResult;
 use crate::core::fleet::{Certainty, Dependency, Dependent};
 use crate::host::context::Context;
@@ -54,7 +55,12 @@ impl Run<'_> {
         }
         let mut planned = Vec::new();
         for (resource, domu) in self.here.owners(self.context.system) {
-            if let Some(planned_move) = plan.moves.iter().find(|it| it.domu == domu) {
+            // A disk that was added to the config is used only after the next start.
+            let replica = self.here.drbd.shown(&resource);
+            let is_in_use = replica.is_some_and(|it| it.role == Role::Primary);
+            if (is_in_use || self.request.flags().cold)
+                && let Some(planned_move) = plan.moves.iter().find(|it| it.domu == domu)
+            {
                 planned.push((resource, planned_move.to.clone()));
             }
         }
