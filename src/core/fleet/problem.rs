@@ -526,7 +526,12 @@ impl DomuProblem {
                 "Migrate it once, or shut it down and start it again."
             ))],
             Problem::WorkerSuspended(_, pid) => vec![Advice::Fix(format!("kill -CONT {pid}"))],
-            Problem::DrbdDown(name) => vec![Advice::Fix(format!("drbdadm up {name}"))],
+            Problem::DrbdDown(name) => {
+                let up = format!("drbdadm up {name}");
+                let create = format!("drbdadm create-md {name} && {up}");
+                let create = Advice::If(msg!("the disk has been replaced"), create);
+                vec![Advice::Fix(up), create]
+            }
             Problem::DiskUsedBy(_, user) => vec![Advice::If(
                 msg!("{} was renamed to {}", domu, user),
                 format!("{tool} rename {user} {domu}"),
