@@ -175,18 +175,16 @@ fn if_standalone_again(
     names: &[String],
 ) -> Vec<Advice> {
     let name = &seen.replica.resource;
-    let is_left_out =
-        seen.replica.role == Role::Secondary && !seen.links().iter().any(DrbdLink::is_connected);
-    if !is_left_out {
+    let is_alone = !seen.links().iter().any(DrbdLink::is_connected);
+    let is_primary = seen.replica.role != Role::Secondary;
+    let mut commands = Vec::new();
+    if !is_alone || is_primary {
         let recover = Advice::If(msg!("it is StandAlone again"), "xen-migrate recover".into());
-        return names
-            .iter()
-            .map(|third| on(third, recover.clone()))
-            .collect();
+        commands.extend(names.iter().map(|third| on(third, recover.clone())));
     }
     let mut volumes = peers.iter().flat_map(|peer| &peer.volumes);
-    if !volumes.any(|volume| volume.unsent.is_some_and(|kib| kib > 0)) {
-        return Vec::new();
+    if !is_alone || !volumes.any(|volume| volume.unsent.is_some_and(|kib| kib > 0)) {
+        return commands;
     }
     let [disconnect, _, discard] = discarding(Some(DrbdVersion::V9), name);
     let discard_on = |host: &str| {
@@ -194,18 +192,18 @@ fn if_standalone_again(
         on(host, Advice::If(can_go, format!("{disconnect}; {discard}")))
     };
     let connect_on = |host: &str| on(host, Advice::Then(format!("drbdadm connect {name}")));
-    let mut commands = vec![
-        Advice::Do(msg!(
-            "If it is StandAlone again, decide whose changes to discard for good."
-        )),
-        discard_on(host.as_str()),
-    ];
-    commands.extend(names.iter().map(|other| connect_on(other)));
-    // This host cannot see whether one of the others is Primary.
     commands.push(Advice::Do(msg!(
-        "To keep the data of {} instead, first shut the domU down wherever it runs.",
-        host
+        "If it is StandAlone again, decide whose changes to discard for good."
     )));
+    if !is_primary {
+        commands.push(discard_on(host.as_str()));
+        commands.extend(names.iter().map(|other| connect_on(other)));
+        // This host cannot see whether one of the others is Primary.
+        commands.push(Advice::Do(msg!(
+            "To keep the data of {} instead, first shut the domU down wherever it runs.",
+            host
+        )));
+    }
     for link in seen.links().iter().filter(|link| !link.is_diskless) {
         commands.extend([discard_on(&link.called()), connect_on(host.as_str())]);
     }
