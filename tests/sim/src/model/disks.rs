@@ -206,9 +206,14 @@ impl Fleet {
 
     /// The disk is taken for old until a peer has been compared with it.
     pub fn attach_backing_disk(&mut self, host: &str, resource: &str) {
+        let is_v9 = self.host(host).drbd == DrbdVersion::V9;
         let Some(replica) = self.replica_mut(host, resource).filter(|r| !r.client) else {
             return;
         };
+        // In DRBD 8 it is an option of the disk, so `drbdadm attach` takes it from drbd.conf.
+        if !is_v9 && replica.is_diskless() {
+            replica.options.fencing = replica.configured.fencing.clone();
+        }
         let state = if replica.current == JUST_CREATED {
             Disk::Inconsistent
         } else {

@@ -113,7 +113,8 @@ impl Fleet {
         let absent = self.absent_disks(host, resource);
         for member in self.partition(host, resource) {
             let replica = self.replica_mut(&member, resource).expect("a replica");
-            let has_no_meta_data = replica.broken || replica.blank;
+            let is_unattached = replica.is_diskless() && replica.current == JUST_CREATED;
+            let has_no_meta_data = replica.broken || replica.blank || is_unattached;
             if has_no_meta_data || member != host && !replica.is_up_to_date() {
                 continue;
             }
