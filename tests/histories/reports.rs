@@ -321,8 +321,11 @@ fn compare_with_where(lab: &Lab, view: &View, domu: &Domu) -> Verdict {
 }
 
 fn difference(a: &Report, b: &Report, domu: &Domu) -> Option<&'static str> {
+    // Of two copies, each host names its own first.
+    let copies = a.line(domu)["copies"].as_array().map_or(0, Vec::len);
     ["state", "host", "home"]
         .into_iter()
+        .filter(|key| *key != "host" || copies < 2 || a.state(domu) != "paused")
         .find(|key| a.line(domu)[key] != b.line(domu)[key])
 }
 

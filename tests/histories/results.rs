@@ -91,8 +91,15 @@ fn judge_success(game: &Game<'_>, typed: &Typed<'_>, ran: &Ran) -> Verdict {
     for domu in &game.site.domus {
         let place = game.runs_on(domu);
         let is_wrong = match typed.destination {
-            Some(destination) => domu.name == typed.domu.name && place != Some(destination),
-            None if typed.verb == Verb::Stop => domu.name == typed.domu.name && place.is_some(),
+            // A second copy is judged where it starts.
+            Some(destination) => {
+                let hosts = game.lab.runs_on(domu.name);
+                domu.name == typed.domu.name && !hosts.iter().any(|on| on == destination)
+            }
+            None if typed.verb == Verb::Stop => {
+                domu.name == typed.domu.name
+                    && place.is_some_and(|on| !is_beyond_stop(game, domu, on, ran))
+            }
             None => typed.verb.empties() && place == Some(typed.host),
         };
         if is_wrong {
@@ -105,6 +112,11 @@ fn judge_success(game: &Game<'_>, typed: &Typed<'_>, ran: &Ran) -> Verdict {
         }
     }
     Ok(())
+}
+
+/// The domU ran twice, and `stop` has said that it could not reach the host of the other copy.
+fn is_beyond_stop(game: &Game<'_>, domu: &Domu, host: &str, ran: &Ran) -> bool {
+    game.words.ran_twice(domu) && ran.err.contains(&format!("{host} was not told"))
 }
 
 struct Forecast {
@@ -160,7 +172,9 @@ impl Forecast {
         }
         // A dry run says that it cannot tell what follows a recovery, nor see a host without a key.
         let said = format!("{}{}", dry_run.out, dry_run.err);
-        let is_open = said.contains("would be recovered") || said.contains("was not checked");
+        let is_open = said.contains("would be recovered")
+            || said.contains("to be recovered first")
+            || said.contains("was not checked");
         if !is_open && (dry_run.code == 0) != succeeds {
             let what = format!(
                 "`{}` exits with {}, its dry run with {}",

@@ -53,6 +53,10 @@ pub fn judge(game: &mut Game<'_>, service: Service, pick: Pick) -> Verdict {
     let (name, tool) = (domu.name, game.site.toolstack);
     let mut others = domu.hosts.clone();
     others.retain(|host| *host != place && game.is_on(host));
+    // Without a key, a host cannot see that the target has lost the third one, too.
+    if matches!(service, Service::Migrate | Service::MigrateCold) && !game.site.has_key(place) {
+        return Ok(());
+    }
     let commands = match (service, others.first()) {
         (Service::Boot, _) => return judge_boot(game, service, &promised, &[place]),
         (Service::PowerFailure, _) => {

@@ -90,7 +90,12 @@ impl Words {
     /// The second copy has begun while two hosts that were called dead on each other were cut apart.
     pub fn excuse_two_copies(&self, domu: &Domu) -> bool {
         let is_unheard = self.unheard.iter().any(|word| word.domu == domu.name);
-        self.are_mutual(domu) && (is_unheard || self.twice.contains(domu.name))
+        self.are_mutual(domu) && (is_unheard || self.ran_twice(domu))
+    }
+
+    /// When the last line began.
+    pub fn ran_twice(&self, domu: &Domu) -> bool {
+        self.twice.contains(domu.name)
     }
 
     /// Each of two hosts was called dead on the other.
