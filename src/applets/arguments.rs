@@ -184,6 +184,10 @@ fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<
     }
     let verbs = command.get_subcommands().filter(|verb| !verb.is_hide_set());
     let verbs: Vec<String> = verbs.map(|verb| verb.get_name().to_string()).collect();
+    // A peer or a log reads the errors of the internal verbs.
+    let verb = args.first().and_then(|word| command.find_subcommand(word));
+    let is_internal = verb.is_some_and(|it| it.is_hide_set() || it.get_name() == "migrate2");
+    let is_translated = !language.is_english() && !is_internal;
     let argv = std::iter::once(name.to_string()).chain(args.iter().cloned());
     command
         .try_get_matches_from(argv)
@@ -196,7 +200,7 @@ fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<
             );
             let to = if error.use_stderr() { To::Err } else { To::Out };
             let text = match usage::in_words(&error, name, language) {
-                Some(message) if !language.is_english() => language.text(&message),
+                Some(message) if is_translated => language.text(&message),
                 _ => error.render().to_string(),
             };
             (to, text.trim_end().to_string(), error.exit_code())

@@ -46,8 +46,10 @@ pub(crate) fn in_words(error: &clap::Error, command: &str, language: &Language) 
         text += "\n";
         text += msg!("Similar: {}", meant);
     }
-    if let Some(tip) = part(ContextKind::Suggested) {
-        text += format!("\n{tip}");
+    for kind in [ContextKind::Suggested, ContextKind::Usage] {
+        if let Some(line) = part(kind).filter(|line| !line.is_empty()) {
+            text += format!("\n{}", line.trim_end());
+        }
     }
     text += "\n";
     text += msg!("For help: {}", format!("{command} --help"));
