@@ -6,7 +6,7 @@ mod pair;
 
 use crate::FailedHistory;
 use crate::failure::{Rule, Verdict, fail};
-use pair::{DOMUS, HOSTS, Pair, home_of};
+use pair::{DOMUS, HOSTS, Pair, RESOURCE, home_of};
 
 const EPISODES: usize = 14;
 
@@ -23,7 +23,14 @@ pub fn play(seed: u64) -> Option<FailedHistory> {
 
 fn end(pair: &mut Pair) -> Verdict {
     episodes::repair(pair)?;
-    if pair.is_split() {
+    // The advice is right if at most one side has written. DRBD does not resync a Primary, though.
+    if !pair.is_split() && pair.is_standalone() {
+        for host in HOSTS {
+            pair.run(host, &format!("drbdadm connect {RESOURCE}"))?;
+        }
+        episodes::repair(pair)?;
+    }
+    if pair.is_split() || pair.is_standalone() {
         nothing_crosses_the_split(pair)
     } else {
         all_come_home(pair)

@@ -103,6 +103,11 @@ impl Pair {
         self.lab.with(|fleet| fleet.drbd_path(HOSTS[0], HOSTS[1])) && HOSTS.iter().all(is_connected)
     }
 
+    pub fn is_standalone(&self) -> bool {
+        let is_alone = |host: &&str| self.lab.connection(host, RESOURCE) == "StandAlone";
+        HOSTS.iter().any(is_alone)
+    }
+
     pub fn is_split(&self) -> bool {
         let [a, b] = HOSTS;
         self.lab.with(|fleet| fleet.compare(RESOURCE, a, b)) == Comparison::SplitBrain
