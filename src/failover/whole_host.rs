@@ -57,7 +57,7 @@ fn tell_broken_configs(context: Context<'_>, args: &FailoverArgs) -> bool {
     }
     let marks = domu_notes::marks(context.system);
     for (domu, why) in here.domus_without_disk(context.system) {
-        if args.except.contains(domu) || marks.get(domu).is_some_and(|mark| mark.off) {
+        if args.except.contains(domu) {
             continue;
         }
         let text = msg!("{} may be down, and cannot be started: {}", domu, why);
@@ -65,7 +65,7 @@ fn tell_broken_configs(context: Context<'_>, args: &FailoverArgs) -> bool {
             "See \"When a host is dead\" in docs/shared-storage.md."
         ));
         context.console.advise(To::Err, &text, &[see], 2);
-        is_any = true;
+        is_any |= marks.get(domu).is_none_or(|mark| !mark.off);
     }
     is_any
 }

@@ -141,7 +141,12 @@ pub fn decide(facts: &StartFacts<'_>) -> Decision {
 fn by_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     let resources = resources_of(facts.disks);
     if let Some(why) = storage::why_left_out(facts.disks) {
-        return Err(Decision::Fault(why));
+        let is_stacked = facts.disks.iter().any(|disk| disk.stack.is_some());
+        return Err(Decision::Fault(if is_stacked {
+            msg!("{}; start it with xl create", why)
+        } else {
+            why
+        }));
     }
     if !facts.copies.is_empty() {
         let mut copies = facts.copies.iter();

@@ -20,7 +20,7 @@ use crate::core::start::replicas::{self, StartObjection};
 use crate::core::start::{Decision, Evidence, LeftAlone, StartCause, StartFacts, absent};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::shared::{SharedSplit, how_to_prepare, how_to_promote};
-use crate::core::storage::{DiskKind, shared_resources_of};
+use crate::core::storage::{DiskKind, shared_resources_of, written_on_drbd};
 use crate::msg;
 
 /// Why a disk is not there, as far as DRBD tells.
@@ -272,7 +272,6 @@ fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
 }
 
 /// That host may run the domU under another name, or the guest from whose config this one was copied.
-/// Only their first disks count: a further one may be common to several guests on purpose.
 fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
     if facts.cause.is_cold_move() {
         return Ok(());
@@ -282,11 +281,12 @@ fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
         let see = Advice::See("xl list -l".to_string()).on(&there.host);
         return Err(Evidence::new(what, [see]));
     }
-    for disk in facts.disks.iter().filter(|disk| disk.is_written()) {
+    for (disk, is_first) in written_on_drbd(facts.disks) {
         if let DiskKind::Shared(stack) = disk.kind()
             && let Some(user) = there.disks_in_use.get(&stack.identity)
+            && (is_first || user.is_first)
         {
-            return Err(msg!("{} uses {} on {}", user, disk.target, there.host).into());
+            return Err(msg!("{} uses {} on {}", user.domu, disk.target, there.host).into());
         }
     }
     Ok(())

@@ -12,7 +12,7 @@ pub(crate) use layers::{Layer, LayerKind};
 
 use crate::core::advice::Advice;
 use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName, join, unique};
+use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::snapshot::DiskSeen;
 use crate::msg;
 use serde::{Deserialize, Serialize};
@@ -81,6 +81,14 @@ impl DiskAtPath {
         let top = stack.identity.split(' ').next();
         self.lvm_uuid.is_some() && self.lvm_uuid.as_deref() == top
     }
+}
+
+/// A running domU that writes to a disk.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskUser {
+    pub domu: DomuName,
+    /// See [`written_on_drbd`].
+    pub is_first: bool,
 }
 
 impl DiskSeen {
@@ -177,6 +185,15 @@ pub fn shared_resources_of<'a>(
         }
     }
     unique(names)
+}
+
+/// The written disks on DRBD, each with whether it is the first. That one is taken for the guest's own;
+/// a further one may be common to several guests.
+pub(crate) fn written_on_drbd(disks: &[DiskSeen]) -> impl Iterator<Item = (&DiskSeen, bool)> {
+    let written = disks
+        .iter()
+        .filter(|disk| disk.is_written() && disk.kind() != DiskKind::Outside);
+    written.enumerate().map(|(at, disk)| (disk, at == 0))
 }
 
 /// The resources of their own and the shared ones.

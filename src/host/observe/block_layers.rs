@@ -50,6 +50,14 @@ pub(super) fn neighbour(system: &dyn System, path: &str) -> Option<String> {
     Some(format!("/dev/{folder}/{}", names.into_iter().min()?))
 }
 
+/// Without them this host has no cluster file system that could be mounted later.
+pub(super) fn has_cluster_tools(system: &dyn System) -> bool {
+    let tools = ["/sbin/fsck.ocfs2", "/sbin/fsck.gfs2"];
+    tools
+        .iter()
+        .any(|tool| system.access(Path::new(tool)).is_ok())
+}
+
 /// In `/dev/mapper`, one hyphen ends the name of the group, and two stand for a hyphen in it.
 fn mapped_group(name: &str) -> Option<String> {
     let name = name.replace("--", "/");

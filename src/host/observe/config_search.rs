@@ -170,6 +170,7 @@ impl HostState {
             .filter_map(|path| ConfigText::open(system, path).ok())
             .collect();
         let mut found: Vec<Config> = Vec::new();
+        let mut absent = Vec::new();
         for (file, config) in self.configs.read(system, self.toolstack, files) {
             let Ok(config) = config else { continue };
             let Ok(domu) = config.name.parse() else {
@@ -181,7 +182,9 @@ impl HostState {
                 continue;
             }
             let disks = self.present_disks(system, &config.disks);
-            let absent = disks.iter().find(|disk| self.is_absent(system, disk));
+            for disk in disks.iter().filter(|disk| self.is_absent(system, disk)) {
+                absent.push((found.len(), disk.clone()));
+            }
             let resources: Vec<_> = resources_of(&disks).into_iter().cloned().collect();
             let written = resources_of(disks.iter().filter(|disk| disk.writable));
             let mut read_only = resources.clone();
@@ -192,19 +195,18 @@ impl HostState {
                 resources,
                 read_only,
                 shared: shared_resources_of(&disks).into_iter().cloned().collect(),
-                missing_disk: absent.cloned(),
+                missing_disk: None,
                 one_host_disk: disks.iter().find(|it| self.is_pinned(it)).cloned(),
                 also: Vec::new(),
             });
         }
-        for at in 0..found.len() {
-            let Some(mut disk) = found[at].missing_disk.take() else {
-                continue;
-            };
+        for (at, mut disk) in absent {
             disk.may_be_on = self.places_for(system, &disk, &found);
             let config = &mut found[at];
             config.shared = unique(config.shared.iter().chain(&disk.may_be_on).cloned());
-            config.missing_disk = disk.is_missing().then_some(disk);
+            if disk.is_missing() {
+                config.missing_disk.get_or_insert(disk);
+            }
         }
         found
     }

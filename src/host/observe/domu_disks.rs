@@ -96,6 +96,9 @@ impl HostState {
         disk: &DiskSeen,
         configs: &[Config],
     ) -> Vec<ResourceName> {
+        if !disk.target.starts_with("/dev/") && !block_layers::has_cluster_tools(system) {
+            return Vec::new();
+        }
         let neighbour = block_layers::neighbour(system, &disk.target);
         let Some(Ok(top)) = neighbour.map(|path| self.below(system, &path)) else {
             return self.shareable(configs);

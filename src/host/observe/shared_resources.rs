@@ -4,7 +4,7 @@ use crate::core::drbd::{Replica, Role};
 use crate::core::inventory::{Config, domu_of};
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
-use crate::core::storage::{DiskKind, Stack};
+use crate::core::storage::{DiskKind, DiskUser, Stack, written_on_drbd};
 use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
@@ -69,11 +69,15 @@ impl HostState {
         for (domain, long) in self.domains_with_longs(system) {
             read.push(domain.id);
             let disks = self.present_disks(system, &long.disks);
-            if let Some(domu) = writer(domain)
-                && let Some(first) = disks.into_iter().find(DiskSeen::is_written)
-                && let Some(stack) = first.stack
-            {
-                seen.disks_in_use.insert(stack.identity, domu);
+            let Some(domu) = writer(domain) else { continue };
+            for (disk, is_first) in written_on_drbd(&disks) {
+                if let Some(stack) = &disk.stack {
+                    let user = DiskUser {
+                        domu: domu.clone(),
+                        is_first,
+                    };
+                    seen.disks_in_use.insert(stack.identity.clone(), user);
+                }
             }
         }
         let mut guests = self.domains.iter().filter(|it| it.is_guest(&self.domains));

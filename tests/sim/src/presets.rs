@@ -108,6 +108,12 @@ impl Lab {
     /// Puts a volume, an image or a link on a resource, and makes it ready on these hosts.
     pub fn stack(&self, resource: &str, path: &str, form: Form, hosts: &[&str]) {
         let needs_primary = form != Form::Link;
+        if let Form::Image(file_system) = &form {
+            let all = self.with(|f| f.resource(resource).map(|it| it.on.clone()));
+            for host in all.unwrap_or_default().keys() {
+                self.put(host, &format!("/sbin/fsck.{file_system}"), "");
+            }
+        }
         let stacked = Stacked {
             path: path.to_string(),
             form,
