@@ -68,6 +68,18 @@ fn status_alerts(report: &ProblemReport) -> Vec<Alert> {
         let what = format!("{lost}: host unreachable");
         alerts.push(Alert::new(Severity::Critical, what, &[]));
     }
+    let is_told = |domu: &DomuSummary| {
+        report
+            .entries
+            .iter()
+            .any(|it| it.about == domu.name.as_str())
+    };
+    for domu in &report.domus {
+        if domu.state == DomuState::Stopped && is_degraded(domu) && !is_told(domu) {
+            let what = format!("{}: stopped", domu.name);
+            alerts.push(Alert::new(Severity::Critical, what, &[]));
+        }
+    }
     for entry in &report.entries {
         let Note { what, advice } = &entry.note;
         let what = format!("{}: {}", entry.about, what.english());
