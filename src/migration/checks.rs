@@ -195,10 +195,14 @@ pub(crate) fn refusal(
     found: &[Objection],
 ) -> Failure {
     let us = hostname::host(context.system).ok();
-    let reader = context.asked_by.or(us.as_ref()).unwrap_or(to);
+    let reader = us.as_ref().unwrap_or(to);
     let mut text = msg!("Cannot migrate {} to {} (no changes made):", domu, to);
     for o in found {
-        let advice = o.advice.read_on(reader);
+        // The peer that has asked may have been asked itself, by a `rebalance` on any host.
+        let advice = match context.asked_by {
+            Some(_) => o.advice.clone(),
+            None => o.advice.read_on(reader),
+        };
         text += msg!("\n  {}: {}\n    {}", o.check.title(), o.seen, advice);
     }
     let is_unreachable = found.iter().all(|objection| objection.unreachable);
