@@ -81,6 +81,13 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
             name,
             name
         ));
+        let mut disks = locked.here.disks.iter();
+        if remote.is_none() && disks.any(|disk| disk.is_local() && disk.stack.is_some()) {
+            context.out(msg!(
+                "As long as its disk is usable on one host at a time, run xl create on {} before that.",
+                runner.host
+            ));
+        }
     }
     Ok(Exit::Done)
 }

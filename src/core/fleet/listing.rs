@@ -23,7 +23,8 @@ impl Fleet {
         let mut others = BTreeSet::new();
         for index in &indexes {
             others.extend(index.entries());
-            others.extend(index.configs_on_drbd());
+            let on_drbd = index.configs_on_drbd();
+            others.extend(on_drbd.filter(|domu| !has_only_local_disks(domu, &indexes)));
             for (domu, copies) in &index.copies {
                 let migrates = copies.iter().any(|copy| copy.called != CopyName::Plain);
                 if migrates || !has_only_local_disks(domu, &indexes) {
@@ -109,7 +110,15 @@ fn has_only_local_disks(domu: &DomuName, indexes: &[InventoryIndex<'_>]) -> bool
         .filter_map(|index| index.configs.get(domu))
         .collect();
     let is_local = |config: &Config| config.all_resources().next().is_none();
-    !configs.is_empty() && configs.iter().all(|config| is_local(config))
+    // The host that runs it sees the disk that another one misses.
+    let runs_locally = indexes.iter().any(|index| {
+        index.copies.contains_key(domu) && index.configs.get(domu).is_some_and(|it| is_local(it))
+    });
+    let is_guess = |config: &Config| config.missing_disk.is_some() && config.resources.is_empty();
+    !configs.is_empty()
+        && configs
+            .iter()
+            .all(|it| is_local(it) || runs_locally && is_guess(it))
 }
 
 /// An inventory by names, so that the time grows linearly with the number of domUs.

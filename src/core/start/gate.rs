@@ -140,13 +140,12 @@ pub fn decide(facts: &StartFacts<'_>) -> Decision {
 /// What the domains, the state file and DRBD of this host allow.
 fn by_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     let resources = resources_of(facts.disks);
-    if let Some(why) = storage::why_left_out(facts.disks) {
-        let is_stacked = facts.disks.iter().any(|disk| disk.stack.is_some());
-        return Err(Decision::Fault(if is_stacked {
-            msg!("{}; start it with xl create", why)
-        } else {
-            why
-        }));
+    // `start` takes back the `stop` of a guest that runs, also while its volume has a snapshot.
+    let runs_on_drbd = facts.cause == StartCause::Operator
+        && !facts.copies.is_empty()
+        && facts.disks.iter().any(|it| it.stack.is_some());
+    if let Some(why) = storage::why_left_out(facts.disks).filter(|_| !runs_on_drbd) {
+        return Err(Decision::Fault(why));
     }
     if !facts.copies.is_empty() {
         let mut copies = facts.copies.iter();
