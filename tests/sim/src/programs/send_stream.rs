@@ -17,8 +17,9 @@ pub(crate) fn around<T>(
     ssh: impl FnOnce(&dyn Watching) -> T,
 ) -> T {
     let (lab, host) = (ctx.lab, ctx.host);
-    // Without a limit it runs no program and writes no file.
-    let pid = cli.max_pause.map(|_| {
+    // Without a limit or a shared resource it runs no program and writes no file.
+    let acts = cli.max_pause.is_some() || !cli.shared.is_empty();
+    let pid = acts.then(|| {
         let command = format!("xen-drbd {VERB}");
         lab.with(|f| f.start_process(host, &command, Stdin::Closed, None))
     });
