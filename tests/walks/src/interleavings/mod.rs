@@ -29,6 +29,7 @@ mod rows;
 mod shared;
 mod state;
 mod story;
+mod violations;
 
 use self::drbd::Rules;
 use self::state::{

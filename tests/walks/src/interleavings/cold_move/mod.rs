@@ -11,26 +11,13 @@
 mod decisions;
 mod world;
 
-use stateright::{Checker, Model};
+use super::violations::violations_of;
 use world::{ARRIVES, ColdWalk, NEVER_OLD, NEVER_TWICE, ROLLS_BACK, Safeguard, THIRD_STARTS};
 
-/// The violated properties. Prints the shortest sequence of events for each.
 fn violations(has_quorum: bool, without: Option<Safeguard>) -> Vec<&'static str> {
     let walk = ColdWalk::new(has_quorum, without);
-    let checker = walk.checker().spawn_bfs().join();
-    let count = checker.unique_state_count();
-    println!("quorum: {has_quorum}, without {without:?}: {count} different states");
-    let mut found = checker.discoveries();
-    for name in [ARRIVES, ROLLS_BACK, THIRD_STARTS] {
-        assert!(found.remove(name).is_some(), "it never happens that {name}");
-    }
-    let mut names = Vec::new();
-    for (name, path) in found {
-        println!("  not so: {name}\n    {:?}", path.into_actions());
-        names.push(name);
-    }
-    names.sort_unstable();
-    names
+    let label = format!("quorum: {has_quorum}, without {without:?}");
+    violations_of(&label, walk, &[ARRIVES, ROLLS_BACK, THIRD_STARTS])
 }
 
 #[test]

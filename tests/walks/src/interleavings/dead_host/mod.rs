@@ -10,30 +10,16 @@
 mod decisions;
 mod world;
 
-use stateright::{Checker, Model};
+use super::violations::violations_of;
 use world::{DeadHostWalk, NEVER_OLD, NEVER_TWICE, Operator, STARTED_ALONE, Safeguard};
 use xen_drbd::core::drbd::DrbdVersion::{V9, V84};
 
-/// The violated properties. Prints the shortest sequence of events for each.
 fn violations(walk: DeadHostWalk) -> Vec<&'static str> {
     let label = format!(
         "{:?}, {:?}, without {:?}",
         walk.drbd, walk.operator, walk.without
     );
-    let checker = walk.checker().spawn_bfs().join();
-    println!("{label}: {} different states", checker.unique_state_count());
-    let mut found = checker.discoveries();
-    assert!(
-        found.remove(STARTED_ALONE).is_some(),
-        "the word never counted"
-    );
-    let mut names = Vec::new();
-    for (name, path) in found {
-        println!("  not so: {name}\n    {:?}", path.into_actions());
-        names.push(name);
-    }
-    names.sort_unstable();
-    names
+    violations_of(&label, walk, &[STARTED_ALONE])
 }
 
 #[test]

@@ -11,26 +11,15 @@
 mod decisions;
 mod world;
 
-use stateright::{Checker, Model};
+use super::violations::violations_of;
 use world::{Budget, FailoverWalk, NEVER_REACHABLE, NEVER_TWICE, Operator, STARTED, Safeguard};
 
-/// The violated properties. Prints the shortest sequence of events for each.
 fn violations(walk: FailoverWalk) -> Vec<&'static str> {
     let label = format!(
         "{:?}, {:?}, without {:?}",
         walk.operator, walk.budget, walk.without
     );
-    let checker = walk.checker().spawn_bfs().join();
-    println!("{label}: {} different states", checker.unique_state_count());
-    let mut found = checker.discoveries();
-    assert!(found.remove(STARTED).is_some(), "no failover ever started");
-    let mut names = Vec::new();
-    for (name, path) in found {
-        println!("  not so: {name}\n    {:?}", path.into_actions());
-        names.push(name);
-    }
-    names.sort_unstable();
-    names
+    violations_of(&label, walk, &[STARTED])
 }
 
 const TWO_OPERATORS: Budget = Budget {

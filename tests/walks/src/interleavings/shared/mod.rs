@@ -11,21 +11,14 @@
 mod decisions;
 mod world;
 
-use stateright::{Checker, Model};
+use super::violations::violations_of;
 use world::{NEVER_TWICE, STARTED_BESIDE_A_RIVAL, Safeguard, SharedWalk};
 use xen_drbd::core::start::StartCause::{self, Boot, ColdArrival, ColdRollback, Failover};
 
-/// Prints the shortest sequence of events if it does.
 fn runs_twice(causes: &[StartCause], without: Option<Safeguard>) -> bool {
-    let checker = SharedWalk::new(causes, without).checker();
-    let checker = checker.spawn_bfs().join();
-    let states = checker.unique_state_count();
-    println!("{causes:?}, without {without:?}: {states} different states");
-    let mut found = checker.discoveries();
-    assert!(found.contains_key(STARTED_BESIDE_A_RIVAL));
-    let path = found.remove(NEVER_TWICE);
-    path.map(|path| println!("  {:?}", path.into_actions()))
-        .is_some()
+    let label = format!("{causes:?}, without {without:?}");
+    let walk = SharedWalk::new(causes, without);
+    violations_of(&label, walk, &[STARTED_BESIDE_A_RIVAL]).contains(&NEVER_TWICE)
 }
 
 #[test]
