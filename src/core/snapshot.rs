@@ -393,6 +393,11 @@ impl DomuSnapshot {
         shared.find(|seen| seen.replica.resource == *resource)
     }
 
+    /// Its own, or else a shared one.
+    pub(crate) fn any_replica(&self, resource: &ResourceName) -> Option<&ReplicaSeen> {
+        self.replica(resource).or(self.shared_replica(resource))
+    }
+
     /// Its own, and the shared ones.
     pub(crate) fn all_replicas(&self) -> impl Iterator<Item = &ReplicaSeen> + Clone {
         self.replicas.iter().chain(&self.shared_replicas)

@@ -328,8 +328,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
         }
         let seen = drbd::replicas(system, generation, &self.resources).ok()?;
         let lost = seen.iter().find(|now| {
-            let before = self.here.replica(&now.resource);
-            let before = before.or(self.here.shared_replica(&now.resource));
+            let before = self.here.any_replica(&now.resource);
             before.is_some_and(|before| thirds::has_lost_its_way(before, now, self.to))
         })?;
         Some(msg!("DRBD resource {} lost its connection", lost.resource))

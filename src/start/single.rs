@@ -164,10 +164,8 @@ pub(crate) fn check_domu<'a>(
 ) -> Result<Claim<'a>, LookResult> {
     let planned = wanted.planned;
     let decided = peers.first_decision(system, host_state, wanted, diary);
-    let two_primaries = resources_of(&planned.disks).into_iter().any(|name| {
-        let file = host_state.drbd.file(name);
-        file.is_some_and(|file| file.options.two_primaries)
-    });
+    let mut resources = resources_of(&planned.disks).into_iter();
+    let two_primaries = resources.any(|name| host_state.allows_two_primaries(name));
     // xend does not tell of a guest that is between two domains of a reboot.
     let two_primaries = two_primaries
         || host_state.toolstack == Toolstack::Xm && storage::needs_answers(&planned.disks);

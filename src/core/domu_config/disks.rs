@@ -11,7 +11,7 @@
 
 use crate::core::drbd::{Configured, ConfiguredVolume, DrbdVersion, LeftOut};
 use crate::core::file_error::quoted;
-use crate::core::names::{ResourceName, unique};
+use crate::core::names::ResourceName;
 use crate::core::xen::DomainDisk;
 
 /// How a disk uses DRBD, by its name alone.
@@ -82,13 +82,6 @@ impl DomainDisk {
     pub fn has_block_drbd(&self) -> bool {
         self.script.as_deref().map(base_name) == Some(BLOCK_DRBD)
     }
-}
-
-/// The resources of these disks, each once, in their order. Disks that are not understood are left
-/// out.
-pub fn resources(disks: &[DomainDisk], configured: &[Configured]) -> Vec<ResourceName> {
-    let used = disks.iter().filter_map(|disk| disk.drbd_use().ok());
-    unique(used.filter_map(|used| resolve(&used, configured).ok().flatten()))
 }
 
 /// The base name of the hotplug script. Its directory varies, because drbd-utils has not shipped it

@@ -1,5 +1,7 @@
 use super::*;
 use crate::core::drbd::Options;
+use crate::core::migration::testing;
+use crate::core::snapshot::{DiskSeen, resources_of};
 
 fn res(name: &str) -> ResourceName {
     name.parse().unwrap()
@@ -393,6 +395,17 @@ fn two_owners_are_told() {
             "{used:?}"
         );
     }
+}
+
+fn resources(disks: &[DomainDisk], configured: &[Configured]) -> Vec<ResourceName> {
+    let mut seen = Vec::new();
+    for used in disks.iter().filter_map(|disk| disk.drbd_use().ok()) {
+        seen.push(DiskSeen {
+            resource: resolve(&used, configured).unwrap_or_default(),
+            ..testing::disk(None)
+        });
+    }
+    resources_of(&seen).into_iter().cloned().collect()
 }
 
 #[test]

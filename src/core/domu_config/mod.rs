@@ -5,7 +5,7 @@
 pub(crate) mod disks;
 pub(crate) mod settings;
 
-pub use crate::core::domu_config::disks::{DrbdUse, resolve, resources};
+pub use crate::core::domu_config::disks::{DrbdUse, resolve};
 pub(crate) use crate::core::domu_config::disks::{is_directory, is_drbd_device, left_out};
 use crate::core::needs::Needs;
 

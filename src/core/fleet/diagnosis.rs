@@ -359,9 +359,7 @@ impl<'a> Domu<'a> {
         let is_pending = on.is_in_migration() || on.row.is_some_and(|row| row.open.contains(name));
         if on.running().is_some() {
             problems.extend(not_replicated(disk));
-            let seen = on
-                .snapshot
-                .and_then(|it| it.replica(name).or(it.shared_replica(name)));
+            let seen = on.snapshot.and_then(|it| it.any_replica(name));
             if seen.is_some_and(|seen| seen.is_open()) && !is_pending {
                 problems.push(Problem::DualPrimaryLeftEnabled(name.clone()));
             }

@@ -241,7 +241,7 @@ pub(super) fn objection_to_peer(
 fn objection_to_answer(there: &DomuSnapshot, name: &ResourceName) -> StartObjection {
     let host = &there.host;
     let what = msg!("{} is up, but DRBD {} is not connected to it", host, name);
-    let advice = match there.replica(name).or(there.shared_replica(name)) {
+    let advice = match there.any_replica(name) {
         Some(seen) if seen.replica.is_standalone() => Advice::recover(&there.domu),
         Some(seen) if seen.replica.is_up() => {
             Advice::Do(msg!("Restore the network link between the hosts."))

@@ -103,6 +103,10 @@ impl DiskSeen {
         }
     }
 
+    pub(crate) fn is_on_drbd(&self) -> bool {
+        self.kind() != DiskKind::Outside
+    }
+
     /// The guest writes to it, and no other host can go on with what it wrote.
     pub(crate) fn is_local(&self) -> bool {
         let is_elsewhere_too = matches!(self.kind(), DiskKind::Own(_) | DiskKind::Shared(_));
@@ -192,7 +196,7 @@ pub fn shared_resources_of<'a>(
 pub(crate) fn written_on_drbd(disks: &[DiskSeen]) -> impl Iterator<Item = (&DiskSeen, bool)> {
     let written = disks
         .iter()
-        .filter(|disk| disk.is_written() && disk.kind() != DiskKind::Outside);
+        .filter(|disk| disk.is_written() && disk.is_on_drbd());
     written.enumerate().map(|(at, disk)| (disk, at == 0))
 }
 

@@ -1,6 +1,6 @@
 //! Finds the config files of domUs on this host.
 
-use crate::core::domu_config;
+use crate::core::domu_config::{self, BOOT_FOLDER};
 use crate::core::inventory::Config;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName, unique};
@@ -10,7 +10,6 @@ use crate::core::storage::shared_resources_of;
 use crate::core::xen::Toolstack;
 use crate::host::observe::domu_configs::{ConfigText, FOLDERS};
 use crate::host::observe::inspect::HostState;
-use crate::host::store::autostart_files::FOLDER as BOOT_FOLDER;
 use crate::msg;
 use crate::system::System;
 use std::io::ErrorKind;

@@ -13,7 +13,7 @@ use crate::core::snapshot::{
 use crate::core::wire::WireAbilities;
 use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
-use crate::host::observe::inspect::{HostState, LookError};
+use crate::host::observe::inspect::{DisksOfDomain, HostState, LookError};
 use crate::host::observe::shared_resources::resources_below;
 use crate::host::observe::{details, hostname, inventory};
 use crate::host::store::caps;
@@ -350,13 +350,12 @@ impl HostState {
         replicas: &[ReplicaSeen],
     ) -> Vec<(ResourceName, DomuName)> {
         let mut shared = Vec::new();
-        for (domain, long) in self.domains_with_longs(system) {
+        for (domain, disks) in self.domains_with_disks(system) {
             let is_other = copy_name(domu, &domain.name).is_none();
             let Some(user) = domain.name.parse::<DomuName>().ok().filter(|_| is_other) else {
                 continue;
             };
-            let disks = self.present_disks(system, &long.disks);
-            for resource in unique([resources_of(&disks), resources_below(&disks)].concat()) {
+            for resource in unique([resources_of(disks), resources_below(disks)].concat()) {
                 if replicas.iter().any(|r| r.replica.resource == *resource) {
                     shared.push((resource.clone(), user.clone()));
                 }
@@ -366,13 +365,22 @@ impl HostState {
     }
 
     /// Up to Xen 4.4, `xl list -l` prints the name that a domain was created with, so they go by their ids.
-    pub(super) fn domains_with_longs(
+    pub(super) fn domains_with_disks(
         &self,
         system: &dyn System,
-    ) -> impl Iterator<Item = (&Domain, &xen::Long)> {
-        self.longs(system).iter().filter_map(|long| {
-            let mut domains = self.domains.iter();
-            Some((domains.find(|domain| Some(domain.id) == long.id)?, long))
+    ) -> impl Iterator<Item = (&Domain, &[DiskSeen])> {
+        let all = self.domain_disks.get_or_init(|| {
+            let read = |long: &xen::Long| {
+                Some(DisksOfDomain {
+                    id: long.id?,
+                    disks: self.present_disks(system, &long.disks),
+                })
+            };
+            self.longs(system).iter().filter_map(read).collect()
+        });
+        all.iter().filter_map(|of| {
+            let domain = self.domains.iter().find(|domain| domain.id == of.id)?;
+            Some((domain, of.disks.as_slice()))
         })
     }
 

@@ -12,9 +12,8 @@ use crate::core::lifecycle::notes::Takeover;
 use crate::core::migrate_tab::Table;
 use crate::core::names::{DomuName, HostName};
 use crate::core::needs::Offers;
-use crate::core::snapshot::copy_name;
+use crate::core::snapshot::{DiskSeen, copy_name};
 use crate::core::status_file::{PATH, StatusFile};
-use crate::core::storage::Stack;
 use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
 use crate::host::observe::domu_configs::ConfigReader;
@@ -110,12 +109,18 @@ pub(crate) struct HostState {
     pub(super) balloon: OnceCell<u64>,
     /// `xl list -l`.
     pub(super) longs: Rc<OnceCell<Vec<xen::Long>>>,
-    /// The running domUs whose disks lie on top of a resource.
-    pub(super) stacked_guests: OnceCell<Vec<(Stack, DomuName)>>,
+    /// The disks of the domains in `xl list -l`.
+    pub(super) domain_disks: Rc<OnceCell<Vec<DisksOfDomain>>>,
     /// The DRBD options in force, of all resources.
     pub(super) options: OnceCell<drbd::Shown>,
     /// [`HostState::for_many`] was called.
     pub(super) is_for_many: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct DisksOfDomain {
+    pub id: u32,
+    pub disks: Vec<DiskSeen>,
 }
 
 /// What hardly ever changes of a [`HostState`], so that the next look need not ask for it again.
@@ -228,7 +233,7 @@ impl KnownHost {
             offers: OnceCell::new(),
             balloon: OnceCell::new(),
             longs: Rc::default(),
-            stacked_guests: OnceCell::new(),
+            domain_disks: Rc::default(),
             options: OnceCell::new(),
             is_for_many: false,
         })

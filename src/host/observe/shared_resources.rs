@@ -4,12 +4,12 @@ use crate::core::drbd::{Replica, Role};
 use crate::core::inventory::{Config, domu_of};
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
-use crate::core::storage::{DiskKind, DiskUser, Stack, written_on_drbd};
+use crate::core::storage::{DiskKind, DiskUser, written_on_drbd};
 use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 use crate::xen;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The domain in which xenstored may run. It has no config.
 const XENSTORE: &str = "Xenstore";
@@ -20,7 +20,7 @@ impl HostState {
         files.any(|file| file.options.two_primaries)
     }
 
-    pub(super) fn allows_two_primaries(&self, name: &ResourceName) -> bool {
+    pub(crate) fn allows_two_primaries(&self, name: &ResourceName) -> bool {
         let file = self.drbd.file(name);
         file.is_some_and(|file| file.options.two_primaries)
     }
@@ -54,9 +54,8 @@ impl HostState {
             return false;
         }
         let mut configs = self.all_configs(system).iter();
-        let mut in_use = self.stacked_guests(system).iter();
         configs.any(|config| config.shared.contains(name))
-            || in_use.any(|(stack, _)| stack.resources.contains(name))
+            || !self.guests_on(system, name).is_empty()
     }
 
     /// Fills in [`DomuSnapshot::disks_in_use`]. They only matter to a host that is Primary, too.
@@ -66,11 +65,10 @@ impl HostState {
             return;
         }
         let mut read = Vec::new();
-        for (domain, long) in self.domains_with_longs(system) {
+        for (domain, disks) in self.domains_with_disks(system) {
             read.push(domain.id);
-            let disks = self.present_disks(system, &long.disks);
             let Some(domu) = writer(domain) else { continue };
-            for (disk, is_first) in written_on_drbd(&disks) {
+            for (disk, is_first) in written_on_drbd(disks) {
                 if let Some(stack) = &disk.stack {
                     let user = DiskUser {
                         domu: domu.clone(),
@@ -105,21 +103,12 @@ impl HostState {
         system: &dyn System,
         is_wanted: impl Fn(&ResourceName) -> bool,
     ) -> BTreeMap<ResourceName, Vec<DomuName>> {
-        let is_apart = |replica: &&Replica| {
-            let file = || self.drbd.file(&replica.resource);
-            !replica.is_connected()
-                && file().is_some_and(|file| file.options.two_primaries)
-                && is_wanted(&replica.resource)
-        };
-        let apart = self.drbd.replicas.iter().filter(is_apart);
-        let mut found: BTreeMap<_, _> = apart.map(|it| (it.resource.clone(), vec![])).collect();
-        for (name, guests) in &mut found {
-            for (stack, domu) in self.stacked_guests(system) {
-                if stack.resources.contains(name) && !guests.contains(domu) {
-                    guests.push(domu.clone());
-                }
+        let mut found = BTreeMap::new();
+        for replica in &self.drbd.replicas {
+            let name = &replica.resource;
+            if !replica.is_connected() && self.allows_two_primaries(name) && is_wanted(name) {
+                found.insert(name.clone(), self.guests_on(system, name));
             }
-            guests.sort();
         }
         found
     }
@@ -132,22 +121,19 @@ impl HostState {
             && xen::is_watched(system, seen.domu.as_str())
     }
 
-    /// The disks on top of DRBD to which the domUs here write.
-    fn stacked_guests(&self, system: &dyn System) -> &[(Stack, DomuName)] {
-        self.stacked_guests.get_or_init(|| {
-            let mut found = Vec::new();
-            for (domain, long) in self.domains_with_longs(system) {
-                let Some(domu) = writer(domain) else {
-                    continue;
-                };
-                for disk in self.present_disks(system, &long.disks) {
-                    if disk.resource.is_none() && disk.writable {
-                        found.extend(disk.stack.map(|stack| (stack, domu.clone())));
-                    }
-                }
+    /// The domUs here that write to a disk on top of this resource, sorted by name.
+    fn guests_on(&self, system: &dyn System, name: &ResourceName) -> Vec<DomuName> {
+        let is_on_it = |disk: &DiskSeen| {
+            let mut below = disk.stack.iter().flat_map(|stack| &stack.resources);
+            disk.resource.is_none() && disk.writable && below.any(|it| it == name)
+        };
+        let mut guests = BTreeSet::new();
+        for (domain, disks) in self.domains_with_disks(system) {
+            if disks.iter().any(is_on_it) {
+                guests.extend(writer(domain));
             }
-            found
-        })
+        }
+        Vec::from_iter(guests)
     }
 }
 

@@ -41,7 +41,7 @@ impl<'a> Checks<'a> {
                 (DiskKind::Outside, _) => self.outside_disk(disk),
             }
         }
-        if here.running().is_some() && !here.disks.iter().any(is_on_drbd) {
+        if here.running().is_some() && !here.disks.iter().any(DiskSeen::is_on_drbd) {
             let what = msg!("{} has no disk on DRBD", here.domu);
             self.object(Check::Disks, what, put_it_on_drbd());
         }
@@ -263,10 +263,6 @@ fn is_stranger(seen: &ReplicaSeen, checks: &Checks<'_>) -> bool {
 
 fn disk_at<'a>(end: &'a DomuSnapshot, disk: &DiskSeen) -> Option<&'a DiskAtPath> {
     end.details()?.disks.get(&disk.target)
-}
-
-fn is_on_drbd(disk: &DiskSeen) -> bool {
-    disk.kind() != DiskKind::Outside
 }
 
 fn put_it_on_drbd() -> Advice {
