@@ -9,7 +9,7 @@ use crate::core::names::HostName;
 use crate::core::wire::options::WireOptions;
 use crate::core::xen::Toolstack;
 use crate::msg;
-use crate::system::{Console, SleepEnd, System};
+use crate::system::{Console, SleepEnd, System, To};
 use indicatif::ProgressDrawTarget;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -100,6 +100,16 @@ impl<'a> Context<'a> {
     /// SIGINT or SIGTERM was received, or the time of `--deadline` is over.
     pub fn stopping(&self) -> bool {
         self.system.stopping() || self.until.is_some_and(|until| self.system.clock() >= until)
+    }
+
+    /// A warning that also reaches the host that has asked. A `reverse` shows the other warnings of its
+    /// peer only after a failure.
+    pub(crate) fn warn_asker(&self, text: Message) {
+        let to = match self.asked_by {
+            Some(_) => To::Notice,
+            None => To::Warning,
+        };
+        self.console.tell(to, &text);
     }
 
     /// Asks a person before anything is changed.

@@ -80,7 +80,7 @@ impl<'a, 'p> PauseWatch<'a, 'p> {
         let notice = |text: Message| context.console.tell(To::Notice, &text);
         match note {
             CopyNote::NotShrinking(time) => notice(msg!(
-                "Warning: {} changes its memory as fast as it is copied.\n  Expect a pause of {}. To limit it, use --max-pause.",
+                "Warning: {} changes its memory too fast for the copy to catch up.\n  Expect a pause of {}. To limit it, use --max-pause.",
                 domu,
                 seconds(time)
             )),

@@ -264,7 +264,13 @@ fn options(
             checked.words
         }
         Some(Err(bad)) => {
-            context.step(msg!("options of the entry are ignored: {}", bad));
+            let own = entry.map(|entry| migrate_options::check(toolstack, &entry.options));
+            if let Some(Ok(own)) = own {
+                max_pause = max_pause.or(own.max_pause);
+                context.step(msg!("options of the entry are ignored: {}", bad));
+            } else {
+                context.warn(msg!("Warning: options of the entry are ignored: {}", bad));
+            }
             migrate_options::live(toolstack)
         }
         None => migrate_options::live(toolstack),

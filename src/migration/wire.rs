@@ -88,16 +88,11 @@ pub(super) fn warn_if_bypassed(context: Context<'_>, options: WireOptions, has_m
 }
 
 pub(super) fn warn_of_bypass(context: Context<'_>, option: &str) {
-    // A `reverse` shows the peer's other warnings only after a failure.
-    let to = match context.asked_by {
-        Some(_) => To::Notice,
-        None => To::Warning,
-    };
     let text = msg!(
         "Warning: {} has no effect with xm, with xl's option -s, or without a migration key.",
         option
     );
-    context.console.tell(to, &text);
+    context.warn_asker(text);
 }
 
 /// The options of `reverse` for the host that sends the domU, if it understands them.

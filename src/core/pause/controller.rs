@@ -186,7 +186,7 @@ impl Controller {
             return;
         }
         if self.limit.is_none() {
-            return self.warn_if_not_shrinking();
+            return self.warn_of_long_pause(is_new_round);
         }
         let Some(outlook) = self.outlook(&self.rounds.all) else {
             return;
@@ -306,18 +306,29 @@ impl Controller {
         self.percent = wanted;
     }
 
-    fn warn_if_not_shrinking(&mut self) {
-        if let ([_, .., last, current], Some(speed)) = (&self.rounds.all[..], self.rounds.speed())
-            && !self.has_warned
-            && current.bytes >= last.bytes / 10 * 9
+    fn warn_of_long_pause(&mut self, is_new_round: bool) {
+        if !self.has_warned
+            && let Some(seconds) = self.foreseen_last_copy(is_new_round)
+            && seconds >= NOTICEABLE
         {
-            let seconds = last.bytes as f64 / speed;
-            if seconds >= NOTICEABLE {
-                self.has_warned = true;
-                let time = (seconds * 1000.0) as u32;
-                self.notes.push(CopyNote::NotShrinking(time));
-            }
+            self.has_warned = true;
+            let time = (seconds * 1000.0) as u32;
+            self.notes.push(CopyNote::NotShrinking(time));
         }
+    }
+
+    /// In seconds, as soon as the rounds tell it.
+    fn foreseen_last_copy(&self, is_new_round: bool) -> Option<f64> {
+        let rounds = &self.rounds.all[..];
+        let [_, .., last, current] = rounds else {
+            return None;
+        };
+        if current.bytes >= last.bytes / 10 * 9 {
+            return Some(last.bytes as f64 / self.rounds.speed()?);
+        }
+        // How fast they shrink shows only after two whole rounds beside the first.
+        let outlook = self.outlook(rounds)?;
+        (is_new_round && rounds.len() > 3).then(|| outlook.unslowed())
     }
 
     fn outlook<'a>(&self, rounds: &'a [SeenRound]) -> Option<Outlook<'a>> {

@@ -99,7 +99,7 @@ pub enum Steering {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum CopyNote {
-    /// The rounds do not shrink, and the last copy will take as long as they do.
+    /// The rounds shrink too slowly or not at all, and the last copy will take so long.
     NotShrinking(u32),
     /// The guest has this cap now.
     Slowed(u32),

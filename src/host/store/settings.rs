@@ -5,8 +5,9 @@ use crate::core::health::Finding;
 use crate::core::health::settings::wrong_setting;
 use crate::core::settings::{HostSettings, SettingsFile};
 use crate::host::context::Context;
+use crate::host::observe::hostname;
 use crate::msg;
-use crate::system::{System, To};
+use crate::system::System;
 use std::io;
 use std::path::Path;
 
@@ -15,16 +16,28 @@ const MOST_WARNINGS: usize = 3;
 
 /// An error is only a warning: it must not stop an evacuation, or the starts at boot.
 pub(crate) fn read(context: Context<'_>, file: SettingsFile) -> HostSettings {
+    let place = place_of(context, file);
     let text = text(context.system, file).unwrap_or_else(|why| {
-        context.warn(msg!("Warning: ignoring {}: {}", file.path(), why));
+        context.warn_asker(msg!("Warning: ignoring {}: {}", place, why));
         String::new()
     });
     let (settings, mut faults) = file.parse(&text);
     faults.truncate(MOST_WARNINGS);
-    for fault in file_error::render_all(&faults, file.path(), &text) {
-        context.console.tell(To::Warning, &fault);
+    for fault in file_error::render_all(&faults, &place, &text) {
+        context.warn_asker(fault);
     }
     settings
+}
+
+/// The host that has asked has a file of the same name.
+fn place_of(context: Context<'_>, file: SettingsFile) -> String {
+    match context
+        .asked_by
+        .and_then(|_| hostname::host(context.system).ok())
+    {
+        Some(us) => format!("{us}:{}", file.path()),
+        None => file.path().to_string(),
+    }
 }
 
 /// Every error in these files, for `check`.
