@@ -214,6 +214,12 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
             }
         }
     }
+    if reasons.is_empty()
+        && let Err((reason, advice)) = shared::check_below_one_host_disks(facts)
+    {
+        reasons.push(reason);
+        all_advice.extend(advice);
+    }
     if !reasons.is_empty() {
         all_advice.dedup();
         let reasons = Message::join(reasons, "; ");

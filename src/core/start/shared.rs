@@ -20,7 +20,7 @@ use crate::core::start::replicas::{self, StartObjection};
 use crate::core::start::{Decision, Evidence, LeftAlone, StartCause, StartFacts, absent};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::shared::{SharedSplit, how_to_prepare, how_to_promote};
-use crate::core::storage::{DiskKind, shared_resources_of, written_on_drbd};
+use crate::core::storage::{DiskKind, Exclusive, shared_resources_of, written_on_drbd};
 use crate::msg;
 
 /// Why a disk is not there, as far as DRBD tells.
@@ -79,14 +79,7 @@ fn proof_by_peers(
     }
     // A host without a disk cannot write while it is cut off from all disks.
     let has_no_data = |link: &DrbdLink<'_>| link.is_connected() || link.is_diskless;
-    if links.iter().any(|it| it.is_standalone() && !it.is_diskless) {
-        let what = msg!(
-            "DRBD {} is StandAlone, perhaps a split brain",
-            replica.resource
-        );
-        let see = Advice::See("xen-migrate status --fleet".to_string());
-        return Err((what, Some(see)));
-    }
+    check_not_split(replica, &links)?;
     if facts.cause.is_failover() {
         return Ok(Proof::DeadPeers);
     }
@@ -109,6 +102,38 @@ fn proof_by_peers(
         Some(peer) => replicas::objection_to_peer(facts, file, peer),
         None => (msg!("DRBD {} has no peer", replica.resource), None),
     })
+}
+
+fn check_not_split(replica: &Replica, links: &[DrbdLink<'_>]) -> Result<(), StartObjection> {
+    if !links.iter().any(|it| it.is_standalone() && !it.is_diskless) {
+        return Ok(());
+    }
+    let what = msg!(
+        "DRBD {} is StandAlone, perhaps a split brain",
+        replica.resource
+    );
+    let see = Advice::See("xen-migrate status --fleet".to_string());
+    Err((what, Some(see)))
+}
+
+/// A thin volume may lie on a shared resource, too. After a split brain it may be the old one.
+pub(super) fn check_below_one_host_disks(facts: &StartFacts<'_>) -> Result<(), StartObjection> {
+    if facts.cause == StartCause::ColdRollback {
+        return Ok(());
+    }
+    for disk in facts.disks.iter().filter(|disk| disk.is_written()) {
+        let DiskKind::OneHost(stack, _) = disk.kind() else {
+            continue;
+        };
+        for name in &stack.resources {
+            if let (Some(replica), Some(file)) = (facts.replica(name), facts.file(name))
+                && file.options.two_primaries
+            {
+                check_not_split(replica, &links(replica, Some(file)))?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// The evidence for a start.
@@ -206,7 +231,7 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Evidence> {
             check_links(facts, there)?;
         }
         check_users(facts, there)?;
-        check_sizes(facts, there)?;
+        check_volumes(facts, there)?;
     }
     for link in sharers(facts) {
         if !must_answer(facts, &link) {
@@ -292,16 +317,26 @@ fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
     Ok(())
 }
 
-/// That host may know that a disk has grown.
-fn check_sizes(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
+/// That host may know that a volume has grown, or has a snapshot. Writes here would bypass that.
+fn check_volumes(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
     for disk in facts.disks {
-        let DiskKind::Shared(stack) = disk.kind() else {
+        let DiskKind::Shared(ours) = disk.kind() else {
             continue;
         };
-        let mut theirs = there.disks.iter().filter_map(|disk| disk.stack.as_ref());
-        if theirs.any(|it| it.identity == stack.identity && it.sectors > stack.sectors) {
-            let what = msg!("{} has another size on {}", disk.target, there.host);
-            return Err(Evidence::new(what, [disk.how_to_refresh()]));
+        for theirs in there.disks.iter().filter_map(|disk| disk.stack.as_ref()) {
+            if theirs.identity == ours.identity && theirs.sectors > ours.sectors {
+                let what = msg!("{} has another size on {}", disk.target, there.host);
+                return Err(Evidence::new(what, [disk.how_to_refresh()]));
+            }
+            // A guest that has just run here is not left down for a backup.
+            if theirs.top() == ours.top()
+                && theirs.exclusive == Some(Exclusive::LvmPool)
+                && disk.is_written()
+                && facts.cause != StartCause::ColdRollback
+            {
+                let (what, advice) = disk.exclusive_on(&there.host, &Exclusive::LvmPool);
+                return Err(Evidence::new(what, [advice]));
+            }
         }
     }
     Ok(())

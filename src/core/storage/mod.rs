@@ -78,8 +78,14 @@ pub struct DiskAtPath {
 impl DiskAtPath {
     /// It is the logical volume at the top of this stack, whatever lies below it there.
     pub(crate) fn is_volume_of(&self, stack: &Stack) -> bool {
-        let top = stack.identity.split(' ').next();
-        self.lvm_uuid.is_some() && self.lvm_uuid.as_deref() == top
+        self.lvm_uuid.as_deref() == Some(stack.top())
+    }
+}
+
+impl Stack {
+    /// The uuid of a logical volume, or else the kind of the top layer.
+    pub(crate) fn top(&self) -> &str {
+        self.identity.split(' ').next().unwrap_or_default()
     }
 }
 
@@ -136,6 +142,18 @@ impl DiskSeen {
         }
     }
 
+    /// For a disk that is shared here, and not on that host.
+    pub(crate) fn exclusive_on(&self, host: &HostName, why: &Exclusive) -> (Message, Advice) {
+        let what = msg!(
+            "on {}, {} is usable on one host at a time ({})",
+            host,
+            self.target,
+            why.in_words()
+        );
+        let wait = msg!("If it has a snapshot there, wait until that is gone.");
+        (what, Advice::Do(wait))
+    }
+
     /// For a disk that is there, and has missed an `lvextend` on another host.
     pub(crate) fn how_to_refresh(&self) -> Advice {
         match self.volume_path() {
@@ -157,7 +175,9 @@ impl DiskSeen {
         match host {
             _ if self.volume_path().is_some() => {
                 let command = format!("lvchange -ay {path}");
-                let advice = Advice::If(msg!("it is a logical volume"), command);
+                // A thin pool or a snapshot that is active on two hosts destroys itself.
+                let is_plain = msg!("it is a logical volume, not thin and without a snapshot");
+                let advice = Advice::If(is_plain, command);
                 host.into_iter().fold(advice, Advice::on)
             }
             Some(host) => Advice::Do(msg!("Mount the file system with {} on {}.", path, host)),

@@ -124,15 +124,7 @@ impl<'a> Checks<'a> {
             Some(Stack {
                 exclusive: Some(why),
                 ..
-            }) if found.is_volume_of(ours) => (
-                msg!(
-                    "on {}, {} is usable on one host at a time ({})",
-                    to,
-                    path,
-                    why.in_words()
-                ),
-                Advice::Do(msg!("If it has a snapshot there, wait until that is gone.")),
-            ),
+            }) if found.is_volume_of(ours) => disk.exclusive_on(to, why),
             Some(theirs) if theirs.identity == ours.identity || found.is_volume_of(ours) => {
                 // A volume is hardly ever made smaller.
                 let is_old_here = ours.sectors < theirs.sectors;
@@ -251,7 +243,9 @@ impl<'a> Checks<'a> {
 }
 
 fn unguarded() -> Message {
-    msg!("a shared resource cannot be checked at the handover with xm, option -s or Xen before 4.6")
+    msg!(
+        "with xm, option -s or Xen before 4.6, a split brain of a shared resource during the copy is not noticed, and loses the guest's last writes"
+    )
 }
 
 /// drbd.conf names its hosts, and the target is not among them.
