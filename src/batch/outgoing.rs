@@ -86,9 +86,9 @@ impl Run<'_> {
                     Ok(mut there) => {
                         let mut source = source.clone();
                         answers.fill(&mut source, &mut there);
-                        let migration =
-                            send::planned(context, &source, None, host, args.how.transfer())
-                                .with_options(&options);
+                        let mut migration = send::planned(context, &source, None, host, &args.how)
+                            .with_options(&options);
+                        migration.empties_source |= args.which.all() && !args.shutdown;
                         needed =
                             needed.max(Some(precheck::memory_needed(&source, &there, &migration)));
                         let mut choice = choice(&source, &there, &migration, target, ignored);

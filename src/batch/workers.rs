@@ -147,6 +147,8 @@ impl Run<'_> {
         words.extend(request.flags().max_pause.map(MaxPause::argument));
         if matches!(request, BatchRequest::Migrate(args) if args.shutdown) {
             words.push("--never-cancel".to_string());
+        } else if request.empties_host() {
+            words.push("--emptying".to_string());
         }
         if request.flags().cold {
             words.push("--cold".to_string());

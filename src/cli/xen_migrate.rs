@@ -272,6 +272,9 @@ pub struct MigrateFlags {
     /// A pause above the limit does not cancel: the domU has to leave
     #[arg(long, hide = true)]
     pub never_cancel: bool,
+    /// This is one migration of `migrate ALL`
+    #[arg(long, hide = true)]
+    pub emptying: bool,
     /// Why, for the history
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     pub reason: Option<String>,

@@ -85,6 +85,9 @@ pub struct DomuSnapshot {
     /// The same, or `migrate ALL` has emptied the host.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_go_down: bool,
+    /// It was emptied only minutes ago.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_just_emptied: bool,
     /// The entry in the state file.
     pub row: Option<StatusRow>,
     /// The hosts of its entry in the table.

@@ -108,8 +108,8 @@ fn choose<'r>(
         };
         let found = match &there {
             Some(Ok(there)) => {
-                let migration = send::planned(context, &here, Some(there), to, how.transfer())
-                    .with_options(options);
+                let migration =
+                    send::planned(context, &here, Some(there), to, how).with_options(options);
                 let mut found = precheck::objections(&here, Some(there), &migration, &ignored);
                 precheck::note_if_cold_works(&mut found, &here, there, &migration, &ignored);
                 found

@@ -131,8 +131,7 @@ pub(super) fn send_seen(
         }
     }
 
-    let migration =
-        planned(context, &here, there.as_ref(), to, how.transfer()).with_options(options);
+    let migration = planned(context, &here, there.as_ref(), to, how).with_options(options);
     if how.dry_run {
         return checks::dry_run(context, &here, there.as_ref(), &migration, ignored);
     }
@@ -324,7 +323,7 @@ pub(crate) fn planned(
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
     to: &HostName,
-    transfer: Transfer,
+    how: &MigrateFlags,
 ) -> Migration {
     let is_fetched = match there {
         Some(there) => there.row.as_ref().is_some_and(|row| {
@@ -333,7 +332,8 @@ pub(crate) fn planned(
         None => context.asked_by.is_some_and(|asker| asker.same_host(to)),
     };
     let now = Moment::from(context.system.now());
-    let mut migration = Migration::planned(here, to, is_fetched, transfer, now);
+    let mut migration = Migration::planned(here, to, is_fetched, how.transfer(), now);
+    migration.empties_source = how.emptying;
     // The table of the target is newer than the note of a takeover.
     let is_noted = here.takeover().is_some() && !here.is_visited() && !here.is_at_home();
     if is_noted && there.is_some_and(|there| DomuOnHost::of(there).is_home_by_table()) {

@@ -54,6 +54,8 @@ pub struct Migration {
     pub transfer: Transfer,
     /// The target has asked for it, with `reverse`.
     pub is_fetched: bool,
+    /// It is part of a `migrate ALL` that a person has typed, and that can still fail without harm.
+    pub empties_source: bool,
     /// Option `-p` of the domU's entry leaves it paused on the target.
     pub leave_paused: bool,
     /// Option `-s` of the domU's entry replaces ssh and migrate2.
@@ -89,6 +91,7 @@ impl Migration {
             to: host.clone(),
             transfer: Transfer::Live,
             is_fetched: false,
+            empties_source: false,
             leave_paused: false,
             own_transport: false,
             home: None,

@@ -139,6 +139,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         no_block_drbd: false,
         shutting_down: false,
         may_go_down: false,
+        was_just_emptied: false,
         row: None,
         listed: None,
         busy: None,

@@ -247,6 +247,7 @@ impl HostState {
             no_block_drbd: system.access(Path::new(inventory::BLOCK_DRBD)).is_err(),
             shutting_down: shutdown_mark::goes_down(system).is_some(),
             may_go_down: shutdown_mark::may_go_down(system),
+            was_just_emptied: shutdown_mark::was_just_emptied(system),
             listed: self.table.entry(domu).map(|e| e.hosts.clone()),
             busy: system.lock_holder(&lock_name(domu)),
             receiving: system.lock_holder(&receive_lock_name(domu)),

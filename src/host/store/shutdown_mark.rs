@@ -21,9 +21,11 @@ use std::time::Duration;
 /// Contains the time at which the shutdown began, or nothing.
 const MARK: &str = "/run/xen-migrate/going-down";
 
-/// Exists from the success of `migrate ALL` until a reboot or a `reverse`. Unlike [`MARK`] it
-/// refuses nothing.
+/// Exists from the success of `migrate ALL` until a reboot or a `reverse`, and contains that time.
 const EMPTIED: &str = "/run/xen-migrate/emptied";
+
+/// For so long, the operator is taken to be about to reboot an emptied host.
+const JUST_EMPTIED: Duration = Duration::from_secs(15 * 60);
 
 /// Held by the process that migrates several domUs.
 pub(crate) const BATCH_LOCK: &str = "all";
@@ -59,7 +61,15 @@ pub(crate) fn may_go_down(system: &dyn System) -> bool {
 }
 
 pub(crate) fn mark_emptied(system: &dyn System) -> io::Result<()> {
-    system.replace(Path::new(EMPTIED), b"")
+    let now = format!("{}\n", Moment::from(system.now()));
+    system.replace(Path::new(EMPTIED), now.as_bytes())
+}
+
+/// The `migrate ALL` of another host must not send its domUs here.
+pub(crate) fn was_just_emptied(system: &dyn System) -> bool {
+    let text = system.read(Path::new(EMPTIED)).unwrap_or_default();
+    let then = humantime::parse_rfc3339(String::from_utf8_lossy(&text).trim());
+    then.is_ok_and(|then| system.now() < then + JUST_EMPTIED)
 }
 
 /// If this fails, other hosts are only more careful.

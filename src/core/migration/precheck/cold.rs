@@ -89,13 +89,14 @@ pub(crate) fn note_if_cold_works(
     {
         return;
     }
-    let cold = Migration::planned(
+    let mut cold = Migration::planned(
         source,
         &migration.to,
         migration.is_fetched,
         Transfer::Cold,
         migration.now,
     );
+    cold.empties_source = migration.empties_source;
     let works = precheck::objections(source, Some(target), &cold, ignored).is_empty();
     for objection in found {
         objection.can_move_cold = works;
@@ -413,7 +414,8 @@ fn disks_missing_in_config(
             DiskKind::Own(resource) => resource,
             DiskKind::Shared(_) => {
                 let is_same = |disk: &DiskSeen| {
-                    disk.writable && (disk.target == used.target || disk.stack == used.stack)
+                    (disk.writable || !used.writable)
+                        && (disk.target == used.target || disk.stack == used.stack)
                 };
                 if !disks.is_some_and(|disks| disks.iter().any(is_same)) {
                     missing.push(used.target.clone());

@@ -72,10 +72,17 @@ impl Checks<'_> {
             let setup = Advice::Fix(format!("xen-migrate setup {to}")).on(&here.host);
             self.object(Check::Host, seen, setup);
         }
+        let evacuated = "xen-migrate reverse ALL --evacuated".to_string();
+        let stay_up = Advice::If(msg!("{} stays up", there.host), evacuated).on(&there.host);
         if there.shutting_down {
-            let evacuated = "xen-migrate reverse ALL --evacuated".to_string();
-            let advice = Advice::If(msg!("{} stays up", there.host), evacuated).on(&there.host);
-            self.object(Check::Host, msg!("{} is shutting down", there.host), advice);
+            self.object(
+                Check::Host,
+                msg!("{} is shutting down", there.host),
+                stay_up,
+            );
+        } else if there.was_just_emptied && self.migration.empties_source {
+            let seen = msg!("{} has just been emptied, and may reboot", there.host);
+            self.object(Check::Host, seen, stay_up);
         }
         if let Some(mark) = &there.maintenance {
             let end = "xen-migrate maintenance --end".to_string();
