@@ -8,7 +8,7 @@ use crate::autostart::round::{self, Trigger};
 use crate::autostart::service;
 use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::autostart::diary::{
-    LONGEST_PAUSE, PRIMARY_FOR_GOOD, REBOOTS_WITHIN, SHORTEST_PAUSE,
+    Diary, LONGEST_PAUSE, PRIMARY_FOR_GOOD, REBOOTS_WITHIN, SHORTEST_PAUSE,
 };
 use crate::core::drbd::Replica;
 use crate::core::exit::{CommandResult, Exit, Failure};
@@ -111,7 +111,7 @@ impl Daemon {
         };
         self.trigger = Trigger::Recheck;
         let host_state = round.host_state.take();
-        let recover_now = self.plan_recovery(host_state.as_ref());
+        let recover_now = self.plan_recovery(host_state.as_ref(), &round.diary);
         let seen = host_state
             .as_ref()
             .map(|state| &state.drbd)
@@ -177,11 +177,13 @@ impl Daemon {
     /// Notes which interrupted migrations the next turn recovers, and returns whether that turn
     /// follows at once. After a power failure both hosts of a migration may boot together. To keep
     /// them from recovering it at the same time, the source begins at once, and the target later.
-    fn plan_recovery(&mut self, host_state: Option<&HostState>) -> bool {
-        let rows = host_state
-            .into_iter()
-            .flat_map(|state| &state.status_file.rows);
-        let in_flight: Vec<&StatusRow> = rows.filter(|row| row.state.in_flight()).collect();
+    fn plan_recovery(&mut self, host_state: Option<&HostState>, diary: &Diary) -> bool {
+        let mut in_flight: Vec<&StatusRow> = Vec::new();
+        if let Some(state) = host_state {
+            let rows = state.status_file.rows.iter();
+            in_flight.extend(rows.filter(|row| row.state.in_flight()));
+            in_flight.retain(|row| !is_left_to_home(row, state, diary));
+        }
         let is_source = |row: &StatusRow| row.state == MigrationState::Leaving;
         let at_once = self.interrupted.is_none() && in_flight.iter().any(|row| is_source(row));
         let next = in_flight.iter().filter(|row| !at_once || is_source(row));
@@ -223,6 +225,15 @@ impl Daemon {
         });
         Turn::Done
     }
+}
+
+/// The domU has left for its home, which may have lost its power with it. A recovery from here would leave
+/// it stopped on this host, which starts no domU twice in one boot. The home starts it after its own.
+fn is_left_to_home(row: &StatusRow, host_state: &HostState, diary: &Diary) -> bool {
+    row.state == MigrationState::Leaving
+        && row.home.as_ref().is_some_and(|it| it.same_host(&row.host))
+        && diary.has_run_here(&row.domu)
+        && !host_state.has_domain(&row.domu)
 }
 
 fn random_pause(system: &dyn System) -> Duration {

@@ -3,6 +3,7 @@
 use crate::core::advice::{self, Advice};
 use crate::core::dead_host::DeadPeer;
 use crate::core::domu_config::disks::script_target;
+use crate::core::fleet::DiskOnHost;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::start::claim::Proof;
@@ -184,9 +185,17 @@ impl<'a> NewDisk<'a> {
         }
         // Without xl, `remove` could not tell a reboot from the end of a migration.
         let state = row.map_or(MigrationState::Here, |row| row.state);
-        is_reserved
-            && self.is_only_primary()
-            && matches!(state, MigrationState::Here | MigrationState::Visiting)
+        let is_in_place = match state {
+            MigrationState::Here | MigrationState::Visiting => true,
+            // A host without a key sends a domU back, and cannot correct the state file here.
+            MigrationState::Away | MigrationState::Passed => self.is_secondary_elsewhere(),
+            _ => false,
+        };
+        is_reserved && self.is_only_primary() && is_in_place
+    }
+
+    fn is_secondary_elsewhere(&self) -> bool {
+        DiskOnHost::new(&self.resource.replica, Some(&self.resource.file)).is_secondary_elsewhere()
     }
 
     fn is_arrival(&self, row: Option<&StatusRow>) -> bool {

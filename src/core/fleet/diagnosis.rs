@@ -63,8 +63,12 @@ impl<'a> Domu<'a> {
             // One `recover` looks at the other hosts, too, but not at a third replica.
             if found.iter().any(|it| it.problem.is_for_recover()) {
                 let is_third = self.hosts.len() > 2 && on.row.is_none() && on.copies.is_empty();
+                // An entry is only corrected once no migration is open.
+                let is_outdated =
+                    |it: &DomuProblem| matches!(it.problem, Problem::OutdatedEntry(_));
                 problems.retain(|problem| match problem {
                     Problem::SecondCopy(_) => true,
+                    Problem::Interrupted(..) => found.iter().any(is_outdated),
                     Problem::StandAlone => is_third,
                     other => !other.is_for_recover(),
                 });
@@ -139,13 +143,20 @@ impl<'a> Domu<'a> {
         if self.runner().is_some_and(DomuOnHost::is_kept_off) {
             return found;
         }
+        // Where nothing is to be started, this host can tell them. Another may have no key for that.
+        let here = self.here();
+        let messenger = if here.has_config { here.host } else { teller };
         for on in self.misinformed() {
             let problem = match (self.is_kept_off(), runner) {
                 (true, Some(_)) => continue,
-                (true, None) => Problem::MissedStop(teller.clone()),
-                (false, _) => Problem::MissedStart {
+                (true, None) => Problem::MissedStop(messenger.clone()),
+                (false, Some(_)) => Problem::MissedStart {
+                    teller: messenger.clone(),
+                    is_running: true,
+                },
+                (false, None) => Problem::MissedStart {
                     teller: teller.clone(),
-                    is_running: runner.is_some(),
+                    is_running: false,
                 },
             };
             found.push(self.seen_on(on, problem));

@@ -1,6 +1,8 @@
 //! With which hosts `recover` works.
 
+use super::links::DrbdLink;
 use super::location::{Domu, Location};
+use super::on_host::DomuOnHost;
 use crate::core::names::HostName;
 use crate::core::status_file::{MigrationState, StatusRow};
 
@@ -40,8 +42,26 @@ impl Domu<'_> {
             .or(recorded)
             .or(waiting.or(visited).map(|on| on.host))
             .or(here.listed.and_then(<[HostName]>::first))
+            .or_else(|| self.other_side_of_split())
             .cloned()
             .or_else(only_other)
+    }
+
+    /// Two standbys can have a split brain between them, while the home is connected to one of them or
+    /// to both. A replica that is apart from all others is a stray one instead.
+    fn other_side_of_split(&self) -> Option<&HostName> {
+        let here = self.here();
+        let is_apart = |from: &DomuOnHost<'_>, to: &DomuOnHost<'_>| {
+            let mut links = from.own_links();
+            links.any(|link| link.is_standalone() && link.leads_to(to.host))
+        };
+        let has_company = |on: &DomuOnHost<'_>| on.own_links().any(DrbdLink::is_connected);
+        let other = self.hosts[1..].iter().find(|on| {
+            let has_copy = here.domain().or(on.domain()).is_some();
+            let are_apart = is_apart(here, on) || is_apart(on, here);
+            has_copy && are_apart && has_company(here) && has_company(on)
+        })?;
+        Some(other.host)
     }
 
     /// `None`: the entry of this host is right, or more is wrong than the host that it names.

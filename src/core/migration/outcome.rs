@@ -19,7 +19,7 @@ use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::drbd::Role;
 use crate::core::failover;
-use crate::core::fleet::{links, third_primary};
+use crate::core::fleet::third_primary;
 use crate::core::message::Message;
 use crate::core::migration::Transfer;
 use crate::core::migration::by_hand::{
@@ -141,7 +141,7 @@ pub(crate) fn settle(
         .decide(),
         PeerView::Hidden(why) => one_seen(here, why, migration, reported),
         PeerView::Blind => {
-            let has_arrived = reported || xend_has_handed_over(here, &migration.to);
+            let has_arrived = reported || xend_has_handed_over(here, migration);
             one_seen(here, &msg!("no migration key"), migration, has_arrived)
         }
     };
@@ -355,7 +355,9 @@ impl BothHosts<'_> {
         let there = self.there;
         let is_last = self.here.copies.is_empty() && there.copies.len() == 1;
         let mut replicas = there.replicas.iter();
-        let has_disks = replicas.all(|seen| seen.replica.role == Role::Primary);
+        let has_disks = replicas.all(|seen| {
+            seen.replica.role == Role::Primary || !arrival::may_use(there, &seen.replica.resource)
+        });
         if !is_last || !has_disks || !matches!(self.t.plain, Some((_, Is::Paused))) {
             return None;
         }
@@ -581,17 +583,23 @@ fn may_lack_writes<'a>(
 }
 
 /// `xm migrate` reports no success, so without a migration key only DRBD can show one: the target
-/// has taken over every disk, and would have given it up again if its copy had failed.
-fn xend_has_handed_over(here: &DomuSnapshot, to: &HostName) -> bool {
+/// has taken over every disk, and would have given it up again if its copy had failed. A config may
+/// name further disks, which the guest does not use.
+fn xend_has_handed_over(here: &DomuSnapshot, migration: &Migration) -> bool {
     let is_handed_over = |seen: &ReplicaSeen| {
+        let mut links = seen.links().into_iter();
         seen.replica.role == Role::Secondary
-            && links(&seen.replica, Some(&seen.configured))
-                .iter()
-                .any(|link| link.may_lead_to(to) && link.is_primary())
+            && links.any(|link| link.may_lead_to(&migration.to) && link.is_primary())
     };
+    let is_unused = |seen: &ReplicaSeen| {
+        !migration.opened.contains(&seen.replica.resource)
+            && seen.replica.role != Role::Primary
+            && !seen.replica.peer_is_primary()
+    };
+    let mut replicas = here.replicas.iter();
     here.toolstack == Toolstack::Xm
-        && !here.replicas.is_empty()
-        && here.replicas.iter().all(is_handed_over)
+        && here.replicas.iter().any(is_handed_over)
+        && replicas.all(|seen| is_handed_over(seen) || is_unused(seen))
 }
 
 fn one_seen(
