@@ -199,10 +199,15 @@ fn reboot(game: &mut Game<'_>, domu: &Domu) -> Verdict {
     let sole_owner = |game: &Game<'_>| game.truth(|fleet| truth::sole_owner(fleet, domu));
     let before = sole_owner(game);
     let is_unguarded = game.site.toolstack == "xm" || game.site.keys != Keys::BothWays;
-    let is_excused = is_unguarded
+    let is_auto_promoted = is_unguarded
         && domu.setup.is_phy
-        && game.truth(|fleet| truth::is_auto_promoted(fleet, domu))
-        && game.truth(|fleet| truth::lacks_a_peer(fleet, domu));
+        && game.truth(|fleet| truth::is_auto_promoted(fleet, domu));
+    // Under xend, block-drbd can tell a reboot from a failed migration only by the state file.
+    let is_unrecorded = game.site.toolstack == "xm"
+        && !domu.setup.is_phy
+        && before.is_some_and(|host| !is_recorded_on(game, domu, host));
+    let is_excused =
+        (is_auto_promoted || is_unrecorded) && game.truth(|fleet| truth::lacks_a_peer(fleet, domu));
     game.play(format!("guest {} reboots", domu.name))?;
     game.play("wait 30s")?;
     if before.is_some() && sole_owner(game) != before && !is_excused {
@@ -210,6 +215,11 @@ fn reboot(game: &mut Game<'_>, domu: &Domu) -> Verdict {
         game.note(fail(Rule::Unattended, what, &[]));
     }
     Ok(())
+}
+
+fn is_recorded_on(game: &Game<'_>, domu: &Domu, host: &str) -> bool {
+    let row = game.truth(|fleet| truth::row(fleet, domu, host));
+    row.is_none_or(|words| ["here", "visiting"].contains(&words[0].as_str()))
 }
 
 pub fn boot(game: &mut Game<'_>, host: &str) -> Verdict {

@@ -54,7 +54,8 @@ pub fn judge(game: &mut Game<'_>, service: Service, pick: Pick) -> Verdict {
     let mut others = domu.hosts.clone();
     others.retain(|host| *host != place && game.is_on(host));
     // Without a key, a host cannot see that the target has lost the third one, too.
-    if matches!(service, Service::Migrate | Service::MigrateCold) && !game.site.has_key(place) {
+    let can_send = game.site.has_key(place) && !game.words.is_stray(domu, place);
+    if matches!(service, Service::Migrate | Service::MigrateCold) && !can_send {
         return Ok(());
     }
     let commands = match (service, others.first()) {
@@ -92,6 +93,10 @@ fn judge_boot(
 ) -> Verdict {
     let mut expected = promised.to_vec();
     expected.retain(|(domu, place)| !hosts.contains(place) || starts_at_boot(game, domu, place));
+    // A tiebreaker keeps a quorum, but does not give back one that was lost while it was off.
+    expected.retain(|(domu, place)| {
+        hosts.contains(place) || !domu.tiebreaker.is_some_and(|it| hosts.contains(&it))
+    });
     play::power_cycle(game, hosts)?;
     game.play("wait 7m")?;
     for (domu, _) in expected {

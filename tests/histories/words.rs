@@ -22,6 +22,8 @@ pub struct Words {
     unheard: BTreeSet<Word>,
     /// These ran twice when the last line began.
     twice: BTreeSet<&'static str>,
+    /// Each ran on this host without having migrated there, when its home was last up.
+    strays: BTreeSet<(&'static str, &'static str)>,
 }
 
 impl Words {
@@ -34,6 +36,7 @@ impl Words {
                     || !truth::are_connected(fleet, domu, word.said_on, word.dead)
             });
         }
+        self.note_strays(site, fleet);
         self.unheard.clone_from(&self.said);
         self.unheard.retain(|word| {
             let (a, b) = (word.said_on, word.dead);
@@ -42,6 +45,27 @@ impl Words {
         let domus = site.domus.iter();
         let twice = domus.filter(|domu| truth::runs_twice(fleet, domu));
         self.twice = twice.map(|domu| domu.name).collect();
+    }
+
+    fn note_strays(&mut self, site: &Site, fleet: &Fleet) {
+        for domu in site
+            .domus
+            .iter()
+            .filter(|it| truth::is_on(fleet, it.home()))
+        {
+            self.strays.retain(|(name, _)| *name != domu.name);
+            if let Some(host) = truth::runs_on(fleet, domu)
+                && host != domu.home()
+                && truth::row(fleet, domu, host).is_none()
+            {
+                self.strays.insert((domu.name, host));
+            }
+        }
+    }
+
+    /// Nothing on that host names its home, so it could not migrate from there before either.
+    pub fn is_stray(&self, domu: &Domu, host: &'static str) -> bool {
+        self.strays.contains(&(domu.name, host))
     }
 
     pub fn note(&mut self, site: &Site, fleet: &Fleet, ran: &Ran, was_disturbed: bool) {
@@ -73,7 +97,10 @@ impl Words {
                 if is_confirmed || ran.killed && !truth::is_on(fleet, dead) {
                     self.said.insert(word);
                 }
-                if is_confirmed && runs && !was_disturbed {
+                // `failover` then says that the word is not for this disk.
+                let is_apart = truth::is_standalone(fleet, domu, said_on)
+                    && ran.err.contains("but not for DRBD");
+                if is_confirmed && runs && !was_disturbed && !is_apart {
                     self.promised.insert(word);
                 }
             }

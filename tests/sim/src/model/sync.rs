@@ -113,8 +113,9 @@ impl Fleet {
         let absent = self.absent_disks(host, resource);
         for member in self.partition(host, resource) {
             let replica = self.replica_mut(&member, resource).expect("a replica");
-            let is_unattached = replica.is_diskless() && replica.current == JUST_CREATED;
-            let has_no_meta_data = replica.broken || replica.blank || is_unattached;
+            // A new disk gets its generations with the resync.
+            let is_unfilled = !replica.is_up_to_date() && replica.current == JUST_CREATED;
+            let has_no_meta_data = replica.broken || replica.blank || is_unfilled;
             if has_no_meta_data || member != host && !replica.is_up_to_date() {
                 continue;
             }
