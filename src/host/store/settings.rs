@@ -16,28 +16,29 @@ const MOST_WARNINGS: usize = 3;
 
 /// An error is only a warning: it must not stop an evacuation, or the starts at boot.
 pub(crate) fn read(context: Context<'_>, file: SettingsFile) -> HostSettings {
-    let place = place_of(context, file);
-    let text = text(context.system, file).unwrap_or_else(|why| {
-        context.warn_asker(msg!("Warning: ignoring {}: {}", place, why));
-        String::new()
-    });
-    let (settings, mut faults) = file.parse(&text);
-    faults.truncate(MOST_WARNINGS);
-    for fault in file_error::render_all(&faults, &place, &text) {
-        context.warn_asker(fault);
+    let path = file.path();
+    let (settings, warnings) = match text(context.system, file) {
+        Ok(text) => {
+            let (settings, mut faults) = file.parse(&text);
+            faults.truncate(MOST_WARNINGS);
+            (settings, file_error::render_all(&faults, path, &text))
+        }
+        Err(why) => {
+            let warning = msg!("Warning: ignoring {}: {}", path, why);
+            (file.parse("").0, vec![warning])
+        }
+    };
+    // The host that has asked has a file of the same name.
+    if !warnings.is_empty()
+        && context.asked_by.is_some()
+        && let Ok(us) = hostname::host(context.system)
+    {
+        context.warn_asker(msg!("In the settings of {}:", us));
+    }
+    for warning in warnings {
+        context.warn_asker(warning);
     }
     settings
-}
-
-/// The host that has asked has a file of the same name.
-fn place_of(context: Context<'_>, file: SettingsFile) -> String {
-    match context
-        .asked_by
-        .and_then(|_| hostname::host(context.system).ok())
-    {
-        Some(us) => format!("{us}:{}", file.path()),
-        None => file.path().to_string(),
-    }
 }
 
 /// Every error in these files, for `check`.
