@@ -40,6 +40,7 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
             named.iter().all(|name| fleet.ssh_path(host, name))
         }
         "that is resolved"
+        | "the resync is over"
         | "it does not arrive"
         | "it stays paused"
         | "xend.log shows that the migration has failed"
@@ -87,7 +88,7 @@ fn of_domu(fleet: &Fleet, pattern: &str, host: &str, domu: &Domu) -> Option<bool
     let is_unknown = |other: &&str| !fleet.ssh_path(host, other);
     Some(match pattern {
         "HOST is StandAlone" => truth::is_standalone(fleet, domu, host),
-        "it is StandAlone again" => domu
+        "it is StandAlone again" | "that does not help" => domu
             .hosts
             .iter()
             .any(|on| truth::is_standalone(fleet, domu, on)),

@@ -62,8 +62,9 @@ pub(super) fn choose_disk(
     let recover = format!("xen-migrate recover {domu}");
     let connect = lost.iter().map(|name| format!("drbdadm connect {name}; "));
     let connect = join(connect, "");
-    let discard = lost.iter();
-    let discard = discard.flat_map(|name| split_brain::discarding(here.generation, name));
+    let keeper = Some(there.host.as_str());
+    let discard = lost.iter().filter_map(|name| here.replica(name));
+    let discard = discard.flat_map(|seen| split_brain::discarding(here.generation, seen, keeper));
     let discard = join(discard, "; ");
     let create = here.create_command();
     let unpause = format!("{connect}{tool} unpause {domu}; {recover}");

@@ -182,21 +182,32 @@ fn if_standalone_again(
         let recover = Advice::If(msg!("it is StandAlone again"), "xen-migrate recover".into());
         commands.extend(names.iter().map(|third| on(third, recover.clone())));
     }
+    // DRBD compares two disks only when they connect. So this one may have other data than a host
+    // that it is connected to, if that has resynced from both sides of a split brain.
+    if !is_primary && seen.replica.peer_is_primary() {
+        let again = format!("drbdadm disconnect {name}; drbdadm connect {name}");
+        let again = Advice::If(msg!("that does not help"), again);
+        commands.push(on(host.as_str(), again));
+    }
     let mut volumes = peers.iter().flat_map(|peer| &peer.volumes);
     if !is_alone || !volumes.any(|volume| volume.unsent.is_some_and(|kib| kib > 0)) {
         return commands;
     }
-    let [disconnect, _, discard] = discarding(Some(DrbdVersion::V9), name);
-    let discard_on = |host: &str| {
+    let discard_on = |host: &str, keeper: &str| {
         let can_go = msg!("the changes of {} can be discarded", host);
-        on(host, Advice::If(can_go, format!("{disconnect}; {discard}")))
+        on(
+            host,
+            Advice::If(can_go, discarding_on_standby(seen, keeper)),
+        )
     };
     let connect_on = |host: &str| on(host, Advice::Then(format!("drbdadm connect {name}")));
     commands.push(Advice::Do(msg!(
         "If it is StandAlone again, decide whose changes to discard for good."
     )));
-    if !is_primary {
-        commands.push(discard_on(host.as_str()));
+    let mut with_disks = seen.links();
+    with_disks.retain(|link| !link.is_diskless);
+    if !is_primary && let Some(keeper) = with_disks.iter().find(|link| link.is_standalone()) {
+        commands.push(discard_on(host.as_str(), &keeper.called()));
         commands.extend(names.iter().map(|other| connect_on(other)));
         // This host cannot see whether one of the others is Primary.
         commands.push(Advice::Do(msg!(
@@ -204,8 +215,9 @@ fn if_standalone_again(
             host
         )));
     }
-    for link in seen.links().iter().filter(|link| !link.is_diskless) {
-        commands.extend([discard_on(&link.called()), connect_on(host.as_str())]);
+    for link in with_disks {
+        commands.push(discard_on(&link.called(), host.as_str()));
+        commands.push(connect_on(host.as_str()));
     }
     commands
 }
@@ -354,8 +366,9 @@ pub(crate) fn of_two(
             _ => commands.extend(discard_on(&ends, &ends, name, discard, destroyed)),
         }
     }
-    if let Some(there) = there {
-        commands.extend(discard_on_thirds(seen, &here.host, &there.host));
+    if has_third_disk(seen) {
+        let is_over = msg!("the resync is over");
+        commands.push(Advice::recover(domu).when(is_over));
     }
     if there.is_none()
         && let Some(peer) = seen.replica.peers.first()
@@ -377,22 +390,19 @@ pub(crate) fn of_two(
     }
 }
 
-/// A third replica may have the data of the host whose changes are discarded.
-fn discard_on_thirds(seen: &ReplicaSeen, host: &HostName, partner: &HostName) -> Vec<Advice> {
-    let [disconnect, _, discard] = discarding(Some(DrbdVersion::V9), &seen.replica.resource);
-    let to_partner = seen.links_towards(partner);
+/// A third replica may have the data of the host whose changes are discarded. `seen`: on that host.
+fn discard_on_thirds(seen: &ReplicaSeen, keeper: &HostName) -> Vec<Advice> {
+    let to_keeper = seen.links_towards(keeper);
     let mut commands = Vec::new();
     for link in seen.links() {
-        if link.is_named() && !link.is_diskless && !to_partner.contains(&link) {
+        if link.is_named() && !link.is_diskless && !to_keeper.contains(&link) {
             let third = link.called();
             let condition = msg!("{} has the discarded changes, too", third);
-            commands.push(on(
-                &third,
-                Advice::If(condition, format!("{disconnect}; {discard}")),
-            ));
-            // They have gone StandAlone when they met it.
+            let discard = discarding_on_standby(seen, keeper.as_str());
+            commands.push(on(&third, Advice::If(condition, discard)));
+            // It has gone StandAlone when it met the third.
             let connect = Advice::Then(format!("drbdadm connect {}", seen.replica.resource));
-            commands.extend([connect.clone().on(host), connect.on(partner)]);
+            commands.push(connect.on(keeper));
         }
     }
     commands
@@ -481,37 +491,66 @@ fn discard_on(
     commands.push(Advice::Do(harmless));
     let connect = format!("drbdadm connect {name}");
     for (n, end) in ends.iter().enumerate() {
+        let Some(seen) = end.replica(name) else {
+            continue;
+        };
         if n > 0 {
             commands.push(Advice::Do(msg!("Or the other way round:")));
         }
         let copies = end.copies.iter().filter(|_| !destroyed.contains(&end.host));
         let destroy = copies.map(|copy| format!("{} destroy {}", end.toolstack, copy.domain.name));
-        let mut all = destroy.chain(discarding(end.generation, name));
+        let other = both.iter().find(|other| other.host != end.host);
+        let keeper = other.map(|other| other.host.as_str());
+        let mut all = destroy.chain(discarding(end.generation, seen, keeper));
         let first = all.next().map(|command| first(end, command));
         let all = first.into_iter().chain(all.map(Advice::Then));
         commands.extend(all.map(|advice| advice.on(&end.host)));
         destroyed.push(end.host.clone());
-        let other = both.iter().find(|other| other.host != end.host);
         commands.push(match other {
             Some(DomuSnapshot { host, .. }) => {
                 Advice::If(msg!("{} is StandAlone", host), connect.clone()).on(host)
             }
             None => Advice::Do(msg!("On the other host, if it is StandAlone: {}", connect)),
         });
+        if let Some(keeper) = other {
+            commands.extend(discard_on_thirds(seen, &keeper.host));
+        }
     }
     commands
 }
 
-/// The commands that discard the changes of the host where they are typed. The first disconnects,
-/// because DRBD accepts `--discard-my-data` only on a host that is StandAlone, and the other is
-/// often Connecting.
-pub(super) fn discarding(generation: Option<DrbdVersion>, name: &ResourceName) -> [String; 3] {
-    let connect = match generation {
-        Some(DrbdVersion::V83) => format!("drbdadm -- --discard-my-data connect {name}"),
+/// The commands that discard the changes of the host where they are typed, for those of `keeper`.
+/// The first disconnects, because DRBD accepts `--discard-my-data` only on a host that is
+/// StandAlone, and the other is often Connecting.
+///
+/// With a third disk, only the keeper is called. The third may have the discarded changes, and
+/// would write them back: in the same resync, or when it returns.
+pub(super) fn discarding(
+    generation: Option<DrbdVersion>,
+    seen: &ReplicaSeen,
+    keeper: Option<&str>,
+) -> [String; 3] {
+    let name = &seen.replica.resource;
+    let connect = match (generation, keeper) {
+        (Some(DrbdVersion::V83), _) => format!("drbdadm -- --discard-my-data connect {name}"),
+        (_, Some(keeper)) if has_third_disk(seen) => {
+            format!("drbdadm connect --discard-my-data {name}:{keeper}")
+        }
         _ => format!("drbdadm connect --discard-my-data {name}"),
     };
     let secondary = format!("drbdadm secondary {name}");
     [format!("drbdadm disconnect {name}"), secondary, connect]
+}
+
+fn has_third_disk(seen: &ReplicaSeen) -> bool {
+    let links = seen.links();
+    links.iter().filter(|link| !link.is_diskless).count() > 1
+}
+
+/// The command that discards the changes of a Secondary, if there are three replicas.
+fn discarding_on_standby(seen: &ReplicaSeen, keeper: &str) -> String {
+    let [disconnect, _, discard] = discarding(Some(DrbdVersion::V9), seen, Some(keeper));
+    format!("{disconnect}; {discard}")
 }
 
 #[cfg(test)]
