@@ -56,6 +56,9 @@ impl<'a> Domu<'a> {
             }
             if is_busy {
                 problems.extend(of_worker(on));
+                if on.running().is_some() {
+                    problems.extend(on.disks.iter().flat_map(not_replicated));
+                }
             } else {
                 problems.extend(self.at_rest(on));
             }
@@ -550,10 +553,27 @@ impl<'a> Domu<'a> {
             }
             Location::NotFound if is_home => Some(Problem::NotFound),
             Location::Stopped if self.starter().is_some_and(|it| it.host == on.host) => {
-                Some(Problem::Stopped)
+                Some(self.with_older_disk().unwrap_or(Problem::Stopped))
             }
             _ => None,
         }
+    }
+
+    /// Only an Outdated disk is left, because the newer one was replaced.
+    fn with_older_disk(&self) -> Option<Problem> {
+        let is_last = |disk: &&DiskOnHost<'_>| {
+            let is_empty = |disk: &Disk| matches!(disk, Disk::Inconsistent | Disk::Diskless);
+            let peers = disk.replica.peers.iter();
+            let mut theirs = peers.flat_map(|peer| &peer.volumes);
+            let mut ours = disk.replica.volumes.iter();
+            ours.any(|volume| volume.disk == Disk::Outdated)
+                && disk.replica.is_connected()
+                && theirs.all(|volume| is_empty(&volume.disk))
+        };
+        self.hosts.iter().find_map(|on| {
+            let name = on.own_disks().find(is_last)?.name();
+            Some(Problem::StoppedWithOlderDisk(name.clone(), on.host.clone()))
+        })
     }
 
     /// It runs on no host that has answered, and its home is not among them.

@@ -35,6 +35,8 @@ pub enum Problem {
     TwoHomes(HostName, HostName),
     NotFound,
     Stopped,
+    /// No disk has its last writes. This host has one with older data.
+    StoppedWithOlderDisk(ResourceName, HostName),
     /// It has not shut down after `stop`, or was created by hand since.
     RunningButKeptOff,
     /// It was migrated to this host, and runs nowhere.
@@ -283,6 +285,7 @@ impl Problem {
                     | Problem::MissedStop(_)
                     | Problem::MissedStart { .. }
                     | Problem::Stopped
+                    | Problem::StoppedWithOlderDisk(..)
                     | Problem::StoppedAway(..)
                     | Problem::OutdatedEntry(_)
                     | Problem::SharedSplit(_)
@@ -341,6 +344,9 @@ impl DomuProblem {
                 msg!("cannot read whether it was stopped on purpose: {}", why)
             }
             Problem::Stopped => msg!("stopped"),
+            Problem::StoppedWithOlderDisk(_, host) => {
+                msg!("stopped, and only an Outdated disk on {} is left", host)
+            }
             Problem::StoppedAway(host, _) => msg!("stopped on {}", host),
             Problem::StoppedOrRebootingAway(host, _) => {
                 msg!("stopped on {}, or rebooting there", host)
@@ -497,6 +503,11 @@ impl DomuProblem {
                 }
             }
             Problem::Stopped => vec![OwnCommand::Start(domu).fix()],
+            Problem::StoppedWithOlderDisk(name, host) => {
+                let may_lose = msg!("its last writes may be lost");
+                let accept = format!("drbdadm primary --force {name}; drbdadm secondary {name}");
+                vec![Advice::If(may_lose, accept).on(host)]
+            }
             Problem::StoppedAway(host, fix) => vec![fix.advice(host, domu)],
             Problem::StoppedOrRebootingAway(host, fix) => vec![look, fix.advice(host, domu)],
             Problem::StartedElsewhere => {
