@@ -173,6 +173,9 @@ fn prepare(
             .map_err(|why| failed(msg!("{}\nNo changes made.", why))),
         Sending::Keyless => {
             row.open = plan::opening(here);
+            // The peer refuses if the guest uses a disk that is down here.
+            row.open
+                .retain(|name| here.replica(name).is_some_and(|it| it.replica.is_up()));
             row.home = here.row.as_ref().and_then(|before| before.home.clone());
             let allow = row.open.clone().into_iter().map(Action::AllowTwoPrimaries);
             let actions = [Action::WriteStatus(row)].into_iter().chain(allow);

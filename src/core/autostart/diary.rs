@@ -320,6 +320,11 @@ impl Diary {
             .any(|last| last.outcome.runs_here() || matches!(last.outcome, LookResult::Forced(_)))
     }
 
+    pub(crate) fn forget(&mut self, domu: &DomuName) {
+        self.domus
+            .retain(|_, known| known.domu.as_deref() != Some(domu.as_str()));
+    }
+
     pub fn last(&self, file: &str) -> Option<&DiaryEntry> {
         self.domus.get(file)?.entries.last()
     }

@@ -12,7 +12,7 @@ use crate::core::migration::split_brain::{
     self, Split, is_connected, is_either_standalone, is_standalone, third_apart,
 };
 use crate::core::names::{ResourceName, unique};
-use crate::core::snapshot::{CopyName, CopySeen, DomuSnapshot};
+use crate::core::snapshot::{CopyName, CopySeen, DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::msg;
 
@@ -100,6 +100,9 @@ impl Cleanup<'_> {
                 self.steps(demote(Side::There, there));
             }
         }
+        if matches!(self.peer, PeerView::Blind) {
+            self.report_primary_target();
+        }
         self.restore_options();
         // The domU was started here while the peer was down, which still has it as a visitor.
         let was_started = self.here.row.as_ref();
@@ -115,6 +118,27 @@ impl Cleanup<'_> {
             self.steps([Step::there(Action::CancelIncoming)]);
         }
         self.write_last(row);
+    }
+
+    /// Without a key, only DRBD shows that the target has kept its copy.
+    fn report_primary_target(&mut self) {
+        let (to, tool) = (&self.migration.to, self.here.toolstack);
+        let is_primary_there = |seen: &&ReplicaSeen| {
+            let links = seen.links_towards(to);
+            links.iter().any(|it| it.is_connected() && it.is_primary())
+        };
+        let Some(seen) = self.here.replicas.iter().find(is_primary_there) else {
+            return;
+        };
+        let name = &seen.replica.resource;
+        self.report(Split {
+            resource: name.clone(),
+            what: msg!("DRBD {} is still Primary on {}", name, to),
+            commands: vec![
+                Advice::See(format!("{tool} list")).on(to),
+                Advice::Do(msg!("If a paused copy stays there, destroy it.")),
+            ],
+        });
     }
 
     /// The domU executes nowhere, and a person is told how to start it. Before that, the DRBD

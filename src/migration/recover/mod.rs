@@ -321,7 +321,8 @@ fn is_in_order(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> bool {
     // twice.
     let is_alone = |there: &DomuSnapshot| {
         let is_on_both = here.copies.iter().any(is_plain) && there.copies.iter().any(is_plain);
-        !is_on_both && !there.row.as_ref().is_some_and(expects)
+        let has_left_copy = here.running().is_some() && !there.copies.iter().all(is_plain);
+        !is_on_both && !has_left_copy && !there.row.as_ref().is_some_and(expects)
     };
     is_true && here.copies.iter().all(is_plain) && there.is_none_or(is_alone)
 }
@@ -428,8 +429,11 @@ fn settle(
     }
     // Replicas that are StandAlone for another reason are reported, too. A failed look does not
     // matter here.
+    let is_undecided = matches!(outcome.0.ending, Outcome::Undecided(_));
+    let is_empty = |end: &DomuSnapshot| end.copies.is_empty() && !end.is_in_migration();
+    let has_left_nothing = is_empty(here) && session.last_there.as_ref().is_some_and(is_empty);
     if outcome.0.pending.is_empty()
-        && !matches!(outcome.0.ending, Outcome::Undecided(_))
+        && (!is_undecided || has_left_nothing)
         && let Ok(here) = session.look_here()
         && here
             .replicas

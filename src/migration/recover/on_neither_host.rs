@@ -7,8 +7,11 @@ use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::migration::authorize::nobody_else_is_at_work;
 use crate::core::migration::outcome::Outcome;
 use crate::core::migration::{Migration, thirds};
+use crate::core::names::DomuName;
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::StatusRow;
+use crate::host::context::Context;
+use crate::host::store::autostart_files;
 use crate::migration::session::{Session, Settled};
 use crate::msg;
 use crate::system::SleepEnd;
@@ -83,6 +86,10 @@ pub(crate) fn close(
     let cancel = is_told.then(|| Step::there(Action::CancelIncoming));
     let steps: Vec<Step> = cancel.into_iter().chain([Step::here(row)]).collect();
     session.execute(&migration.to, &steps).map_err(failed)?;
+    let was_interrupted = here.in_flight() || there.in_flight();
+    if was_interrupted && context.asked_by.is_some_and(|it| it.same_host(&there.host)) {
+        forget_that_it_ran(context, &domu);
+    }
     let is_whole = |r: &Replica| r.is_up_to_date() && r.peers_are_up_to_date();
     let disks = if here.all_replicas().all(|seen| is_whole(&seen.replica)) {
         msg!("Its disks are UpToDate on both hosts.")
@@ -98,4 +105,24 @@ pub(crate) fn close(
         context.advice(&here.start_advice(), &here.host)
     ));
     Ok(Some(Exit::Undecided))
+}
+
+/// The target may have lost its power while it had the domU, and be booting now. It starts no domU
+/// that seems to have been shut down here.
+fn forget_that_it_ran(context: Context<'_>, domu: &DomuName) {
+    // A round that is running writes the diary itself.
+    let Ok(_round) = context
+        .system
+        .lock(autostart_files::ROUND, "xen-migrate recover")
+    else {
+        return;
+    };
+    if let Ok(mut diary) = autostart_files::try_diary(context.system)
+        && diary.has_run_here(domu)
+    {
+        diary.forget(domu);
+        if let Err(why) = autostart_files::save(context.system, &diary) {
+            context.system.log(&why.english());
+        }
+    }
 }
