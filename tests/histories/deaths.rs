@@ -42,7 +42,13 @@ pub fn die(game: &mut Game<'_>, death: Death, domu: &Domu, host: &'static str) -
         Death::InPowerFailure => said = declare(game, host, " --accept-old-data")?,
     }
     if is_stopped && let Some(survivor) = first_survivor(game, domu) {
-        said.push(game.run(survivor, &format!("xen-migrate start {}", domu.name))?);
+        let start = game.run(survivor, &format!("xen-migrate start {}", domu.name))?;
+        let is_left_out = |ran: &Ran| ran.err.contains(&format!("but not for DRBD {}", domu.name));
+        // docs/emergency.md: such a domU needs a failover of its own.
+        if start.code != 0 && said.iter().any(is_left_out) {
+            said.extend(fail_over(game, domu)?);
+        }
+        said.push(start);
     }
     game.play("wait 7m")?;
     for domu in expected {
@@ -75,7 +81,9 @@ fn expected_to_survive<'a>(game: &Game<'a>, death: Death, dying: &str) -> Vec<&'
         let is_left_off = death == Death::InPowerFailure
             && place != dying
             && !service::starts_at_boot(game, domu, place);
-        if domu.members().contains(&dying) && has_disk && !hangs && !is_left_off {
+        // No word is for a disk that was added while a host was dead.
+        let has_new_disk = !game.dead.is_empty() && obstacles::has_unused_disk(game, domu);
+        if domu.members().contains(&dying) && has_disk && !hangs && !is_left_off && !has_new_disk {
             expected.push(domu);
         }
     }
@@ -177,7 +185,9 @@ pub fn come_back(game: &mut Game<'_>, comeback: Comeback, pick: Pick) -> Verdict
 fn come_back_and_rebalance(game: &mut Game<'_>, host: &str, pick: Pick) -> Verdict {
     let is_ready = |domu| {
         service::place_in_service(game, domu).is_some()
-            && !game.truth(|fleet| truth::has_split_brain(fleet, domu))
+            && !game.truth(|fleet| {
+                truth::has_split_brain(fleet, domu) || truth::has_failed_disk(fleet, domu, host)
+            })
     };
     let is_promised = game.site.keys == Keys::BothWays
         && game.hosts_on().len() + 1 == game.site.hosts().len()

@@ -24,8 +24,10 @@ pub struct Game<'a> {
     at_risk: BTreeSet<&'static str>,
     /// A host without a key has sent these while a link was cut.
     unguarded: BTreeSet<&'static str>,
-    /// These still have two Primaries, because the source of a migration could not be demoted.
+    /// These still have two Primaries, because a host of a migration could not be demoted.
     not_demoted: BTreeSet<&'static str>,
+    /// DRBD 9 has demoted the disks of these when they rebooted, and could not promote them again.
+    pub lost_in_reboot: BTreeSet<&'static str>,
     /// Each kind of failure so far, with the script up to it.
     pub failures: Vec<(Failure, Vec<String>)>,
     pub stops: Stops,
@@ -59,6 +61,7 @@ impl<'a> Game<'a> {
             at_risk: BTreeSet::new(),
             unguarded: BTreeSet::new(),
             not_demoted: BTreeSet::new(),
+            lost_in_reboot: BTreeSet::new(),
             failures: vec![],
             stops: Stops::default(),
             words: Words::default(),
@@ -174,7 +177,9 @@ impl<'a> Game<'a> {
             }
             if !self.truth(|fleet| truth::has_two_primaries(fleet, domu)) {
                 self.not_demoted.remove(domu.name);
-            } else if self.truth(|fleet| truth::is_held_open(fleet, domu)) {
+            } else if self.truth(|fleet| truth::is_held_open(fleet, domu))
+                || self.has_copy_from_keyless(domu)
+            {
                 self.not_demoted.insert(domu.name);
             }
             if self.not_demoted.contains(domu.name)
@@ -221,6 +226,10 @@ impl<'a> Game<'a> {
             self.at_risk.insert(domu.name);
             return true;
         }
+        // The writes of one side are discarded later, when the two are connected again.
+        if finding.kind == Kind::SplitBrain && self.words.are_mutual(domu) {
+            self.at_risk.insert(domu.name);
+        }
         let is_at_risk = is_at_risk || self.words.are_mutual(domu);
         match finding.kind {
             // This does no harm by itself, and must be gone at the end.
@@ -235,10 +244,17 @@ impl<'a> Game<'a> {
             Kind::SplitBrain => is_at_risk || self.losses.excuses_split_brain(domu),
             // The copy that has arrived without its disks keeps no host from starting another.
             Kind::TwoRun => {
-                self.unguarded.contains(domu.name)
+                (self.unguarded.contains(domu.name) || self.lost_in_reboot.contains(domu.name))
                     && self.truth(|fleet| truth::runs_without_disks(fleet, domu))
             }
         }
+    }
+
+    /// A host without a key cannot remove the copy that its failed migration has left.
+    fn has_copy_from_keyless(&self, domu: &Domu) -> bool {
+        let is_keyless = |host| !self.site.has_key(host);
+        self.runs_on(domu).is_some_and(is_keyless)
+            && self.truth(|fleet| truth::copies(fleet, domu).len() > 1)
     }
 
     /// The domUs that a host without a key has sent since the last call, if a link was cut.
@@ -266,6 +282,7 @@ impl<'a> Game<'a> {
                 self.losses.forget(domu);
                 self.at_risk.remove(domu.name);
                 self.unguarded.remove(domu.name);
+                self.lost_in_reboot.remove(domu.name);
             }
         }
     }

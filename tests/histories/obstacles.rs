@@ -14,6 +14,12 @@ pub fn put(game: &mut Game<'_>, obstacle: Obstacle, domu: &Domu, host: &str) -> 
     match obstacle {
         // A daemon that waits would start the domU from this config, and nothing could check that.
         Obstacle::FormerDisk if game.truth(|fleet| has_daemon(fleet, host)) => Ok(()),
+        // No config would be left that names the added disk, which may be Primary.
+        Obstacle::FormerDisk
+            if game.runs_on(domu).is_none() && config_has(game, domu, host, &domu.added_disk()) =>
+        {
+            Ok(())
+        }
         Obstacle::FormerDisk => write_config(game, domu, host, &[domu.former_disk()]),
         Obstacle::AddedDisk => write_config(game, domu, host, &domu.disks_with_added()),
         Obstacle::AddedDiskIsDown => {

@@ -208,6 +208,9 @@ fn reboot(game: &mut Game<'_>, domu: &Domu) -> Verdict {
         && before.is_some_and(|host| !is_recorded_on(game, domu, host));
     let is_excused =
         (is_auto_promoted || is_unrecorded) && game.truth(|fleet| truth::lacks_a_peer(fleet, domu));
+    if is_auto_promoted && is_excused {
+        game.lost_in_reboot.insert(domu.name);
+    }
     game.play(format!("guest {} reboots", domu.name))?;
     game.play("wait 30s")?;
     if before.is_some() && sole_owner(game) != before && !is_excused {

@@ -114,9 +114,10 @@ fn judge_success(game: &Game<'_>, typed: &Typed<'_>, ran: &Ran) -> Verdict {
     Ok(())
 }
 
-/// The domU ran twice, and `stop` has said that it could not reach the host of the other copy.
+/// Two hosts have called each other dead, and `stop` has said that it could not reach the host of the other copy.
 fn is_beyond_stop(game: &Game<'_>, domu: &Domu, host: &str, ran: &Ran) -> bool {
-    game.words.ran_twice(domu) && ran.err.contains(&format!("{host} was not told"))
+    let may_run_twice = game.words.ran_twice(domu) || game.words.are_mutual(domu);
+    may_run_twice && ran.err.contains(&format!("{host} was not told"))
 }
 
 struct Forecast {

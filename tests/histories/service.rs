@@ -54,7 +54,7 @@ pub fn judge(game: &mut Game<'_>, service: Service, pick: Pick) -> Verdict {
     let mut others = domu.hosts.clone();
     others.retain(|host| *host != place && game.is_on(host));
     // Without a key, a host cannot see that the target has lost the third one, too.
-    let can_send = game.site.has_key(place) && !game.words.is_stray(domu, place);
+    let can_send = game.site.has_key(place) && !game.words.is_stray(domu);
     if matches!(service, Service::Migrate | Service::MigrateCold) && !can_send {
         return Ok(());
     }

@@ -22,8 +22,8 @@ pub struct Words {
     unheard: BTreeSet<Word>,
     /// These ran twice when the last line began.
     twice: BTreeSet<&'static str>,
-    /// Each ran on this host without having migrated there, when its home was last up.
-    strays: BTreeSet<(&'static str, &'static str)>,
+    /// Each ran on a standby without having migrated there, when its home was last up.
+    strays: BTreeSet<&'static str>,
 }
 
 impl Words {
@@ -53,19 +53,19 @@ impl Words {
             .iter()
             .filter(|it| truth::is_on(fleet, it.home()))
         {
-            self.strays.retain(|(name, _)| *name != domu.name);
+            self.strays.remove(domu.name);
             if let Some(host) = truth::runs_on(fleet, domu)
                 && host != domu.home()
                 && truth::row(fleet, domu, host).is_none()
             {
-                self.strays.insert((domu.name, host));
+                self.strays.insert(domu.name);
             }
         }
     }
 
-    /// Nothing on that host names its home, so it could not migrate from there before either.
-    pub fn is_stray(&self, domu: &Domu, host: &'static str) -> bool {
-        self.strays.contains(&(domu.name, host))
+    /// Nothing on its host named its home, so it could not migrate before either.
+    pub fn is_stray(&self, domu: &Domu) -> bool {
+        self.strays.contains(domu.name)
     }
 
     pub fn note(&mut self, site: &Site, fleet: &Fleet, ran: &Ran, was_disturbed: bool) {

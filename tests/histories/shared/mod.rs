@@ -39,6 +39,12 @@ fn end(pair: &mut Pair) -> Verdict {
 
 fn nothing_crosses_the_split(pair: &mut Pair) -> Verdict {
     let before = DOMUS.map(|domu| pair.runs_on(domu));
+    let had_domain = DOMUS.map(|domu| HOSTS.map(|host| pair.has_domain(host, domu)));
+    // A recovery may resume a domU where it was suspended.
+    let has_stayed = |pair: &Pair, n: usize| match (before[n], pair.runs_on(DOMUS[n])) {
+        (None, Some(host)) => had_domain[n][usize::from(host == HOSTS[1])],
+        (before, after) => before == after,
+    };
     for host in HOSTS {
         let status = pair.run(host, "xen-migrate status --fleet --exit-code")?;
         if status.code == 0 || !status.err.contains("split brain") {
@@ -50,7 +56,7 @@ fn nothing_crosses_the_split(pair: &mut Pair) -> Verdict {
             "rebalance --yes",
         ] {
             let ran = pair.run(host, &format!("xen-migrate {command}"))?;
-            if DOMUS.map(|domu| pair.runs_on(domu)) != before {
+            if !(0..DOMUS.len()).all(|n| has_stayed(pair, n)) {
                 return fail(Rule::Safety, "a domU has crossed a split brain", &[&ran]);
             }
         }

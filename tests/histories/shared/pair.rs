@@ -94,6 +94,12 @@ impl Pair {
         HOSTS.into_iter().find(|it| hosts.contains(&it.to_string()))
     }
 
+    /// Also if it is suspended there, and can be resumed.
+    pub fn has_domain(&self, host: &str, domu: &str) -> bool {
+        let mut domains = self.lab.domains(host).into_iter();
+        domains.any(|(name, _)| name == domu || name == format!("{domu}--migratedaway"))
+    }
+
     pub fn is_on(&self, host: &str) -> bool {
         self.lab.with(|fleet| fleet.host(host).powered)
     }
@@ -124,6 +130,7 @@ impl Pair {
 
     /// Both hosts reach each other and have their disks ready, and no migration is unfinished.
     pub fn is_whole(&self) -> bool {
+        let is_of_a_domu = |lock: &String| lock.contains("domu") || lock.contains("receive");
         let is_ready = |host: &&str| {
             let rows = self.lab.file(host, "/etc/xen/migrate-status.txt");
             let rows = rows.unwrap_or_default();
@@ -137,7 +144,7 @@ impl Pair {
             has_disks
                 && !states.any(|it| ["leaving", "arriving", "returning", "here"].contains(&it))
                 && domains.all(|(name, _)| self.runs_on(&name) == Some(*host))
-                && self.lab.locks(host).iter().all(|it| !it.contains("domu"))
+                && !self.lab.locks(host).iter().any(is_of_a_domu)
         };
         self.is_connected()
             && self.lab.with(|fleet| fleet.ssh_path(HOSTS[0], HOSTS[1]))
