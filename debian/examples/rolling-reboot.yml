@@ -17,7 +17,7 @@
   any_errors_fatal: true
   tasks:
     - name: Look for problems
-      ansible.builtin.command: xen-migrate status --exit-code
+      ansible.builtin.command: xen-migrate status --fleet --exit-code
       changed_when: false
       check_mode: false
 
@@ -44,6 +44,12 @@
       until: check.rc == 0
       retries: "{{ resync_minutes | int * 4 }}"
       delay: 15
+      changed_when: false
+      check_mode: false
+
+    # A domU may have failed on any host during that wait.
+    - name: Look for problems
+      ansible.builtin.command: xen-migrate status --fleet --exit-code
       changed_when: false
       check_mode: false
 
@@ -85,8 +91,8 @@
       changed_when: true
 
     # A host without domUs of its own gets here before DRBD has connected.
-    - name: Wait until this host has no problem
-      ansible.builtin.command: xen-migrate status --exit-code
+    - name: Wait until no host has a problem
+      ansible.builtin.command: xen-migrate status --fleet --exit-code
       register: status
       until: status.rc == 0
       retries: 12
