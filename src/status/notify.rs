@@ -3,7 +3,7 @@
 
 use crate::cli::status::StatusArgs;
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::fleet::{DomuState, Severity};
+use crate::core::fleet::{DomuState, DrbdHealth, Severity};
 use crate::core::message::ToMessage;
 use crate::host::context::Context;
 use crate::msg;
@@ -76,11 +76,14 @@ fn is_seen(about: &str, args: &StatusArgs, report: &ProblemReport, result: &Comm
     if entries.any(|entry| report.severity(entry) == Severity::Unknown) {
         return false;
     }
-    if let Some(state) = report.state_of(about) {
-        return !matches!(
-            state,
+    if let Some(domu) = report.domus.iter().find(|domu| domu.name == *about) {
+        let is_hidden = matches!(
+            domu.state,
             DomuState::Migrating | DomuState::Unreachable | DomuState::CutOff | DomuState::Unknown
         );
+        // A host that does not answer is reported once, in place of what it causes.
+        let is_well = domu.state != DomuState::Stopped && domu.drbd <= DrbdHealth::Ok;
+        return !is_hidden && (is_well || *exit != Exit::Unreachable);
     }
     // The exit code for a domU that runs twice does not tell whether all hosts have answered.
     args.domus.iter().all(|word| word == "ALL")
