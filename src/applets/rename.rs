@@ -56,7 +56,8 @@ fn refuse_if_two_hosts(
     }
     let names = drbd.files.hosts.iter();
     let configured: Vec<HostName> = names.filter_map(|name| name.parse().ok()).collect();
-    let Some(note) = rename.objection(us, &configured) else {
+    let keys = system.read(Path::new(AUTHORIZED_KEYS)).unwrap_or_default();
+    let Some(note) = rename.objection(us, &configured, &String::from_utf8_lossy(&keys)) else {
         return Ok(());
     };
     let mut text = msg!("{} No changes made.", note.what);

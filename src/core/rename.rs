@@ -13,8 +13,13 @@ pub(crate) struct HostRename<'a> {
 
 impl HostRename<'_> {
     /// What shows that these are two hosts. `configured`: the hosts of drbd.conf, which has no names
-    /// if its sections are `floating`.
-    pub(crate) fn objection(self, us: &HostName, configured: &[HostName]) -> Option<Note> {
+    /// if its sections are `floating`. `keys`: the text of authorized_keys.
+    pub(crate) fn objection(
+        self,
+        us: &HostName,
+        configured: &[HostName],
+        keys: &str,
+    ) -> Option<Note> {
         let (old, new) = (self.old, self.new);
         if old == new {
             return Some(Note::new(
@@ -33,9 +38,13 @@ impl HostRename<'_> {
                 [advice],
             ));
         }
+        // If every peer in drbd.conf has its key here, none of them is the renamed host.
+        let bound: Vec<HostName> = keys.lines().filter_map(peer_of_key).collect();
+        let is_known = |host: &HostName| host.same_host(us) || has_host(&bound, host);
+        let shares_no_resource = !new.same_host(us) && configured.iter().all(is_known);
         let what = if has_host(configured, old) {
             msg!("drbd.conf still has a host {}.", old)
-        } else if !configured.is_empty() && !has_host(configured, new) {
+        } else if !configured.is_empty() && !has_host(configured, new) && !shares_no_resource {
             msg!("drbd.conf has no host {}.", new)
         } else {
             return None;
@@ -73,21 +82,31 @@ impl HostRename<'_> {
     }
 
     fn in_key_line(self, line: &str) -> Option<String> {
-        if line.trim_start().starts_with('#') {
+        let (start, name) = peer_in_line(line)?;
+        if !name.parse::<HostName>().ok()?.same_host(self.old) {
             return None;
         }
-        let (options, rest) = line.split_once("command=\"")?;
-        let (command, key) = rest.split_once('"')?;
-        let (program, arguments) = command.split_once(" --peer")?;
-        let name = arguments.strip_prefix([' ', '='])?.split(' ').next()?;
-        if !program.contains("migrate2") || !name.parse::<HostName>().ok()?.same_host(self.old) {
-            return None;
-        }
-        let arguments = arguments.replacen(name, self.new.as_str(), 1);
-        Some(format!(
-            "{options}command=\"{program} --peer{arguments}\"{key}"
-        ))
+        let (before, after) = (&line[..start], &line[start + name.len()..]);
+        Some(format!("{before}{}{after}", self.new))
     }
+}
+
+fn peer_of_key(line: &str) -> Option<HostName> {
+    peer_in_line(line)?.1.parse().ok()
+}
+
+/// The value of `--peer` in the line of a migration key, and where it begins.
+fn peer_in_line(line: &str) -> Option<(usize, &str)> {
+    if line.trim_start().starts_with('#') {
+        return None;
+    }
+    let (_, rest) = line.split_once("command=\"")?;
+    let (command, _) = rest.split_once('"')?;
+    let (program, arguments) = command.split_once(" --peer")?;
+    let value = arguments.strip_prefix([' ', '='])?;
+    let start = line.len() - rest.len() + command.len() - value.len();
+    let name = value.split(' ').next()?;
+    program.contains("migrate2").then_some((start, name))
 }
 
 #[cfg(test)]
