@@ -6,6 +6,7 @@ use crate::core::start::claim::{Stands, stands};
 use crate::core::xen::{Domain, Toolstack};
 use crate::host::act::login_scope;
 use crate::host::store::autostart_files::{self, PlannedStart};
+use crate::host::store::caps;
 use crate::host::store::domu_lock;
 use crate::msg;
 use crate::system::{Call, CallError, Output, System};
@@ -69,6 +70,8 @@ pub(crate) fn prepare<'a>(
             other.id
         )));
     }
+    // A migration may have slowed its last domain. The new one has the cap of its config.
+    let _ = caps::remove(system, domu);
     login_scope::leave(system);
     let path = autostart_files::copy_config(system, toolstack, planned)?;
     let memory = planned.config.settings.memory().unwrap_or(0);

@@ -5,6 +5,9 @@ use crate::core::pause::cap::Scheduler;
 use crate::core::xen::Toolstack;
 use crate::system::{Call, System};
 
+/// `xl_sched.c`, `sched_domain_get`.
+const OTHER_SCHEDULER: &str = "libxl_domain_sched_params_get returned";
+
 fn call(scheduler: Scheduler, id: u32) -> Call {
     let command = match scheduler {
         Scheduler::Credit2 => "sched-credit2",
@@ -17,6 +20,18 @@ fn call(scheduler: Scheduler, id: u32) -> Call {
 pub(crate) fn find(system: &dyn System, id: u32) -> Result<(Scheduler, u32), XenError> {
     let with = |scheduler| Ok((scheduler, cap(system, scheduler, id)?));
     with(Scheduler::Credit2).or_else(|why: XenError| with(Scheduler::Credit).map_err(|_| why))
+}
+
+/// The same. `None`: `xl` says that the pool has neither of the two.
+pub(crate) fn if_any(system: &dyn System, id: u32) -> Result<Option<(Scheduler, u32)>, XenError> {
+    for scheduler in [Scheduler::Credit2, Scheduler::Credit] {
+        match cap(system, scheduler, id) {
+            Ok(cap) => return Ok(Some((scheduler, cap))),
+            Err(why) if why.to_string().contains(OTHER_SCHEDULER) => {}
+            Err(why) => return Err(why),
+        }
+    }
+    Ok(None)
 }
 
 pub(crate) fn cap(system: &dyn System, scheduler: Scheduler, id: u32) -> Result<u32, XenError> {

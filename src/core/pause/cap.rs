@@ -16,13 +16,22 @@ pub(crate) struct CapRecord {
     pub scheduler: Scheduler,
     /// The cap that it had before.
     pub own: u32,
-    /// Every cap that the migration may have set. Any other was set by the operator since.
+    /// The last caps that the migration may have set. Any other was set by the operator since.
     pub ours: Vec<u32>,
+    /// The id of the domain that has got its own cap back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lifted: Option<u32>,
 }
 
 impl CapRecord {
-    pub(crate) fn is_left(&self, cap: u32) -> bool {
-        cap != self.own && self.ours.contains(&cap)
+    pub(crate) fn is_left(&self, id: u32, cap: u32) -> bool {
+        self.lifted != Some(id) && cap != self.own && self.ours.contains(&cap)
+    }
+
+    /// Before this cap is set. A guest that is rebooting may take one of the two before it along.
+    pub(crate) fn announce(&mut self, cap: u32) {
+        self.ours.drain(..self.ours.len().saturating_sub(2));
+        self.ours.push(cap);
     }
 
     /// The cap that leaves the guest so many percent of its speed, and the share that this is.
@@ -49,6 +58,7 @@ mod tests {
                 scheduler: Scheduler::Credit2,
                 own,
                 ours: vec![],
+                lifted: None,
             };
             assert_eq!(record.cap_for(percent).0, cap);
         }

@@ -64,6 +64,8 @@ pub(crate) struct Controller {
     /// The guest is known to miss the limit by itself.
     needs_cap: bool,
     has_caps: bool,
+    /// The shortest time that a change of the cap has taken; zero before the first.
+    cap_takes: Duration,
     has_warned: bool,
     /// The last round that is known to be a live one.
     live_round: usize,
@@ -84,6 +86,7 @@ impl Controller {
             percent: None,
             needs_cap: false,
             has_caps: true,
+            cap_takes: Duration::ZERO,
             has_warned: false,
             live_round: 1,
             doubted: Duration::ZERO,
@@ -131,6 +134,10 @@ impl Controller {
 
     /// From now on the guest has this share of its speed.
     pub(crate) fn cap_is_set(&mut self, now: Duration, share: Option<f64>) {
+        let took = now.saturating_sub(self.now);
+        if self.cap_takes.is_zero() || took < self.cap_takes {
+            self.cap_takes = took;
+        }
         self.moved = now;
         self.rounds.pass_until(now);
         self.rounds.share = share;
@@ -293,7 +300,7 @@ impl Controller {
     fn wanted(&self, outlook: Outlook<'_>, part_of_limit: f64) -> Option<u32> {
         let limit = self.limit?.time.as_secs_f64();
         (self.needs_cap || outlook.unslowed() > limit)
-            .then(|| outlook.percent_for(limit, part_of_limit))
+            .then(|| outlook.percent_for(limit, part_of_limit, self.cap_takes.as_secs_f64()))
     }
 
     fn slow_to(&mut self, wanted: Option<u32>) {

@@ -140,8 +140,8 @@ impl<'a> Outlook<'a> {
     }
 
     /// How many percent of its speed the guest can keep, if the last copy is to take this part of
-    /// the limit.
-    pub(super) fn percent_for(&self, limit: f64, part: f64) -> u32 {
+    /// the limit. `lifting`: the seconds that it takes to lift a cap, in which the guest works on.
+    pub(super) fn percent_for(&self, limit: f64, part: f64, lifting: f64) -> u32 {
         let aim = (part * limit - SUSPENDING / self.speed).max(part * limit / 2.0);
         let worst = self.worst_guest(limit);
         let likely = self.likely_guest(worst);
@@ -150,7 +150,8 @@ impl<'a> Outlook<'a> {
             let share = f64::from(*percent) / 100.0;
             let planned = self.last_work(likely, share, share);
             let rescued = self.last_work_if_mistaken(likely, worst, share);
-            at_the_end.changes_in(planned + TIME_TO_SUSPEND) <= aim
+            let afterwards = TIME_TO_SUSPEND.max(share * lifting);
+            at_the_end.changes_in(planned + afterwards) <= aim
                 && worst.changes_in(rescued + TIME_TO_SUSPEND) <= RESCUED * limit
         };
         (1..=100).rev().find(will_do).unwrap_or(1)

@@ -39,16 +39,16 @@ impl<'a> Throttle<'a> {
             Some(record) => record,
             None => {
                 let (scheduler, own) = scheduler::find(self.system, self.id).map_err(plain)?;
-                let ours = Vec::new();
                 CapRecord {
                     scheduler,
                     own,
-                    ours,
+                    ours: Vec::new(),
+                    lifted: None,
                 }
             }
         };
         let (cap, share) = record.cap_for(percent);
-        record.ours.push(cap);
+        record.announce(cap);
         caps::write(self.system, &self.domu, &record).map_err(|why| of_file(&self.domu, &why))?;
         let scheduler = self.record.insert(record).scheduler;
         self.last_set = None;
@@ -60,10 +60,14 @@ impl<'a> Throttle<'a> {
     /// The record stays for [`lift_if_left`]: a guest that reboots may have taken the cap along.
     pub(crate) fn lift(&mut self) -> Result<(), Message> {
         self.adopt_operators_cap();
-        let Some(record) = &self.record else {
+        let Some(record) = &mut self.record else {
             return Ok(());
         };
         scheduler::set_cap(self.system, record.scheduler, self.id, record.own).map_err(plain)?;
+        record.lifted = Some(self.id);
+        if let Err(why) = caps::write(self.system, &self.domu, record) {
+            self.system.log(&of_file(&self.domu, &why).english());
+        }
         self.record = None;
         Ok(())
     }
@@ -97,9 +101,10 @@ pub(crate) fn lift_if_left(system: &dyn System, domu: &DomuName) -> Result<bool,
             continue;
         }
         is_seen |= domain.state.shutdown.is_none();
-        // It may have been moved to a CPU pool with the other scheduler.
-        let (scheduler, cap) = scheduler::find(system, domain.id).map_err(plain)?;
-        if record.is_left(cap) {
+        // It may have been moved to a CPU pool with another scheduler.
+        if let Some((scheduler, cap)) = scheduler::if_any(system, domain.id).map_err(plain)?
+            && record.is_left(domain.id, cap)
+        {
             scheduler::set_cap(system, scheduler, domain.id, record.own).map_err(plain)?;
             was_left = true;
         }

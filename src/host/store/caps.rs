@@ -25,7 +25,10 @@ pub(crate) fn is_set(system: &dyn System, domu: &DomuName, id: u32) -> bool {
     let Ok(Some(record)) = read(system, domu) else {
         return false;
     };
-    scheduler::cap(system, record.scheduler, id).map_or(true, |cap| record.is_left(cap))
+    match scheduler::if_any(system, id) {
+        Ok(found) => found.is_some_and(|(_, cap)| record.is_left(id, cap)),
+        Err(_) => true,
+    }
 }
 
 pub(crate) fn write(system: &dyn System, domu: &DomuName, record: &CapRecord) -> io::Result<()> {
