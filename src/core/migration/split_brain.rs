@@ -337,6 +337,15 @@ pub(crate) fn of_two(
     } else {
         let copy = msg!("In doubt, first copy the volume below DRBD on both hosts.");
         commands.insert(0, Advice::Do(copy));
+        // Nothing shows what lies on a volume group that is not active.
+        let file = &seen.configured;
+        if file.options.two_primaries || file.volumes.len() > 1 {
+            let others = msg!(
+                "If another domU has a disk on {}, discard neither side. See docs/shared-storage.md.",
+                name
+            );
+            commands.insert(0, Advice::Do(others));
+        }
         if !is_certain {
             commands.push(Advice::Do(msg!(
                 "If it is StandAlone again, decide whose changes to discard for good."

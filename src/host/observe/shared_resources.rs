@@ -50,12 +50,15 @@ impl HostState {
 
     /// Some domU has a volume or an image on it.
     pub(crate) fn is_below_a_guest(&self, system: &dyn System, name: &ResourceName) -> bool {
-        if !self.may_share_a_resource() {
+        // One Primary can have guests on it too, and the advice for a split brain must spare them.
+        let is_apart = self.drbd.shown(name).is_some_and(Replica::is_standalone);
+        if !self.may_share_a_resource() && !is_apart {
             return false;
         }
-        let mut configs = self.all_configs(system).iter();
-        configs.any(|config| config.shared.contains(name))
-            || !self.guests_on(system, name).is_empty()
+        let lies_on_it = |config: &Config| {
+            config.shared.contains(name) || resources_below(&config.one_host_disk).contains(&name)
+        };
+        self.all_configs(system).iter().any(lies_on_it) || !self.guests_on(system, name).is_empty()
     }
 
     /// Fills in [`DomuSnapshot::disks_in_use`]. They only matter to a host that is Primary, too.
@@ -96,8 +99,8 @@ impl HostState {
             .collect()
     }
 
-    /// For each wanted resource that allows two Primaries and is not connected: the domUs that run on top
-    /// of it here.
+    /// For each wanted resource that is StandAlone, or allows two Primaries and is not connected: the
+    /// domUs that run on top of it here.
     pub(crate) fn guests_apart(
         &self,
         system: &dyn System,
@@ -106,7 +109,8 @@ impl HostState {
         let mut found = BTreeMap::new();
         for replica in &self.drbd.replicas {
             let name = &replica.resource;
-            if !replica.is_connected() && self.allows_two_primaries(name) && is_wanted(name) {
+            let has_lost_a_primary = !replica.is_connected() && self.allows_two_primaries(name);
+            if (replica.is_standalone() || has_lost_a_primary) && is_wanted(name) {
                 found.insert(name.clone(), self.guests_on(system, name));
             }
         }

@@ -13,6 +13,7 @@ use crate::core::migration::precheck::{self, Check, Checks, Objection, fix_that}
 use crate::core::migration::{Migration, Transfer, thirds};
 use crate::core::names::{ResourceName, join};
 use crate::core::snapshot::{BootSeen, DiskSeen, DomuSnapshot, resources_of};
+use crate::core::start::shared;
 use crate::core::start::{PeerAnswers, Residence, StartCause, StartFacts, may_start};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::{self, DiskKind};
@@ -63,6 +64,12 @@ pub(super) fn objections(
         return checks.found;
     }
     checks.configs_can_boot(source, target);
+    let disks = booted.disks.iter().as_slice();
+    if let Some(what) = shared::other_user(disks, source, Some(&source.domu)) {
+        let advice = Advice::Do(msg!("Correct it on {}.", source.host));
+        let objection = Objection::new(Check::Config, what, advice);
+        checks.found.push(objection.certain());
+    }
     if checks.found.iter().all(|it| it.check != Check::Drbd) {
         checks.absent_disks_can_be_held_off(source, target);
     }
@@ -138,6 +145,10 @@ pub(super) fn as_it_will_boot(
         let is_new = |disk: &&DiskSeen| source.disks.iter().all(|it| it.target != disk.target);
         let local = boot.disks.iter().filter(|disk| disk.is_local());
         booted.disks.to_mut().extend(local.filter(is_new).cloned());
+        // As the source sees them, so that they are compared with those on the target.
+        let is_booted = |disk: &&DiskSeen| boot.disks.iter().any(|it| it.target == disk.target);
+        let shared = source.new_shared_disks().filter(is_booted);
+        booted.disks.to_mut().extend(shared.cloned());
     }
     let settings = owner.config.found().and_then(|it| it.settings.as_ref());
     if let Some(memory) = settings.and_then(|settings| settings.memory()) {
@@ -158,6 +169,16 @@ pub(super) fn as_it_will_boot(
         offers.details.root_ssh = None;
     }
     booted
+}
+
+impl DomuSnapshot {
+    /// The disks on a shared resource that its config has and the running guest lacks.
+    pub(crate) fn new_shared_disks(&self) -> impl Iterator<Item = &DiskSeen> {
+        let of_config = self.boot().into_iter().flat_map(|boot| &boot.disks);
+        of_config
+            .filter(|disk| matches!(disk.kind(), DiskKind::Shared(_)))
+            .filter(|disk| self.disks.iter().all(|it| it.target != disk.target))
+    }
 }
 
 /// The host whose config the target will start.
