@@ -235,6 +235,10 @@ impl Run<'_> {
         mut progress: BatchProgress<'_>,
     ) -> CommandResult<BatchEnd> {
         let (context, request) = (self.context, self.request);
+        // Before the look: a domU that arrives later finds the mark, and fails its own `migrate ALL`.
+        if !request.is_shutdown() && progress.result.exit() == Exit::Done {
+            self.mark_emptied();
+        }
         self.here = inspect::host_state(context.system, context.toolstack).map_err(failed_look)?;
         // The list is complete now, and the host may be switched off while it waits.
         self.end_evacuated();

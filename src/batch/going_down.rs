@@ -68,20 +68,24 @@ impl Run<'_> {
         Ok(Holds::new(found, &self.here))
     }
 
-    /// `is_empty`: nothing else keeps this host up.
-    ///
     /// The host is marked before the others are asked. So of two that are emptied at the same time,
     /// at least one does not count on the other.
+    pub(super) fn mark_emptied(&self) {
+        if self.request.empties_host()
+            && let Err(why) = shutdown_mark::mark_emptied(self.context.system)
+        {
+            self.context.warn(msg!(
+                "Warning: other hosts cannot see that this one may go down: {}",
+                why
+            ));
+        }
+    }
+
+    /// Removes that mark again if the host must stay up. `is_empty`: nothing else keeps it up.
     pub(super) fn find_holds(&self, is_empty: bool) -> CommandResult<Holds> {
         let context = self.context;
         if !self.request.empties_host() {
             return Ok(Holds::default());
-        }
-        if is_empty && let Err(why) = shutdown_mark::mark_emptied(context.system) {
-            context.warn(msg!(
-                "Warning: other hosts cannot see that this one may go down: {}",
-                why
-            ));
         }
         let holds = self.holds_now();
         if !is_empty || !holds.as_ref().is_ok_and(Holds::is_empty) {

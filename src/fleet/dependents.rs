@@ -21,7 +21,7 @@ pub(crate) fn dependents(
         planned,
         fleet: None,
     };
-    if facts.dependents().is_empty() {
+    if facts.dependents().is_empty() && !facts.may_have_stranded() {
         return Ok(Vec::new());
     }
     let here = inventory::survey_of(context, host_state.clone(), &Scope::default(), None)?;

@@ -2,6 +2,7 @@
 
 use crate::cli::lifecycle::ForgetArgs;
 use crate::core::advice::Advice;
+use crate::core::autostart::diary::Diary;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
@@ -16,6 +17,7 @@ use crate::core::names::has_host;
 use crate::core::similar::did_you_mean;
 use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
 use crate::host::context::Context;
+use crate::host::store::autostart_files;
 use crate::host::store::history::Recording;
 use crate::host::store::{config_copies, domu_notes, status_file};
 use crate::lifecycle::{LockedDomu, peer, refuse_if_busy};
@@ -218,6 +220,7 @@ pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<()
     config_copies::remove_all(system, domu)?;
     status_file::update(system, |file| file.forget(domu))?;
     if own_config(here).is_none() {
+        autostart_files::forget_if(system, domu, Diary::knows);
         return domu_notes::remove(system, domu);
     }
     domu_notes::update(system, domu, |notes| *notes = notes_to_keep(here))

@@ -24,6 +24,7 @@ use crate::host::observe::inspect::{HostState, Purpose};
 use crate::host::observe::{conflicts, details, hostname, inventory};
 use crate::host::store::history::Recording;
 use crate::host::store::maintenance;
+use crate::host::store::shutdown_mark;
 use crate::host::store::{domu_notes, status_file};
 use crate::migration::fetch::{self, FetchRequest};
 use crate::migration::search::{Depth, Found, PeerLook, find};
@@ -105,6 +106,8 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
     if exit != Exit::Done {
         return Ok(exit);
     }
+    // Also if `rebalance` has asked for it.
+    shutdown_mark::clear_emptied(context.system);
     // A peer without a migration key could not tell of a `start` there.
     if let Some(mark) = there.mark().filter(|mark| !mark.off)
         && let Err(why) = domu_notes::save_mark(context.system, domu, mark)

@@ -541,6 +541,22 @@ impl<'a> Session<'a> {
                 });
             }
         }
+        // Its own `migrate ALL` has ended after the checks, and before it knew of this domU.
+        if migration.empties_source
+            && matches!(verdict.ending, Outcome::Arrived(_))
+            && self
+                .last_there
+                .as_ref()
+                .is_some_and(|it| it.was_just_emptied)
+        {
+            exit = exit.max(Exit::Failed);
+            context.err(msg!(
+                "{} has just been emptied too, and may reboot with {}.",
+                to,
+                domu
+            ));
+            advise(&Advice::Fix(format!("xen-migrate migrate {domu} {us}")).on(to));
+        }
         if let Some(why) = failed {
             exit = exit.max(Exit::Failed);
             context.err(msg!("Cleanup failed: {}", why));

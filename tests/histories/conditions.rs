@@ -95,7 +95,9 @@ fn of_domu(fleet: &Fleet, pattern: &str, host: &str, domu: &Domu) -> Option<bool
         "the changes of HOST can be discarded" | "HOST has the discarded changes, too" => {
             truth::are_split(fleet, domu, host, keeper)
         }
-        "HOST has the data to keep" | "HOST has the disk to keep" => host == keeper,
+        "HOST has the data to keep"
+        | "HOST has the best data that is left"
+        | "HOST has the disk to keep" => host == keeper,
         "the copy on HOST is the wrong one" | "it on HOST is the wrong copy" => host != keeper,
         "it--incoming on HOST is the wrong copy" => true,
         "it--migratedaway on HOST is the wrong copy" => !has_latest_memory,

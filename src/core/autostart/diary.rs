@@ -313,11 +313,29 @@ impl Diary {
 
     /// Whether the last decision found the domU running on this host, or started it.
     pub(crate) fn has_run_here(&self, domu: &DomuName) -> bool {
+        self.last_about(domu)
+            .any(|last| last.outcome.runs_here() || matches!(last.outcome, LookResult::Forced(_)))
+    }
+
+    /// Whether the daemon has stopped waiting for the domU because a peer runs it.
+    pub(crate) fn has_left_to_peer(&self, domu: &DomuName) -> bool {
+        self.last_about(domu).any(|last| match &last.outcome {
+            LookResult::Decided(Decision::Ignored(seen)) => {
+                seen.well && !seen.stopped && last.is_final()
+            }
+            _ => false,
+        })
+    }
+
+    pub(crate) fn knows(&self, domu: &DomuName) -> bool {
+        self.last_about(domu).next().is_some()
+    }
+
+    fn last_about(&self, domu: &DomuName) -> impl Iterator<Item = &DiaryEntry> {
         self.domus
             .values()
             .filter(|known| known.domu.as_deref() == Some(domu.as_str()))
             .filter_map(|known| known.entries.last())
-            .any(|last| last.outcome.runs_here() || matches!(last.outcome, LookResult::Forced(_)))
     }
 
     pub(crate) fn forget(&mut self, domu: &DomuName) {

@@ -1,12 +1,13 @@
 //! Who depends on this host: the domUs on other hosts that would lose their disk without it.
 //!
-//! A third host counts only once the others were asked, so answers can only shorten the list.
+//! A third host counts only once the others were asked. So answers shorten the list, except for the
+//! domUs behind a lost connection.
 
 use super::hosts::{Fleet, NoAnswer, NoAnswerKind, Reach};
 use super::links::{DrbdLink, links};
 use super::resync::is_in_resync;
 use crate::core::advice::{Advice, Note};
-use crate::core::drbd::{Configured, Disk, Replica};
+use crate::core::drbd::{Configured, Disk, Replica, Role};
 use crate::core::inventory::Inventory;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, add_host};
@@ -87,6 +88,9 @@ impl DependencyFacts<'_> {
                 };
                 all.extend(self.dependent(&used));
             }
+            for link in links.iter().filter(|link| !link.is_connected()) {
+                all.extend(self.stranded(replica, link));
+            }
         }
         all.sort_by_key(|dependent| dependent.certainty);
         let mut found: Vec<Dependent> = Vec::new();
@@ -96,6 +100,39 @@ impl DependencyFacts<'_> {
             }
         }
         found
+    }
+
+    /// DRBD here does not show whether a host that is not connected runs a domU. Only that host does.
+    pub(crate) fn may_have_stranded(&self) -> bool {
+        let mut replicas = self.replicas.iter();
+        replicas.any(|it| it.is_up() && it.role != Role::Primary && !it.is_connected())
+    }
+
+    /// A domU behind a lost connection that cannot write, until that connection is back.
+    fn stranded(&self, replica: &Replica, link: &DrbdLink<'_>) -> Option<Dependent> {
+        let name = &replica.resource;
+        let inventory = self.inventory_of(link)?;
+        let theirs = inventory.replica(name)?;
+        let file = inventory.configured.iter().find(|it| it.resource == *name);
+        let has_data =
+            theirs.is_up_to_date() || links(theirs, file).iter().any(DrbdLink::is_up_to_date);
+        let has_disk_here = !replica.volumes.iter().any(|it| it.disk.is_unusable());
+        let need = if theirs.role != Role::Primary {
+            return None;
+        } else if !has_data && has_disk_here {
+            Dependency::OnlyDisk
+        } else if file.is_some_and(|file| file.lacks_quorum(theirs)) {
+            Dependency::Quorum
+        } else {
+            return None;
+        };
+        Some(Dependent {
+            name: self.name_of(name, link),
+            host: link.called(),
+            need,
+            certainty: Certainty::Certain,
+            absent: Vec::new(),
+        })
     }
 
     /// Those that DRBD reaches, and that a quorum may rest on.
@@ -144,7 +181,7 @@ impl DependencyFacts<'_> {
             absent.extend(unasked.iter().map(|link| (link.called(), Absence::NoKey)));
         }
         Some(Dependent {
-            name: self.name_of(used),
+            name: self.name_of(&used.replica.resource, used.user),
             host: used.user.called(),
             need,
             certainty,
@@ -204,10 +241,9 @@ impl DependencyFacts<'_> {
         self.fleet?.no_answer(link.host()?)
     }
 
-    fn name_of(&self, used: &Use<'_>) -> String {
-        let name = &used.replica.resource;
+    fn name_of(&self, name: &ResourceName, user: &DrbdLink<'_>) -> String {
         let here = self.fleet.map(|fleet| &fleet.here);
-        let inventories = self.inventory_of(used.user).into_iter().chain(here);
+        let inventories = self.inventory_of(user).into_iter().chain(here);
         let mut configs = inventories.flat_map(|inventory| &inventory.configs);
         let is_shared = configs.clone().any(|config| config.shared.contains(name));
         match configs.find(|config| config.resources.contains(name)) {

@@ -559,20 +559,35 @@ impl<'a> Domu<'a> {
         }
     }
 
-    /// Only an Outdated disk is left, because the newer one was replaced.
+    /// All hosts are connected, and the best disk among them is Outdated.
     fn with_older_disk(&self) -> Option<Problem> {
-        let is_last = |disk: &&DiskOnHost<'_>| {
-            let is_empty = |disk: &Disk| matches!(disk, Disk::Inconsistent | Disk::Diskless);
+        let is_best = |disk: &&DiskOnHost<'_>| {
             let peers = disk.replica.peers.iter();
             let mut theirs = peers.flat_map(|peer| &peer.volumes);
             let mut ours = disk.replica.volumes.iter();
             ours.any(|volume| volume.disk == Disk::Outdated)
                 && disk.replica.is_connected()
-                && theirs.all(|volume| is_empty(&volume.disk))
+                && theirs.all(|volume| !volume.disk.may_be_newest())
         };
-        self.hosts.iter().find_map(|on| {
-            let name = on.own_disks().find(is_last)?.name();
-            Some(Problem::StoppedWithOlderDisk(name.clone(), on.host.clone()))
+        let mut found = Vec::new();
+        for on in &self.hosts {
+            found.extend(
+                on.own_disks()
+                    .filter(is_best)
+                    .map(|it| (it.name(), on.host)),
+            );
+        }
+        let (name, _) = *found.first()?;
+        found.retain(|(other, _)| *other == name);
+        let is_detached = |on: &&DomuOnHost<'a>| on.disk(name).is_some_and(DiskOnHost::has_failed);
+        Some(Problem::StoppedWithOlderDisk {
+            resource: name.clone(),
+            outdated: found.into_iter().map(|(_, host)| host.clone()).collect(),
+            detached: self
+                .hosts
+                .iter()
+                .find(is_detached)
+                .map(|on| on.host.clone()),
         })
     }
 

@@ -35,8 +35,13 @@ pub enum Problem {
     TwoHomes(HostName, HostName),
     NotFound,
     Stopped,
-    /// No disk has its last writes. This host has one with older data.
-    StoppedWithOlderDisk(ResourceName, HostName),
+    /// No disk that is attached is known to have its last writes.
+    StoppedWithOlderDisk {
+        resource: ResourceName,
+        outdated: Vec<HostName>,
+        /// Its disk may have them.
+        detached: Option<HostName>,
+    },
     /// It has not shut down after `stop`, or was created by hand since.
     RunningButKeptOff,
     /// It was migrated to this host, and runs nowhere.
@@ -285,7 +290,7 @@ impl Problem {
                     | Problem::MissedStop(_)
                     | Problem::MissedStart { .. }
                     | Problem::Stopped
-                    | Problem::StoppedWithOlderDisk(..)
+                    | Problem::StoppedWithOlderDisk { .. }
                     | Problem::StoppedAway(..)
                     | Problem::OutdatedEntry(_)
                     | Problem::SharedSplit(_)
@@ -344,8 +349,8 @@ impl DomuProblem {
                 msg!("cannot read whether it was stopped on purpose: {}", why)
             }
             Problem::Stopped => msg!("stopped"),
-            Problem::StoppedWithOlderDisk(_, host) => {
-                msg!("stopped, and only an Outdated disk on {} is left", host)
+            Problem::StoppedWithOlderDisk { resource, .. } => {
+                msg!("stopped, and no disk of {} is UpToDate", resource)
             }
             Problem::StoppedAway(host, _) => msg!("stopped on {}", host),
             Problem::StoppedOrRebootingAway(host, _) => {
@@ -503,11 +508,11 @@ impl DomuProblem {
                 }
             }
             Problem::Stopped => vec![OwnCommand::Start(domu).fix()],
-            Problem::StoppedWithOlderDisk(name, host) => {
-                let may_lose = msg!("its last writes may be lost");
-                let accept = format!("drbdadm primary --force {name}; drbdadm secondary {name}");
-                vec![Advice::If(may_lose, accept).on(host)]
-            }
+            Problem::StoppedWithOlderDisk {
+                resource,
+                outdated,
+                detached,
+            } => choose_older_disk(resource, outdated, detached.as_ref()),
             Problem::StoppedAway(host, fix) => vec![fix.advice(host, domu)],
             Problem::StoppedOrRebootingAway(host, fix) => vec![look, fix.advice(host, domu)],
             Problem::StartedElsewhere => {
@@ -703,6 +708,24 @@ impl LinkEffect {
             LinkEffect::Other => msg!("DRBD is not connected to {}", peer),
         }
     }
+}
+
+/// DRBD compares the data of two disks only when they connect.
+fn choose_older_disk(
+    name: &ResourceName,
+    outdated: &[HostName],
+    detached: Option<&HostName>,
+) -> Vec<Advice> {
+    let attach =
+        format!("drbdadm disconnect {name}; drbdadm attach {name}; drbdadm connect {name}");
+    let attach = Advice::If(msg!("the disk is in order"), attach);
+    let mut advice = Vec::from_iter(detached.map(|host| attach.on(host)));
+    for host in outdated {
+        let accept = format!("drbdadm primary --force {name}; drbdadm secondary {name}");
+        let keep = msg!("{} has the best data that is left", host);
+        advice.push(Advice::If(keep, accept).on(host));
+    }
+    advice
 }
 
 fn attach_again(name: &ResourceName) -> Advice {

@@ -281,3 +281,21 @@ pub(crate) fn save(system: &dyn System, diary: &Diary) -> Result<(), Message> {
         .replace(Path::new(DIARY_FILE), text.as_bytes())
         .map_err(|why| msg!("{}: {}", DIARY_FILE, why))
 }
+
+/// Removes a decision that a migration has outdated. A round that is running writes the diary itself.
+pub(crate) fn forget_if(
+    system: &dyn System,
+    domu: &DomuName,
+    is_outdated: fn(&Diary, &DomuName) -> bool,
+) {
+    let outdated = || try_diary(system).ok().filter(|it| is_outdated(it, domu));
+    if outdated().is_some()
+        && let Ok(_round) = system.lock(ROUND, "xen-migrate")
+        && let Some(mut diary) = outdated()
+    {
+        diary.forget(domu);
+        if let Err(why) = save(system, &diary) {
+            system.log(&why.english());
+        }
+    }
+}

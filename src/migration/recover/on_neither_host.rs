@@ -1,16 +1,14 @@
 //! A migration whose domU has ended: both hosts lost their power, or the guest was shut down.
 
 use crate::core::action::{Action, Step};
-use crate::core::autostart::diary::REBOOTS_WITHIN;
+use crate::core::autostart::diary::{Diary, REBOOTS_WITHIN};
 use crate::core::drbd::Replica;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::migration::authorize::nobody_else_is_at_work;
 use crate::core::migration::outcome::Outcome;
 use crate::core::migration::{Migration, thirds};
-use crate::core::names::DomuName;
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::StatusRow;
-use crate::host::context::Context;
 use crate::host::store::autostart_files;
 use crate::migration::session::{Session, Settled};
 use crate::msg;
@@ -86,9 +84,11 @@ pub(crate) fn close(
     let cancel = is_told.then(|| Step::there(Action::CancelIncoming));
     let steps: Vec<Step> = cancel.into_iter().chain([Step::here(row)]).collect();
     session.execute(&migration.to, &steps).map_err(failed)?;
+    // The target may have lost its power while it had the domU, and be booting now. It starts no
+    // domU that seems to have been shut down here.
     let was_interrupted = here.in_flight() || there.in_flight();
     if was_interrupted && context.asked_by.is_some_and(|it| it.same_host(&there.host)) {
-        forget_that_it_ran(context, &domu);
+        autostart_files::forget_if(context.system, &domu, Diary::has_run_here);
     }
     let is_whole = |r: &Replica| r.is_up_to_date() && r.peers_are_up_to_date();
     let disks = if here.all_replicas().all(|seen| is_whole(&seen.replica)) {
@@ -105,24 +105,4 @@ pub(crate) fn close(
         context.advice(&here.start_advice(), &here.host)
     ));
     Ok(Some(Exit::Undecided))
-}
-
-/// The target may have lost its power while it had the domU, and be booting now. It starts no domU
-/// that seems to have been shut down here.
-fn forget_that_it_ran(context: Context<'_>, domu: &DomuName) {
-    // A round that is running writes the diary itself.
-    let Ok(_round) = context
-        .system
-        .lock(autostart_files::ROUND, "xen-migrate recover")
-    else {
-        return;
-    };
-    if let Ok(mut diary) = autostart_files::try_diary(context.system)
-        && diary.has_run_here(domu)
-    {
-        diary.forget(domu);
-        if let Err(why) = autostart_files::save(context.system, &diary) {
-            context.system.log(&why.english());
-        }
-    }
 }
