@@ -9,6 +9,8 @@
 # maintenance mode, perhaps with its domUs away. When it is in order again, type there:
 #
 #   xen-migrate maintenance --end && xen-migrate reverse ALL --wait 2h
+#
+# Then go on with the hosts that are left: --limit HOST,HOST.
 
 - name: Check all hosts before any is touched
   hosts: "{{ dom0s | default('all') }}"
@@ -18,6 +20,14 @@
   tasks:
     - name: Look for problems
       ansible.builtin.command: xen-migrate status --fleet --exit-code
+      changed_when: false
+      check_mode: false
+
+    # This run would end it, and bring the domUs back.
+    - name: Make sure that the host is not in maintenance mode
+      ansible.builtin.command: xen-migrate status --json
+      register: status
+      failed_when: status.rc != 0 or 'maintenance' in (status.stdout | from_json)
       changed_when: false
       check_mode: false
 

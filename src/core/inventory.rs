@@ -63,7 +63,7 @@ pub struct Inventory {
     /// Those of `working` that are only received here.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub receiving: Vec<DomuName>,
-    /// The domUs that `xen-drbd-auto` here waits to start, or would have started if a peer had not.
+    /// The domUs that `xen-drbd-auto` here waits to start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waiting: Vec<DomuName>,
     /// The domUs with which `status` finds something wrong.

@@ -48,7 +48,7 @@ pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
     };
     let mut report = ProblemReport::default();
     let result = super::look(context, args, &mut report);
-    let mut alerts = status_alerts(&report, matches!(result, Ok(Exit::Unreachable)));
+    let mut alerts = status_alerts(&report);
     alerts.extend(failure_alert(args, result));
     let counts = status_counts(&report);
     PluginOutput {
@@ -58,7 +58,7 @@ pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
     }
 }
 
-fn status_alerts(report: &ProblemReport, is_a_host_silent: bool) -> Vec<Alert> {
+fn status_alerts(report: &ProblemReport) -> Vec<Alert> {
     let mut alerts = Vec::new();
     // Such a domU has no problem of its own: its host is reported once for all.
     let lost = report.domus.iter();
@@ -75,8 +75,7 @@ fn status_alerts(report: &ProblemReport, is_a_host_silent: bool) -> Vec<Alert> {
             .any(|it| it.about == domu.name.as_str())
     };
     for domu in &report.domus {
-        let misses_a_host = is_a_host_silent
-            || matches!(domu.drbd, DrbdHealth::NotConnected | DrbdHealth::Degraded);
+        let misses_a_host = matches!(domu.drbd, DrbdHealth::NotConnected | DrbdHealth::Degraded);
         if domu.state == DomuState::Stopped && misses_a_host && !is_told(domu) {
             let what = format!("{}: stopped", domu.name);
             alerts.push(Alert::new(Severity::Critical, what, &[]));

@@ -87,7 +87,7 @@ impl ProblemReport {
     }
 
     /// `None`: no domU of the table has this name.
-    fn state_of(&self, name: &str) -> Option<&DomuState> {
+    pub(super) fn state_of(&self, name: &str) -> Option<&DomuState> {
         let domu = self.domus.iter().find(|domu| domu.name == *name)?;
         Some(&domu.state)
     }

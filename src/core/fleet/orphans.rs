@@ -122,7 +122,7 @@ impl Orphan {
 }
 
 impl Domu<'_> {
-    /// Its home waits to start it or last saw it on a peer, or the host that it is visiting waits.
+    /// Its home waits to start it, or the host that it is visiting does.
     fn is_awaited(&self) -> bool {
         self.hosts
             .iter()

@@ -13,8 +13,8 @@ use crate::core::contact::Ability;
 use crate::core::drbd::{Configured, Replica, Role};
 use crate::core::fleet::{DomuOnHost, DrbdLink, links};
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::{DiskSeen, DomuSnapshot};
+use crate::core::names::{HostName, ResourceName};
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::Proof;
 use crate::core::start::replicas::{self, StartObjection};
 use crate::core::start::{Decision, Evidence, LeftAlone, StartCause, StartFacts, absent};
@@ -298,37 +298,23 @@ fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
 
 /// That host may run the domU under another name, or the guest from whose config this one was copied.
 fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
-    if facts.cause == StartCause::ColdRollback {
+    if facts.cause.is_cold_move() {
         return Ok(());
     }
-    if there.has_unread_disks && !facts.cause.is_cold_move() {
+    if there.has_unread_disks {
         let what = msg!("{} does not tell which disks its domUs use", there.host);
         let see = Advice::See("xl list -l".to_string()).on(&there.host);
         return Err(Evidence::new(what, [see]));
     }
-    let moving = facts.cause.is_cold_move().then_some(facts.domu);
-    match other_user(facts.disks, there, moving) {
-        Some(what) => Err(what.into()),
-        None => Ok(()),
-    }
-}
-
-/// Says which domU on that host writes to one of these disks, apart from the one that is `moving`.
-pub(crate) fn other_user(
-    disks: &[DiskSeen],
-    there: &DomuSnapshot,
-    moving: Option<&DomuName>,
-) -> Option<Message> {
-    for (disk, is_first) in written_on_drbd(disks) {
+    for (disk, is_first) in written_on_drbd(facts.disks) {
         if let DiskKind::Shared(stack) = disk.kind()
             && let Some(user) = there.disks_in_use.get(&stack.identity)
             && (is_first || user.is_first)
-            && moving != Some(&user.domu)
         {
-            return Some(msg!("{} uses {} on {}", user.domu, disk.target, there.host));
+            return Err(msg!("{} uses {} on {}", user.domu, disk.target, there.host).into());
         }
     }
-    None
+    Ok(())
 }
 
 /// That host may know that a volume has grown, or has a snapshot. Writes here would bypass that.

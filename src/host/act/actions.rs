@@ -3,7 +3,6 @@
 //! Every action can be repeated: if it is done already, it succeeds.
 
 use crate::core::action::Action;
-use crate::core::autostart::diary::Diary;
 use crate::core::drbd::{Connection, DrbdVersion, Role};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
@@ -14,7 +13,6 @@ use crate::drbd::{self, DrbdCommandError, Why};
 use crate::host::act::connections;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, LookError, drbd_state};
-use crate::host::store::autostart_files;
 use crate::host::store::domu_lock::receive_lock_name;
 use crate::host::store::status_file;
 use crate::host::store::{caps, migrate_tab};
@@ -51,10 +49,7 @@ pub(crate) fn act(system: &dyn System, cause: &Cause, action: &Action) -> Result
         Action::WriteStatus(row) => status_file::update(system, |rows| note(rows, row))?,
         Action::ClearStatus => status_file::update(system, |rows| rows.forget(domu))?,
         Action::ExpectIncoming { open, home } => expect(system, cause, open, home)?,
-        Action::Arrived => {
-            arrived(system, cause)?;
-            autostart_files::forget_if(system, domu, Diary::has_left_to_peer);
-        }
+        Action::Arrived => arrived(system, cause)?,
         Action::CancelIncoming => cancel_incoming(system, domu)?,
         Action::AllowTwoPrimaries(resource) => {
             let wanted = WantedOptions::TwoPrimariesWith(&cause.peer);

@@ -88,11 +88,9 @@ pub(crate) fn survey_of(
         .waiting()
         .filter_map(|(_, waits)| waits.domu.as_deref())
         .collect();
-    let is_left_to_peer =
-        |domu: &DomuName| table.entry(domu).is_some() && diary.has_left_to_peer(domu);
     let waiting = configs
         .iter()
-        .filter(|config| awaited.contains(config.domu.as_str()) || is_left_to_peer(&config.domu))
+        .filter(|config| awaited.contains(config.domu.as_str()))
         .map(|config| config.domu.clone())
         .collect();
     let listed = |entry: TableEntry| Listed {
