@@ -75,7 +75,8 @@ fn status_alerts(report: &ProblemReport) -> Vec<Alert> {
             .any(|it| it.about == domu.name.as_str())
     };
     for domu in &report.domus {
-        let misses_a_host = matches!(domu.drbd, DrbdHealth::NotConnected | DrbdHealth::Degraded);
+        let misses_a_host = domu.has_silent_host
+            || matches!(domu.drbd, DrbdHealth::NotConnected | DrbdHealth::Degraded);
         if domu.state == DomuState::Stopped && misses_a_host && !is_told(domu) {
             let what = format!("{}: stopped", domu.name);
             alerts.push(Alert::new(Severity::Critical, what, &[]));

@@ -3,7 +3,7 @@
 
 use crate::cli::status::StatusArgs;
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::fleet::{DomuState, DrbdHealth, Severity};
+use crate::core::fleet::{DomuState, Severity};
 use crate::core::message::ToMessage;
 use crate::host::context::Context;
 use crate::msg;
@@ -76,18 +76,17 @@ fn is_seen(about: &str, args: &StatusArgs, report: &ProblemReport, result: &Comm
     if entries.any(|entry| report.severity(entry) == Severity::Unknown) {
         return false;
     }
-    if let Some(domu) = report.domus.iter().find(|domu| domu.name == *about) {
-        let is_hidden = matches!(
-            domu.state,
-            DomuState::Migrating | DomuState::Unreachable | DomuState::CutOff | DomuState::Unknown
-        );
-        // A host that does not answer is reported once, in place of what it causes.
-        let is_well = domu.state != DomuState::Stopped && domu.drbd <= DrbdHealth::Ok;
-        return !is_hidden && (is_well || *exit != Exit::Unreachable);
-    }
     // The exit code for a domU that runs twice does not tell whether all hosts have answered.
-    args.domus.iter().all(|word| word == "ALL")
-        && !matches!(exit, Exit::Unreachable | Exit::Undecided)
+    if matches!(exit, Exit::Unreachable | Exit::Undecided) {
+        return false;
+    }
+    match report.state_of(about) {
+        Some(state) => !matches!(
+            state,
+            DomuState::Migrating | DomuState::Unreachable | DomuState::CutOff | DomuState::Unknown
+        ),
+        None => args.domus.iter().all(|word| word == "ALL"),
+    }
 }
 
 /// The key of a problem, and its text. The key has no times and figures, because they change

@@ -22,6 +22,8 @@ pub(super) struct DomuSummary {
     pub name: DomuName,
     pub state: DomuState,
     pub drbd: DrbdHealth,
+    /// A host with its disks was asked in vain.
+    pub has_silent_host: bool,
 }
 
 pub(super) struct ReportEntry {
@@ -82,6 +84,7 @@ impl ProblemReport {
                 name: domu.name.clone(),
                 state: domu.state(),
                 drbd: domu.drbd_health(),
+                has_silent_host: domu.has_silent_host(),
             });
         }
     }

@@ -198,6 +198,15 @@ impl<'a> Domu<'a> {
         }
     }
 
+    /// A host with its disks was asked in vain.
+    pub(crate) fn has_silent_host(&self) -> bool {
+        let links = self.hosts.iter().flat_map(DomuOnHost::links);
+        let mut hosts = links
+            .filter(|it| !it.is_diskless)
+            .filter_map(DrbdLink::host);
+        hosts.any(|host| matches!(self.reach(host), Reach::Missing | Reach::ReachedBy(_)))
+    }
+
     /// By a state file, else the only host whose table has it as its own.
     pub fn home(&self) -> Option<&'a HostName> {
         if let Some(on) = self.hosts.iter().find(|on| on.row.is_some()) {
