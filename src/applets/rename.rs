@@ -2,10 +2,11 @@
 //! program. It is typed on that host and on each of its peers, in any order, and may be repeated.
 
 use crate::core::advice::{self, Advice};
+use crate::core::drbd::Configured;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::migrate_tab;
-use crate::core::names::HostName;
-use crate::core::rename::HostRename;
+use crate::core::names::{HostName, has_host};
+use crate::core::rename::{HostRename, peer_of_key};
 use crate::core::status_file::PATH as STATE_FILE;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
@@ -56,13 +57,24 @@ fn refuse_if_two_hosts(
     }
     let names = drbd.files.hosts.iter();
     let configured: Vec<HostName> = names.filter_map(|name| name.parse().ok()).collect();
-    let keys = system.read(Path::new(AUTHORIZED_KEYS)).unwrap_or_default();
-    let Some(note) = rename.objection(us, &configured, &String::from_utf8_lossy(&keys)) else {
+    let keyless = peers_without_key(system, &drbd.files.resources);
+    let Some(note) = rename.objection(us, &configured, &keyless) else {
         return Ok(());
     };
     let mut text = msg!("{} No changes made.", note.what);
     text += advice::lines(&note.advice);
     Err(Failure::new(Exit::Refused, text))
+}
+
+/// A tiebreaker needs no key.
+fn peers_without_key(system: &dyn System, resources: &[Configured]) -> Vec<HostName> {
+    let keys = system.read(Path::new(AUTHORIZED_KEYS)).unwrap_or_default();
+    let keys = String::from_utf8_lossy(&keys);
+    let bound: Vec<HostName> = keys.lines().filter_map(peer_of_key).collect();
+    let peers = resources.iter().flat_map(|file| &file.peers);
+    let names = peers.filter(|it| !it.diskless).flat_map(|it| &it.hosts);
+    let hosts = names.filter_map(|name| name.parse().ok());
+    hosts.filter(|host| !has_host(&bound, host)).collect()
 }
 
 fn tell_changed(context: Context<'_>, path: &str, rename: HostRename<'_>) {

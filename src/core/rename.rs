@@ -13,12 +13,12 @@ pub(crate) struct HostRename<'a> {
 
 impl HostRename<'_> {
     /// What shows that these are two hosts. `configured`: the hosts of drbd.conf, which has no names
-    /// if its sections are `floating`. `keys`: the text of authorized_keys.
+    /// if its sections are `floating`. `keyless`: those of them that have a disk and no key here.
     pub(crate) fn objection(
         self,
         us: &HostName,
         configured: &[HostName],
-        keys: &str,
+        keyless: &[HostName],
     ) -> Option<Note> {
         let (old, new) = (self.old, self.new);
         if old == new {
@@ -38,10 +38,8 @@ impl HostRename<'_> {
                 [advice],
             ));
         }
-        // If every peer in drbd.conf has its key here, none of them is the renamed host.
-        let bound: Vec<HostName> = keys.lines().filter_map(peer_of_key).collect();
-        let is_known = |host: &HostName| host.same_host(us) || has_host(&bound, host);
-        let shares_no_resource = !new.same_host(us) && configured.iter().all(is_known);
+        // A peer that has its key here under its name is not the renamed host.
+        let shares_no_resource = !new.same_host(us) && keyless.is_empty();
         let what = if has_host(configured, old) {
             msg!("drbd.conf still has a host {}.", old)
         } else if !configured.is_empty() && !has_host(configured, new) && !shares_no_resource {
@@ -91,7 +89,7 @@ impl HostRename<'_> {
     }
 }
 
-fn peer_of_key(line: &str) -> Option<HostName> {
+pub(crate) fn peer_of_key(line: &str) -> Option<HostName> {
     peer_in_line(line)?.1.parse().ok()
 }
 
