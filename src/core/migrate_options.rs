@@ -218,6 +218,18 @@ fn own_option<'a>(name: &str, word: &'a str) -> Option<Option<&'a str>> {
     }
 }
 
+/// The last value of `--max-pause` as it is written, whatever is wrong with it or the other options.
+pub(crate) fn written_max_pause(words: &[String]) -> Option<&str> {
+    let mut written = None;
+    for (place, word) in words.iter().enumerate() {
+        if let Some(inline) = own_option(MAX_PAUSE, word) {
+            let next = words.get(place + 1).map_or("", String::as_str);
+            written = Some(inline.unwrap_or(next));
+        }
+    }
+    written
+}
+
 /// The word that asks a peer to ignore a check.
 pub(crate) fn ignore_word(check: Check) -> String {
     format!("{IGNORE}={check}")

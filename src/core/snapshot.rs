@@ -128,7 +128,7 @@ pub struct DomuSnapshot {
     /// The checks that its entry in the table ignores.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ignored: Vec<String>,
-    /// The `--max-pause` of that entry.
+    /// The `--max-pause` of that entry, which may be invalid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_pause: Option<String>,
     /// The copy that last arrived here has crashed, by the log of its `xl`.

@@ -94,6 +94,9 @@ impl<'a> Governor<'a> {
         if self.percent.is_some() {
             self.lift();
         }
+        if let Some(throttle) = self.throttle {
+            throttle.end();
+        }
     }
 
     /// `None`: `xl` does not tell.

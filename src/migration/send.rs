@@ -186,7 +186,10 @@ fn send_live(
         migration,
         plan: &plan,
         abilities: there.and_then(|there| there.wire),
-        max_pause_there: there.and_then(|there| there.max_pause.as_ref()?.parse().ok()),
+        // A host that asks for the domU has sent its own options.
+        max_pause_there: there
+            .filter(|_| !migration.is_fetched)
+            .and_then(|there| pause::limit_in_entry(context, there)),
         options,
         how,
     };

@@ -82,7 +82,7 @@ pub(crate) fn run<'a>(
     let wire_options = context.wire.or(settings.wire);
     let domid = here.running().map(|copy| copy.domain.id);
     // At a `reverse`, the options are those of the host that has asked.
-    let ours = here.max_pause.as_ref().and_then(|it| it.parse().ok());
+    let ours = pause::limit_in_entry(context, here);
     let of_entry = options.max_pause.or(ours).or(order.max_pause_there);
     let max_pause = how.max_pause.or(of_entry).or(settings.max_pause);
     let max_pause = max_pause.filter(|it| it.limit().is_some());

@@ -72,6 +72,14 @@ impl<'a> Throttle<'a> {
         Ok(())
     }
 
+    /// Removes the record if the guest is seen without our cap, so that a later cap of the operator is
+    /// not taken for it. What fails here is left to `xen-migrate`, which reports it.
+    pub(crate) fn end(self) {
+        if self.record.is_none() {
+            let _ = lift_if_left(self.system, &self.domu);
+        }
+    }
+
     /// A cap that somebody else has set meanwhile is the domain's own from now on.
     fn adopt_operators_cap(&mut self) {
         if let (Some(record), Some(last_set)) = (&mut self.record, self.last_set)
@@ -100,7 +108,7 @@ pub(crate) fn lift_if_left(system: &dyn System, domu: &DomuName) -> Result<bool,
         if !is_ours || domain.state.dying {
             continue;
         }
-        is_seen |= domain.state.shutdown.is_none();
+        is_seen |= domain.state.shutdown.is_none() || domain.state.is_suspended();
         // It may have been moved to a CPU pool with another scheduler.
         if let Some((scheduler, cap)) = scheduler::if_any(system, domain.id).map_err(plain)?
             && record.is_left(domain.id, cap)
