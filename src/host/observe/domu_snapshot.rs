@@ -92,9 +92,6 @@ impl HostState {
         }
         let of_config = seen.boot().into_iter().flat_map(|boot| &boot.disks);
         seen.shared_replicas = self.shared_replicas(seen.disks.iter().chain(of_config));
-        if seen.new_shared_disks().next().is_some() {
-            self.add_disks_in_use(system, &mut seen);
-        }
         seen.guests_apart = self.guests_apart(system, |name| {
             seen.shared_replica(name).is_some()
                 || seen.replica(name).is_some() && self.is_below_a_guest(system, name)
@@ -269,9 +266,11 @@ impl HostState {
             needs: Needs::default(),
             offers: None,
             ignored: ignored.map(ToString::to_string).collect(),
-            max_pause: options
-                .as_ref()
-                .and_then(|it| Some(it.max_pause?.to_string())),
+            max_pause: self
+                .table
+                .entry(domu)
+                .and_then(|entry| migrate_options::written_max_pause(&entry.options))
+                .map(str::to_string),
             crash: None,
             is_rebooting: false,
             row,

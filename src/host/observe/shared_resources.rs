@@ -51,7 +51,8 @@ impl HostState {
     /// Some domU has a volume or an image on it.
     pub(crate) fn is_below_a_guest(&self, system: &dyn System, name: &ResourceName) -> bool {
         // One Primary can have guests on it too, and the advice for a split brain must spare them.
-        let is_apart = self.drbd.shown(name).is_some_and(Replica::is_standalone);
+        let is_apart = |it: &Replica| it.role == Role::Primary && !it.is_connected();
+        let is_apart = self.drbd.shown(name).is_some_and(is_apart);
         if !self.may_share_a_resource() && !is_apart {
             return false;
         }
@@ -99,8 +100,7 @@ impl HostState {
             .collect()
     }
 
-    /// For each wanted resource that is StandAlone, or allows two Primaries and is not connected: the
-    /// domUs that run on top of it here.
+    /// For each wanted resource that is not connected: the domUs that run on top of it here.
     pub(crate) fn guests_apart(
         &self,
         system: &dyn System,
@@ -109,8 +109,7 @@ impl HostState {
         let mut found = BTreeMap::new();
         for replica in &self.drbd.replicas {
             let name = &replica.resource;
-            let has_lost_a_primary = !replica.is_connected() && self.allows_two_primaries(name);
-            if (replica.is_standalone() || has_lost_a_primary) && is_wanted(name) {
+            if !replica.is_connected() && is_wanted(name) {
                 found.insert(name.clone(), self.guests_on(system, name));
             }
         }

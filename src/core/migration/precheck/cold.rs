@@ -13,7 +13,6 @@ use crate::core::migration::precheck::{self, Check, Checks, Objection, fix_that}
 use crate::core::migration::{Migration, Transfer, thirds};
 use crate::core::names::{ResourceName, join};
 use crate::core::snapshot::{BootSeen, DiskSeen, DomuSnapshot, resources_of};
-use crate::core::start::shared;
 use crate::core::start::{PeerAnswers, Residence, StartCause, StartFacts, may_start};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::{self, DiskKind};
@@ -64,12 +63,7 @@ pub(super) fn objections(
         return checks.found;
     }
     checks.configs_can_boot(source, target);
-    let disks = booted.disks.iter().as_slice();
-    if let Some(what) = shared::other_user(disks, source, Some(&source.domu)) {
-        let advice = Advice::Do(msg!("Correct it on {}.", source.host));
-        let objection = Objection::new(Check::Config, what, advice);
-        checks.found.push(objection.certain());
-    }
+    checks.no_shared_disk_is_new(source, target);
     if checks.found.iter().all(|it| it.check != Check::Drbd) {
         checks.absent_disks_can_be_held_off(source, target);
     }
@@ -145,10 +139,6 @@ pub(super) fn as_it_will_boot(
         let is_new = |disk: &&DiskSeen| source.disks.iter().all(|it| it.target != disk.target);
         let local = boot.disks.iter().filter(|disk| disk.is_local());
         booted.disks.to_mut().extend(local.filter(is_new).cloned());
-        // As the source sees them, so that they are compared with those on the target.
-        let is_booted = |disk: &&DiskSeen| boot.disks.iter().any(|it| it.target == disk.target);
-        let shared = source.new_shared_disks().filter(is_booted);
-        booted.disks.to_mut().extend(shared.cloned());
     }
     let settings = owner.config.found().and_then(|it| it.settings.as_ref());
     if let Some(memory) = settings.and_then(|settings| settings.memory()) {
@@ -171,13 +161,11 @@ pub(super) fn as_it_will_boot(
     booted
 }
 
-impl DomuSnapshot {
-    /// The disks on a shared resource that its config has and the running guest lacks.
-    pub(crate) fn new_shared_disks(&self) -> impl Iterator<Item = &DiskSeen> {
-        let of_config = self.boot().into_iter().flat_map(|boot| &boot.disks);
-        of_config
-            .filter(|disk| matches!(disk.kind(), DiskKind::Shared(_)))
-            .filter(|disk| self.disks.iter().all(|it| it.target != disk.target))
+/// What a disk on a shared resource is on every host.
+fn shared_identity(disk: &DiskSeen) -> Option<&str> {
+    match disk.kind() {
+        DiskKind::Shared(stack) => Some(&stack.identity),
+        _ => None,
     }
 }
 
@@ -221,6 +209,34 @@ impl Checks<'_> {
             let seen = msg!("{} is marked as stopped", domu);
             let start = Advice::Fix(format!("xen-migrate start {domu}")).on(&source.host);
             self.object(Check::Domu, seen, start);
+        }
+    }
+
+    /// Only a start asks every host whether another domU uses a shared disk. The start after a failed
+    /// move must not wait for that, so the guest has to have all such disks already.
+    fn no_shared_disk_is_new(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+        let in_use: Vec<&str> = source.disks.iter().filter_map(shared_identity).collect();
+        let is_new = |disk: &&DiskSeen| {
+            disk.is_written()
+                && source.disks.iter().all(|it| it.target != disk.target)
+                && shared_identity(disk).is_some_and(|it| !in_use.contains(&it))
+        };
+        for host in [source, config_owner(source, target, self.migration)] {
+            if let Some(disk) = config_disks(host).unwrap_or_default().iter().find(is_new) {
+                let (path, domu) = (&disk.target, &source.domu);
+                let seen = msg!(
+                    "the config on {} has the shared disk {}, which {} is not using",
+                    host.host,
+                    path,
+                    domu
+                );
+                let advice = Advice::Do(msg!(
+                    "Remove it there, or first stop and start the domU with it."
+                ));
+                self.found
+                    .push(Objection::new(Check::Config, seen, advice).certain());
+                return;
+            }
         }
     }
 
