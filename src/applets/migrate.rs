@@ -70,7 +70,8 @@ fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
 
 /// `xen-migrate reverse`.
 pub(crate) fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
-    if !args.how.dry_run {
+    // For a single domU, only its arrival shows that this host stays up.
+    if (args.which.all() || args.evacuated) && !args.how.dry_run {
         shutdown_mark::clear_emptied(context.system);
     }
     if args.evacuated && !args.how.dry_run {

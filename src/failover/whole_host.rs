@@ -6,6 +6,7 @@ use crate::autostart::pause::StartPause;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
+use crate::core::drbd::{Connection, Disk};
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::failover::{Declaration, check_whole_host, mutual_warning, quorum_warning};
 use crate::core::fleet::{Domu, Fleet, Orphan, Orphans, Problem};
@@ -399,6 +400,10 @@ fn tell_the_rest(
             (domu, None, _) => lost.push(domu),
             (domu, ..) if told.contains(domu) => {}
             (domu, Some(host), Some(disk)) => {
+                let disk = match disk {
+                    Disk::UpToDate => Connection::StandAlone.to_string(),
+                    disk => disk.to_string(),
+                };
                 let text = msg!(
                     "{} is not started: its data on {} may be old (DRBD {}).",
                     domu,

@@ -549,7 +549,8 @@ impl<'a> Session<'a> {
                 .as_ref()
                 .is_some_and(|it| it.was_just_emptied)
         {
-            exit = exit.max(Exit::Failed);
+            // `--wait` would try again after a failure, and find nothing left to migrate.
+            exit = Exit::Undecided;
             context.err(msg!(
                 "{} has just been emptied too, and may reboot with {}.",
                 to,

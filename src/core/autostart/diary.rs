@@ -317,16 +317,6 @@ impl Diary {
             .any(|last| last.outcome.runs_here() || matches!(last.outcome, LookResult::Forced(_)))
     }
 
-    /// Whether the daemon has stopped waiting for the domU because a peer runs it.
-    pub(crate) fn has_left_to_peer(&self, domu: &DomuName) -> bool {
-        self.last_about(domu).any(|last| match &last.outcome {
-            LookResult::Decided(Decision::Ignored(seen)) => {
-                seen.well && !seen.stopped && last.is_final()
-            }
-            _ => false,
-        })
-    }
-
     pub(crate) fn knows(&self, domu: &DomuName) -> bool {
         self.last_about(domu).next().is_some()
     }

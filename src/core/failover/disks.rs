@@ -54,7 +54,8 @@ fn is_good_enough(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
 }
 
 fn is_newest(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
-    disk.replica.is_up_to_date() || local.ahead.contains(disk.name())
+    let is_up_to_date = disk.replica.is_up_to_date() || local.ahead.contains(disk.name());
+    is_up_to_date && !disk.may_be_left_behind()
 }
 
 fn may_be_newest(disk: &DiskOnHost<'_>) -> bool {

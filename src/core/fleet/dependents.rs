@@ -31,16 +31,20 @@ pub(crate) enum Dependency {
     /// The same, until the disk there has been filled.
     Resync,
     Quorum,
+    /// Its host cannot be seen, over DRBD or ssh.
+    Unknown,
 }
 
 /// Without a migration key, nothing shows whether a third host is about to go down, too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Certainty {
     Certain,
-    /// Only if a host with a disk goes down that could not be asked.
+    /// It depends on a host with a disk that could not be asked.
     IfUnaskedHostGoes,
     /// The same for a tiebreaker. It need not be a Dom0, so this does not keep a host up.
     IfUnaskedTiebreakerGoes,
+    /// Nor does a host that may be dead.
+    IfSilentHostIsUp,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,6 +72,8 @@ struct Use<'a> {
     replica: &'a Replica,
     file: Option<&'a Configured>,
     user: &'a DrbdLink<'a>,
+    /// The replica on that host, if the link does not show it.
+    theirs: Option<&'a Replica>,
     thirds: Vec<&'a DrbdLink<'a>>,
 }
 
@@ -78,24 +84,39 @@ impl DependencyFacts<'_> {
         for replica in self.replicas {
             let file = self.files.iter().find(|it| it.resource == replica.resource);
             let links = links(replica, file);
-            for user in links.iter().filter(|link| self.is_user(replica, link)) {
-                let thirds = links.iter().filter(|link| *link != user).collect();
-                let used = Use {
+            for user in &links {
+                let used = |theirs| Use {
                     replica,
                     file,
                     user,
-                    thirds,
+                    theirs,
+                    thirds: links.iter().filter(|link| *link != user).collect(),
                 };
-                all.extend(self.dependent(&used));
-            }
-            for link in links.iter().filter(|link| !link.is_connected()) {
-                all.extend(self.stranded(replica, link));
+                if self.is_user(replica, user) {
+                    all.extend(self.dependent(&used(None)));
+                } else if !user.is_connected() && may_serve_others(replica, file) {
+                    let inventory = self.inventory_of(user).filter(|it| it.unseen.is_empty());
+                    all.extend(match inventory.map(|it| it.replica(&replica.resource)) {
+                        Some(Some(theirs)) if theirs.role == Role::Primary => {
+                            self.dependent(&used(Some(theirs)))
+                        }
+                        Some(_) => None,
+                        // The domU is known to run on another host.
+                        None if replica.peer_is_primary() => None,
+                        None => self.unseen_user(&replica.resource, user),
+                    });
+                }
             }
         }
         all.sort_by_key(|dependent| dependent.certainty);
         let mut found: Vec<Dependent> = Vec::new();
         for dependent in all {
-            if found.iter().all(|it| it.name != dependent.name) {
+            // One is enough to tell of a host that could not be looked at.
+            let is_same = |it: &Dependent| {
+                let are_unseen = [it.need, dependent.need] == [Dependency::Unknown; 2];
+                it.name == dependent.name || are_unseen && it.host == dependent.host
+            };
+            if !found.iter().any(is_same) {
                 found.push(dependent);
             }
         }
@@ -104,33 +125,28 @@ impl DependencyFacts<'_> {
 
     /// DRBD here does not show whether a host that is not connected runs a domU. Only that host does.
     pub(crate) fn may_have_stranded(&self) -> bool {
-        let mut replicas = self.replicas.iter();
-        replicas.any(|it| it.is_up() && it.role != Role::Primary && !it.is_connected())
+        self.replicas.iter().any(|replica| {
+            let file = self.files.iter().find(|it| it.resource == replica.resource);
+            !replica.is_connected() && may_serve_others(replica, file)
+        })
     }
 
-    /// A domU behind a lost connection that cannot write, until that connection is back.
-    fn stranded(&self, replica: &Replica, link: &DrbdLink<'_>) -> Option<Dependent> {
-        let name = &replica.resource;
-        let inventory = self.inventory_of(link)?;
-        let theirs = inventory.replica(name)?;
-        let file = inventory.configured.iter().find(|it| it.resource == *name);
-        let has_data =
-            theirs.is_up_to_date() || links(theirs, file).iter().any(DrbdLink::is_up_to_date);
-        let has_disk_here = !replica.volumes.iter().any(|it| it.disk.is_unusable());
-        let need = if theirs.role != Role::Primary {
+    /// That host is neither connected nor could it be looked at. If it has reacted, it is up.
+    fn unseen_user(&self, name: &ResourceName, link: &DrbdLink<'_>) -> Option<Dependent> {
+        let mut dead = self.fleet?.here.dead_hosts.iter();
+        if link.is_diskless || dead.any(|dead| link.leads_to(&dead.host)) {
             return None;
-        } else if !has_data && has_disk_here {
-            Dependency::OnlyDisk
-        } else if file.is_some_and(|file| file.lacks_quorum(theirs)) {
-            Dependency::Quorum
-        } else {
-            return None;
-        };
+        }
+        let is_up = !self.is_silent(link) && !self.is_unasked(link) && link.host().is_some();
         Some(Dependent {
             name: self.name_of(name, link),
             host: link.called(),
-            need,
-            certainty: Certainty::Certain,
+            need: Dependency::Unknown,
+            certainty: if is_up {
+                Certainty::IfUnaskedHostGoes
+            } else {
+                Certainty::IfSilentHostIsUp
+            },
             absent: Vec::new(),
         })
     }
@@ -254,6 +270,12 @@ impl DependencyFacts<'_> {
     }
 }
 
+/// While it is Primary here, another host can use it only as a shared resource.
+fn may_serve_others(replica: &Replica, file: Option<&Configured>) -> bool {
+    let is_shared = file.is_some_and(|file| file.options.two_primaries);
+    replica.is_up() && (replica.role != Role::Primary || is_shared)
+}
+
 impl Use<'_> {
     /// For what the user needs this host, if these third hosts stay.
     fn need_beside(&self, staying: &[&DrbdLink<'_>]) -> Option<Dependency> {
@@ -264,6 +286,10 @@ impl Use<'_> {
 
     /// The user's own disk is not UpToDate, and the one here is.
     fn need_of_data(&self) -> Option<Dependency> {
+        if let Some(theirs) = self.theirs {
+            let has_data = !self.replica.volumes.iter().any(|it| it.disk.is_unusable());
+            return (has_data && !theirs.is_up_to_date()).then_some(Dependency::OnlyDisk);
+        }
         let is_good_here = |number: u32| {
             let mut volumes = self.replica.volumes.iter();
             volumes.any(|it| it.number == number && it.disk == Disk::UpToDate)
@@ -288,19 +314,26 @@ impl Use<'_> {
         let tiebreakers = tiebreakers_in(&self.thirds) + usize::from(file.is_diskless());
         let disks = 1 + self.thirds.len() - tiebreakers + usize::from(!self.user.is_diskless);
         let tiebreakers_left = tiebreakers_in(staying);
-        let disks_left = staying.len() - tiebreakers_left + usize::from(self.user.is_up_to_date());
+        let has_own_vote = self
+            .theirs
+            .map_or(self.user.is_up_to_date(), Replica::is_up_to_date);
+        let disks_left = staying.len() - tiebreakers_left + usize::from(has_own_vote);
         2 * disks_left > disks || 2 * disks_left == disks && 2 * tiebreakers_left > tiebreakers
     }
 }
 
 impl Dependent {
     pub(crate) fn keeps_host_up(&self) -> bool {
-        self.certainty != Certainty::IfUnaskedTiebreakerGoes
+        self.certainty < Certainty::IfUnaskedTiebreakerGoes
     }
 
     pub(crate) fn note(&self) -> Note {
         let host = &self.host;
         let mut what = match self.need {
+            Dependency::Unknown => msg!(
+                "may need this host: {} is not connected, and cannot be asked",
+                host
+            ),
             _ if self.certainty != Certainty::Certain => {
                 msg!("runs on {}, and may need this host", host)
             }

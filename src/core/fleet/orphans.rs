@@ -110,9 +110,10 @@ impl Orphan {
     }
 
     /// It can start on this host, and DRBD cannot tell whether its data there is the newest, as after
-    /// a power failure of all hosts.
+    /// a power failure of all hosts, or a split brain.
     pub(crate) fn is_uncertain_on(&self, host: &HostName) -> bool {
-        self.start_on.as_ref() == Some(host) && self.disk == Some(Disk::Consistent)
+        self.start_on.as_ref() == Some(host)
+            && matches!(self.disk, Some(Disk::Consistent | Disk::UpToDate))
     }
 
     /// It can start on this host, but its data there may be old.
@@ -189,10 +190,17 @@ impl DomuOnHost<'_> {
     }
 }
 
+impl DiskOnHost<'_> {
+    /// Without fencing, DRBD calls it UpToDate however long another host has gone on without it.
+    pub(crate) fn may_be_left_behind(&self) -> bool {
+        !self.is_shared && !self.is_primary() && self.replica.is_standalone()
+    }
+}
+
 /// The state of the disk, unless it has the newest data.
 fn old_data(disk: &DiskOnHost<'_>) -> Option<Disk> {
     if disk.replica.is_up_to_date() || disk.is_ahead {
-        return None;
+        return disk.may_be_left_behind().then_some(Disk::UpToDate);
     }
     let volumes = &disk.replica.volumes;
     let old = volumes.iter().find(|volume| volume.disk != Disk::UpToDate);

@@ -350,7 +350,10 @@ impl DomuProblem {
             }
             Problem::Stopped => msg!("stopped"),
             Problem::StoppedWithOlderDisk { resource, .. } => {
-                msg!("stopped, and no disk of {} is UpToDate", resource)
+                msg!(
+                    "stopped, and the disks of {} may lack its last writes",
+                    resource
+                )
             }
             Problem::StoppedAway(host, _) => msg!("stopped on {}", host),
             Problem::StoppedOrRebootingAway(host, _) => {

@@ -282,7 +282,7 @@ pub(crate) fn save(system: &dyn System, diary: &Diary) -> Result<(), Message> {
         .map_err(|why| msg!("{}: {}", DIARY_FILE, why))
 }
 
-/// Removes a decision that a migration has outdated. A round that is running writes the diary itself.
+/// Removes a decision that no longer holds. A round that is running writes the diary itself.
 pub(crate) fn forget_if(
     system: &dyn System,
     domu: &DomuName,
