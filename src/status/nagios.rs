@@ -60,27 +60,17 @@ pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
 
 fn status_alerts(report: &ProblemReport) -> Vec<Alert> {
     let mut alerts = Vec::new();
-    // Such a domU has no problem of its own: its host is reported once for all.
-    let lost = report.domus.iter();
-    let lost = lost.filter(|domu| domu.state == DomuState::Unreachable);
-    let lost = join(lost.map(|domu| &domu.name), ", ");
+    let (lost, stopped): (Vec<&DomuSummary>, _) = report
+        .down_with_a_host()
+        .partition(|domu| domu.state == DomuState::Unreachable);
     if !lost.is_empty() {
-        let what = format!("{lost}: host unreachable");
+        let names = join(lost.iter().map(|domu| &domu.name), ", ");
+        let what = format!("{names}: {}", lost[0].how_down());
         alerts.push(Alert::new(Severity::Critical, what, &[]));
     }
-    let is_told = |domu: &DomuSummary| {
-        report
-            .entries
-            .iter()
-            .any(|it| it.about == domu.name.as_str())
-    };
-    for domu in &report.domus {
-        let misses_a_host = domu.has_silent_host
-            || matches!(domu.drbd, DrbdHealth::NotConnected | DrbdHealth::Degraded);
-        if domu.state == DomuState::Stopped && misses_a_host && !is_told(domu) {
-            let what = format!("{}: stopped", domu.name);
-            alerts.push(Alert::new(Severity::Critical, what, &[]));
-        }
+    for domu in stopped {
+        let what = format!("{}: {}", domu.name, domu.how_down());
+        alerts.push(Alert::new(Severity::Critical, what, &[]));
     }
     for entry in &report.entries {
         let Note { what, advice } = &entry.note;

@@ -16,6 +16,10 @@ use std::time::Duration;
 /// The keys of the problems that were reported, one on each line.
 const TOLD: &str = "/var/lib/xen-migrate/notified";
 
+/// Before the key of a problem that was not found any more, and may only be hidden. If it is found
+/// again, it is reported again.
+const DOUBTFUL: &str = "? ";
+
 pub(super) fn notify(
     context: Context<'_>,
     program: &str,
@@ -27,24 +31,28 @@ pub(super) fn notify(
     let before = system.read(Path::new(TOLD)).unwrap_or_default();
     let before = String::from_utf8_lossy(&before).into_owned();
     let known: BTreeSet<&str> = before.lines().collect();
-    let all: Vec<(String, String)> = report.entries.iter().map(key_and_text).collect();
+    let mut all: Vec<(String, String)> = report.entries.iter().map(key_and_text).collect();
+    for domu in report.down_with_a_host() {
+        let text = format!("{}: {}", domu.name, domu.how_down());
+        all.push((text.clone(), text));
+    }
     let is_new = |line: &&(String, String)| !known.contains(line.0.as_str());
     let mut news: Vec<String> = all
         .iter()
         .filter(is_new)
         .map(|(_, text)| text.clone())
         .collect();
-    let mut open: Vec<&str> = all.iter().map(|(key, _)| key.as_str()).collect();
-    for key in before.lines().filter(|_| args.resolved) {
-        let about = key.split_once(": ").map_or(key, |(about, _)| about);
+    let mut open: Vec<String> = all.iter().map(|(key, _)| key.clone()).collect();
+    for line in before.lines().filter(|_| args.resolved) {
+        let key = line.strip_prefix(DOUBTFUL).unwrap_or(line);
         // A problem that has turned into another one is not over.
-        if report.entries.iter().any(|entry| entry.about == about) {
+        if all.iter().any(|(other, _)| about(other) == about(key)) {
             continue;
         }
-        if is_seen(about, args, report, result) {
+        if is_seen(about(key), args, report, result) {
             news.push(format!("Resolved: {key}"));
         } else {
-            open.push(key);
+            open.push(format!("{DOUBTFUL}{key}"));
         }
     }
     if !news.is_empty() {
@@ -65,6 +73,11 @@ pub(super) fn notify(
     {
         context.console.tell(To::Err, &msg!("{}: {}", TOLD, why));
     }
+}
+
+/// The domU or host of a key.
+fn about(key: &str) -> &str {
+    key.split_once(": ").map_or(key, |(about, _)| about)
 }
 
 /// Whether a problem of this domU or host would have been found. One that is hidden is not over.

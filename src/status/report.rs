@@ -26,6 +26,16 @@ pub(super) struct DomuSummary {
     pub has_silent_host: bool,
 }
 
+impl DomuSummary {
+    /// For one of [`ProblemReport::down_with_a_host`].
+    pub(super) fn how_down(&self) -> &'static str {
+        match self.state {
+            DomuState::Unreachable => "host unreachable",
+            _ => "stopped",
+        }
+    }
+}
+
 pub(super) struct ReportEntry {
     /// A host, a domU, or `DRBD`.
     pub about: String,
@@ -87,6 +97,18 @@ impl ProblemReport {
                 has_silent_host: domu.has_silent_host(),
             });
         }
+    }
+
+    /// The domUs that are or may be down, and have no entry for that: a host that does not answer is
+    /// reported once for all. Monitoring names them all the same.
+    pub(super) fn down_with_a_host(&self) -> impl Iterator<Item = &DomuSummary> {
+        self.domus.iter().filter(|domu| {
+            let is_told = self.entries.iter().any(|it| domu.name == *it.about);
+            let misses_a_host = domu.has_silent_host
+                || matches!(domu.drbd, DrbdHealth::NotConnected | DrbdHealth::Degraded);
+            domu.state == DomuState::Unreachable
+                || domu.state == DomuState::Stopped && misses_a_host && !is_told
+        })
     }
 
     /// `None`: no domU of the table has this name.
