@@ -268,8 +268,9 @@ fn options(
         }
         Some(Err(bad)) => {
             let own = entry.map(|entry| migrate_options::check(toolstack, &entry.options));
-            if let Some(Ok(own)) = own {
-                max_pause = max_pause.or(own.max_pause);
+            let written = entry.and_then(|it| migrate_options::written_max_pause(&it.options));
+            max_pause = max_pause.or(written.and_then(|time| time.parse().ok()));
+            if let Some(Ok(_)) = own {
                 context.step(msg!("options of the entry are ignored: {}", bad));
             } else {
                 context.warn(msg!("Warning: options of the entry are ignored: {}", bad));

@@ -188,7 +188,7 @@ fn send_live(
         abilities: there.and_then(|there| there.wire),
         // A host that asks for the domU has sent its own options.
         max_pause_there: there
-            .filter(|_| !migration.is_fetched)
+            .filter(|_| context.asked_by.is_none())
             .and_then(|there| pause::limit_in_entry(context, there)),
         options,
         how,

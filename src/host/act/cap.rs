@@ -108,7 +108,8 @@ pub(crate) fn lift_if_left(system: &dyn System, domu: &DomuName) -> Result<bool,
         if !is_ours || domain.state.dying {
             continue;
         }
-        is_seen |= domain.state.shutdown.is_none() || domain.state.is_suspended();
+        // A paused one may be being built after a reboot, and gets its cap last (`libxl__build_post`).
+        is_seen |= domain.state.executes() || domain.state.is_suspended();
         // It may have been moved to a CPU pool with another scheduler.
         if let Some((scheduler, cap)) = scheduler::if_any(system, domain.id).map_err(plain)?
             && record.is_left(domain.id, cap)
