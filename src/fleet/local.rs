@@ -110,7 +110,9 @@ impl LocalStatus {
         for seen in standalone.filter_map(|replica| drbd.replica(system, &replica.resource)) {
             let name = &seen.replica.resource;
             // It may be shared, even if no volume on it is active here.
-            if seen.configured.options.two_primaries && owned.iter().all(|(it, _)| it != name) {
+            let may_be_shared =
+                seen.configured.options.two_primaries && owned.iter().all(|(it, _)| it != name);
+            if may_be_shared || self.host_state.is_below_a_guest(system, name) {
                 let guests = self.host_state.guests_apart(system, |it| it == name);
                 let mut split = SharedSplit::new(name);
                 split.add(host, &seen.links(), guests.get(name).map(Vec::as_slice));

@@ -77,7 +77,8 @@ pub(crate) fn third_apart(
     ends.find_map(|(end, other)| {
         let seen = end.replica(name)?;
         let thirds = seen.standalone_thirds(&other.host);
-        apart_from(seen, &end.host, thirds.into_iter())
+        let split = apart_from(seen, &end.host, thirds.into_iter())?;
+        Some(below_guests(name, &[here, there]).unwrap_or(split))
     })
 }
 
@@ -87,7 +88,10 @@ pub(crate) fn apart(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Sp
     let (mut found, mut destroyed) = (Vec::new(), Vec::new());
     for seen in &here.replicas {
         let name = &seen.replica.resource;
-        if let Some(there) = there {
+        let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(there).collect();
+        if let Some(split) = below_guests(name, &ends) {
+            found.push(split);
+        } else if let Some(there) = there {
             if is_either_standalone(name, here, there) {
                 found.push(of_two(seen, here, Some(there), None, &mut destroyed));
             }
@@ -204,6 +208,7 @@ fn if_standalone_again(
     commands.push(Advice::Do(msg!(
         "If it is StandAlone again, decide whose changes to discard for good."
     )));
+    commands.push(spare_other_domus(name));
     let mut with_disks = seen.links();
     with_disks.retain(|link| !link.is_diskless);
     if !is_primary && let Some(keeper) = with_disks.iter().find(|link| link.is_standalone()) {
@@ -253,15 +258,9 @@ pub(crate) fn of_two(
     migration: Option<&Migration>,
     destroyed: &mut Vec<HostName>,
 ) -> Split {
-    // Other domUs have their volumes on it.
     let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(there).collect();
-    let resource = &seen.replica.resource;
-    if ends
-        .iter()
-        .any(|end| end.guests_apart.contains_key(resource))
-        && let Some(split) = SharedSplit::of(resource, &ends)
-    {
-        return split.into();
+    if let Some(split) = below_guests(&seen.replica.resource, &ends) {
+        return split;
     }
     let (name, domu) = (&seen.replica.resource, &here.domu);
     // It was connected, and is StandAlone again.
@@ -340,11 +339,7 @@ pub(crate) fn of_two(
         // Nothing shows what lies on a volume group that is not active.
         let file = &seen.configured;
         if file.options.two_primaries || file.volumes.len() > 1 {
-            let others = msg!(
-                "If another domU has a disk on {}, discard neither side. See docs/shared-storage.md.",
-                name
-            );
-            commands.insert(0, Advice::Do(others));
+            commands.insert(0, spare_other_domus(name));
         }
         if !is_certain {
             commands.push(Advice::Do(msg!(
@@ -397,6 +392,20 @@ pub(crate) fn of_two(
         what,
         commands,
     }
+}
+
+fn spare_other_domus(name: &ResourceName) -> Advice {
+    Advice::Do(msg!(
+        "If another domU has a disk on {}, discard neither side. See docs/shared-storage.md.",
+        name
+    ))
+}
+
+/// Its split brain, if one of these hosts knows of domUs with volumes on it.
+fn below_guests(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<Split> {
+    ends.iter()
+        .find(|end| end.guests_apart.contains_key(name))?;
+    SharedSplit::of(name, ends).map(Split::from)
 }
 
 /// A third replica may have the data of the host whose changes are discarded. `seen`: on that host.

@@ -298,10 +298,12 @@ fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
 
 /// That host may run the domU under another name, or the guest from whose config this one was copied.
 fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
-    if facts.cause.is_cold_move() {
+    if facts.cause == StartCause::ColdRollback {
         return Ok(());
     }
-    if there.has_unread_disks {
+    // Before a cold move it was checked that the guest has these disks. The config may have changed since.
+    let is_moving = facts.cause.is_cold_move();
+    if there.has_unread_disks && !is_moving {
         let what = msg!("{} does not tell which disks its domUs use", there.host);
         let see = Advice::See("xl list -l".to_string()).on(&there.host);
         return Err(Evidence::new(what, [see]));
@@ -310,6 +312,7 @@ fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
         if let DiskKind::Shared(stack) = disk.kind()
             && let Some(user) = there.disks_in_use.get(&stack.identity)
             && (is_first || user.is_first)
+            && !(is_moving && user.domu == *facts.domu)
         {
             return Err(msg!("{} uses {} on {}", user.domu, disk.target, there.host).into());
         }

@@ -215,17 +215,18 @@ impl Checks<'_> {
     /// Only a start asks every host whether another domU uses a shared disk. The start after a failed
     /// move must not wait for that, so the guest has to have all such disks already.
     fn no_shared_disk_is_new(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
-        let in_use: Vec<&str> = source.disks.iter().filter_map(shared_identity).collect();
+        let written = || source.disks.iter().filter(|disk| disk.is_written());
+        let in_use: Vec<&str> = written().filter_map(shared_identity).collect();
         let is_new = |disk: &&DiskSeen| {
             disk.is_written()
-                && source.disks.iter().all(|it| it.target != disk.target)
+                && written().all(|it| it.target != disk.target)
                 && shared_identity(disk).is_some_and(|it| !in_use.contains(&it))
         };
         for host in [source, config_owner(source, target, self.migration)] {
             if let Some(disk) = config_disks(host).unwrap_or_default().iter().find(is_new) {
                 let (path, domu) = (&disk.target, &source.domu);
                 let seen = msg!(
-                    "the config on {} has the shared disk {}, which {} is not using",
+                    "the config on {} has the shared disk {}, which {} does not write to yet",
                     host.host,
                     path,
                     domu
