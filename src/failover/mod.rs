@@ -6,6 +6,7 @@
 mod declare;
 mod facts;
 mod one;
+mod overlooked;
 mod start;
 mod unfinished;
 mod whole_host;

@@ -13,6 +13,7 @@ use crate::core::fleet::{Domu, Fleet, Orphan, Orphans, Problem};
 use crate::core::inventory::Scope;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join, unique};
+use crate::failover::overlooked;
 use crate::fleet::{self, FleetRequest, KnownNames, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
@@ -90,8 +91,14 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
     let declaration = Declaration::of_whole_hosts(&fleet, silent, &ours, &orphans);
     tell_kept_off(context, args, &orphans);
     warn_of_stopped(context, &declaration);
+    let is_overlooked = overlooked::tell(context, args, &fleet, dead, &domus);
+    let at_best = if is_overlooked {
+        Exit::Partly
+    } else {
+        Exit::Done
+    };
     if orphans.is_empty() && clustered.is_empty() {
-        let text = if left_out.is_empty() && orphans.kept_off.is_empty() {
+        let text = if left_out.is_empty() && orphans.kept_off.is_empty() && !is_overlooked {
             msg!("Nothing to start: no domU of {} is down.", dead)
         } else {
             msg!("Nothing to start: no other domU of {} is down.", dead)
@@ -99,7 +106,7 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
         console.tell(To::Out, &text);
         declare_if_confirmed(context, args, us, &declaration);
         warn_of_absent(context, args, dead, &declaration);
-        return Ok(Exit::Done);
+        return Ok(at_best);
     }
 
     let uncertain = orphans.to_start.iter().filter(|it| it.is_uncertain_on(us));
@@ -145,7 +152,7 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
         declare_if_confirmed(context, args, us, &declaration);
     }
     warn_of_absent(context, args, dead, &declaration);
-    Ok(exit)
+    Ok(if exit == Exit::Done { at_best } else { exit })
 }
 
 fn warn_of_stopped(context: Context<'_>, declaration: &Declaration) {
@@ -355,7 +362,7 @@ fn tell_uncertain(
     domus: &[DomuName],
 ) {
     let text = msg!(
-        "Not started, because the data on {} may be old (DRBD Consistent): {}",
+        "Not started, because the data on {} may be old: {}",
         us,
         join(domus, ", ")
     );
