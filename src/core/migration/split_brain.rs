@@ -542,7 +542,7 @@ fn discard_on(
 /// StandAlone, and the other is often Connecting.
 ///
 /// With a third disk, only the keeper is called. The third may have the discarded changes, and
-/// would write them back: in the same resync, or when it returns.
+/// write them back if it connects first, or when it returns.
 pub(super) fn discarding(
     generation: Option<DrbdVersion>,
     seen: &ReplicaSeen,

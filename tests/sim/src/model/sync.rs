@@ -400,7 +400,7 @@ impl Fleet {
     pub(crate) fn finish_syncs(&mut self) {
         self.stall_syncs();
         self.finish_verifies();
-        let mut over = Vec::new();
+        let (clock, mut over) = (self.clock, Vec::new());
         for resource in &self.resources {
             for (host, replica) in &resource.on {
                 for (peer, link) in &replica.peers {
@@ -416,6 +416,10 @@ impl Fleet {
             let Some(from) = self.replica(&source, &resource).cloned() else {
                 continue;
             };
+            let link = self.link_mut(&target, &resource, &source);
+            if link.is_none_or(|link| link.sync_until.is_none_or(|t| t > clock)) {
+                continue;
+            }
             if let Some(to) = self.replica_mut(&target, &resource) {
                 to.current = from.current;
                 to.history = from.history;
@@ -456,7 +460,34 @@ impl Fleet {
                 }
             }
             self.log(format!("{source}–{target}: {resource} resync is over"));
+            self.cancel_other_syncs(&resource, &target);
             self.call_handler("after-resync-target", &target, &resource, &source);
+        }
+    }
+
+    /// DRBD 9 runs one resync to a disk at a time, and drops the others when that has ended
+    /// (`drbd_sender.c`, `__cancel_other_resyncs`). If the data differ, the two compare it again.
+    fn cancel_other_syncs(&mut self, resource: &str, target: &str) {
+        let replica = self.replica(target, resource).expect("a replica");
+        let links = replica.connected();
+        let links = links.filter(|(_, link)| link.replication == Replication::SyncTarget);
+        let sources: Vec<String> = links.map(|(peer, _)| peer.clone()).collect();
+        for source in sources {
+            let data = |host| self.replica(host, resource).map(|it| &it.data);
+            let is_equal = self.compare(resource, &source, target) == Comparison::Same
+                && data(&source) == data(target);
+            for (host, peer) in [(source.as_str(), target), (target, &source)] {
+                if let Some(link) = self.link_mut(host, resource, peer) {
+                    link.replication = Replication::Established;
+                    link.sync_until = None;
+                    if is_equal {
+                        link.clear_bitmap();
+                    }
+                }
+            }
+            if !is_equal {
+                self.handshake(resource, &source, target);
+            }
         }
     }
 
