@@ -110,12 +110,15 @@ pub(crate) fn lift_if_left(system: &dyn System, domu: &DomuName) -> Result<bool,
         }
         // A paused one may be being built after a reboot, and gets its cap last (`libxl__build_post`).
         is_seen |= domain.state.executes() || domain.state.is_suspended();
+        let is_paused = domain.state.paused && domain.state.shutdown.is_none();
+        is_seen |= is_paused && record.lifted == Some(domain.id);
         // It may have been moved to a CPU pool with another scheduler.
         if let Some((scheduler, cap)) = scheduler::if_any(system, domain.id).map_err(plain)?
             && record.is_left(domain.id, cap)
         {
             scheduler::set_cap(system, scheduler, domain.id, record.own).map_err(plain)?;
             was_left = true;
+            is_seen |= is_paused;
         }
     }
     if is_seen {
