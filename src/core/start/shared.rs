@@ -298,10 +298,7 @@ fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
 
 /// That host may run the domU under another name, or the guest from whose config this one was copied.
 fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
-    if facts.cause == StartCause::ColdRollback {
-        return Ok(());
-    }
-    // Before a cold move it was checked that the guest has these disks. The config may have changed since.
+    // Before a cold move it was checked that the guest has these disks, so only a known user counts.
     let is_moving = facts.cause.is_cold_move();
     if there.has_unread_disks && !is_moving {
         let what = msg!("{} does not tell which disks its domUs use", there.host);
