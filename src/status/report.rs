@@ -103,7 +103,9 @@ impl ProblemReport {
     /// reported once for all. Monitoring names them all the same.
     pub(super) fn down_with_a_host(&self) -> impl Iterator<Item = &DomuSummary> {
         self.domus.iter().filter(|domu| {
-            let is_told = self.entries.iter().any(|it| domu.name == *it.about);
+            let own = self.entries.iter().filter(|it| domu.name == *it.about);
+            let mut problems = own.filter_map(|it| it.problem.as_ref());
+            let is_told = problems.any(Problem::is_only_a_stop);
             let misses_a_host = domu.has_silent_host
                 || matches!(domu.drbd, DrbdHealth::NotConnected | DrbdHealth::Degraded);
             domu.state == DomuState::Unreachable

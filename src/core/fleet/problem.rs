@@ -224,7 +224,7 @@ pub enum LinkFix {
 
 impl Problem {
     /// It says no more than that the domU is not running.
-    pub(super) fn is_only_a_stop(&self) -> bool {
+    pub(crate) fn is_only_a_stop(&self) -> bool {
         matches!(
             self,
             Problem::Stopped
