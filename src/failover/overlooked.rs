@@ -2,9 +2,10 @@
 
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
-use crate::core::drbd::{Configured, Role};
+use crate::core::drbd::{Replica, Role};
 use crate::core::fleet::{Domu, Fleet};
-use crate::core::names::{HostName, join};
+use crate::core::inventory::Inventory;
+use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
@@ -17,59 +18,83 @@ pub(super) fn tell(
     dead: &HostName,
     known: &[Domu<'_>],
 ) -> bool {
-    let here = &fleet.here;
-    for what in &here.unseen {
-        context.err(msg!("Cannot check whether a domU is down: {}", what));
-    }
-    if !here.unseen.is_empty() {
-        return true;
-    }
-    let (mut may_be_down, mut unused) = (false, Vec::new());
-    for file in here.configured.iter().filter(|it| it.has_host(dead)) {
-        let name = &file.resource;
-        let Some(replica) = here.replica(name).filter(|it| it.is_up()) else {
-            may_be_down |= tell_down(context, args, fleet, file, known);
+    let mut may_be_down = false;
+    let mut told: Vec<&DomuName> = known.iter().map(|domu| &domu.name).collect();
+    told.extend(&args.except);
+    for host in fleet.inventories() {
+        let resources = shared_with(host, dead);
+        if host.host == fleet.here.host || !resources.is_empty() {
+            for what in &host.unseen {
+                let what = msg!("{}: {}", host.host, what);
+                context.err(msg!("Cannot check whether a domU is down: {}", what));
+                may_be_down = true;
+            }
+        }
+        if !host.unseen.is_empty() {
             continue;
-        };
-        let inventories = fleet.inventories();
-        let mut configs = inventories.iter().flat_map(|it| &it.configs);
-        let has_config = configs.any(|config| config.all_resources().any(|it| it == name));
-        let is_in_use = replica.role == Role::Primary || replica.peer_is_primary();
-        if !has_config && !is_in_use && !file.is_diskless() {
-            unused.push(name);
+        }
+        // A domU whose disks are all down, and that no table has, is in no list of domUs.
+        for config in &host.configs {
+            let domu = &config.domu;
+            let is_down = |name: &&ResourceName| !host.replica(name).is_some_and(Replica::is_up);
+            let mut own = config.resources.iter().filter(|it| resources.contains(it));
+            if let Some(name) = own.find(is_down)
+                && !told.contains(&domu)
+                && !host.marks.get(domu).is_some_and(|mark| mark.off)
+            {
+                tell_down(context, fleet, domu, name, &host.host);
+                told.push(domu);
+                may_be_down = true;
+            }
         }
     }
-    if !unused.is_empty() {
+    warn_of_unused(context, fleet, dead);
+    may_be_down
+}
+
+fn shared_with<'a>(host: &'a Inventory, dead: &HostName) -> Vec<&'a ResourceName> {
+    let files = host.configured.iter();
+    let files = files.filter(|file| file.has_host(dead) && !file.is_diskless());
+    files.map(|file| &file.resource).collect()
+}
+
+/// Without fencing, DRBD will call that disk UpToDate, so this is the only warning.
+fn tell_down(
+    context: Context<'_>,
+    fleet: &Fleet,
+    domu: &DomuName,
+    name: &ResourceName,
+    host: &HostName,
+) {
+    let why = msg!(
+        "DRBD {} is down on {}, and lacks all that was written since",
+        name,
+        host
+    );
+    let text = msg!("{} may be down, and cannot be started: {}", domu, why);
+    let up = Advice::If(
+        msg!("the last writes may be lost"),
+        format!("drbdadm up {name}"),
+    );
+    let up = up.on(host).read_on(&fleet.here.host);
+    context.console.advise(To::Err, &text, &[up], 2);
+}
+
+/// They may be those of retired domUs.
+fn warn_of_unused(context: Context<'_>, fleet: &Fleet, dead: &HostName) {
+    let (here, inventories) = (&fleet.here, fleet.inventories());
+    let has_config = |name: &ResourceName| {
+        let mut configs = inventories.iter().flat_map(|it| &it.configs);
+        configs.any(|config| config.all_resources().any(|it| it == name))
+    };
+    let is_in_use = |it: &Replica| it.role == Role::Primary || it.peer_is_primary();
+    let mut unused = shared_with(here, dead);
+    unused.retain(|name| !has_config(name) && !here.replica(name).is_some_and(is_in_use));
+    if here.unseen.is_empty() && !unused.is_empty() {
         context.warn(msg!(
             "Warning: no domU can be started on these DRBD resources of {}, because no readable config names them: {}",
             dead,
             join(unused, ", ")
         ));
     }
-    may_be_down
-}
-
-/// A domU whose disks are all down, and that no table here has, is in no list of domUs.
-fn tell_down(
-    context: Context<'_>,
-    args: &FailoverArgs,
-    fleet: &Fleet,
-    file: &Configured,
-    known: &[Domu<'_>],
-) -> bool {
-    let (here, name) = (&fleet.here, &file.resource);
-    let mut is_any = false;
-    for config in here.configs.iter().filter(|it| it.resources.contains(name)) {
-        let domu = &config.domu;
-        let is_stopped = here.marks.get(domu).is_some_and(|mark| mark.off);
-        if is_stopped || args.except.contains(domu) || known.iter().any(|it| it.name == *domu) {
-            continue;
-        }
-        let why = msg!("DRBD {} is down", name);
-        let text = msg!("{} may be down, and cannot be started: {}", domu, why);
-        let up = Advice::Fix(format!("drbdadm up {name}"));
-        context.console.advise(To::Err, &text, &[up], 2);
-        is_any = true;
-    }
-    is_any
 }
