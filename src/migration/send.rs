@@ -200,8 +200,8 @@ fn send_live(
         context.err(failure.text.clone());
     }
     recording.note_pause(progress.pause);
-    let is_over_limit = sent.as_ref().is_err_and(|failure| failure.is_over_limit);
-    if is_over_limit {
+    let is_wanted = sent.as_ref().is_err_and(|failure| failure.is_wanted);
+    if is_wanted {
         recording.note_cancelled();
     }
     let settled = settle(session, migration, &sent);
@@ -228,7 +228,7 @@ fn send_live(
         // The domU has arrived, and only the end of the connection was lost.
         Err(failure) if arrived => context.step(failure.why.clone()),
         Err(failure) if failure.cancelled => {
-            let is_wanted = is_over_limit || context.stopping();
+            let is_wanted = is_wanted || context.stopping();
             let to = if is_wanted { To::Cancelled } else { To::Err };
             let text = msg!("Migration cancelled: {}", failure.why);
             context.console.tell(to, &text);

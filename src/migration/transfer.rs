@@ -138,10 +138,11 @@ pub(crate) fn run<'a>(
         return Ok(successful);
     }
     let is_stopped_there = |line: &str| line.contains(REFUSAL) && line.ends_with(STOPPED);
-    if output.stderr.lines().any(is_stopped_there) {
+    let was_stopped_there = output.stderr.lines().any(is_stopped_there);
+    if was_stopped_there {
         monitor.stopped.get_or_insert(msg!("stopped on request"));
     }
-    let is_over_limit = monitor.pause.cancelled.is_some() || monitor.has_timed_out;
+    let is_wanted = monitor.pause.cancelled.is_some() || monitor.has_timed_out || was_stopped_there;
     // After a cancellation xl only reports that its ssh has ended, which is not the reason.
     let stopped = monitor.stopped.or(monitor.pause.cancelled);
     let cancelled = stopped.is_some();
@@ -152,7 +153,7 @@ pub(crate) fn run<'a>(
     Err(TransferFailure {
         why,
         cancelled,
-        is_over_limit,
+        is_wanted,
         has_log: !cancelled,
     })
 }
@@ -185,8 +186,8 @@ pub(crate) struct TransferFailure {
     pub why: Message,
     /// xen-migrate itself ended it.
     pub cancelled: bool,
-    /// It did so because of `--max-pause` or `--timeout`.
-    pub is_over_limit: bool,
+    /// It did so because of `--max-pause` or `--timeout`, or because the target has asked for it.
+    pub is_wanted: bool,
     /// The log of `xl migrate` says more.
     pub has_log: bool,
 }
@@ -197,7 +198,7 @@ impl From<Message> for TransferFailure {
         TransferFailure {
             why,
             cancelled: false,
-            is_over_limit: false,
+            is_wanted: false,
             has_log: false,
         }
     }

@@ -18,14 +18,17 @@ pub(crate) struct CapRecord {
     pub own: u32,
     /// The last caps that the migration may have set. Any other was set by the operator since.
     pub ours: Vec<u32>,
-    /// The id of the domain that has got its own cap back.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lifted: Option<u32>,
+    /// The id of the domain that was slowed.
+    #[serde(default)]
+    pub id: u32,
+    /// That domain has got its own cap back.
+    #[serde(default)]
+    pub is_lifted: bool,
 }
 
 impl CapRecord {
     pub(crate) fn is_left(&self, id: u32, cap: u32) -> bool {
-        self.lifted != Some(id) && cap != self.own && self.ours.contains(&cap)
+        !(self.is_lifted && self.id == id) && cap != self.own && self.ours.contains(&cap)
     }
 
     /// Before this cap is set. A guest that is rebooting may take one of the two before it along.
@@ -58,7 +61,8 @@ mod tests {
                 scheduler: Scheduler::Credit2,
                 own,
                 ours: vec![],
-                lifted: None,
+                id: 1,
+                is_lifted: false,
             };
             assert_eq!(record.cap_for(percent).0, cap);
         }

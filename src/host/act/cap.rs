@@ -34,7 +34,7 @@ impl<'a> Throttle<'a> {
 
     /// Leaves the guest so many percent of its speed. Returns [`CapRecord::cap_for`].
     pub(crate) fn slow_to(&mut self, percent: u32) -> Result<(u32, f64), Message> {
-        self.adopt_operators_cap();
+        self.adopt_operators_cap()?;
         let mut record = match self.record.clone() {
             Some(record) => record,
             None => {
@@ -43,7 +43,8 @@ impl<'a> Throttle<'a> {
                     scheduler,
                     own,
                     ours: Vec::new(),
-                    lifted: None,
+                    id: self.id,
+                    is_lifted: false,
                 }
             }
         };
@@ -59,12 +60,17 @@ impl<'a> Throttle<'a> {
 
     /// The record stays for [`lift_if_left`]: a guest that reboots may have taken the cap along.
     pub(crate) fn lift(&mut self) -> Result<(), Message> {
-        self.adopt_operators_cap();
+        // Ours must go in any case.
+        if let Err(why) = self.adopt_operators_cap() {
+            let (domu, why) = (&self.domu, why.english());
+            let text = format!("{domu}: cannot see whether somebody else has set a cap: {why}");
+            self.system.log(&text);
+        }
         let Some(record) = &mut self.record else {
             return Ok(());
         };
         scheduler::set_cap(self.system, record.scheduler, self.id, record.own).map_err(plain)?;
-        record.lifted = Some(self.id);
+        record.is_lifted = true;
         if let Err(why) = caps::write(self.system, &self.domu, record) {
             self.system.log(&of_file(&self.domu, &why).english());
         }
@@ -81,16 +87,19 @@ impl<'a> Throttle<'a> {
     }
 
     /// A cap that somebody else has set meanwhile is the domain's own from now on.
-    fn adopt_operators_cap(&mut self) {
-        if let (Some(record), Some(last_set)) = (&mut self.record, self.last_set)
-            && let Ok(cap) = scheduler::cap(self.system, record.scheduler, self.id)
-            && cap != last_set
-        {
+    fn adopt_operators_cap(&mut self) -> Result<(), Message> {
+        let (Some(record), Some(last_set)) = (&mut self.record, self.last_set) else {
+            return Ok(());
+        };
+        let read = || scheduler::cap(self.system, record.scheduler, self.id);
+        let cap = read().or_else(|_| read()).map_err(plain)?;
+        if cap != last_set {
             record.own = cap;
             if let Err(why) = caps::write(self.system, &self.domu, record) {
                 self.system.log(&of_file(&self.domu, &why).english());
             }
         }
+        Ok(())
     }
 }
 
@@ -111,7 +120,7 @@ pub(crate) fn lift_if_left(system: &dyn System, domu: &DomuName) -> Result<bool,
         // A paused one may be being built after a reboot, and gets its cap last (`libxl__build_post`).
         is_seen |= domain.state.executes() || domain.state.is_suspended();
         let is_paused = domain.state.paused && domain.state.shutdown.is_none();
-        is_seen |= is_paused && record.lifted == Some(domain.id);
+        is_seen |= is_paused && record.id == domain.id;
         // It may have been moved to a CPU pool with another scheduler.
         if let Some((scheduler, cap)) = scheduler::if_any(system, domain.id).map_err(plain)?
             && record.is_left(domain.id, cap)
