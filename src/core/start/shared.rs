@@ -298,9 +298,9 @@ fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
 
 /// That host may run the domU under another name, or the guest from whose config this one was copied.
 fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
-    // Before a cold move it was checked that the guest has these disks, so only a known user counts.
+    // A target that is in trouble must not keep the guest from starting again where it was.
     let is_moving = facts.cause.is_cold_move();
-    if there.has_unread_disks && !is_moving {
+    if there.has_unread_disks && facts.cause != StartCause::ColdRollback {
         let what = msg!("{} does not tell which disks its domUs use", there.host);
         let see = Advice::See("xl list -l".to_string()).on(&there.host);
         return Err(Evidence::new(what, [see]));

@@ -62,9 +62,12 @@ impl HostState {
         self.all_configs(system).iter().any(lies_on_it) || !self.guests_on(system, name).is_empty()
     }
 
-    /// Fills in [`DomuSnapshot::disks_in_use`]. They only matter to a host that is Primary, too.
+    /// Fills in [`DomuSnapshot::disks_in_use`]. They only matter to a host that is Primary too, or may be.
     pub(crate) fn add_disks_in_use(&self, system: &dyn System, seen: &mut DomuSnapshot) {
-        let is_dual = |it: &Replica| it.role == Role::Primary && it.peer_is_primary();
+        let is_dual = |it: &Replica| {
+            let is_apart = !it.is_connected() && self.allows_two_primaries(&it.resource);
+            it.role == Role::Primary && (it.peer_is_primary() || is_apart)
+        };
         if !self.may_share_a_resource() || !self.drbd.replicas.iter().any(is_dual) {
             return;
         }
