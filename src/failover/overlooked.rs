@@ -37,13 +37,16 @@ pub(super) fn tell(
         for config in &host.configs {
             let domu = &config.domu;
             let is_down = |name: &&ResourceName| !host.replica(name).is_some_and(Replica::is_up);
-            let mut own = config.resources.iter().filter(|it| resources.contains(it));
-            if let Some(name) = own.find(is_down)
-                && !told.contains(&domu)
-                && !host.marks.get(domu).is_some_and(|mark| mark.off)
-            {
+            let mut own = config.all_resources().filter(|it| resources.contains(it));
+            let Some(name) = own.find(is_down).filter(|_| !told.contains(&domu)) else {
+                continue;
+            };
+            told.push(domu);
+            if let Some(mark) = host.marks.get(domu).filter(|mark| mark.off) {
+                let (how, since) = (mark.in_words(), context.console.time(mark.since));
+                context.out(msg!("{} is not started: {} ({})", domu, how, since));
+            } else {
                 tell_down(context, fleet, domu, name, &host.host);
-                told.push(domu);
                 may_be_down = true;
             }
         }
@@ -54,7 +57,7 @@ pub(super) fn tell(
 
 fn shared_with<'a>(host: &'a Inventory, dead: &HostName) -> Vec<&'a ResourceName> {
     let files = host.configured.iter();
-    let files = files.filter(|file| file.has_host(dead) && !file.is_diskless());
+    let files = files.filter(|file| file.has_host(dead));
     files.map(|file| &file.resource).collect()
 }
 
@@ -88,7 +91,12 @@ fn warn_of_unused(context: Context<'_>, fleet: &Fleet, dead: &HostName) {
         configs.any(|config| config.all_resources().any(|it| it == name))
     };
     let is_in_use = |it: &Replica| it.role == Role::Primary || it.peer_is_primary();
+    let is_diskless = |name: &ResourceName| {
+        let mut files = here.configured.iter();
+        files.any(|file| file.resource == *name && file.is_diskless())
+    };
     let mut unused = shared_with(here, dead);
+    unused.retain(|name| !is_diskless(name));
     unused.retain(|name| !has_config(name) && !here.replica(name).is_some_and(is_in_use));
     if here.unseen.is_empty() && !unused.is_empty() {
         context.warn(msg!(
