@@ -373,6 +373,7 @@ impl<'a> Domu<'a> {
         let is_pending = on.is_in_migration() || on.row.is_some_and(|row| row.open.contains(name));
         if on.running().is_some() {
             problems.extend(not_replicated(disk));
+            problems.extend(not_promoted(on, disk));
             let seen = on.snapshot.and_then(|it| it.any_replica(name));
             if seen.is_some_and(|seen| seen.is_open()) && !is_pending {
                 problems.push(Problem::DualPrimaryLeftEnabled(name.clone()));
@@ -748,6 +749,19 @@ fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
         }
     }
     problems
+}
+
+/// The domU runs on this disk, and the host that it would go to has not promoted it since its boot.
+fn not_promoted(on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>) -> Option<Problem> {
+    if !disk.is_shared || !disk.replica.is_connected() || disk.replica.peer_is_primary() {
+        return None;
+    }
+    let mut targets = on.listed.into_iter().flatten().chain(on.home());
+    let host = targets.find(|host| {
+        let mut links = disk.links.iter();
+        links.any(|link| link.leads_to(host) && link.is_up_to_date())
+    })?;
+    Some(Problem::NotPromoted(disk.name().clone(), host.clone()))
 }
 
 /// DRBD calls a connected disk UpToDate if it has what the guest has seen, so any other is older.

@@ -110,6 +110,8 @@ pub enum Problem {
     StandAlone,
     StandAloneAfterMigration,
     SharedSplit(SharedSplit),
+    /// No other host has this shared resource as Primary, and this one could.
+    NotPromoted(ResourceName, HostName),
     /// A volume is not active, or a file system is not mounted.
     DiskMissing(Note),
     NotConnected {
@@ -294,6 +296,7 @@ impl Problem {
                     | Problem::StoppedAway(..)
                     | Problem::OutdatedEntry(_)
                     | Problem::SharedSplit(_)
+                    | Problem::NotPromoted(..)
             )
     }
 }
@@ -364,6 +367,9 @@ impl DomuProblem {
                 msg!("not running here; a shared resource does not show whether it runs elsewhere")
             }
             Problem::SharedSplit(split) => split.note().what,
+            Problem::NotPromoted(name, host) => {
+                msg!("cannot migrate: DRBD {} is Secondary on {}", name, host)
+            }
             Problem::DiskMissing(note) => note.what.clone(),
             Problem::Interrupted(host, interruption) => interruption.in_words(host),
             Problem::CleanupPending { open, .. } => msg!(
@@ -498,6 +504,9 @@ impl DomuProblem {
             Problem::NotFound => vec![OwnCommand::Check.see()],
             Problem::NotRunningHere => vec![look],
             Problem::SharedSplit(split) => split.note().advice,
+            Problem::NotPromoted(name, host) => {
+                vec![Advice::Fix(format!("drbdadm primary {name}")).on(host)]
+            }
             Problem::DiskMissing(note) => note.advice.clone(),
             Problem::RunningButKeptOff => start_or_stop(domu, &self.host),
             Problem::DamagedMark(_, teller) => start_or_stop(domu, teller),
