@@ -317,7 +317,7 @@ fn looks(
     }
     // A start asks about one domU.
     if let [only] = &mut snapshots[..] {
-        all.add_disks_in_use(context.system, only);
+        all.add_disk_users(context.system, only);
     }
     Ok(snapshots)
 }

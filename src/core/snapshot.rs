@@ -60,9 +60,9 @@ pub struct DomuSnapshot {
     /// For each of those that is not connected: all domUs that run on it here.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub guests_apart: BTreeMap<ResourceName, Vec<DomuName>>,
-    /// For a host that may start it: the disks to which the domUs here write, by [`Stack::identity`].
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub disks_in_use: BTreeMap<String, storage::DiskUser>,
+    /// For a host that may start it: what the domUs here write to, on resources with two Primaries.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disk_users: Vec<storage::DiskUser>,
     /// The toolstack has not told the disks of some domU.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unread_disks: bool,

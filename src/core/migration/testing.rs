@@ -123,7 +123,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         replicas: vec![],
         shared_replicas: vec![],
         guests_apart: Default::default(),
-        disks_in_use: Default::default(),
+        disk_users: Vec::new(),
         has_unread_disks: false,
         generation: Some(DrbdVersion::V84),
         config: Asked::Yes(Some(ConfigSeen {

@@ -306,12 +306,12 @@ fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
         return Err(Evidence::new(what, [see]));
     }
     for (disk, is_first) in written_on_drbd(facts.disks) {
-        if let DiskKind::Shared(stack) = disk.kind()
-            && let Some(user) = there.disks_in_use.get(&stack.identity)
-            && (is_first || user.is_first)
-            && !(is_moving && user.domu == *facts.domu)
-        {
-            return Err(msg!("{} uses {} on {}", user.domu, disk.target, there.host).into());
+        let Some(stack) = &disk.stack else { continue };
+        for user in &there.disk_users {
+            let is_itself = is_moving && user.domu == *facts.domu;
+            if !is_itself && user.excludes(&stack.extent, is_first) {
+                return Err(msg!("{} uses {} on {}", user.domu, disk.target, there.host).into());
+            }
         }
     }
     Ok(())

@@ -1,8 +1,8 @@
 //! Makes a [`Stack`] of the devices and files that the kernel shows below a disk.
 
-use super::{Exclusive, Stack};
+use super::{Exclusive, Extent, Stack};
 use crate::core::drbd::Configured;
-use crate::core::names::{ResourceName, unique};
+use crate::core::names::{ResourceName, join, unique};
 
 /// Two hosts can have these mounted at the same time.
 const CLUSTER_FILE_SYSTEMS: [&str; 2] = ["ocfs2", "gfs2"];
@@ -86,6 +86,7 @@ impl Layer {
         Some(Stack {
             resources: unique(found.resources.iter().map(|it| it.resource.clone())),
             identity,
+            extent: self.extent(configured),
             sectors: self.sectors,
             exclusive,
         })
@@ -97,6 +98,24 @@ impl Layer {
             return None;
         };
         volume_of(minor, configured).map(|(file, _)| &file.resource)
+    }
+
+    pub(crate) fn extent(&self, configured: &[Configured]) -> Extent {
+        if let LayerKind::Drbd { minor } = self.kind
+            && let Some((file, number)) = volume_of(minor, configured)
+        {
+            return Extent::of_volume(&file.resource, number);
+        }
+        let mut lower: Vec<Extent> = self.lower.iter().map(|it| it.extent(configured)).collect();
+        lower.sort_by(|a, b| a.name.cmp(&b.name));
+        let name = match self.lvm_uuid() {
+            Some(uuid) => uuid.to_string(),
+            None => {
+                let names = lower.iter().map(|it| &it.name);
+                format!("{} on ({})", self.kind.name(), join(names, ", "))
+            }
+        };
+        Extent::on(name, lower)
     }
 
     fn volume_group(&self) -> Option<&str> {
@@ -153,8 +172,13 @@ impl<'a> Findings<'a> {
             lower.push(self.visit(layer, configured));
         }
         lower.sort_unstable();
-        let lower = lower.join(", ");
-        let own = match &layer.kind {
+        format!("{} on ({})", layer.kind.name(), lower.join(", "))
+    }
+}
+
+impl LayerKind {
+    fn name(&self) -> String {
+        match self {
             // kpartx appends the uuid of the device below, or else its number on this host.
             LayerKind::Mapped { uuid } if uuid.starts_with("part") => {
                 uuid.split('-').next().unwrap_or_default().to_string()
@@ -164,8 +188,7 @@ impl<'a> Findings<'a> {
             LayerKind::Loop => "loop".to_string(),
             LayerKind::File { file_system, path } => format!("{file_system} {path:?}"),
             LayerKind::Drbd { .. } | LayerKind::Other(_) => "other".to_string(),
-        };
-        format!("{own} on ({lower})")
+        }
     }
 }
 
@@ -180,6 +203,7 @@ fn volume_of(minor: u32, configured: &[Configured]) -> Option<(&Configured, u32)
 mod tests {
     use super::*;
     use crate::core::drbd::{ConfiguredVolume, Options};
+    use crate::core::storage::DiskUser;
 
     const GROUP: &str = "LVM-aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";
 
@@ -277,6 +301,45 @@ mod tests {
             ),
         ] {
             assert_eq!(stack(&top).unwrap().exclusive, Some(why), "{top:?}");
+        }
+    }
+
+    #[test]
+    fn a_disk_excludes_what_it_lies_in_and_what_lies_in_it() {
+        let configured = [resource("big", 0, true), resource("more", 1, true)];
+        let excludes = |used: &Layer, wanted: &Layer, is_first: bool| {
+            let user = DiskUser {
+                domu: "web".parse().unwrap(),
+                extent: used.extent(&configured),
+                is_first,
+            };
+            user.excludes(&wanted.extent(&configured), is_first)
+        };
+        let part = |number, of: Layer| layer(LayerKind::Partition { number }, &[of]);
+        let web = || volume("web", &[drbd(0)]);
+        let real = || volume("web-real", &[drbd(0)]);
+        let origin = || volume("web", &[real()]);
+        let image = |path| file("ocfs2", path, drbd(0));
+        let looped = layer(LayerKind::Loop, &[image("/a")]);
+        // Whether they exclude each other as first disks, and as further ones.
+        for (one, other, expected) in [
+            (web(), web(), [true, false]),
+            (web(), origin(), [true, false]),
+            (part(1, web()), part(1, origin()), [true, false]),
+            (web(), drbd(0), [true, true]),
+            (web(), part(1, origin()), [true, true]),
+            (image("/a"), looped, [true, true]),
+            (web(), drbd(1), [false, false]),
+            (web(), volume("mail", &[drbd(0)]), [false, false]),
+            (web(), volume("backup", &[real()]), [false, false]),
+            (part(1, web()), part(2, web()), [false, false]),
+            (part(1, drbd(0)), part(1, drbd(1)), [false, false]),
+            (image("/a"), image("/b"), [false, false]),
+        ] {
+            for (used, wanted) in [(&one, &other), (&other, &one)] {
+                let found = [true, false].map(|is_first| excludes(used, wanted, is_first));
+                assert_eq!(found, expected, "{used:?} {wanted:?}");
+            }
         }
     }
 

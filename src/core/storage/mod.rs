@@ -5,14 +5,16 @@
 //! on two hosts all the time, so its roles tell nothing about them, and this program never changes
 //! its role or its options.
 
+mod extent;
 mod layers;
 pub(crate) mod shared;
 
+pub use extent::{DiskUser, Extent};
 pub(crate) use layers::{Layer, LayerKind};
 
 use crate::core::advice::Advice;
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
+use crate::core::names::{HostName, ResourceName, join, unique};
 use crate::core::snapshot::DiskSeen;
 use crate::msg;
 use serde::{Deserialize, Serialize};
@@ -34,6 +36,8 @@ pub struct Stack {
     pub resources: Vec<ResourceName>,
     /// The same text on two hosts if it is the same data, whatever it is called.
     pub identity: String,
+    #[serde(default)]
+    pub extent: Extent,
     /// The size of a volume. A host that has missed an `lvextend` still shows the old one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sectors: Option<u64>,
@@ -87,14 +91,6 @@ impl Stack {
     pub(crate) fn top(&self) -> &str {
         self.identity.split(' ').next().unwrap_or_default()
     }
-}
-
-/// A running domU that writes to a disk.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiskUser {
-    pub domu: DomuName,
-    /// See [`written_on_drbd`].
-    pub is_first: bool,
 }
 
 impl DiskSeen {

@@ -237,7 +237,7 @@ impl HostState {
             replicas: replicas.collect(),
             shared_replicas: Vec::new(),
             guests_apart: BTreeMap::new(),
-            disks_in_use: Default::default(),
+            disk_users: Vec::new(),
             has_unread_disks: false,
             generation: self.drbd.generation,
             config: Asked::No,

@@ -4,7 +4,7 @@ use crate::core::drbd::{Replica, Role};
 use crate::core::inventory::{Config, domu_of};
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
-use crate::core::storage::{DiskKind, DiskUser, written_on_drbd};
+use crate::core::storage::{DiskKind, DiskUser, Extent, written_on_drbd};
 use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
@@ -62,8 +62,8 @@ impl HostState {
         self.all_configs(system).iter().any(lies_on_it) || !self.guests_on(system, name).is_empty()
     }
 
-    /// Fills in [`DomuSnapshot::disks_in_use`]. They only matter to a host that is Primary too, or may be.
-    pub(crate) fn add_disks_in_use(&self, system: &dyn System, seen: &mut DomuSnapshot) {
+    /// Fills in [`DomuSnapshot::disk_users`]. They only matter to a host that is Primary too, or may be.
+    pub(crate) fn add_disk_users(&self, system: &dyn System, seen: &mut DomuSnapshot) {
         let is_dual = |it: &Replica| {
             let is_apart = !it.is_connected() && self.allows_two_primaries(&it.resource);
             it.role == Role::Primary && (it.peer_is_primary() || is_apart)
@@ -76,12 +76,12 @@ impl HostState {
             read.push(domain.id);
             let Some(domu) = writer(domain) else { continue };
             for (disk, is_first) in written_on_drbd(disks) {
-                if let Some(stack) = &disk.stack {
-                    let user = DiskUser {
+                for extent in self.shareable_extents(system, disk) {
+                    seen.disk_users.push(DiskUser {
                         domu: domu.clone(),
+                        extent,
                         is_first,
-                    };
-                    seen.disks_in_use.insert(stack.identity.clone(), user);
+                    });
                 }
             }
         }
@@ -89,6 +89,27 @@ impl HostState {
         seen.has_unread_disks = guests.any(|domain| {
             writer(domain).is_some() && domain.name != XENSTORE && !read.contains(&domain.id)
         });
+    }
+
+    /// What this disk takes up of the resources that another host may be using.
+    fn shareable_extents(&self, system: &dyn System, disk: &DiskSeen) -> Vec<Extent> {
+        if let Some(stack) = &disk.stack {
+            return vec![stack.extent.clone()];
+        }
+        let file = disk.resource.as_ref().and_then(|name| self.drbd.file(name));
+        let Some(file) = file.filter(|file| file.options.two_primaries) else {
+            return Vec::new();
+        };
+        if file.volumes.len() > 1
+            && disk.target.starts_with('/')
+            && let Ok(top) = self.below(system, &disk.target)
+        {
+            return vec![top.extent(&self.drbd.files.resources)];
+        }
+        file.volumes
+            .iter()
+            .map(|volume| Extent::of_volume(&file.resource, volume.number))
+            .collect()
     }
 
     /// Also for a disk that only one host can use: it must not cross a split brain either.

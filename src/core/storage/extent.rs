@@ -1,0 +1,54 @@
+//! Which part of a DRBD device a disk takes up, and whether two guests would write to the same blocks.
+
+use crate::core::names::{DomuName, ResourceName};
+use serde::{Deserialize, Serialize};
+
+/// Its names are the same on every host. A logical volume keeps its name when it gets a snapshot.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Extent {
+    pub name: String,
+    /// Everything that it is a part of, down to the DRBD devices.
+    pub within: Vec<String>,
+}
+
+impl Extent {
+    /// A whole DRBD device.
+    pub(crate) fn of_volume(resource: &ResourceName, number: u32) -> Extent {
+        Extent {
+            name: format!("drbd {resource}/{number}"),
+            within: Vec::new(),
+        }
+    }
+
+    pub(super) fn on(name: String, lower: Vec<Extent>) -> Extent {
+        let mut within = Vec::new();
+        for extent in lower {
+            within.push(extent.name);
+            within.extend(extent.within);
+        }
+        within.sort_unstable();
+        within.dedup();
+        Extent { name, within }
+    }
+}
+
+/// A running domU that writes to a disk.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskUser {
+    pub domu: DomuName,
+    pub extent: Extent,
+    /// See [`written_on_drbd`](super::written_on_drbd).
+    pub is_first: bool,
+}
+
+impl DiskUser {
+    /// Another guest must not write to this disk. Two may have a further disk in common on purpose, but
+    /// only the very same one.
+    pub(crate) fn excludes(&self, other: &Extent, is_first: bool) -> bool {
+        let ours = &self.extent;
+        if ours.name == other.name {
+            return self.is_first || is_first;
+        }
+        ours.within.contains(&other.name) || other.within.contains(&ours.name)
+    }
+}
