@@ -43,7 +43,7 @@ impl BatchRequest<'_> {
         if self.flags().cold {
             Some(1)
         } else {
-            self.selection().jobs
+            self.selection().jobs.map(|jobs| u16::from(jobs.get()))
         }
     }
 

@@ -1,13 +1,16 @@
 //! Options and value parsers that several applets use.
 
 use crate::core::exit::{Exit, Failure};
+use crate::core::message::Message;
 use crate::core::names::{BadName, DomuName, HostName};
 use crate::core::wire::options::{Compression, Rate, WireOptions};
 use crate::core::xen::Toolstack;
 use crate::msg;
 use clap::Args;
+use std::num::NonZeroU8;
 use std::str::FromStr;
 use std::time::Duration;
+use thiserror::Error;
 
 /// A heading in `--help`, after the options of the verb. clap adds a colon.
 const EVERYWHERE: &str = "Global options";
@@ -26,6 +29,11 @@ pub struct Everywhere {
     pub toolstack: Option<Toolstack>,
 }
 
+/// Why a value is refused. It stays a message on its way through clap, so that it can be translated.
+#[derive(Debug, Error)]
+#[error("{}", .0.english())]
+pub(crate) struct BadValue(pub Message);
+
 /// 10,000 years. A longer time means the same, and would overflow the clock.
 const LONGEST_TIME: Duration = Duration::from_secs(10_000 * 365 * 86_400);
 
@@ -33,27 +41,30 @@ const LONGEST_TIME: Duration = Duration::from_secs(10_000 * 365 * 86_400);
 pub(crate) const LONGEST_REASON: usize = 1000;
 
 /// The text of `--reason`, which is logged, stored and shown on other hosts.
-pub(crate) fn reason(text: &str) -> Result<String, String> {
+pub(crate) fn reason(text: &str) -> Result<String, BadValue> {
     let text = text.trim();
     if text.is_empty() {
-        return Err("a few words on one line are expected".to_string());
+        return Err(BadValue(msg!("a few words on one line are expected")));
     }
     if text.chars().count() > LONGEST_REASON {
-        return Err(format!(
-            "too long, the limit is {LONGEST_REASON} characters"
-        ));
+        return Err(BadValue(msg!(
+            "too long, the limit is {} characters",
+            LONGEST_REASON
+        )));
     }
     if text.contains(char::is_control) {
-        return Err("line breaks and other control characters are not allowed".to_string());
+        return Err(BadValue(msg!(
+            "line breaks and other control characters are not allowed"
+        )));
     }
     Ok(text.to_string())
 }
 
 /// For clap.
-pub(crate) fn time(word: &str) -> Result<Duration, String> {
+pub(crate) fn time(word: &str) -> Result<Duration, BadValue> {
     humantime::parse_duration(word)
         .map(|time| time.min(LONGEST_TIME))
-        .map_err(|_| "a time is expected, for example 90s, 4m or 2h".to_string())
+        .map_err(|_| BadValue(msg!("a time is expected, for example 90s, 4m or 2h")))
 }
 
 /// Refuses `ALL` together with names, because it is not clear which of them is a mistake.
@@ -69,23 +80,23 @@ pub(crate) fn all_or_names(all: bool, words: usize, hint: &str) -> Result<(), Fa
 }
 
 /// For clap.
-pub(crate) fn domu(word: &str) -> Result<DomuName, String> {
+pub(crate) fn domu(word: &str) -> Result<DomuName, BadValue> {
     if word == "ALL" {
-        return Err("name one domU, not ALL".to_string());
+        return Err(BadValue(msg!("name one domU, not ALL")));
     }
-    word.parse().map_err(|bad: BadName| bad.why.english())
+    word.parse().map_err(|bad: BadName| BadValue(bad.why))
 }
 
 /// For clap.
-pub(crate) fn host(word: &str) -> Result<HostName, String> {
-    word.parse().map_err(|bad: BadName| bad.why.english())
+pub(crate) fn host(word: &str) -> Result<HostName, BadValue> {
+    word.parse().map_err(|bad: BadName| BadValue(bad.why))
 }
 
-fn toolstack(word: &str) -> Result<Toolstack, String> {
+fn toolstack(word: &str) -> Result<Toolstack, BadValue> {
     match word {
         "xl" => Ok(Toolstack::Xl),
         "xm" => Ok(Toolstack::Xm),
-        _ => Err("xl or xm is expected".to_string()),
+        _ => Err(BadValue(msg!("xl or xm is expected"))),
     }
 }
 
@@ -116,6 +127,15 @@ impl From<WireFlags> for WireOptions {
 }
 
 /// For clap, where the error of a type says what is expected.
-pub(crate) fn expected<T: FromStr<Err = &'static str>>(word: &str) -> Result<T, String> {
-    word.parse().map_err(|what| format!("expected {what}"))
+pub(crate) fn expected<T: FromStr<Err = Message>>(word: &str) -> Result<T, BadValue> {
+    word.parse()
+        .map_err(|what: Message| BadValue(msg!("expected {}", what)))
+}
+
+/// The value of `--jobs`.
+pub(crate) fn jobs<const MOST: u8>(word: &str) -> Result<NonZeroU8, BadValue> {
+    match word.parse::<NonZeroU8>() {
+        Ok(count) if count.get() <= MOST => Ok(count),
+        _ => Err(BadValue(msg!("a number from 1 to {} is expected", MOST))),
+    }
 }

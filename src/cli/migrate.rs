@@ -1,10 +1,11 @@
 //! The arguments of `migrate` and of `reverse`.
 
-use crate::cli::common::{Verbosity, WireFlags, all_or_names, domu, host, time};
+use crate::cli::common::{BadValue, Verbosity, WireFlags, all_or_names, domu, host, jobs, time};
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::exit::Failure;
 use crate::core::names::{DomuName, HostName};
 use clap::Args;
+use std::num::NonZeroU8;
 use std::time::Duration;
 
 pub(crate) const MIGRATE_EXAMPLES: &str = "\
@@ -71,8 +72,8 @@ pub struct DomuSelection {
     #[arg(long)]
     pub partial: bool,
     /// Run N migrations in parallel [default: one for each target]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=64))]
-    pub jobs: Option<u16>,
+    #[arg(long, value_name = "N", value_parser = jobs::<64>)]
+    pub jobs: Option<NonZeroU8>,
     /// Stop after TIME: start no more, cancel or finish the running ones
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub deadline: Option<Duration>,
@@ -95,7 +96,7 @@ pub enum DomuWord {
 }
 
 /// For clap.
-pub(crate) fn word(text: &str) -> Result<DomuWord, String> {
+pub(crate) fn word(text: &str) -> Result<DomuWord, BadValue> {
     if text == "ALL" {
         Ok(DomuWord::All)
     } else {

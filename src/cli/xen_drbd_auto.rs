@@ -1,6 +1,6 @@
 //! The command line of xen-drbd-auto.
 
-use crate::cli::common::{Everywhere, domu};
+use crate::cli::common::{Everywhere, domu, jobs};
 use crate::cli::status::ColorOption;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::names::DomuName;
@@ -108,7 +108,7 @@ pub struct StartOptions {
     #[arg(long)]
     pub trust_quorum: bool,
     /// Start N domUs in parallel
-    #[arg(long, value_name = "N", default_value = "1", value_parser = jobs)]
+    #[arg(long, value_name = "N", default_value = "1", value_parser = jobs::<255>)]
     pub jobs: NonZeroU8,
 }
 
@@ -119,11 +119,6 @@ impl Default for StartOptions {
             jobs: NonZeroU8::MIN,
         }
     }
-}
-
-fn jobs(word: &str) -> Result<NonZeroU8, String> {
-    word.parse()
-        .map_err(|_| "a number from 1 to 255 is expected".to_string())
 }
 
 #[derive(Debug, Subcommand)]

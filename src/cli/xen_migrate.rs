@@ -1,6 +1,8 @@
 //! The command line of xen-migrate.
 
-use crate::cli::common::{Everywhere, Verbosity, all_or_names, domu, expected, host, reason, time};
+use crate::cli::common::{
+    BadValue, Everywhere, Verbosity, all_or_names, domu, expected, host, reason, time,
+};
 use crate::cli::lifecycle::{
     FORGET_HELP, ForgetArgs, HISTORY_HELP, HistoryArgs, START_HELP, STOP_HELP, StartArgs, StopArgs,
 };
@@ -11,6 +13,7 @@ use crate::core::migration::Transfer;
 use crate::core::migration::precheck::Check as Ignored;
 use crate::core::names::{DomuName, HostName};
 use crate::core::pause::MaxPause;
+use crate::msg;
 use clap::{Args, Parser, Subcommand};
 use std::time::Duration;
 
@@ -258,7 +261,7 @@ pub struct MigrateFlags {
     #[arg(long, display_order = 0)]
     pub dry_run: bool,
     /// Ignore a failed check: versions, memory, config, bridges, disks, cpu
-    #[arg(long, alias = "despite", value_name = "CHECK", value_delimiter = ',')]
+    #[arg(long, alias = "despite", value_name = "CHECK", value_parser = ignored, value_delimiter = ',')]
     pub ignore: Vec<Ignored>,
     /// Not live: shut the domU down, and start it on the other host
     #[arg(long, conflicts_with = "jobs")]
@@ -325,20 +328,26 @@ pub struct Setup {
     pub renamed_from: Option<HostName>,
 }
 
-fn address(word: &str) -> Result<String, String> {
+fn ignored(word: &str) -> Result<Ignored, BadValue> {
+    word.parse().map_err(BadValue)
+}
+
+fn address(word: &str) -> Result<String, BadValue> {
     word.parse::<std::net::IpAddr>()
         .map(|a| a.to_string())
-        .map_err(|_| "an IP address is expected".to_string())
+        .map_err(|_| BadValue(msg!("an IP address is expected")))
 }
 
 /// The path is written into `command="…"` without quotes, and a shell reads it, so it has plain
 /// characters only.
-pub(crate) fn program(word: &str) -> Result<String, String> {
+pub(crate) fn program(word: &str) -> Result<String, BadValue> {
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._+-".contains(c);
     if word.starts_with('/') && word.chars().all(plain) {
         Ok(word.to_string())
     } else {
-        Err("the full path of a program is expected, of letters, digits and / . _ + -".to_string())
+        Err(BadValue(msg!(
+            "the full path of a program is expected, of letters, digits and / . _ + -"
+        )))
     }
 }
 

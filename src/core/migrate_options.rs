@@ -44,7 +44,7 @@ pub(crate) struct BadOption {
 }
 
 /// What follows an option, for messages, and whether a word is that.
-type OptionValue = (&'static str, fn(&str) -> bool);
+type OptionValue = (fn() -> Message, fn(&str) -> bool);
 
 struct KnownOption {
     names: &'static [&'static str],
@@ -62,9 +62,10 @@ const fn flag(names: &'static [&'static str], peer: bool) -> KnownOption {
     }
 }
 
-const NUMBER: Option<OptionValue> = Some(("a number", |word| {
-    !word.starts_with('+') && word.parse::<u16>().is_ok()
-}));
+const NUMBER: Option<OptionValue> = Some((
+    || msg!("a number"),
+    |word| !word.starts_with('+') && word.parse::<u16>().is_ok(),
+));
 
 /// `xl_migrate.c`, `main_migrate`, of 4.20. (`-p` since 4.8, `-D` since 4.14.)
 const XL: &[KnownOption] = &[
@@ -73,15 +74,21 @@ const XL: &[KnownOption] = &[
     flag(&["-p", "-e", "-F"], false),
     KnownOption {
         names: &["-C"],
-        value: Some(("the full path of a file", |word| word.starts_with('/'))),
+        value: Some((
+            || msg!("the full path of a file"),
+            |word| word.starts_with('/'),
+        )),
         peer: false,
     },
     KnownOption {
         names: &["-s"],
         // With an empty command `xl` runs the host's name as a shell command.
-        value: Some(("a command of one word that stands in for ssh", |word| {
-            !word.is_empty() && !word.starts_with('-') && !word.contains(char::is_whitespace)
-        })),
+        value: Some((
+            || msg!("a command of one word that stands in for ssh"),
+            |word| {
+                !word.is_empty() && !word.starts_with('-') && !word.contains(char::is_whitespace)
+            },
+        )),
         peer: false,
     },
 ];
@@ -163,10 +170,7 @@ fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, B
         if let Some(inline) = own_option(IGNORE, word) {
             let list = inline.or_else(|| rest.next().map(|(_, next)| next.as_str()));
             for name in list.unwrap_or_default().split(',') {
-                checked.ignored.push(
-                    name.parse()
-                        .map_err(|why: String| bad_value(Message::plain(why)))?,
-                );
+                checked.ignored.push(name.parse().map_err(bad_value)?);
             }
             continue;
         }
@@ -192,7 +196,7 @@ fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, B
                     let value = inline.map(|inline| (inline, place)).or_else(next);
                     let is_plain = |word: &str| !word.contains(char::is_control) && is_good(word);
                     let value = value.filter(|(value, _)| is_plain(value));
-                    Some(value.ok_or_else(|| bad(msg!("it needs {}", what)))?)
+                    Some(value.ok_or_else(|| bad(msg!("it needs {}", what())))?)
                 }
             };
             match (toolstack, name.as_str()) {

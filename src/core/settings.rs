@@ -7,9 +7,11 @@
 //! ```
 
 use crate::core::file_error::{Fault, quoted};
+use crate::core::message::Message;
 use crate::core::pause::MaxPause;
 use crate::core::plain_text;
 use crate::core::wire::options::WireOptions;
+use crate::msg;
 use std::time::Duration;
 
 /// Other commands wait for the starts at boot, and not for ever.
@@ -81,8 +83,8 @@ impl SettingsFile {
         let mut settings = HostSettings::default();
         let mut faults = Vec::new();
         if self == SettingsFile::Evacuation && text.contains(['\0', '\u{feff}']) {
-            let what = "the file is UTF-16, or has a byte-order mark";
-            let expected = "plain text, as dos2unix makes it";
+            let what = msg!("the file is UTF-16, or has a byte-order mark");
+            let expected = msg!("plain text, as dos2unix makes it");
             return (settings, vec![Fault::new(1, 1, what, expected)]);
         }
         for (line, number) in text.lines().zip(1..) {
@@ -104,12 +106,12 @@ impl SettingsFile {
         }
         let value = assignment.value.trim_matches(QUOTES).trim();
         if let Err(expected) = settings.set(&name, value) {
-            let what = format!("{name} is {}", quoted(assignment.value));
+            let what = msg!("{} is {}", name, quoted(assignment.value));
             return Err(Fault::new(number, assignment.value_column, what, expected));
         }
         if self == SettingsFile::Evacuation && !is_portable(line, &name, value) {
-            let what = "systemd or the init script would misread this line";
-            let expected = format!("{name}=\"{value}\" and nothing else");
+            let what = msg!("systemd or the init script would misread this line");
+            let expected = msg!("{} and nothing else", format!("{name}=\"{value}\""));
             return Err(Fault::new(number, 1, what, expected));
         }
         Ok(())
@@ -119,19 +121,21 @@ impl SettingsFile {
         let column = assignment.name_column;
         for other in SettingsFile::ALL {
             if other.names().contains(&name) {
-                let what = format!("{name} belongs in {}", other.path());
+                let what = msg!("{} belongs in {}", name, other.path());
                 return Fault::new(number, column, what, "");
             }
         }
-        let what = format!("unknown setting {}", quoted(assignment.name));
-        Fault::new(number, column, what, self.names().join(" or "))
+        let what = msg!("unknown setting {}", quoted(assignment.name));
+        let names = self.names().iter().map(|name| Message::plain(*name));
+        let expected = names.reduce(|some, next| msg!("{} or {}", some, next));
+        Fault::new(number, column, what, expected.unwrap_or_default())
     }
 }
 
 impl HostSettings {
     /// The error says what is expected. An empty value is the default, except where it would be
     /// passed as an option.
-    fn set(&mut self, name: &str, value: &str) -> Result<(), &'static str> {
+    fn set(&mut self, name: &str, value: &str) -> Result<(), Message> {
         match name {
             "BWLIMIT" if value.is_empty() => self.wire.bwlimit = None,
             "BWLIMIT" => self.wire.bwlimit = Some(value.parse()?),
@@ -139,9 +143,11 @@ impl HostSettings {
             "COMPRESS" => self.wire.compress = Some(value.parse()?),
             "MAX_PAUSE" if value.is_empty() => self.max_pause = None,
             "MAX_PAUSE" => self.max_pause = Some(value.parse()?),
-            "PAUSE" => self.pause = pause(value).ok_or("a time of at most 5m, e.g. 10s")?,
+            "PAUSE" => {
+                self.pause = pause(value).ok_or_else(|| msg!("a time of at most 5m, e.g. 10s"))?
+            }
             _ => {
-                humantime::parse_duration(value).map_err(|_| "a time, e.g. 90s, 4m or 2h")?;
+                humantime::parse_duration(value).map_err(|_| msg!("a time, e.g. 90s, 4m or 2h"))?;
             }
         }
         Ok(())

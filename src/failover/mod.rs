@@ -45,7 +45,7 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
         ));
     }
     if let Err(why) = common::reason(reason) {
-        return usage(msg!("--reason: {}", why));
+        return usage(msg!("--reason: {}", why.0));
     }
     if reason == REASON_PLACEHOLDER {
         return usage(msg!(

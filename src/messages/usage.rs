@@ -1,13 +1,13 @@
 //! The usual errors in a command line, as messages. clap has them only in English.
 
+use crate::cli::common::BadValue;
 use crate::core::message::Message;
-use crate::messages::Language;
 use crate::msg;
 use clap::error::{ContextKind, ErrorKind};
 use std::error::Error as _;
 
 /// `None`: it is no error, or a rare one. `command` is the name of the applet.
-pub(crate) fn in_words(error: &clap::Error, command: &str, language: &Language) -> Option<Message> {
+pub(crate) fn in_words(error: &clap::Error, command: &str) -> Option<Message> {
     let part = |kind| error.get(kind).map(ToString::to_string);
     let argument = part(ContextKind::InvalidArg);
     let mut text = match error.kind() {
@@ -29,7 +29,10 @@ pub(crate) fn in_words(error: &clap::Error, command: &str, language: &Language) 
         ErrorKind::InvalidValue | ErrorKind::ValueValidation => {
             let value = part(ContextKind::InvalidValue)?;
             let why = match (error.source(), part(ContextKind::ValidValue)) {
-                (Some(why), _) => Message::plain(language.stored(&Message::plain(why.to_string()))),
+                (Some(why), _) => match why.downcast_ref::<BadValue>() {
+                    Some(BadValue(why)) => why.clone(),
+                    None => Message::plain(why.to_string()),
+                },
                 (None, Some(valid)) if !valid.is_empty() => msg!("expected {}", valid),
                 (None, _) => msg!("it is empty"),
             };

@@ -133,6 +133,8 @@ fn errors_in_the_table_and_in_the_command_line_are_french() {
     lab.set_language(Language::french());
     let table = "my-domu-1 dom0-alpha\nmy-domu-2\nmy-domu-3 dom0-beta --fast\nmy/domu dom0-beta\n";
     lab.put("dom0-alpha", "/etc/xen/migrate-tab.txt", table);
+    let settings = "BWLIMT=50M\nBWLIMIT=fast\n";
+    lab.put("dom0-alpha", "/etc/default/xen-migrate", settings);
     for (line, french) in [
         (
             "status",
@@ -145,6 +147,15 @@ fn errors_in_the_table_and_in_the_command_line_are_french() {
         ("migrate", "arguments manquants"),
         ("status --fleat", "argument inattendu : --fleat"),
         ("migrate --all", "ALL désigne tous les domU"),
+        ("migrate ALL --max-pause 1", "une unité, comme dans 1s"),
+        ("migrate ALL --bwlimit 1K", "au moins 100K"),
+        ("migrate ALL --compress maybe", "auto, always ou never"),
+        ("migrate ALL --wait soon", "une durée est attendue"),
+        ("migrate ALL --jobs 65", "un nombre de 1 à 64"),
+        ("migrate ALL --ignore drbd", "seuls ces contrôles"),
+        ("setup dom0-beta --from here", "une adresse IP"),
+        ("check", "réglage inconnu"),
+        ("check", "par exemple 50M ou 400Mbit"),
         ("where 12", "un numéro de domaine"),
     ] {
         let argv: Vec<&str> = ["xen-migrate"].into_iter().chain(line.split(' ')).collect();

@@ -12,6 +12,8 @@ mod rounds;
 #[cfg(test)]
 mod tests;
 
+use crate::core::message::Message;
+use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
@@ -36,18 +38,18 @@ impl MaxPause {
 }
 
 impl FromStr for MaxPause {
-    type Err = &'static str;
+    type Err = Message;
 
     fn from_str(text: &str) -> Result<MaxPause, Self::Err> {
         if text == "0" {
             return Ok(MaxPause(Duration::ZERO));
         }
         if text.parse::<f64>().is_ok() {
-            return Err("a unit, as in 1s");
+            return Err(msg!("a unit, as in 1s"));
         }
-        let time = humantime::parse_duration(text).map_err(|_| "e.g. 1s or 500ms")?;
+        let time = humantime::parse_duration(text).map_err(|_| msg!("e.g. 1s or 500ms"))?;
         if !time.is_zero() && !(MaxPause::SHORTEST..=MaxPause::LONGEST).contains(&time) {
-            return Err("100ms to 1h");
+            return Err(msg!("100ms to 1h"));
         }
         Ok(MaxPause(time))
     }

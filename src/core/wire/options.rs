@@ -1,5 +1,7 @@
 //! `--compress` and `--bwlimit`.
 
+use crate::core::message::Message;
+use crate::msg;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
@@ -27,7 +29,7 @@ impl WireOptions {
 
     /// Sets one by its name. The error says what is expected of the value; `None`: there is no such
     /// name.
-    pub fn set(&mut self, name: &str, value: &str) -> Option<Result<(), &'static str>> {
+    pub fn set(&mut self, name: &str, value: &str) -> Option<Result<(), Message>> {
         match name {
             "compress" => Some(value.parse().map(|mode| self.compress = Some(mode))),
             "bwlimit" => Some(value.parse().map(|rate| self.bwlimit = Some(rate))),
@@ -72,14 +74,14 @@ pub enum Compression {
 }
 
 impl FromStr for Compression {
-    type Err = &'static str;
+    type Err = Message;
 
     fn from_str(word: &str) -> Result<Compression, Self::Err> {
         match word.to_ascii_lowercase().as_str() {
             "auto" => Ok(Compression::Auto),
             "always" | "on" | "yes" => Ok(Compression::Always),
             "never" | "off" | "no" => Ok(Compression::Never),
-            _ => Err("auto, always or never"),
+            _ => Err(msg!("auto, always or never")),
         }
     }
 }
@@ -120,25 +122,25 @@ impl Rate {
 }
 
 impl FromStr for Rate {
-    type Err = &'static str;
+    type Err = Message;
 
     /// `50M` is 50 MiB/s, as for DRBD's rates. A number needs its unit, because tools disagree on
     /// what it means without one.
     fn from_str(text: &str) -> Result<Rate, Self::Err> {
-        const EXPECTED: &str = "e.g. 50M or 400Mbit";
+        let expected = || msg!("e.g. 50M or 400Mbit");
         let at = text.find(char::is_alphabetic).unwrap_or(text.len());
         let (number, unit) = text.split_at(at);
-        let number: f64 = number.trim().parse().map_err(|_| EXPECTED)?;
+        let number: f64 = number.trim().parse().map_err(|_| expected())?;
         if number == 0.0 && unit.is_empty() {
             return Ok(Rate::UNLIMITED);
         }
-        let unit = bytes_in(unit.strip_suffix("/s").unwrap_or(unit)).ok_or(EXPECTED)?;
+        let unit = bytes_in(unit.strip_suffix("/s").unwrap_or(unit)).ok_or_else(expected)?;
         if number == 0.0 {
             return Ok(Rate::UNLIMITED);
         }
         let rate = Rate((number * unit / 1024.0).round() as u32);
         if rate.0 < Rate::LOWEST.0 {
-            return Err("at least 100K");
+            return Err(msg!("at least 100K"));
         }
         Ok(rate)
     }

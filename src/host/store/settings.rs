@@ -48,7 +48,7 @@ pub(crate) fn findings(system: &dyn System) -> Vec<Finding> {
         match text(system, file) {
             Ok(text) => {
                 for fault in file.parse(&text).1 {
-                    found.push(wrong_setting(msg!("{}:{}", file.path(), fault)));
+                    found.push(wrong_setting(msg!("{}:{}", file.path(), fault.message())));
                 }
             }
             Err(why) => found.push(wrong_setting(msg!("{}: {}", file.path(), why))),

@@ -128,14 +128,14 @@ impl fmt::Display for Check {
 }
 
 impl FromStr for Check {
-    type Err = String;
-    fn from_str(word: &str) -> Result<Self, String> {
+    type Err = Message;
+    fn from_str(word: &str) -> Result<Self, Message> {
         Check::IGNORABLE
             .into_iter()
             .find(|c| c.to_string() == word)
             .ok_or_else(|| {
                 let known = Check::IGNORABLE.map(|c| c.to_string()).join(", ");
-                format!("only these checks can be ignored: {known}")
+                msg!("only these checks can be ignored: {}", known)
             })
     }
 }
