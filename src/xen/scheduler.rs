@@ -16,14 +16,9 @@ fn call(scheduler: Scheduler, id: u32) -> Call {
     Call::new("xl", [command, "-d", &id.to_string()])
 }
 
-/// The scheduler of the domain's CPU pool, and its cap. Each command fails for any other scheduler.
-pub(crate) fn find(system: &dyn System, id: u32) -> Result<(Scheduler, u32), XenError> {
-    let with = |scheduler| Ok((scheduler, cap(system, scheduler, id)?));
-    with(Scheduler::Credit2).or_else(|why: XenError| with(Scheduler::Credit).map_err(|_| why))
-}
-
-/// The same. `None`: `xl` says that the pool has neither of the two.
-pub(crate) fn if_any(system: &dyn System, id: u32) -> Result<Option<(Scheduler, u32)>, XenError> {
+/// The scheduler of the domain's CPU pool, and its cap. `None`: `xl` says that the pool has neither of
+/// the two. Each command fails for any other scheduler.
+pub(crate) fn find(system: &dyn System, id: u32) -> Result<Option<(Scheduler, u32)>, XenError> {
     for scheduler in [Scheduler::Credit2, Scheduler::Credit] {
         match cap(system, scheduler, id) {
             Ok(cap) => return Ok(Some((scheduler, cap))),

@@ -38,7 +38,9 @@ impl<'a> Throttle<'a> {
         let mut record = match self.record.clone() {
             Some(record) => record,
             None => {
-                let (scheduler, own) = scheduler::find(self.system, self.id).map_err(plain)?;
+                let found = scheduler::find(self.system, self.id).map_err(plain)?;
+                let (scheduler, own) =
+                    found.ok_or_else(|| msg!("its scheduler is neither credit nor credit2"))?;
                 CapRecord {
                     scheduler,
                     own,
@@ -122,7 +124,7 @@ pub(crate) fn lift_if_left(system: &dyn System, domu: &DomuName) -> Result<bool,
         let is_paused = domain.state.paused && domain.state.shutdown.is_none();
         is_seen |= is_paused && record.id == domain.id;
         // It may have been moved to a CPU pool with another scheduler.
-        if let Some((scheduler, cap)) = scheduler::if_any(system, domain.id).map_err(plain)?
+        if let Some((scheduler, cap)) = scheduler::find(system, domain.id).map_err(plain)?
             && record.is_left(domain.id, cap)
         {
             scheduler::set_cap(system, scheduler, domain.id, record.own).map_err(plain)?;

@@ -25,7 +25,7 @@ pub(crate) fn is_set(system: &dyn System, domu: &DomuName, id: u32) -> bool {
     let Ok(Some(record)) = read(system, domu) else {
         return false;
     };
-    match scheduler::if_any(system, id) {
+    match scheduler::find(system, id) {
         Ok(found) => found.is_some_and(|(_, cap)| record.is_left(id, cap)),
         Err(_) => true,
     }
