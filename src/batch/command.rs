@@ -239,7 +239,11 @@ impl Run<'_> {
         if !request.is_shutdown() && progress.result.exit() == Exit::Done {
             self.mark_emptied();
         }
-        self.here = inspect::host_state(context.system, context.toolstack).map_err(failed_look)?;
+        let looked = inspect::host_state(context.system, context.toolstack);
+        if looked.is_err() && request.empties_host() && !request.is_shutdown() {
+            shutdown_mark::clear_emptied(context.system);
+        }
+        self.here = looked.map_err(failed_look)?;
         // The list is complete now, and the host may be switched off while it waits.
         self.end_evacuated();
         let mut holds = Holds::default();

@@ -136,6 +136,9 @@ impl Run<'_> {
         let time = progress::time(context.system.clock().saturating_sub(progress.began));
         context.out(match self.request {
             _ if all == 0 => msg!("Nothing to migrate."),
+            _ if migrated == 0 && result.may_have_moved_any() => {
+                msg!("No migration ended without an error.")
+            }
             _ if migrated == 0 => msg!("No domU was migrated."),
             BatchRequest::Migrate(_) => msg!("{} migrated from {} in {}.", count, us, time),
             BatchRequest::Reverse(_) => msg!("{} migrated to {} in {}.", count, us, time),

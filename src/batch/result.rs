@@ -95,6 +95,12 @@ impl BatchResult {
         self.crashes.is_empty() && (!self.not_begun.is_empty() || self.ends.iter().any(can_pass))
     }
 
+    /// A domU may have arrived although its migration has failed, as when the cleanup is pending.
+    pub(super) fn may_have_moved_any(&self) -> bool {
+        let mut exits = self.ends.iter().map(|(_, exit)| exit);
+        exits.any(|exit| matches!(exit, Exit::Done | Exit::Failed | Exit::Undecided))
+    }
+
     /// The exit code of the run.
     pub(super) fn exit(&self) -> Exit {
         let mut ends: Vec<Exit> = self.ends.iter().map(|(_, exit)| *exit).collect();
