@@ -40,6 +40,10 @@ const STALLED: Duration = Duration::from_secs(120);
 /// dies meanwhile, ssh notices it within 15 seconds.
 const QUEUED: Duration = Duration::from_secs(4 * 3600);
 
+/// libxl waits 60 seconds for a guest to accept the request to suspend, and 60 more for it to do so. Only
+/// then does it withdraw the request, or resume the guest. Without `xl`, the guest would stay suspended.
+const SUSPENDING: Duration = Duration::from_secs(140);
+
 /// One live migration, as it was planned and asked for.
 pub(crate) struct TransferOrder<'o> {
     pub migration: &'o Migration,
@@ -119,6 +123,7 @@ pub(crate) fn run<'a>(
     call.log = Some(format!("/run/xen-migrate/{domu}.log"));
     let watch_for_suspend = domid.filter(|_| is_xl).map(xen::argv::watch_for_suspend);
     call.beside = watch_for_suspend.map(Box::new);
+    call.spared_after_beside = SUSPENDING;
 
     hotplug_script::watch_migration(context, here);
     let mut monitor = TransferMonitor::new(context, here, to, progress);

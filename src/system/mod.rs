@@ -336,6 +336,8 @@ pub struct Call {
     /// [`System::watch`] only: another program that runs as long as this one at most. It is no
     /// error if it cannot be started.
     pub beside: Option<Box<Call>>,
+    /// For so long after that other program has succeeded, only the transport of this one is ended.
+    pub spared_after_beside: Duration,
 }
 
 /// Replaces [`Call::quiet_limit`] once the program has printed a line with this text.
@@ -375,6 +377,7 @@ impl Call {
             is_change: false,
             log: None,
             beside: None,
+            spared_after_beside: Duration::ZERO,
         }
     }
 

@@ -40,6 +40,7 @@ pub(crate) fn watch(
         quiet_limit: call.quiet_limit,
         steps: 0,
         next_step: None,
+        spared_until: None,
     };
     let mut next_tick = now() + real.timeouts.tick;
     let mut was_stopping = real.stopping();
@@ -90,13 +91,16 @@ impl<'a> Beside<'a> {
 
     /// False: it has ended.
     fn follow(&mut self, watched: &mut Watched<'_>) -> bool {
-        let is_running = matches!(self.program.status(), Ok(None));
+        let status = self.program.status();
+        if matches!(status, Ok(Some(status)) if status.success()) {
+            watched.spared_until = Some(now() + watched.call.spared_after_beside);
+        }
         self.program.read();
         for _ in self.program.out.lines(false, 0) {
             self.lines += 1;
             watched.tell(ProgramEvent::LinesBeside(self.lines));
         }
-        is_running
+        matches!(status, Ok(None))
     }
 }
 
@@ -124,6 +128,8 @@ struct Watched<'a> {
     steps: usize,
     /// When the next step is due, once the first was taken.
     next_step: Option<Instant>,
+    /// See [`Call::spared_after_beside`].
+    spared_until: Option<Instant>,
 }
 
 impl Watched<'_> {
@@ -172,6 +178,10 @@ impl Watched<'_> {
             if !self.transport.was_seen() {
                 self.steps = 2;
             }
+        }
+        if self.steps == 2 && self.spared_until.is_some_and(|until| now() < until) {
+            self.next_step = self.spared_until;
+            return Ok(self.next_step);
         }
         let steps = [
             (Signal::TERM, timeouts.resume / 2),

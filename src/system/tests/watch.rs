@@ -190,6 +190,34 @@ fn a_program_that_does_not_end_without_its_transport_is_ended() {
 }
 
 #[test]
+fn a_program_is_spared_after_the_one_beside_it_has_succeeded() {
+    let (root, mut real) = system();
+    real.timeouts.resume = Duration::ZERO;
+    real.timeouts.tick = Duration::from_millis(10);
+    let go = root.path().join("go");
+    let mut call = sh("until [ -e \"$0\" ]; do sleep 0.01; done; exit 3");
+    call.args.push(go.display().to_string());
+    let pid_file = root.path().join("pid");
+    let mut beside = sh("echo $$ >\"$0\"");
+    beside.args.push(pid_file.display().to_string());
+    call.beside = Some(Box::new(beside));
+    call.spared_after_beside = Duration::from_secs(600);
+    let mut stops = 0;
+    let output = real.watch(&call, &mut |event| {
+        let pid = fs::read_to_string(&pid_file).unwrap_or_default();
+        if event != ProgramEvent::Tick || fs::exists(format!("/proc/{}", pid.trim())).unwrap() {
+            return Flow::On;
+        }
+        stops += 1;
+        if stops == 10 {
+            fs::write(&go, "").unwrap();
+        }
+        Flow::Stop
+    });
+    assert_eq!(output.unwrap().ended, ExitStatus::Exit(3));
+}
+
+#[test]
 fn a_program_without_a_transport_gets_sigterm() {
     let (_root, real) = system();
     let call = Call::new("sleep", ["1000"]);
