@@ -1,6 +1,6 @@
 //! `xen-migrate migrate` and `reverse`: for one domU, or for several as a batch.
 
-use crate::batch::{self, BatchEnd, BatchRequest};
+use crate::batch::{self, BatchRequest};
 use crate::cli::migrate::{DomuSelection, DomuWord, Migrate, Reverse};
 use crate::core::exit::CommandResult;
 use crate::core::names::HostName;
@@ -22,14 +22,14 @@ pub(crate) fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
         ..context
     };
     let request = BatchRequest::Migrate(args);
-    let attempt = |context: Context<'_>| match args.which.one() {
-        Some(domu) if !args.shutdown => {
-            migrate_one::run(context, domu, args.to.as_ref(), &args.how).map(BatchEnd::of_one)
-        }
-        _ => batch::run(context, &request),
+    let attempt = |context: Context<'_>, cancelled: &_| match args.which.one() {
+        Some(domu) if !args.shutdown => batch::attempt_one(context, domu, |context| {
+            migrate_one::run(context, domu, args.to.as_ref(), &args.how)
+        }),
+        _ => batch::run(context, &request, cancelled),
     };
     with_options(context, &args.which, &|context| {
-        batch::retry_for(context, &request, &attempt)
+        batch::retry_for(context, &request, attempt)
     })
 }
 
@@ -83,17 +83,17 @@ pub(crate) fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
         ..context
     };
     let request = BatchRequest::Reverse(args);
-    let attempt = |context: Context<'_>| match args.which.one() {
-        Some(domu) if !args.evacuated => {
-            reverse_one::run(context, domu, &args.how).map(BatchEnd::of_one)
-        }
+    let attempt = |context: Context<'_>, cancelled: &_| match args.which.one() {
+        Some(domu) if !args.evacuated => batch::attempt_one(context, domu, |context| {
+            reverse_one::run(context, domu, &args.how)
+        }),
         _ => {
             reverse_one::refuse_while_closed(context, &args.how)?;
-            batch::run(context, &request)
+            batch::run(context, &request, cancelled)
         }
     };
     with_options(context, &args.which, &|context| {
-        batch::retry_for(context, &request, &attempt)
+        batch::retry_for(context, &request, attempt)
     })
 }
 

@@ -8,6 +8,7 @@ use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchEnd;
 use crate::batch::run::{Run, failed_look};
 use crate::batch::{lock, remaining};
+use crate::core::advice::Advice;
 use crate::core::batch::{Left, Plan};
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::migration::precheck::{Check, Objection};
@@ -25,10 +26,15 @@ use std::collections::BTreeSet;
 /// How often the domUs that a host has refused are planned again, each time for another host.
 const ROUNDS: usize = 3;
 
-/// Migrates the domUs of `request`, or refuses to.
-pub(crate) fn run(context: Context<'_>, request: &BatchRequest<'_>) -> CommandResult<BatchEnd> {
+/// Migrates the domUs of `request`, or refuses to. The `cancelled` ones are not tried again.
+pub(crate) fn run(
+    context: Context<'_>,
+    request: &BatchRequest<'_>,
+    cancelled: &BTreeSet<DomuName>,
+) -> CommandResult<BatchEnd> {
     let _lock = lock::take(context, request)?;
     let mut run = Run::new(context, request, session::host_state(context)?);
+    run.cancelled.clone_from(cancelled);
     // However many errors there are in one line.
     let lines: BTreeSet<u32> = run
         .here
@@ -71,6 +77,7 @@ pub(crate) fn run(context: Context<'_>, request: &BatchRequest<'_>) -> CommandRe
 
     run.begin_evacuated(&plan);
     let mut progress = BatchProgress::new(context, plan.moves.len(), not_tried);
+    progress.result.cancelled.clone_from(cancelled);
     if request.is_shutdown() {
         run.evacuate(&plan, &mut progress)?;
     } else {
@@ -115,6 +122,12 @@ impl Run<'_> {
             domus.into_iter().partition(|domu| cluster.has(domu));
         let mut candidates = self.look(&domus)?;
         let apart = &mut candidates.apart;
+        let requests = &mut candidates.requests;
+        for wanted in requests.extract_if(.., |it| self.cancelled.contains(&it.domu)) {
+            let see = Advice::See(format!("xen-migrate history {}", wanted.domu));
+            let why = Objection::new(Check::Domu, msg!("cancelled, and not tried again"), see);
+            apart.push(left(&wanted.domu, &self.here.host, why));
+        }
         apart.retain(|left| !cluster.has(&left.domu));
         for domu in clustered.iter().filter(|domu| self.here.has_domain(domu)) {
             if let Some((why, advice)) = cluster.objection(domu) {
@@ -273,6 +286,7 @@ impl Run<'_> {
         Ok(BatchEnd {
             exit,
             may_succeed_later: is_held || result.may_succeed_later(&recovery.undecided),
+            cancelled: result.cancelled.clone(),
         })
     }
 

@@ -26,5 +26,4 @@ mod workers;
 
 pub(crate) use command::run;
 pub(crate) use request::BatchRequest;
-pub(crate) use result::BatchEnd;
-pub(crate) use retry::retry_for;
+pub(crate) use retry::{attempt_one, retry_for};

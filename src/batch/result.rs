@@ -8,12 +8,15 @@ use crate::core::fleet::Dependent;
 use crate::core::names::{DomuName, HostName};
 use crate::migration::checks::exit_of_refusal;
 use crate::migration::recover;
+use std::collections::BTreeSet;
 
 /// How a run has ended.
 pub(crate) struct BatchEnd {
     pub exit: Exit,
     /// Some domUs have failed for a reason that can pass without a person.
     pub may_succeed_later: bool,
+    /// See [`BatchResult::cancelled`].
+    pub cancelled: BTreeSet<DomuName>,
 }
 
 impl BatchEnd {
@@ -22,6 +25,7 @@ impl BatchEnd {
         BatchEnd {
             exit,
             may_succeed_later: false,
+            cancelled: BTreeSet::new(),
         }
     }
 }
@@ -41,6 +45,9 @@ pub(super) struct BatchResult {
     pub crashes: Vec<(HostName, DomuName)>,
     /// A cold move has failed and may have left its guest down, so no other is begun.
     pub is_given_up: bool,
+    /// Their migrations were cancelled, in this run or an earlier one of `--wait`. Each further attempt
+    /// would slow and suspend the guest again.
+    pub cancelled: BTreeSet<DomuName>,
 }
 
 impl BatchResult {
@@ -90,7 +97,9 @@ impl BatchResult {
     /// Whether a domU has failed for a reason that can pass without a person.
     pub(crate) fn may_succeed_later(&self, undecided: &[DomuName]) -> bool {
         let can_pass = |(domu, exit): &(DomuName, Exit)| {
-            !matches!(exit, Exit::Done | Exit::Undecided) && !undecided.contains(domu)
+            !matches!(exit, Exit::Done | Exit::Undecided)
+                && !undecided.contains(domu)
+                && !self.cancelled.contains(domu)
         };
         self.crashes.is_empty() && (!self.not_begun.is_empty() || self.ends.iter().any(can_pass))
     }

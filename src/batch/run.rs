@@ -22,6 +22,8 @@ pub(super) struct Run<'a> {
     pub tried: BTreeSet<(DomuName, HostName)>,
     /// The domUs that crashed when they arrived, with their targets.
     pub crashes: Vec<(HostName, DomuName)>,
+    /// The domUs whose migrations were cancelled in earlier runs of `--wait`.
+    pub cancelled: BTreeSet<DomuName>,
 }
 
 impl<'a> Run<'a> {
@@ -37,6 +39,7 @@ impl<'a> Run<'a> {
             evacuated: Sent::default(),
             tried: BTreeSet::new(),
             crashes: Vec::new(),
+            cancelled: BTreeSet::new(),
         }
     }
 

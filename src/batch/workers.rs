@@ -55,6 +55,11 @@ impl Run<'_> {
                         cancel_others(context, planned, others, &progress.result);
                         progress.result.crashes.push((to, domu));
                     }
+                    Some(Event::Said {
+                        cancelled: true, ..
+                    }) => {
+                        progress.result.cancelled.insert(planned.domu.clone());
+                    }
                     _ => {}
                 }
                 progress.line(planned, to, line);

@@ -70,6 +70,9 @@ pub enum Event {
         /// One of many steps.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         step: bool,
+        /// The migration was cancelled, by a limit or on request.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        cancelled: bool,
     },
     End {
         domu: DomuName,
@@ -166,6 +169,7 @@ mod tests {
                 text: "a \"b\"\n".into(),
                 warning: false,
                 step: false,
+                cancelled: false,
             },
             Event::Said {
                 domu: Some(domu.clone()),
@@ -173,6 +177,7 @@ mod tests {
                 text: String::new(),
                 warning: true,
                 step: true,
+                cancelled: false,
             },
         ] {
             assert_eq!(Event::of_line(&event.line()), Some(event));
@@ -184,6 +189,7 @@ mod tests {
                 text: "x".into(),
                 warning: false,
                 step: false,
+                cancelled: false,
             }
             .line()
             .starts_with(r#"{"event":"said","#)

@@ -23,7 +23,7 @@ use crate::host::context::Context;
 use crate::host::store::history::Recording;
 use crate::host::store::{config_copies, shutdown_list};
 use crate::migration::session::Session;
-use crate::migration::{checks, cold_steps, events, not_cancelled, send};
+use crate::migration::{checks, cold_steps, events, move_not_cancelled, send};
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
 use crate::start::takeover;
@@ -49,7 +49,7 @@ pub(super) fn send(
     how: &MigrateFlags,
 ) -> CommandResult {
     let (context, domu, to) = (session.context, &source.domu, &migration.to);
-    not_cancelled(context)?;
+    move_not_cancelled(context, &session.domu)?;
     if source.copies_config_to(target) {
         copy_config(session, source, target, migration, how)?;
     }
@@ -96,7 +96,7 @@ pub(super) fn fetch(
     how: &MigrateFlags,
 ) -> CommandResult {
     let (context, domu, us) = (session.context, &source.domu, &target.host);
-    not_cancelled(context)?;
+    move_not_cancelled(context, &session.domu)?;
     let held = thirds::to_hold_off(source, target);
     let returning = StatusRow {
         open: held.clone(),

@@ -101,8 +101,13 @@ pub(super) fn live(
     if reply.was_cancelled {
         recording.note_cancelled();
     }
+    let to = if reply.was_cancelled {
+        To::Cancelled
+    } else {
+        To::Err
+    };
     for line in &reply.said {
-        context.console.say(To::Err, line);
+        context.console.say(to, line);
     }
     let untouched = match &reply.answer {
         Ok(code) => matches!(Exit::of_code(*code), Exit::Refused | Exit::Unreachable),

@@ -58,6 +58,7 @@ pub(crate) fn line_event(domu: Option<&DomuName>, to: To, line: &str) -> Event {
         text: line.to_string(),
         warning: matches!(to, To::Warning | To::Notice),
         step: matches!(to, To::Step | To::Copied { .. }),
+        cancelled: to == To::Cancelled,
     }
 }
 

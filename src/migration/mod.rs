@@ -26,6 +26,7 @@ pub(crate) mod verbosity;
 pub mod wire;
 
 use crate::core::exit::{Failure, failed};
+use crate::core::names::DomuName;
 use crate::host::context::Context;
 use crate::msg;
 
@@ -36,4 +37,9 @@ pub(crate) fn not_cancelled(context: Context<'_>) -> Result<(), Failure> {
     } else {
         Ok(())
     }
+}
+
+/// The same before the move of one domU. In a batch, others may have moved already.
+fn move_not_cancelled(context: Context<'_>, domu: &DomuName) -> Result<(), Failure> {
+    not_cancelled(context).map_err(|_| failed(msg!("Cancelled. {} was not moved.", domu)))
 }

@@ -92,7 +92,7 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
         } else {
             events::plan(context, there, us, &[]);
         }
-        migration::not_cancelled(context)?;
+        migration::move_not_cancelled(context, domu)?;
         let mut recording = Recording::begin(context, Operation::Reverse, domu)
             .source(&there.host)
             .target(us);

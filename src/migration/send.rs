@@ -22,7 +22,7 @@ use crate::migration::progress::Progress;
 use crate::migration::session::{SeenHosts, Session, Settled};
 use crate::migration::transfer::{TransferFailure, TransferOrder};
 use crate::migration::{
-    checks, cold, crash, events, not_cancelled, pause, reverse, search, session, transfer,
+    checks, cold, crash, events, move_not_cancelled, pause, reverse, search, session, transfer,
 };
 use crate::msg;
 use crate::peer::PeerError;
@@ -172,7 +172,7 @@ fn send_live(
 ) -> CommandResult {
     let (context, us, domu, to) = (session.context, &here.host, &here.domu, &migration.to);
     let plan = plan::plan(here, there, migration);
-    not_cancelled(context)?;
+    move_not_cancelled(context, domu)?;
     pause::lift_left_cap(context, domu)?;
 
     shutdown_list::went_for_another_reason(context, domu);
