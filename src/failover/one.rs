@@ -30,8 +30,8 @@ use crate::migration::session::{self, Session};
 use crate::msg;
 use crate::peer::RemoteHost;
 use crate::start::{single, takeover};
-use crate::system::SleepEnd;
-use crate::system::To;
+use crate::system::console::Redirected;
+use crate::system::{SleepEnd, To};
 use std::time::Duration;
 
 #[derive(PartialEq, Eq)]
@@ -157,7 +157,10 @@ fn attempt(
         // A home that answers may have lost its disk.
         let home = whole.home().filter(|_| !plan.by_force.is_empty());
         let lost: Vec<HostName> = plan.dead.iter().chain(home).cloned().collect();
-        takeover::follow(context, &whole, &us, &lost);
+        // Its warnings must get past the `--quiet` of `failover ALL`.
+        let as_error = |_, line: &str| console.say(To::Err, line);
+        let console = &Redirected::new(console, &as_error);
+        takeover::follow(Context { console, ..context }, &whole, &us, &lost);
     }
     if !cause.is_for_cluster() && !plan.by_force.is_empty() {
         let declaration = Declaration {

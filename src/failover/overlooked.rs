@@ -5,9 +5,14 @@ use crate::core::advice::Advice;
 use crate::core::drbd::{Replica, Role};
 use crate::core::fleet::{Domu, Fleet};
 use crate::core::inventory::Inventory;
-use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::lifecycle::notes::StopMark;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::host::context::Context;
+use crate::host::store::{autostart_files, domu_notes};
+use crate::migration::session;
 use crate::msg;
+use crate::peer::ssh;
 use crate::system::To;
 
 /// Returns whether a domU may be down. `known`: the domUs that the failover has looked at.
@@ -15,65 +20,87 @@ pub(super) fn tell(
     context: Context<'_>,
     args: &FailoverArgs,
     fleet: &Fleet,
-    dead: &HostName,
+    dead: &[HostName],
     known: &[Domu<'_>],
 ) -> bool {
-    let mut may_be_down = false;
+    let mut may_be_down = tell_unseen(context, fleet, dead);
     let mut told: Vec<&DomuName> = known.iter().map(|domu| &domu.name).collect();
     told.extend(&args.except);
     for host in fleet.inventories() {
-        let resources = shared_with(host, dead);
-        if host.host == fleet.here.host || !resources.is_empty() {
-            for what in &host.unseen {
-                let what = msg!("{}: {}", host.host, what);
-                context.err(msg!("Cannot check whether a domU is down: {}", what));
-                may_be_down = true;
-            }
-        }
         if !host.unseen.is_empty() {
             continue;
         }
+        let resources = shared_with(host, dead);
         // A domU whose disks are all down, and that no table has, is in no list of domUs.
         for config in &host.configs {
             let domu = &config.domu;
             let is_down = |name: &&ResourceName| !host.replica(name).is_some_and(Replica::is_up);
             let mut own = config.all_resources().filter(|it| resources.contains(it));
-            let Some(name) = own.find(is_down).filter(|_| !told.contains(&domu)) else {
-                continue;
-            };
-            told.push(domu);
-            if let Some(mark) = host.marks.get(domu).filter(|mark| mark.off) {
-                let (how, since) = (mark.in_words(), context.console.time(mark.since));
-                context.out(msg!("{} is not started: {} ({})", domu, how, since));
-            } else {
-                tell_down(context, fleet, domu, name, &host.host);
-                may_be_down = true;
+            if let Some(name) = own.find(is_down).filter(|_| !told.contains(&domu)) {
+                told.push(domu);
+                may_be_down |= tell_down(context, fleet, domu, name, &host.host);
             }
         }
     }
     warn_of_unused(context, fleet, dead);
+    warn_of_hangs(context, &fleet.here.host, known);
     may_be_down
 }
 
-fn shared_with<'a>(host: &'a Inventory, dead: &HostName) -> Vec<&'a ResourceName> {
+/// Returns whether a host that should have told of its domUs has not.
+fn tell_unseen(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -> bool {
+    let tell = |what: Message| context.err(msg!("Cannot check whether a domU is down: {}", what));
+    let mut is_any = false;
+    for host in fleet.inventories() {
+        let is_stranger = !host.configured.is_empty() && shared_with(host, dead).is_empty();
+        if host.host == fleet.here.host || !is_stranger {
+            for what in &host.unseen {
+                tell(msg!("{}: {}", host.host, what));
+                is_any = true;
+            }
+        }
+    }
+    for (host, no_answer) in fleet.up_without_answer() {
+        if !has_host(dead, host) {
+            tell(no_answer.about(host));
+            // Without a key, a host never speaks for more than itself.
+            is_any |= ssh::has_key(context.system, &fleet.here.host);
+        }
+    }
+    is_any
+}
+
+fn shared_with<'a>(host: &'a Inventory, dead: &[HostName]) -> Vec<&'a ResourceName> {
     let files = host.configured.iter();
-    let files = files.filter(|file| file.has_host(dead));
+    let files = files.filter(|file| dead.iter().any(|it| file.has_host(it)));
     files.map(|file| &file.resource).collect()
 }
 
-/// Without fencing, DRBD will call that disk UpToDate, so this is the only warning.
+/// With who stopped it and when: the dead host may have started it since, and told nobody.
+pub(super) fn kept_off(context: Context<'_>, domu: &DomuName, mark: &StopMark) -> Message {
+    let since = context.console.time(mark.since);
+    msg!("{} is not started: {} ({})", domu, mark.in_words(), since)
+}
+
+/// Without fencing, DRBD will call that disk UpToDate, so this is the only warning. Returns whether the
+/// domU should run.
 fn tell_down(
     context: Context<'_>,
     fleet: &Fleet,
     domu: &DomuName,
     name: &ResourceName,
     host: &HostName,
-) {
+) -> bool {
     let why = msg!(
-        "DRBD {} is down on {}, and lacks all that was written since",
+        "DRBD {} is down on {}, and may lack the last writes",
         name,
         host
     );
+    if let Some(mark) = fleet.domu(domu).mark().filter(|mark| mark.off) {
+        context.out(kept_off(context, domu, mark));
+        context.warn(msg!("Warning: {}", why));
+        return false;
+    }
     let text = msg!("{} may be down, and cannot be started: {}", domu, why);
     let up = Advice::If(
         msg!("the last writes may be lost"),
@@ -81,10 +108,22 @@ fn tell_down(
     );
     let up = up.on(host).read_on(&fleet.here.host);
     context.console.advise(To::Err, &text, &[up], 2);
+    true
+}
+
+/// A guest that has lost its quorum with the dead host still counts as running.
+fn warn_of_hangs(context: Context<'_>, us: &HostName, domus: &[Domu<'_>]) {
+    for found in domus.iter().flat_map(Domu::problems) {
+        if found.problem.is_hang() {
+            let note = found.note(us);
+            let text = msg!("Warning: {}: {}", found.domu, note.what);
+            context.console.advise(To::Err, &text, &note.advice, 2);
+        }
+    }
 }
 
 /// They may be those of retired domUs.
-fn warn_of_unused(context: Context<'_>, fleet: &Fleet, dead: &HostName) {
+fn warn_of_unused(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) {
     let (here, inventories) = (&fleet.here, fleet.inventories());
     let has_config = |name: &ResourceName| {
         let mut configs = inventories.iter().flat_map(|it| &it.configs);
@@ -101,8 +140,40 @@ fn warn_of_unused(context: Context<'_>, fleet: &Fleet, dead: &HostName) {
     if here.unseen.is_empty() && !unused.is_empty() {
         context.warn(msg!(
             "Warning: no domU can be started on these DRBD resources of {}, because no readable config names them: {}",
-            dead,
+join(dead, ", "),
             join(unused, ", ")
         ));
     }
+}
+
+/// A domU whose config cannot be read, or whose volume cannot be used, may be one of the dead host.
+/// Returns whether there is such a config.
+pub(super) fn tell_broken_configs(context: Context<'_>, args: &FailoverArgs) -> bool {
+    let Ok(here) = session::host_state(context) else {
+        return false;
+    };
+    let mut is_any = false;
+    for (file, planned) in autostart_files::configs(context.system, &here).unwrap_or_default() {
+        if let Err(why) = planned {
+            context.err(msg!(
+                "The domU of {} may be down, and cannot be started:\n  {}",
+                file,
+                why
+            ));
+            is_any = true;
+        }
+    }
+    let marks = domu_notes::marks(context.system);
+    for (domu, why) in here.domus_without_disk(context.system) {
+        if args.except.contains(domu) {
+            continue;
+        }
+        let text = msg!("{} may be down, and cannot be started: {}", domu, why);
+        let see = Advice::Do(msg!(
+            "See \"When a host is dead\" in docs/shared-storage.md."
+        ));
+        context.console.advise(To::Err, &text, &[see], 2);
+        is_any |= marks.get(domu).is_none_or(|mark| !mark.off);
+    }
+    is_any
 }

@@ -8,7 +8,9 @@ use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::drbd::{Connection, Disk};
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::failover::{Declaration, check_whole_host, mutual_warning, quorum_warning};
+use crate::core::failover::{
+    Declaration, asynchronous_loss, check_whole_host, doubts, mutual_warning, quorum_warning,
+};
 use crate::core::fleet::{Domu, Fleet, Orphan, Orphans, Problem};
 use crate::core::inventory::Scope;
 use crate::core::message::Message;
@@ -18,12 +20,11 @@ use crate::fleet::{self, FleetRequest, KnownNames, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
 use crate::host::observe::inventory;
-use crate::host::store::{autostart_files, domu_notes};
 use crate::migration::recover;
-use crate::migration::session;
 use crate::msg;
 use crate::system::{To, WorkerEvent, quoted};
 use std::collections::HashMap;
+use std::slice;
 
 /// Each failover logs in to every other host, and sshd there refuses more than ten logins at once
 /// (`MaxStartups 10`).
@@ -32,7 +33,7 @@ const AT_ONCE: usize = 8;
 pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
     let exit = start_orphans(context, args, dead)?;
     Ok(
-        if tell_broken_configs(context, args) && exit == Exit::Done {
+        if overlooked::tell_broken_configs(context, args) && exit == Exit::Done {
             Exit::Partly
         } else {
             exit
@@ -40,58 +41,34 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
     )
 }
 
-/// A domU whose config cannot be read, or whose volume cannot be used, may be one of the dead host.
-/// Returns whether there is such a config.
-fn tell_broken_configs(context: Context<'_>, args: &FailoverArgs) -> bool {
-    let Ok(here) = session::host_state(context) else {
-        return false;
-    };
-    let mut is_any = false;
-    for (file, planned) in autostart_files::configs(context.system, &here).unwrap_or_default() {
-        if let Err(why) = planned {
-            context.err(msg!(
-                "The domU of {} may be down, and cannot be started:\n  {}",
-                file,
-                why
-            ));
-            is_any = true;
-        }
-    }
-    let marks = domu_notes::marks(context.system);
-    for (domu, why) in here.domus_without_disk(context.system) {
-        if args.except.contains(domu) {
-            continue;
-        }
-        let text = msg!("{} may be down, and cannot be started: {}", domu, why);
-        let see = Advice::Do(msg!(
-            "See \"When a host is dead\" in docs/shared-storage.md."
-        ));
-        context.console.advise(To::Err, &text, &[see], 2);
-        is_any |= marks.get(domu).is_none_or(|mark| !mark.off);
-    }
-    is_any
-}
-
 fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
     let console = context.console;
-    let fleet = ask_about(context, dead)?;
+    let all_dead = named_dead(args, dead);
+    let fleet = ask_about(context, &all_dead)?;
     let us = &fleet.here.host;
     let cluster = ClusterDomus::started_after_fencing(context.system);
-    let left_out = Orphans::of(&fleet.named(&args.except), dead, &args.dead);
+    let left_out = Orphans::of(&fleet.named(&args.except), &all_dead);
     fleet::check_except(context, &args.except, KnownNames::InFleet(&fleet), |domu| {
         left_out.names().any(|name| name == domu) || left_out.has_as_stopped(domu)
     })?;
     let mut domus = fleet.domus();
     domus.retain(|domu| !args.except.contains(&domu.name));
     let (clustered, ours): (Vec<_>, Vec<_>) = domus.iter().partition(|it| cluster.has(&it.name));
-    let clustered = Orphans::of(clustered, dead, &args.dead);
-    let orphans = Orphans::of(ours.iter().copied(), dead, &args.dead);
-    let mut silent = unique([dead].into_iter().chain(&args.dead).cloned());
+    let clustered = Orphans::of(clustered, &all_dead);
+    let orphans = Orphans::of(ours.iter().copied(), &all_dead);
+    let mut silent = all_dead.clone();
     silent.retain(|host| fleet.may_be_dead(host));
     let declaration = Declaration::of_whole_hosts(&fleet, silent, &ours, &orphans);
     tell_kept_off(context, args, &orphans);
     warn_of_stopped(context, &declaration);
-    let is_overlooked = overlooked::tell(context, args, &fleet, dead, &domus);
+    for doubt in unique(
+        doubts(&fleet, &all_dead)
+            .into_iter()
+            .map(|(_, doubt)| doubt),
+    ) {
+        context.warn(doubt);
+    }
+    let is_overlooked = overlooked::tell(context, args, &fleet, &all_dead, &domus);
     let at_best = if is_overlooked {
         Exit::Partly
     } else {
@@ -99,9 +76,15 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
     };
     if orphans.is_empty() && clustered.is_empty() {
         let text = if left_out.is_empty() && orphans.kept_off.is_empty() && !is_overlooked {
-            msg!("Nothing to start: no domU of {} is down.", dead)
+            msg!(
+                "Nothing to start: no domU of {} is down.",
+                join(&all_dead, ", ")
+            )
         } else {
-            msg!("Nothing to start: no other domU of {} is down.", dead)
+            msg!(
+                "Nothing to start: no other domU of {} is down.",
+                join(&all_dead, ", ")
+            )
         };
         console.tell(To::Out, &text);
         declare_if_confirmed(context, args, us, &declaration);
@@ -126,7 +109,7 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
         };
         exit = start(context, args, dead, us, &ready, all);
         // A start may have been refused because the host has answered.
-        if exit == Exit::Done || args.dry_run || is_still_silent(context, dead) {
+        if exit == Exit::Done || args.dry_run || are_still_silent(context, &all_dead) {
             declare_with_reason(context, args, us, &declaration);
         }
         if exit == Exit::Done && ready.len() < all {
@@ -155,6 +138,11 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
     Ok(if exit == Exit::Done { at_best } else { exit })
 }
 
+/// The host of `--host`, and those of `--dead`.
+fn named_dead(args: &FailoverArgs, dead: &HostName) -> Vec<HostName> {
+    unique([dead].into_iter().chain(&args.dead).cloned())
+}
+
 fn warn_of_stopped(context: Context<'_>, declaration: &Declaration) {
     if declaration.maybe_behind.is_empty() {
         return;
@@ -180,7 +168,7 @@ fn warn_of_absent(
         );
         let again = OwnCommand::FailoverAll {
             host: dead,
-            dead: &[&args.dead[..], std::slice::from_ref(host)].concat(),
+            dead: &[&args.dead[..], slice::from_ref(host)].concat(),
             except: &args.except,
             reason: Some(&quoted(args.reason.trim())),
         };
@@ -197,7 +185,7 @@ pub(super) fn declare_for_running(
 ) -> CommandResult<()> {
     let here = Fleet::local(inventory::survey(context, &Scope::default(), None)?);
     for dead in here.domu(domu).here().absent_and_not_dead() {
-        let Ok(fleet) = ask_about(context, &dead) else {
+        let Ok(fleet) = ask_about(context, slice::from_ref(&dead)) else {
             continue;
         };
         if fleet.may_be_dead(&dead) {
@@ -226,11 +214,7 @@ fn declare_if_confirmed(
         declare_with_reason(context, args, us, declaration);
     } else if context.console.confirm(&question) == Some(true) {
         // The answer may have taken long.
-        if declaration
-            .hosts
-            .iter()
-            .all(|host| is_still_silent(context, host))
-        {
+        if are_still_silent(context, &declaration.hosts) {
             declare_with_reason(context, args, us, declaration);
         }
     } else if !context.console.is_attended() {
@@ -253,28 +237,34 @@ fn declare_with_reason(
     }
 }
 
-fn is_still_silent(context: Context<'_>, dead: &HostName) -> bool {
-    let is_silent = ask_about(context, dead).is_ok_and(|fleet| fleet.may_be_dead(dead));
-    if !is_silent {
-        context.warn(msg!(
-            "{} has responded, so it does not count as dead.",
-            dead
-        ));
+fn are_still_silent(context: Context<'_>, hosts: &[HostName]) -> bool {
+    for host in hosts {
+        let asked = ask_about(context, slice::from_ref(host));
+        if !asked.is_ok_and(|fleet| fleet.may_be_dead(host)) {
+            context.warn(msg!(
+                "{} has responded, so it does not count as dead.",
+                host
+            ));
+            return false;
+        }
     }
-    is_silent
+    true
 }
 
-/// Asks all hosts, and refuses if the dead one shows a sign of life.
-fn ask_about(context: Context<'_>, dead: &HostName) -> CommandResult<Fleet> {
+/// Asks all hosts, and refuses if a dead one shows a sign of life.
+fn ask_about(context: Context<'_>, dead: &[HostName]) -> CommandResult<Fleet> {
     let here = inventory::survey(context, &Scope::default(), None)?;
     let request = FleetRequest::about(&here, &[], WithoutKey::CallAnyway);
-    let named = std::slice::from_ref(dead);
-    let mut fleet = fleet::ask(context.system, here, &request, named);
-    fleet::check_host(&fleet, dead)?;
-    if fleet.may_be_dead(dead) {
-        fleet::ask_witnesses(context.system, &mut fleet, named);
+    let mut fleet = fleet::ask(context.system, here, &request, dead);
+    if let Some(host) = dead.first() {
+        fleet::check_host(&fleet, host)?;
     }
-    check_whole_host(&fleet, dead).map_err(|refusal| refusal.failure_of_all(dead))?;
+    let mut silent = dead.to_vec();
+    silent.retain(|host| fleet.may_be_dead(host));
+    fleet::ask_witnesses(context.system, &mut fleet, &silent);
+    for host in dead {
+        check_whole_host(&fleet, host).map_err(|refusal| refusal.failure_of_all(host))?;
+    }
     Ok(fleet)
 }
 
@@ -307,6 +297,7 @@ fn confirm(
     uncertain: &[DomuName],
 ) -> CommandResult<()> {
     let us = &fleet.here.host;
+    let dead = join(named_dead(args, dead), ", ");
     let text = msg!("Can be started on {}: {}", us, join(domus, ", "));
     context.console.tell(To::Out, &text);
     let text = msg!(
@@ -315,7 +306,11 @@ fn confirm(
     );
     context.console.tell(To::Err, &text);
     let named = fleet.named(domus);
-    if let Some(text) = quorum_warning(named.iter().flat_map(|domu| &domu.here().disks)) {
+    let disks = named.iter().flat_map(|domu| &domu.here().disks);
+    for text in unique(disks.clone().filter_map(asynchronous_loss)) {
+        context.console.tell(To::Err, &text);
+    }
+    if let Some(text) = quorum_warning(disks) {
         context.console.tell(To::Err, &text);
     }
     if !uncertain.is_empty() {
@@ -333,11 +328,9 @@ fn confirm(
     context.confirm(&msg!("Is {} dead, and shall they be started? [y/N]", dead))
 }
 
-/// With who stopped them and when: the dead host may have started one since, and told nobody.
 fn tell_kept_off(context: Context<'_>, args: &FailoverArgs, orphans: &Orphans) {
     for (domu, mark) in &orphans.kept_off {
-        let since = context.console.time(mark.since);
-        let text = msg!("{} is not started: {} ({})", domu, mark.in_words(), since);
+        let text = overlooked::kept_off(context, domu, mark);
         let advice = failover_of(args, domu, msg!("it should run"));
         context.console.advise(To::Out, &text, &[advice], 2);
     }
@@ -523,6 +516,7 @@ fn start(
     });
     let started = exits.iter().filter(|exit| **exit == Exit::Done).count();
     if !args.dry_run {
+        let dead = join(named_dead(args, dead), ", ");
         let text = msg!("{} of {} domUs of {} were started.", started, all, dead);
         console.tell(To::Out, &text);
         if started > 0 {
@@ -562,7 +556,7 @@ fn argv(
         args.accept_old_data
             .then(|| "--accept-old-data".to_string()),
     );
-    let all_dead = [dead].into_iter().chain(&args.dead);
+    let all_dead = named_dead(args, dead).into_iter();
     argv.extend(all_dead.map(|host| format!("--dead={host}")));
     argv.extend(context.common_options());
     argv

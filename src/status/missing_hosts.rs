@@ -3,7 +3,7 @@
 use crate::core::advice::{self, Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::fleet::{Domu, Fleet, Location, NoAnswer, Orphan, Orphans};
-use crate::core::names::{DomuName, HostName, join};
+use crate::core::names::{DomuName, HostName, join, unique};
 use crate::host::observe::conflicts::ClusterDomus;
 use crate::msg;
 use crate::system::System;
@@ -64,7 +64,7 @@ impl<'a> MissingHosts<'a> {
 
     fn all_orphans(&self, dead: &HostName) -> Orphans {
         let domus = self.domus.iter().filter(|it| !self.cluster.has(&it.name));
-        Orphans::of(domus, dead, &[])
+        Orphans::of(domus, std::slice::from_ref(dead))
     }
 
     /// Where its domUs can start, and the command that starts them.
@@ -122,25 +122,31 @@ impl<'a> MissingHosts<'a> {
             .chain(&orphans.stopped_at_home)
             .filter_map(|orphan| Some((orphan, orphan.start_on.as_ref()?)))
             .collect();
-        // `failover ALL` starts nothing from data that may be old.
+        let failover_all = OwnCommand::FailoverAll {
+            host: dead,
+            dead: &[],
+            except: &[],
+            reason: None,
+        };
         if startable.iter().all(|(orphan, _)| orphan.disk.is_some()) {
             let condition = msg!("{} is dead and its last writes may be lost", dead);
-            return startable
-                .iter()
-                .map(|(orphan, host)| {
-                    let command = OwnCommand::failover(&orphan.domu);
-                    command.when(condition.clone()).on(host)
-                })
-                .collect();
+            let mut commands = Vec::new();
+            for (orphan, host) in startable {
+                // After a power failure, these are all domUs.
+                let together = orphans.to_start.iter();
+                let together: Vec<_> = together.filter(|it| it.is_uncertain_on(host)).collect();
+                let command = if together.len() > 1 && together.contains(&orphan) {
+                    format!("{failover_all} --accept-old-data")
+                } else {
+                    OwnCommand::failover(&orphan.domu).to_string()
+                };
+                commands.push(Advice::If(condition.clone(), command).on(host));
+            }
+            return unique(commands);
         }
         let command = match startable[..] {
             [(only, _)] => OwnCommand::failover(&only.domu),
-            _ => OwnCommand::FailoverAll {
-                host: dead,
-                dead: &[],
-                except: &[],
-                reason: None,
-            },
+            _ => failover_all,
         };
         // Here, if one of them can start here.
         let first = self.fleet.inventories().into_iter().find(|inventory| {

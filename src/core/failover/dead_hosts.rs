@@ -146,8 +146,7 @@ impl<'a> DeadHosts<'a> {
             check_unreached(self.facts.fleet, host)?;
         }
         let mut warnings = Vec::new();
-        for (witness, why) in self.unsure_witnesses() {
-            let doubt = msg!("{} may be up: {}", join(&self.hosts, ", "), why);
+        for (witness, doubt) in doubts(self.facts.fleet, &self.hosts) {
             if !self
                 .hosts
                 .iter()
@@ -165,27 +164,27 @@ impl<'a> DeadHosts<'a> {
         }
         Ok(warnings)
     }
-
-    /// The hosts that are up and cannot tell, and why.
-    fn unsure_witnesses(&self) -> Vec<(&HostName, String)> {
-        let fleet = self.facts.fleet;
-        let mut unsure = Vec::new();
-        for (host, no_answer) in fleet.missing() {
-            let is_up = no_answer.may_have_responded() || fleet.here.connected_to(host).is_some();
-            if is_up && !has_host(&self.hosts, host) {
-                unsure.push((host, format!("{host}: {}", no_answer.in_one_line())));
-            }
-        }
-        for testimony in self.hosts.iter().flat_map(|it| fleet.testimony_about(it)) {
-            if let Reachability::Unknown(why) = &testimony.reachability {
-                unsure.push((&testimony.witness, join(why.lines().map(str::trim), "; ")));
-            }
-        }
-        unsure
-    }
 }
 
-/// For `failover ALL`. Hosts that cannot tell are left to the failover of each domU.
+/// The hosts that are up and cannot tell whether these are dead, each with a warning.
+pub(crate) fn doubts<'a>(fleet: &'a Fleet, dead: &[HostName]) -> Vec<(&'a HostName, Message)> {
+    let doubt = |why: String| msg!("{} may be up: {}", join(dead, ", "), why);
+    let mut doubts = Vec::new();
+    for (host, no_answer) in fleet.up_without_answer() {
+        if !has_host(dead, host) {
+            doubts.push((host, doubt(format!("{host}: {}", no_answer.in_one_line()))));
+        }
+    }
+    for testimony in dead.iter().flat_map(|it| fleet.testimony_about(it)) {
+        if let Reachability::Unknown(why) = &testimony.reachability {
+            let why = join(why.lines().map(str::trim), "; ");
+            doubts.push((&testimony.witness, doubt(why)));
+        }
+    }
+    doubts
+}
+
+/// For `failover ALL`, which names the host, so that [`doubts`] are only warnings.
 pub(crate) fn check_whole_host(fleet: &Fleet, dead: &HostName) -> Result<(), FailoverRefusal> {
     check_silent(fleet, dead)?;
     check_unreached(fleet, dead)

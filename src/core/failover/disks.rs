@@ -102,7 +102,7 @@ pub(crate) fn mutual_warning() -> Message {
 }
 
 /// With protocol A or B a write is complete before the peer has it on its disk.
-fn asynchronous_loss(disk: &DiskOnHost<'_>) -> Option<Message> {
+pub(crate) fn asynchronous_loss(disk: &DiskOnHost<'_>) -> Option<Message> {
     let file = disk.file?;
     let protocol = disk
         .links

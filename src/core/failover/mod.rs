@@ -12,10 +12,10 @@ mod refusal;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use dead_hosts::check_whole_host;
+pub(crate) use dead_hosts::{check_whole_host, doubts};
 pub(crate) use declaration::Declaration;
 pub use disks::LocalFacts;
-pub(crate) use disks::{mutual_warning, quorum_warning};
+pub(crate) use disks::{asynchronous_loss, mutual_warning, quorum_warning};
 pub(crate) use refusal::FailoverRefusal;
 
 use crate::core::advice::Advice;
@@ -179,10 +179,12 @@ impl FailoverFacts<'_> {
     /// The host that ran the domU: by the answers, the state file, `--dead` or the table.
     fn last_host(&self) -> Option<&HostName> {
         let here = self.domu.here();
+        let has_a_disk = |host: &&HostName| here.disks.iter().any(|disk| disk.may_be_on(host));
         self.domu
             .location
             .host()
             .or(here.row.map(|row| &row.host))
+            .or(self.named_dead.iter().find(has_a_disk))
             .or(self.named_dead.first())
             .or(here.listed.and_then(<[HostName]>::first))
             .filter(|host| !host.same_host(here.host))

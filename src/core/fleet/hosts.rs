@@ -129,6 +129,13 @@ impl Fleet {
             .filter(|(host, _)| !self.has_answered(host))
     }
 
+    /// Those of them that respond to ssh or to DRBD.
+    pub(crate) fn up_without_answer(&self) -> impl Iterator<Item = (&HostName, &NoAnswer)> {
+        self.missing().filter(|(host, no_answer)| {
+            no_answer.may_have_responded() || self.here.connected_to(host).is_some()
+        })
+    }
+
     pub(crate) fn is_complete(&self) -> bool {
         self.missing().next().is_none()
     }

@@ -5,7 +5,7 @@ use super::on_host::{DiskOnHost, DomuOnHost, has_left, has_never_run};
 use crate::core::drbd::Disk;
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::status_file::MigrationState;
 use crate::msg;
 use serde::Serialize;
@@ -31,24 +31,22 @@ pub struct Orphan {
     /// A host that has its config and its disks, first one where they are UpToDate, then its home;
     /// `None`: no host that answers has both.
     pub start_on: Option<HostName>,
-    /// The state of its disk there, if its last writes may be missing.
+    /// The state of its disk there, if its last writes may be missing. It can be UpToDate: see
+    /// [`DiskOnHost::may_be_left_behind`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk: Option<Disk>,
 }
 
 impl Orphans {
-    /// `also_dead`: other hosts that the operator calls dead.
     pub(crate) fn of<'a: 'd, 'd>(
         domus: impl IntoIterator<Item = &'d Domu<'a>>,
-        dead: &HostName,
-        also_dead: &[HostName],
+        dead: &[HostName],
     ) -> Orphans {
-        let is_dead =
-            |host: &HostName| host.same_host(dead) || also_dead.iter().any(|it| it.same_host(host));
+        let is_dead = |host: &HostName| has_host(dead, host);
         let mut orphans = Orphans::default();
         let mut awaited = Vec::new();
         for domu in domus {
-            if !domu.depends_on(dead) || domu.is_alive_without(dead) {
+            if !dead.iter().any(|host| domu.depends_on(host)) || domu.is_alive_without(dead) {
                 continue;
             }
             if let Some(mark) = domu.mark().filter(|mark| mark.off) {
@@ -142,15 +140,15 @@ impl Domu<'_> {
     }
 
     /// Another host has a copy that runs or can go on, or is Primary.
-    fn is_alive_without(&self, dead: &HostName) -> bool {
+    fn is_alive_without(&self, dead: &[HostName]) -> bool {
         if self.is_rebooting() {
             return true;
         }
         if let Location::Primary(host) = &self.location {
-            return host.as_ref().is_none_or(|host| !host.same_host(dead));
+            return host.as_ref().is_none_or(|host| !has_host(dead, host));
         }
         self.hosts.iter().any(|on| {
-            let row = on.row.filter(|row| row.host.same_host(dead));
+            let row = on.row.filter(|row| has_host(dead, &row.host));
             on.copies.iter().any(|copy| {
                 !has_never_run(&self.name, copy.domain)
                     && !row.is_some_and(|row| has_left(copy.domain, row))

@@ -366,7 +366,7 @@ fn only_domus_that_may_be_on_drbd_or_were_named_are_listed() {
 }
 
 fn orphans(hosts: &TestHosts, here: &str, silent: &[&str]) -> Orphans {
-    Orphans::of(&hosts.asked(here, silent).domus(), &host(silent[0]), &[])
+    Orphans::of(&hosts.asked(here, silent).domus(), &[host(silent[0])])
 }
 
 #[test]
