@@ -4,6 +4,7 @@
 
 use crate::core::contact::Release;
 use crate::core::dead_host::DeadHost;
+use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::{Configured, DrbdVersion, Replica};
 use crate::core::fleet::hosts_to_follow;
 use crate::core::lifecycle::notes::{StopMark, Takeover};
@@ -243,6 +244,10 @@ pub struct AfterSplitBrain {
 }
 
 impl Config {
+    pub(crate) fn is_for_boot(&self) -> bool {
+        self.path.starts_with(BOOT_FOLDER)
+    }
+
     /// Its own, and the shared ones.
     pub(crate) fn all_resources(&self) -> impl Iterator<Item = &ResourceName> {
         self.resources.iter().chain(&self.shared)

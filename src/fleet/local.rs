@@ -15,6 +15,7 @@ use crate::core::storage::why_left_out;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState, LookError, Purpose};
 use crate::host::observe::inventory;
+use crate::host::store::autostart_files;
 use crate::msg;
 use crate::system::{SleepEnd, System};
 use std::collections::{BTreeMap, HashSet};
@@ -46,7 +47,7 @@ impl LocalStatus {
     ) -> Result<LocalStatus, LookError> {
         let host_state = host_state.for_many(context.system);
         let names = if named.is_empty() {
-            known_domus(context, &host_state)
+            shown_domus(context, &host_state)
         } else {
             named.to_vec()
         };
@@ -215,7 +216,7 @@ pub(crate) fn survey(
     }
     let mut status = at_rest(context, |host_state| {
         let host_state = host_state.for_many(context.system);
-        let mut names = known_domus(context, &host_state);
+        let mut names = shown_domus(context, &host_state);
         names.retain(|domu| scope.has(domu));
         LocalStatus::new(context, host_state, names, scope)
     })?;
@@ -256,7 +257,27 @@ fn at_rest(
     Ok(status)
 }
 
-/// The domUs that `status` lists: those of the table and of the state file, every stale copy, and
+/// The domUs that `status` lists: the known ones, and those without an entry that were started here at
+/// boot and may have ended.
+fn shown_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
+    let mut domus = known_domus(context, host_state);
+    let known: HashSet<DomuName> = domus.iter().cloned().collect();
+    let diary = autostart_files::try_diary(context.system).unwrap_or_default();
+    for config in host_state.all_configs(context.system) {
+        let domu = &config.domu;
+        if config.is_for_boot()
+            && !known.contains(domu)
+            && !config.resources.is_empty()
+            && diary.has_run_here(domu)
+            && !host_state.has_left(context.system, domu)
+        {
+            domus.push(domu.clone());
+        }
+    }
+    domus
+}
+
+/// The domUs of the table and of the state file, every stale copy, and
 /// every domU on DRBD that runs here.
 pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
     let HostState {

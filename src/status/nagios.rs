@@ -61,7 +61,7 @@ pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
 fn status_alerts(report: &ProblemReport) -> Vec<Alert> {
     let mut alerts = Vec::new();
     let (lost, stopped): (Vec<&DomuSummary>, _) = report
-        .down_with_a_host()
+        .down_without_entry()
         .partition(|domu| domu.state == DomuState::Unreachable);
     if !lost.is_empty() {
         let names = join(lost.iter().map(|domu| &domu.name), ", ");

@@ -32,7 +32,7 @@ pub(super) fn notify(
     let before = String::from_utf8_lossy(&before).into_owned();
     let known: BTreeSet<&str> = before.lines().collect();
     let mut all: Vec<(String, String)> = report.entries.iter().map(key_and_text).collect();
-    for domu in report.down_with_a_host() {
+    for domu in report.down_without_entry() {
         let text = format!("{}: {}", domu.name, domu.how_down());
         all.push((text.clone(), text));
     }

@@ -27,7 +27,7 @@ pub(super) struct DomuSummary {
 }
 
 impl DomuSummary {
-    /// For one of [`ProblemReport::down_with_a_host`].
+    /// For one of [`ProblemReport::down_without_entry`].
     pub(super) fn how_down(&self) -> &'static str {
         match self.state {
             DomuState::Unreachable => "host unreachable",
@@ -100,16 +100,17 @@ impl ProblemReport {
     }
 
     /// The domUs that are or may be down, and have no entry for that: a host that does not answer is
-    /// reported once for all. Monitoring names them all the same.
-    pub(super) fn down_with_a_host(&self) -> impl Iterator<Item = &DomuSummary> {
+    /// reported once for all, and another problem may come first. Monitoring names them all the same.
+    pub(super) fn down_without_entry(&self) -> impl Iterator<Item = &DomuSummary> {
         self.domus.iter().filter(|domu| {
             let own = self.entries.iter().filter(|it| domu.name == *it.about);
             let mut problems = own.filter_map(|it| it.problem.as_ref());
+            let has_problem = problems.clone().next().is_some();
             let is_told = problems.any(Problem::is_only_a_stop);
             let misses_a_host = domu.has_silent_host
                 || matches!(domu.drbd, DrbdHealth::NotConnected | DrbdHealth::Degraded);
             domu.state == DomuState::Unreachable
-                || domu.state == DomuState::Stopped && misses_a_host && !is_told
+                || domu.state == DomuState::Stopped && (misses_a_host || has_problem) && !is_told
         })
     }
 

@@ -612,8 +612,12 @@ impl<'a> Domu<'a> {
         if self.is_in_migration() || self.hosts.iter().any(|on| self.is_stopped_away(on)) {
             return None;
         }
-        // A config that is in no table, and that nobody has asked about, may be of a retired domU.
-        let is_wanted = |on: &&DomuOnHost<'a>| on.listed.is_some() || on.snapshot.is_some();
+        // For a missing disk, that is only a guess.
+        let is_on_drbd = self.hosts.iter().all(|on| on.missing_disk.is_none());
+        // Any other config, unless somebody has asked about it, may be of a retired domU.
+        let is_wanted = |on: &&DomuOnHost<'a>| {
+            on.listed.is_some() || on.has_config_for_boot && is_on_drbd || on.snapshot.is_some()
+        };
         let home = self.home().and_then(|home| self.on(home));
         home.or_else(|| self.hosts.iter().find(is_wanted))
             .filter(|on| on.has_config && self.is_stopped_for(on))
@@ -733,7 +737,11 @@ fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
                 return vec![Problem::OnlyDiskAway(name.clone(), peer_name(link))];
             }
             (None, None) => return vec![without_good_disk(disk)],
-            (substitute, _) => problems.push(Problem::LocalDiskFailed(name.clone(), substitute)),
+            (Some(peer), _) => problems.push(Problem::LocalDiskFailed {
+                resource: name.clone(),
+                peer,
+                can_migrate: !disk.is_shared,
+            }),
         }
     }
     for (link, peer) in connected {
@@ -773,7 +781,7 @@ fn without_good_disk(disk: &DiskOnHost<'_>) -> Problem {
     };
     match disk.links.iter().find(has_older_data) {
         Some(link) => Problem::OnlyOlderDisk(name, peer_name(link)),
-        None => Problem::LocalDiskFailed(name, None),
+        None => Problem::NoDiskLeft(name),
     }
 }
 

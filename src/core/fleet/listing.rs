@@ -240,6 +240,7 @@ impl<'a> InventoryIndex<'a> {
             row: self.rows.get(domu).copied(),
             listed: self.listed.get(domu).copied(),
             has_config: config.is_some(),
+            has_config_for_boot: config.is_some_and(|it| it.is_for_boot()),
             disks: config
                 .iter()
                 .flat_map(|config| &config.resources)

@@ -20,6 +20,8 @@ pub struct DomuOnHost<'a> {
     /// The hosts of its entry in the table.
     pub listed: Option<&'a [HostName]>,
     pub has_config: bool,
+    /// That config is in the folder of `xen-drbd-auto`.
+    pub has_config_for_boot: bool,
     pub disks: Vec<DiskOnHost<'a>>,
     /// A disk of its config that is not there, and may be on a shared resource.
     pub missing_disk: Option<&'a DiskSeen>,
@@ -103,6 +105,7 @@ impl<'a> DomuOnHost<'a> {
             row: snapshot.row.as_ref(),
             listed: snapshot.listed.as_deref(),
             has_config: snapshot.config.found().is_some(),
+            has_config_for_boot: snapshot.config.found().is_some_and(|it| it.is_for_boot()),
             disks: snapshot
                 .replicas
                 .iter()

@@ -119,8 +119,13 @@ pub enum Problem {
         effect: LinkEffect,
         fix: LinkFix,
     },
-    /// With the peer whose disk is used instead.
-    LocalDiskFailed(ResourceName, Option<PeerName>),
+    LocalDiskFailed {
+        resource: ResourceName,
+        /// Its disk is used instead.
+        peer: PeerName,
+        can_migrate: bool,
+    },
+    NoDiskLeft(ResourceName),
     /// The disk here has failed, and this peer, which has another, is not connected.
     OnlyDiskAway(ResourceName, PeerName),
     /// The local disk has failed, and that of this peer lacks the last writes.
@@ -427,12 +432,16 @@ impl DomuProblem {
                 msg!("DRBD is StandAlone after an interrupted migration")
             }
             Problem::NotConnected { peer, effect, .. } => effect.in_words(&peer.called),
-            Problem::LocalDiskFailed(name, Some(peer)) => msg!(
+            Problem::LocalDiskFailed {
+                resource: name,
+                peer,
+                ..
+            } => msg!(
                 "local disk of {} failed, running on the disk of {}",
                 name,
                 peer.called
             ),
-            Problem::LocalDiskFailed(name, None) => {
+            Problem::NoDiskLeft(name) => {
                 msg!("no disk of {} is left, neither here nor connected", name)
             }
             Problem::OnlyOlderDisk(name, peer) => msg!(
@@ -577,16 +586,24 @@ impl DomuProblem {
                 ))],
                 LinkFix::Nothing => vec![],
             },
-            Problem::LocalDiskFailed(name, peer) => {
-                let attach = attach_again(name);
-                if peer.is_none() {
-                    let restore =
-                        msg!("Else shut the domU down, and restore its disk from a backup.");
-                    return vec![attach, Advice::Do(restore)];
+            Problem::LocalDiskFailed {
+                resource,
+                can_migrate,
+                ..
+            } => {
+                let mut advice = vec![attach_again(resource), Advice::replace_disk(resource)];
+                if *can_migrate {
+                    let migrate = format!("xen-migrate migrate {domu}");
+                    advice.push(Advice::If(
+                        msg!("it should run on a good disk meanwhile"),
+                        migrate,
+                    ));
                 }
-                let migrate = format!("xen-migrate migrate {domu}");
-                let migrate = Advice::If(msg!("it should run on a good disk meanwhile"), migrate);
-                vec![attach, Advice::replace_disk(name), migrate]
+                advice
+            }
+            Problem::NoDiskLeft(name) => {
+                let restore = msg!("Else shut the domU down, and restore its disk from a backup.");
+                vec![attach_again(name), Advice::Do(restore)]
             }
             Problem::OnlyOlderDisk(name, _) => vec![
                 attach_again(name),

@@ -44,7 +44,7 @@ impl Problem {
             | Problem::StandAlone
             | Problem::SharedSplit(_)
             | Problem::WithoutDisk(_)
-            | Problem::LocalDiskFailed(_, None)
+            | Problem::NoDiskLeft(_)
             | Problem::OnlyDiskAway(..)
             | Problem::OnlyOlderDisk(..)
             | Problem::NoQuorum(..)

@@ -74,10 +74,10 @@ impl<'a> Domu<'a> {
     fn shows_that_it_is_home(&self, on: &DomuOnHost<'a>) -> bool {
         // A new entry in the table must not keep a domU from starting at boot where it did so far.
         if on.takeover.is_some() {
-            return on.is_home_by_table() && on.has_config_for_boot();
+            return on.is_home_by_table() && on.has_config_for_boot;
         }
         let is_named = self.noted_homes().any(|home| home.same_host(on.host));
-        on.is_home_by_table() || is_named && on.has_config_for_boot()
+        on.is_home_by_table() || is_named && on.has_config_for_boot
     }
 
     fn noted_homes(&self) -> impl Iterator<Item = &'a HostName> {
@@ -106,10 +106,5 @@ impl DomuOnHost<'_> {
     /// does not tell: a domU whose home is unknown arrives as if it came home.
     pub(crate) fn is_home_by_table(&self) -> bool {
         self.lists_as_own() && self.is_home()
-    }
-
-    fn has_config_for_boot(&self) -> bool {
-        let config = self.snapshot.and_then(|it| it.config.found());
-        config.is_some_and(|config| config.is_for_boot())
     }
 }

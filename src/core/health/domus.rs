@@ -35,7 +35,7 @@ fn one(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot, found: &mut 
         match problem.problem {
             Problem::TwoHomes(..) => found.push(Finding::warning(domu, "table", note.what, advice)),
             // It stops no migration away from here.
-            Problem::LocalDiskFailed(_, Some(_)) if problem.host == here.host => {
+            Problem::LocalDiskFailed { .. } if problem.host == here.host => {
                 found.push(Finding::fault(domu, "drbd", note.what, advice));
             }
             // The checks of a migration would only show its consequences.

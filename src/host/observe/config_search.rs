@@ -156,7 +156,7 @@ impl HostState {
 
     /// Every domU that a config file defines, without the files that the toolstack does not accept.
     /// The files are read once.
-    pub(super) fn all_configs(&self, system: &dyn System) -> &[Config] {
+    pub(crate) fn all_configs(&self, system: &dyn System) -> &[Config] {
         self.all_configs.get_or_init(|| self.read_configs(system))
     }
 
