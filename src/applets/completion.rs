@@ -3,6 +3,7 @@
 
 use crate::cli::xen_drbd_auto::XenDrbdAutoCli;
 use crate::cli::xen_migrate::XenMigrateCli;
+use crate::core::domu_config::COPIES;
 use crate::core::migration::precheck::Check;
 use crate::core::names::HostName;
 use crate::core::{migrate_tab, plain_text, status_file};
@@ -49,7 +50,7 @@ pub(crate) fn typed_root(argv: &[String]) -> Option<String> {
     None
 }
 
-/// Those in migrate-tab.txt and in the state file.
+/// Those in migrate-tab.txt and in the state file, and the peers' domUs whose configs were copied here.
 fn migrated_names(system: &dyn System) -> Names {
     let read = |path: &str| system.read(Path::new(path)).unwrap_or_default();
     let table = migrate_tab::parse(&plain_text::read(&read(migrate_tab::PATH)));
@@ -63,6 +64,11 @@ fn migrated_names(system: &dyn System) -> Names {
     for row in status.map(|status| status.rows).unwrap_or_default() {
         names.domus.push(row.domu.to_string());
         names.hosts.push(row.host.to_string());
+    }
+    for file in system.list(Path::new(COPIES)).unwrap_or_default() {
+        names
+            .domus
+            .extend(file.strip_suffix(".cfg").map(String::from));
     }
     names
 }

@@ -34,6 +34,7 @@ impl Root {
             ),
             ("etc/xen/drbd-auto/web.cfg", ""),
             ("etc/xen/drbd-auto/mail", ""),
+            ("var/lib/xen-migrate/configs/peers.cfg", ""),
         ] {
             write(&dir.join(name), text);
         }
@@ -107,7 +108,7 @@ fn write(path: &Path, text: &str) {
 
 /// A command line whose last word is being typed, and the words that are offered.
 const TYPED: [(&str, &str); 13] = [
-    ("xen-migrate migrate ", "ALL mail visitor web"),
+    ("xen-migrate migrate ", "ALL mail peers visitor web"),
     ("xen-migrate migrate w", "web"),
     ("xen-migrate --toolstack xl migrate m", "mail"),
     ("xen-migrate reverse v", "visitor"),
