@@ -79,9 +79,12 @@ pub(super) fn plan(
     let mut here =
         inventory::survey_of(context, local.host_state.clone(), &Scope::default(), None)?;
     here.ends = vec![local.snapshot.clone()];
+    let shared = local.snapshot.shared_replicas.iter();
+    let mut resources = local.facts.disks.clone();
+    resources.extend(shared.clone().map(|seen| seen.replica.resource.clone()));
     let request = FleetRequest {
         scopes: vec![Scope {
-            domus: vec![(name.clone(), local.facts.disks.clone())],
+            domus: vec![(name.clone(), resources)],
             health: false,
         }],
         without_key: WithoutKey::CallAnyway,
@@ -93,7 +96,10 @@ pub(super) fn plan(
             hosts.extend(link.hosts);
         }
     }
-    let mut fleet = fleet::ask(context.system, here, &request, &hosts);
+    // A tiebreaker that sees the dead host prevents a promotion, but a shared resource needs none.
+    let links = shared.flat_map(ReplicaSeen::links);
+    let witnesses: Vec<_> = links.flat_map(|link| link.hosts).collect();
+    let mut fleet = fleet::ask_with_strangers(context.system, here, &request, &hosts, &witnesses);
     loop {
         let decision = failover::decide(&FailoverFacts {
             fleet: &fleet,

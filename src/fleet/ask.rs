@@ -109,11 +109,26 @@ pub(crate) fn ask(
     request: &FleetRequest,
     also: &[HostName],
 ) -> Fleet {
+    ask_with_strangers(system, here, request, also, &[])
+}
+
+/// The same, and further hosts that are not missed if they give no answer.
+pub(crate) fn ask_with_strangers(
+    system: &dyn System,
+    here: Inventory,
+    request: &FleetRequest,
+    also: &[HostName],
+    strangers: &[HostName],
+) -> Fleet {
     let mut needed = here.peers.clone();
     for host in hosts_to_follow(&here).iter().chain(also) {
         add_host(&mut needed, host);
     }
-    let answers = follow(system, &here, needed.clone(), request, |inventory| {
+    let mut first = needed.clone();
+    for host in strangers {
+        add_host(&mut first, host);
+    }
+    let answers = follow(system, &here, first, request, |inventory| {
         let depended_on = hosts_to_follow(inventory);
         for host in &depended_on {
             add_host(&mut needed, host);

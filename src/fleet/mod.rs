@@ -6,7 +6,9 @@ mod local;
 mod table_faults;
 mod unknown_names;
 
-pub(crate) use ask::{FleetRequest, WithoutKey, ask, ask_all, ask_closely, ask_witnesses, follow};
+pub(crate) use ask::{
+    FleetRequest, WithoutKey, ask, ask_all, ask_closely, ask_with_strangers, ask_witnesses, follow,
+};
 pub(crate) use dependents::dependents;
 pub(crate) use local::{LocalStatus, known_domus, left_out, survey};
 pub(crate) use table_faults::table_faults;

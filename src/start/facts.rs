@@ -60,12 +60,18 @@ impl<'a> WantedStart<'a> {
             dead.disks.retain(|name, _| !shared.contains(&name));
         }
         let dead_peers = drbd.dead_peers(system, &said, &all_resources_of(&self.planned.disks));
+        let copies = copies(host_state, domu);
+        let local_users = if shared.is_empty() || !copies.is_empty() {
+            Vec::new()
+        } else {
+            host_state.disk_users(system)
+        };
         decide(&StartFacts {
             cause: self.cause,
             domu,
             disks: &self.planned.disks,
             residence: residence(host_state, self.planned),
-            copies: copies(host_state, domu),
+            copies,
             row: host_state.status_file.row(domu),
             mark: domu_notes::read(system, domu).map(|notes| notes.mark),
             replicas: &host_state.drbd.replicas,
@@ -73,6 +79,7 @@ impl<'a> WantedStart<'a> {
             configured: &host_state.drbd.files.resources,
             trust_quorum: self.trust_quorum,
             dead_peers: &dead_peers,
+            local_users: &local_users,
             busy,
             unseen: &host_state.drbd.unseen,
             answers,

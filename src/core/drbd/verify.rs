@@ -26,6 +26,11 @@ pub(crate) fn differences(
         name,
         DrbdLink::of(peer, Some(&seen.configured)).called()
     );
+    // Two Primaries that are disconnected for a moment have a split brain.
+    if seen.replica.role == Role::Primary && peer.role == Role::Primary {
+        let see = msg!("See \"After an online verify\" in docs/shared-storage.md.");
+        return Some((what, Advice::Do(see)));
+    }
     let command = if peer.is_named() {
         let operand = seen.configured.operand_for(&peer.name);
         format!("drbdadm invalidate-remote --reset-bitmap=no {operand}")

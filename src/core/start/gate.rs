@@ -43,6 +43,8 @@ pub struct StartFacts<'a> {
     pub trust_quorum: bool,
     /// The peers of its disks that an operator has called dead.
     pub dead_peers: &'a [DeadPeer],
+    /// The guests of this host, if the domU is on a shared resource.
+    pub local_users: &'a [storage::DiskUser],
     /// Another process that holds the domU's lock or receives the domU.
     pub busy: Option<Holder>,
     /// What this host could not read, and why.
@@ -177,7 +179,7 @@ fn by_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     if !facts.unseen.is_empty() {
         return Err(Decision::wait(Message::plain(facts.unseen.join("; "))));
     }
-    if let Some(evidence) = shared::missing_disk(facts) {
+    if let Some(evidence) = shared::missing_disk(facts).or_else(|| shared::used_here(facts)) {
         return Err(Decision::Wait(evidence));
     }
     prove_all(facts, &resources)

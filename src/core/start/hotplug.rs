@@ -118,6 +118,7 @@ fn start(facts: &AttachFacts<'_>) -> Attach {
         configured: slice::from_ref(facts.file),
         trust_quorum: facts.trust_quorum,
         dead_peers: facts.dead_peers,
+        local_users: &[],
         busy: facts.busy.clone(),
         unseen: facts.errors,
         answers: &PeerAnswers::default(),

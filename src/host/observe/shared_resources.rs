@@ -71,13 +71,23 @@ impl HostState {
         if !self.may_share_a_resource() || !self.drbd.replicas.iter().any(is_dual) {
             return;
         }
-        let mut read = Vec::new();
+        seen.disk_users = self.disk_users(system);
+        let read = self.domains_with_disks(system);
+        let read: Vec<u32> = read.map(|(domain, _)| domain.id).collect();
+        let mut guests = self.domains.iter().filter(|it| it.is_guest(&self.domains));
+        seen.has_unread_disks = guests.any(|domain| {
+            writer(domain).is_some() && domain.name != XENSTORE && !read.contains(&domain.id)
+        });
+    }
+
+    /// What the domUs here write to, but for the resources that each has to itself.
+    pub(crate) fn disk_users(&self, system: &dyn System) -> Vec<DiskUser> {
+        let mut users = Vec::new();
         for (domain, disks) in self.domains_with_disks(system) {
-            read.push(domain.id);
             let Some(domu) = writer(domain) else { continue };
             for (disk, is_first) in written_on_drbd(disks) {
                 for extent in self.shareable_extents(system, disk) {
-                    seen.disk_users.push(DiskUser {
+                    users.push(DiskUser {
                         domu: domu.clone(),
                         extent,
                         is_first,
@@ -85,10 +95,7 @@ impl HostState {
                 }
             }
         }
-        let mut guests = self.domains.iter().filter(|it| it.is_guest(&self.domains));
-        seen.has_unread_disks = guests.any(|domain| {
-            writer(domain).is_some() && domain.name != XENSTORE && !read.contains(&domain.id)
-        });
+        users
     }
 
     /// What this disk takes up of the resources that another host may be using.

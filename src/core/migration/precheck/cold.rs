@@ -402,6 +402,7 @@ impl Checks<'_> {
             configured: &configured,
             trust_quorum: false,
             dead_peers: &[],
+            local_users: &[],
             busy: None,
             unseen: &host.unseen,
             answers: &PeerAnswers {
