@@ -5,22 +5,22 @@ use serde::{Deserialize, Serialize};
 
 /// Its names are the same on every host. A logical volume keeps its name when it gets a snapshot.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Extent {
+pub struct DiskExtent {
     pub name: String,
     /// Everything that it is a part of, down to the DRBD devices.
     pub within: Vec<String>,
 }
 
-impl Extent {
+impl DiskExtent {
     /// A whole DRBD device.
-    pub(crate) fn of_volume(resource: &ResourceName, number: u32) -> Extent {
-        Extent {
+    pub(crate) fn of_volume(resource: &ResourceName, number: u32) -> DiskExtent {
+        DiskExtent {
             name: format!("drbd {resource}/{number}"),
             within: Vec::new(),
         }
     }
 
-    pub(super) fn on(name: String, lower: Vec<Extent>) -> Extent {
+    pub(super) fn on(name: String, lower: Vec<DiskExtent>) -> DiskExtent {
         let mut within = Vec::new();
         for extent in lower {
             within.push(extent.name);
@@ -28,7 +28,7 @@ impl Extent {
         }
         within.sort_unstable();
         within.dedup();
-        Extent { name, within }
+        DiskExtent { name, within }
     }
 }
 
@@ -36,7 +36,7 @@ impl Extent {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskUser {
     pub domu: DomuName,
-    pub extent: Extent,
+    pub extent: DiskExtent,
     /// See [`written_on_drbd`](super::written_on_drbd).
     pub is_first: bool,
 }
@@ -44,7 +44,7 @@ pub struct DiskUser {
 impl DiskUser {
     /// Another guest must not write to this disk. Two may have a further disk in common on purpose, but
     /// only the very same one.
-    pub(crate) fn excludes(&self, other: &Extent, is_first: bool) -> bool {
+    pub(crate) fn excludes(&self, other: &DiskExtent, is_first: bool) -> bool {
         let ours = &self.extent;
         if ours.name == other.name {
             return self.is_first || is_first;

@@ -1,6 +1,6 @@
 //! Makes a [`Stack`] of the devices and files that the kernel shows below a disk.
 
-use super::{Exclusive, Extent, Stack};
+use super::{DiskExtent, Exclusive, Stack};
 use crate::core::drbd::Configured;
 use crate::core::names::{ResourceName, join, unique};
 
@@ -100,13 +100,14 @@ impl Layer {
         volume_of(minor, configured).map(|(file, _)| &file.resource)
     }
 
-    pub(crate) fn extent(&self, configured: &[Configured]) -> Extent {
+    pub(crate) fn extent(&self, configured: &[Configured]) -> DiskExtent {
         if let LayerKind::Drbd { minor } = self.kind
             && let Some((file, number)) = volume_of(minor, configured)
         {
-            return Extent::of_volume(&file.resource, number);
+            return DiskExtent::of_volume(&file.resource, number);
         }
-        let mut lower: Vec<Extent> = self.lower.iter().map(|it| it.extent(configured)).collect();
+        let mut lower: Vec<DiskExtent> =
+            self.lower.iter().map(|it| it.extent(configured)).collect();
         lower.sort_by(|a, b| a.name.cmp(&b.name));
         let name = match self.lvm_uuid() {
             Some(uuid) => uuid.to_string(),
@@ -115,7 +116,7 @@ impl Layer {
                 format!("{} on ({})", self.kind.name(), join(names, ", "))
             }
         };
-        Extent::on(name, lower)
+        DiskExtent::on(name, lower)
     }
 
     fn volume_group(&self) -> Option<&str> {

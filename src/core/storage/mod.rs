@@ -9,7 +9,7 @@ mod extent;
 mod layers;
 pub(crate) mod shared;
 
-pub use extent::{DiskUser, Extent};
+pub use extent::{DiskExtent, DiskUser};
 pub(crate) use layers::{Layer, LayerKind};
 
 use crate::core::advice::Advice;
@@ -37,7 +37,7 @@ pub struct Stack {
     /// The same text on two hosts if it is the same data, whatever it is called.
     pub identity: String,
     #[serde(default)]
-    pub extent: Extent,
+    pub extent: DiskExtent,
     /// The size of a volume. A host that has missed an `lvextend` still shows the old one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sectors: Option<u64>,

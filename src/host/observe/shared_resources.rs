@@ -4,7 +4,7 @@ use crate::core::drbd::{Replica, Role};
 use crate::core::inventory::{Config, domu_of};
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
-use crate::core::storage::{DiskKind, DiskUser, Extent, written_on_drbd};
+use crate::core::storage::{DiskExtent, DiskKind, DiskUser, written_on_drbd};
 use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
@@ -99,7 +99,7 @@ impl HostState {
     }
 
     /// What this disk takes up of the resources that another host may be using.
-    fn shareable_extents(&self, system: &dyn System, disk: &DiskSeen) -> Vec<Extent> {
+    fn shareable_extents(&self, system: &dyn System, disk: &DiskSeen) -> Vec<DiskExtent> {
         if let Some(stack) = &disk.stack {
             return vec![stack.extent.clone()];
         }
@@ -115,7 +115,7 @@ impl HostState {
         }
         file.volumes
             .iter()
-            .map(|volume| Extent::of_volume(&file.resource, volume.number))
+            .map(|volume| DiskExtent::of_volume(&file.resource, volume.number))
             .collect()
     }
 
