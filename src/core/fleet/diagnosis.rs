@@ -1,6 +1,7 @@
 //! Finds what is wrong with a domU. The rules are the same whether one host was asked or all: more
 //! answers only turn a suspicion into a certainty, or clear it.
 
+use super::disk_in_use::{blocked, not_promoted, not_replicated};
 use super::hosts::Reach;
 use super::links::DrbdLink;
 use super::location::{Domu, Location};
@@ -10,7 +11,7 @@ use super::problem::{
     StartFix,
 };
 use crate::core::advice::Note;
-use crate::core::drbd::{Disk, Replication, verify};
+use crate::core::drbd::{Disk, verify};
 use crate::core::lock_holder::HolderState;
 use crate::core::names::{DomuName, HostName, unique};
 use crate::core::snapshot::{CopyName, DomuSnapshot};
@@ -237,7 +238,7 @@ impl<'a> Domu<'a> {
             .iter()
             .filter(|disk| !disk.is_shared && on.sent_to().is_some() || on.lacks(disk))
             .find_map(|disk| self.hidden_primary(disk))
-            .map(|link| Problem::ProbablyRunningTwice(peer_name(link)))
+            .map(|link| Problem::ProbablyRunningTwice(PeerName::of(link)))
     }
 
     fn hidden_primary<'d>(&self, disk: &'d DiskOnHost<'a>) -> Option<&'d DrbdLink<'a>> {
@@ -401,7 +402,7 @@ impl<'a> Domu<'a> {
             if link.is_lost() {
                 problems.extend(self.not_connected(on, disk, link));
             } else if link.peer.is_none() && link.is_wanted {
-                problems.push(Problem::NotAdjusted(name.clone(), peer_name(link)));
+                problems.push(Problem::NotAdjusted(name.clone(), PeerName::of(link)));
             }
         }
         if disk.replica.is_standalone() && !disk.is_shared {
@@ -446,7 +447,7 @@ impl<'a> Domu<'a> {
         }
         // A peer that has answered has its own problem: a second copy, or a Primary without one.
         let link = self.hidden_primary(disk)?;
-        let fix = PrimaryFix::LookAt(peer_name(link));
+        let fix = PrimaryFix::LookAt(PeerName::of(link));
         Some(Problem::DualPrimary(name, fix))
     }
 
@@ -459,7 +460,7 @@ impl<'a> Domu<'a> {
             .links
             .iter()
             .find(|link| link.is_standalone() && self.is_hidden(disk, link))?;
-        Some(Problem::MayRunTwice(peer_name(link)))
+        Some(Problem::MayRunTwice(PeerName::of(link)))
     }
 
     fn not_connected(
@@ -489,7 +490,7 @@ impl<'a> Domu<'a> {
         } else {
             LinkEffect::Other
         };
-        let peer = peer_name(link);
+        let peer = PeerName::of(link);
         Some(Problem::NotConnected { peer, effect, fix })
     }
 
@@ -712,94 +713,6 @@ fn user_of_disks<'a>(on: &DomuOnHost<'a>) -> Option<&'a DomuName> {
     let mut shared = on.snapshot?.shared.iter();
     let (_, user) = shared.find(|(name, _)| on.disk(name).is_none_or(|it| !it.is_shareable))?;
     Some(user)
-}
-
-/// The domU runs on this disk, and not every replica gets what it writes. A resync is normal.
-fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
-    let name = disk.name();
-    let connected = disk
-        .links
-        .iter()
-        .filter(|link| link.is_connected())
-        .filter_map(|link| Some((link, link.peer?)));
-    let mut problems = Vec::new();
-    if disk.file.is_some() && disk.has_failed() {
-        let substitute = connected
-            .clone()
-            .find(|(_, peer)| peer.volumes.iter().any(|it| it.disk == Disk::UpToDate))
-            .map(|(link, _)| peer_name(link));
-        let mut away = disk
-            .links
-            .iter()
-            .filter(|link| !link.is_connected() && !link.is_diskless);
-        match (substitute, away.next()) {
-            (None, Some(link)) => {
-                return vec![Problem::OnlyDiskAway(name.clone(), peer_name(link))];
-            }
-            (None, None) => return vec![without_good_disk(disk)],
-            (Some(peer), _) => problems.push(Problem::LocalDiskFailed {
-                resource: name.clone(),
-                peer,
-                can_migrate: !disk.is_shared,
-            }),
-        }
-    }
-    for (link, peer) in connected {
-        let volumes = || peer.volumes.iter().filter(|volume| !volume.client);
-        if volumes().any(|volume| volume.replication == Replication::Ahead) {
-            problems.push(Problem::Behind(peer_name(link)));
-        } else if volumes().any(|volume| volume.disk.is_lost()) {
-            problems.push(Problem::PeerDiskFailed {
-                resource: name.clone(),
-                peer: peer_name(link),
-                is_replicated: disk.second_copy().is_some(),
-            });
-        }
-    }
-    problems
-}
-
-/// The domU runs on this disk, and the host that it would go to has not promoted it since its boot.
-fn not_promoted(on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>) -> Option<Problem> {
-    if !disk.is_shared || !disk.replica.is_connected() || disk.replica.peer_is_primary() {
-        return None;
-    }
-    let mut targets = on.listed.into_iter().flatten().chain(on.home());
-    let host = targets.find(|host| {
-        let mut links = disk.links.iter();
-        links.any(|link| link.leads_to(host) && link.is_up_to_date())
-    })?;
-    Some(Problem::NotPromoted(disk.name().clone(), host.clone()))
-}
-
-/// DRBD calls a connected disk UpToDate if it has what the guest has seen, so any other is older.
-fn without_good_disk(disk: &DiskOnHost<'_>) -> Problem {
-    let name = disk.name().clone();
-    let has_older_data = |link: &&DrbdLink<'_>| {
-        let mut volumes = link.peer.into_iter().flat_map(|peer| &peer.volumes);
-        volumes.any(|it| matches!(it.disk, Disk::Consistent | Disk::Outdated))
-    };
-    match disk.links.iter().find(has_older_data) {
-        Some(link) => Problem::OnlyOlderDisk(name, peer_name(link)),
-        None => Problem::NoDiskLeft(name),
-    }
-}
-
-/// The domU runs on this disk, and cannot write to it.
-fn blocked(disk: &DiskOnHost<'_>) -> Option<Problem> {
-    let name = disk.name().clone();
-    if disk.lacks_quorum() {
-        let missing = disk.links.iter().filter(|link| !link.is_connected());
-        return Some(Problem::NoQuorum(name, missing.map(peer_name).collect()));
-    }
-    Some(Problem::Suspended(name, disk.suspension()?.clone()))
-}
-
-fn peer_name(link: &DrbdLink<'_>) -> PeerName {
-    PeerName {
-        host: link.host().cloned(),
-        called: link.called(),
-    }
 }
 
 impl DomuSnapshot {

@@ -12,7 +12,7 @@
 //! | which domUs there are | [`Fleet::domus`] | `listing.rs` |
 //! | where it is, and its home | [`Location`], [`Domu::home`] | `location.rs` |
 //! | the columns STATE and DRBD | [`DomuState`], [`DrbdHealth`] | `state_column.rs`, `drbd_column.rs` |
-//! | what is wrong | [`Problem`] | `diagnosis.rs`; its words and advice: `problem.rs` |
+//! | what is wrong | [`Problem`] | `diagnosis.rs`, `disk_in_use.rs`; its words and advice: `problem.rs` |
 //! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
 //! | how urgent it is | [`Severity`] | `severity.rs` |
 //! | with which host `recover` works | [`Domu::recovery_peer`] | `recovery.rs` |
@@ -26,6 +26,7 @@
 
 mod dependents;
 mod diagnosis;
+mod disk_in_use;
 mod drbd_column;
 mod hosts;
 mod links;

@@ -1,5 +1,6 @@
 //! What can be wrong with a domU: the words for it, and the advice.
 
+use super::links::DrbdLink;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::{Connection, Suspension};
@@ -166,6 +167,15 @@ pub struct RunningCopy {
 pub struct PeerName {
     pub host: Option<HostName>,
     pub called: String,
+}
+
+impl PeerName {
+    pub(super) fn of(link: &DrbdLink<'_>) -> PeerName {
+        PeerName {
+            host: link.host().cloned(),
+            called: link.called(),
+        }
+    }
 }
 
 /// What an interrupted migration has left on one of its hosts.

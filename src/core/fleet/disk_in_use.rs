@@ -1,0 +1,87 @@
+//! What is wrong with a disk on which a domU runs.
+
+use super::links::DrbdLink;
+use super::on_host::{DiskOnHost, DomuOnHost};
+use super::problem::{PeerName, Problem};
+use crate::core::drbd::{Disk, Replication};
+
+/// The domU runs on this disk, and not every replica gets what it writes. A resync is normal.
+pub(super) fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
+    let name = disk.name();
+    let connected = disk
+        .links
+        .iter()
+        .filter(|link| link.is_connected())
+        .filter_map(|link| Some((link, link.peer?)));
+    let mut problems = Vec::new();
+    if disk.file.is_some() && disk.has_failed() {
+        let substitute = connected
+            .clone()
+            .find(|(_, peer)| peer.volumes.iter().any(|it| it.disk == Disk::UpToDate))
+            .map(|(link, _)| PeerName::of(link));
+        let mut away = disk
+            .links
+            .iter()
+            .filter(|link| !link.is_connected() && !link.is_diskless);
+        match (substitute, away.next()) {
+            (None, Some(link)) => {
+                return vec![Problem::OnlyDiskAway(name.clone(), PeerName::of(link))];
+            }
+            (None, None) => return vec![without_good_disk(disk)],
+            (Some(peer), _) => problems.push(Problem::LocalDiskFailed {
+                resource: name.clone(),
+                peer,
+                can_migrate: !disk.is_shared,
+            }),
+        }
+    }
+    for (link, peer) in connected {
+        let volumes = || peer.volumes.iter().filter(|volume| !volume.client);
+        if volumes().any(|volume| volume.replication == Replication::Ahead) {
+            problems.push(Problem::Behind(PeerName::of(link)));
+        } else if volumes().any(|volume| volume.disk.is_lost()) {
+            problems.push(Problem::PeerDiskFailed {
+                resource: name.clone(),
+                peer: PeerName::of(link),
+                is_replicated: disk.second_copy().is_some(),
+            });
+        }
+    }
+    problems
+}
+
+/// The domU runs on this disk, and the host that it would go to has not promoted it since its boot.
+pub(super) fn not_promoted(on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>) -> Option<Problem> {
+    if !disk.is_shared || !disk.replica.is_connected() || disk.replica.peer_is_primary() {
+        return None;
+    }
+    let mut targets = on.listed.into_iter().flatten().chain(on.home());
+    let host = targets.find(|host| {
+        let mut links = disk.links.iter();
+        links.any(|link| link.leads_to(host) && link.is_up_to_date())
+    })?;
+    Some(Problem::NotPromoted(disk.name().clone(), host.clone()))
+}
+
+/// DRBD calls a connected disk UpToDate if it has what the guest has seen, so any other is older.
+fn without_good_disk(disk: &DiskOnHost<'_>) -> Problem {
+    let name = disk.name().clone();
+    let has_older_data = |link: &&DrbdLink<'_>| {
+        let mut volumes = link.peer.into_iter().flat_map(|peer| &peer.volumes);
+        volumes.any(|it| matches!(it.disk, Disk::Consistent | Disk::Outdated))
+    };
+    match disk.links.iter().find(has_older_data) {
+        Some(link) => Problem::OnlyOlderDisk(name, PeerName::of(link)),
+        None => Problem::NoDiskLeft(name),
+    }
+}
+
+/// The domU runs on this disk, and cannot write to it.
+pub(super) fn blocked(disk: &DiskOnHost<'_>) -> Option<Problem> {
+    let name = disk.name().clone();
+    if disk.lacks_quorum() {
+        let missing = disk.links.iter().filter(|link| !link.is_connected());
+        return Some(Problem::NoQuorum(name, missing.map(PeerName::of).collect()));
+    }
+    Some(Problem::Suspended(name, disk.suspension()?.clone()))
+}
