@@ -11,13 +11,59 @@ const TOOL: &str = env!("CARGO_BIN_EXE_xen-drbd");
     clippy::disallowed_methods,
     reason = "the lab is run as a person runs it"
 )]
+fn lab(dir: &Path) -> Command {
+    let mut command = Command::new(Programs::lab_beside_test().unwrap());
+    command.args(["--tool", TOOL]);
+    command.env("XEN_DRBD_LAB", dir.parent().unwrap());
+    command
+}
+
 fn new(dir: &Path, preset: &str) -> Output {
-    Command::new(Programs::lab_beside_test().unwrap())
-        .args(["--tool", TOOL, "new", "--preset", preset])
+    lab(dir)
+        .args(["new", "--preset", preset])
         .arg(dir)
-        .env("XEN_DRBD_LAB", dir.parent().unwrap())
         .output()
         .unwrap()
+}
+
+#[test]
+fn a_domu_on_a_new_resource_migrates_to_a_renamed_host() {
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path().join("fleet");
+    assert!(new(&dir, "pair").status.success());
+    let folder = Folder::open(&dir).unwrap();
+    folder.set_pace(0.0).unwrap();
+    for (line, succeeds) in [
+        ("resource shop alpha beta", true),
+        ("resource shop alpha beta", false),
+        ("resource mail alpha alpha", false),
+        ("run alpha cp etc/xen/web.cfg etc/xen/shop.cfg", true),
+        ("run alpha sed -i s/web/shop/ etc/xen/shop.cfg", true),
+        ("run alpha xen-migrate start shop", true),
+        ("run alpha xen-migrate init --write", true),
+        ("rename beta dom0-alpha", false),
+        ("rename beta dom0-delta", true),
+        (
+            "run alpha sed -i s/beta/delta/ etc/xen/migrate-tab.txt",
+            true,
+        ),
+        (
+            "run alpha xen-migrate setup dom0-delta --renamed-from dom0-beta",
+            true,
+        ),
+        (
+            "run delta xen-migrate setup dom0-delta --renamed-from dom0-beta",
+            true,
+        ),
+        ("run alpha xen-migrate migrate shop", true),
+    ] {
+        let output = lab(&dir).args(line.split(' ')).output().unwrap();
+        assert_eq!(output.status.success(), succeeds, "{line}: {output:?}");
+    }
+    assert_eq!(
+        folder.with(|lab| lab.runs_on("shop")).unwrap(),
+        ["dom0-delta"]
+    );
 }
 
 #[test]

@@ -36,6 +36,7 @@ pub mod processes;
 pub mod programs;
 pub mod queries;
 mod receivers;
+pub mod rename;
 pub mod script;
 pub mod system;
 

@@ -2,9 +2,10 @@
 //! any host changes.
 
 use crate::Lab;
-use crate::model::Files;
+use crate::model::{Files, Fleet};
+use std::{fs, io};
 
-pub(super) fn rename_host(lab: &Lab, old: &str, new: &str) -> Result<(), String> {
+pub fn rename_host(lab: &Lab, old: &str, new: &str) -> Result<(), String> {
     lab.with(|fleet| {
         if !fleet.hosts.contains_key(old)
             || fleet
@@ -14,26 +15,31 @@ pub(super) fn rename_host(lab: &Lab, old: &str, new: &str) -> Result<(), String>
         {
             return Err("a host is expected whose name is no part of another".to_string());
         }
-        // Links are kept under both names in order, and directories under the name of their host.
-        let is_in_memory = matches!(fleet.host(old).files, Files::Memory(_));
-        if !fleet.links.is_empty() || !is_in_memory {
-            return Err("only in a scenario, and before any link is cut".to_string());
+        // Links are kept under both names in order.
+        if !fleet.links.is_empty() {
+            return Err("mend all links first".to_string());
         }
-        // The contents of files are saved as numbers, so they keep the old name.
         let saved = serde_json::to_string(fleet).map_err(|why| why.to_string())?;
-        let journal = std::mem::take(&mut fleet.journal);
-        *fleet = serde_json::from_str(&saved.replace(old, new)).map_err(|why| why.to_string())?;
-        fleet.journal = journal;
-        // The name of a key is the only path with that of a host.
-        for ending in ["", ".pub"] {
-            let files = &mut fleet.host_mut(new).files;
-            let path = format!("/root/.ssh/xen-migrate-{new}{ending}");
-            if let Files::Memory(files) = files
-                && let Some(file) = files.remove(&path)
-            {
-                files.insert(path.replace(new, old), file);
-            }
+        let mut renamed: Fleet =
+            serde_json::from_str(&saved.replace(old, new)).map_err(|why| why.to_string())?;
+        for host in fleet.hosts.values() {
+            let name = if host.name == old { new } else { &host.name };
+            renamed.host_mut(name).files =
+                moved(&host.files, name).map_err(|why| why.to_string())?;
         }
+        renamed.journal = std::mem::take(&mut fleet.journal);
+        *fleet = renamed;
         Ok(())
     })
+}
+
+/// In a directory, the root of a host is `hosts/NAME/root`.
+fn moved(files: &Files, name: &str) -> io::Result<Files> {
+    let Files::Folder(root) = files else {
+        return Ok(files.clone());
+    };
+    let old = root.parent().ok_or(io::ErrorKind::NotFound)?;
+    let new = old.with_file_name(name);
+    fs::rename(old, &new)?;
+    Ok(Files::Folder(new.join("root")))
 }

@@ -1,6 +1,7 @@
 //! The command line of `lab`.
 
 pub mod build;
+pub mod drbd_conf;
 pub mod faults;
 pub mod fleet_dir;
 pub mod presets;
@@ -13,6 +14,7 @@ use sim::processes::Folder;
 use sim::{Action, Lab};
 use std::path::PathBuf;
 use std::process::ExitCode;
+use xen_drbd::core::names::{HostName, ResourceName};
 
 /// An error message of one or more lines.
 type Fault = String;
@@ -106,6 +108,21 @@ enum Verb {
     Replace {
         /// The host
         host: String,
+    },
+    /// Give a host another name, also in drbd.conf and the resolver
+    Rename {
+        /// The host
+        host: String,
+        /// Its new name, as dom0-delta
+        new: HostName,
+    },
+    /// Add a DRBD resource, connected and UpToDate
+    Resource {
+        /// Its name
+        name: ResourceName,
+        /// The hosts of its replicas
+        #[arg(required = true, num_args = 2..)]
+        hosts: Vec<String>,
     },
     /// Break the disk below a DRBD resource, or replace it
     Disk {
@@ -210,6 +227,19 @@ fn perform(cli: &Cli) -> Result<ExitCode, Fault> {
             let host = named(&folder, host)?;
             changed(&folder, Action::Replace(host.clone()))?;
             println!("{host} is a new machine: blank disks, no keys, no table, no domU configs");
+        }
+        Verb::Rename { host, new } => {
+            let folder = folder()?;
+            let host = named(&folder, host)?;
+            if as_fault(folder.has_programs(&host))? {
+                return Err(format!("a program still runs on {host}"));
+            }
+            as_fault(folder.with(|lab| drbd_conf::rename(lab, &host, new)))??;
+            println!("{host} is now {new}; the tables and keys still have its old name");
+        }
+        Verb::Resource { name, hosts } => {
+            let added = folder()?.with(|lab| drbd_conf::add_resource(lab, name, hosts));
+            println!("{name} is /dev/drbd{}", as_fault(added)??);
         }
         Verb::Disk {
             way,

@@ -221,6 +221,11 @@ impl Folder {
         Ok(value)
     }
 
+    /// A real process that has used a simulated program runs on this host.
+    pub fn has_programs(&self, host: &str) -> io::Result<bool> {
+        Ok(Session::open(&self.dir)?.has_process_on(host))
+    }
+
     /// Sets the real seconds for each simulated second of copying; 0 by default.
     pub fn set_pace(&self, pace: f64) -> io::Result<()> {
         let session = Session::open(&self.dir)?;

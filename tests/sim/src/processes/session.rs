@@ -127,6 +127,11 @@ impl Session {
         pid
     }
 
+    pub fn has_process_on(&self, host: &str) -> bool {
+        let processes = self.processes.borrow();
+        processes.registered.iter().any(|it| it.host == host)
+    }
+
     /// Registers a real process for a pid that the model has already.
     fn register_as(&self, host: &str, real: RealProcess, pid: Pid) {
         let registered = RegisteredProcess {

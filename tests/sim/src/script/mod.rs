@@ -7,7 +7,6 @@ mod fleet;
 mod look;
 mod perform;
 mod quirks;
-mod rename;
 mod times;
 mod words;
 

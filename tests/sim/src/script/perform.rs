@@ -25,7 +25,7 @@ pub fn perform(lab: &Lab, line: &str) -> Result<Option<Ran>, String> {
         }
         ["hide", host, path] => rename(lab, host, path, &format!("{path}.hidden"))?,
         ["unhide", host, path] => rename(lab, host, &format!("{path}.hidden"), path)?,
-        ["rename", old, new] => super::rename::rename_host(lab, old, new)?,
+        ["rename", old, new] => crate::rename::rename_host(lab, old, new)?,
         ["pass", time] => lab.pass(millis(time)?),
         ["wait", time] => lab.wait(millis(time)?),
         _ => match trigger(line)? {
