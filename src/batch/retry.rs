@@ -77,10 +77,7 @@ pub(crate) fn retry_for(
             Err(failure) => context.err(failure.text.clone()),
         }
         let time = humantime::format_duration(time);
-        console.say(
-            To::Warning,
-            &format!("Retrying every minute for {time} ..."),
-        );
+        context.warn(msg!("Retrying every minute for {} ...", time));
         let is_reverse = matches!(request, BatchRequest::Reverse(_));
         if is_reverse && maintenance::outlasts(context.system, left) {
             context.warn(msg!("The maintenance of this host lasts longer than that."));

@@ -12,6 +12,9 @@ const JOINTS: [&str; 3] = ["{} ({})", "{}; {}", "{}: {}"];
 /// A sentence with less text of its own, such as `{} is {}`, also fits what other programs say.
 const DISTINCT: usize = 12;
 
+/// A single word after one of these is the state of a domain. Anywhere else it is a name.
+const BEFORE_A_STATE: [&str; 2] = [" is ", "it is "];
+
 /// `None` if the line is no sentence of the catalog.
 pub(super) fn translated(line: &str, catalog: &HashMap<String, String>) -> Option<String> {
     if is_names(line) {
@@ -46,7 +49,10 @@ fn translated_values(
     for (before, value) in sentence.split("{}").zip(values) {
         let is_quoted = before.ends_with(": ") || before.ends_with('(');
         let is_distinct = !before.is_empty() && own_length(sentence) >= DISTINCT;
-        match translated(value, catalog) {
+        let state = catalog
+            .get(*value)
+            .filter(|_| BEFORE_A_STATE.contains(&before));
+        match state.cloned().or_else(|| translated(value, catalog)) {
             Some(text) => texts.push(text),
             None if is_names(value) || is_quoted || is_distinct => texts.push(value.to_string()),
             None => return None,

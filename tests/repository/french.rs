@@ -169,3 +169,75 @@ fn errors_in_the_table_and_in_the_command_line_are_french() {
         );
     }
 }
+
+/// English words that French does not have, and that are no part of a command.
+const ENGLISH: [&str; 24] = [
+    "the",
+    "is",
+    "are",
+    "was",
+    "has",
+    "not",
+    "no",
+    "and",
+    "of",
+    "to",
+    "for",
+    "from",
+    "with",
+    "it",
+    "if",
+    "here",
+    "host",
+    "cannot",
+    "running",
+    "waiting",
+    "stopped",
+    "started",
+    "unreachable",
+    "expected",
+];
+
+#[test]
+fn the_path_of_the_article_has_no_english_word() {
+    let lab = Lab::article();
+    lab.set_language(Language::french());
+    let mut found = Vec::new();
+    let mut play = |lines: &[&str]| {
+        for line in lines {
+            let ran = lab.run("dom0-alpha", &line.split(' ').collect::<Vec<_>>());
+            let text = format!("{} {}", ran.out, ran.err);
+            let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+            // ssh says that.
+            let ours = text.replace("No route to host", "").to_lowercase();
+            let mut words = ours.split(|c: char| !c.is_alphanumeric() && c != '-');
+            if let Some(word) = words.find(|word| ENGLISH.contains(word)) {
+                found.push(format!("{word:?} in {line}: {text}"));
+            }
+        }
+    };
+    let looks = [
+        "xen-drbd-auto start",
+        "xen-drbd-auto status",
+        "xen-drbd-auto explain my-domu-1",
+        "xen-drbd-auto reload",
+        "xen-migrate status ALL",
+        "xen-migrate status --fleet",
+        "xen-migrate check",
+        "xen-migrate ping dom0-beta",
+    ];
+    play(&looks);
+    play(&["xen-migrate migrate my-domu-1", "xen-migrate migrate ALL"]);
+    play(&looks);
+    play(&["xen-migrate reverse my-domu-1", "xen-migrate reverse ALL"]);
+    play(&["xen-migrate reverse ALL", "xl destroy my-domu-1"]);
+    play(&looks);
+    lab.with(|fleet| {
+        fleet.power_off("dom0-beta");
+        fleet.pass(60_000);
+    });
+    play(&["xl destroy my-domu-1", "xen-migrate migrate ALL --wait 2m"]);
+    play(&looks);
+    play(&["xen-drbd-auto stop", "xen-drbd-auto status"]);
+    assert!(found.is_empty(), "{}", found.join("\n"));
+}
