@@ -36,7 +36,7 @@ Exit codes:
   2 usage or config error
   3 refused, no changes made
   4 a host is unreachable
-  5 manual action needed
+  5 you must decide, or the state of a domU is unknown
 Those of status are in: xen-drbd-auto status --help";
 
 const START: &str = "\

@@ -53,7 +53,7 @@ Exit codes:
   2 wrong usage, or an error in a file
   3 refused, no changes made
   4 a host is unreachable, no changes made
-  5 manual action needed
+  5 you must decide, or the state of a domU is unknown
   6 partly failed";
 
 const FAILOVER_HELP: &str = "\
