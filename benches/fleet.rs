@@ -324,6 +324,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         dead_hosts: vec![],
         guests_apart: Default::default(),
         left_out: vec![],
+        disk_users: vec![],
         ahead: vec![],
         health: None,
     }

@@ -12,6 +12,7 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::{Moment, StatusRow};
+use crate::core::storage::DiskUser;
 use crate::core::xen::{Domain, Toolstack};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -109,6 +110,9 @@ pub struct Inventory {
     /// The domains here that `status` does not list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<LeftOutDomain>,
+    /// For `status --fleet`, if a config here is on a shared resource.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disk_users: Vec<DiskUser>,
     /// `None`: not asked for.
     #[serde(default)]
     pub health: Option<Box<Health>>,

@@ -60,7 +60,7 @@ pub struct DomuSnapshot {
     /// For each of those that is not connected: all domUs that run on it here.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub guests_apart: BTreeMap<ResourceName, Vec<DomuName>>,
-    /// For a host that may start it: what the domUs here write to, on resources with two Primaries.
+    /// The domUs here that may write to its shared disks. A host that is about to start it gets all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disk_users: Vec<storage::DiskUser>,
     /// The toolstack has not told the disks of some domU.

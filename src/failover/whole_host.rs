@@ -10,6 +10,7 @@ use crate::core::drbd::{Connection, Disk};
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::failover::{
     Declaration, asynchronous_loss, check_whole_host, doubts, mutual_warning, quorum_warning,
+    unasked_tiebreakers,
 };
 use crate::core::fleet::{Domu, Fleet, Orphan, Orphans, Problem};
 use crate::core::inventory::Scope;
@@ -307,7 +308,10 @@ fn confirm(
     context.console.tell(To::Err, &text);
     let named = fleet.named(domus);
     let disks = named.iter().flat_map(|domu| &domu.here().disks);
-    for text in unique(disks.clone().filter_map(asynchronous_loss)) {
+    let unasked = named
+        .iter()
+        .flat_map(|it| unasked_tiebreakers(fleet, it.here()));
+    for text in unique(unasked.chain(disks.clone().filter_map(asynchronous_loss))) {
         context.console.tell(To::Err, &text);
     }
     if let Some(text) = quorum_warning(disks) {

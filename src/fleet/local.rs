@@ -223,6 +223,9 @@ pub(crate) fn survey(
     let ends = status.telling_snapshots();
     let problems = if scope.domus.is_empty() {
         status.find_left_out(context.system);
+        if status.host_state.has_shared_guests(context.system) {
+            status.fleet.here.disk_users = status.host_state.disk_users(context.system);
+        }
         status.host_problems(context.system)
     } else {
         Vec::new()

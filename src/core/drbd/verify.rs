@@ -4,18 +4,17 @@ use crate::core::advice::Advice;
 use crate::core::drbd::{Peer, Role};
 use crate::core::fleet::DrbdLink;
 use crate::core::message::Message;
-use crate::core::names::HostName;
-use crate::core::snapshot::ReplicaSeen;
+use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 use crate::msg;
 
-/// The blocks that differ between the disk of `host`, which shows `seen`, and that of `peer`.
+/// The blocks that differ between the disk of `end`, which shows `seen`, and that of `peer`.
 /// Which of the two disks is right, only a person can tell.
 pub(crate) fn differences(
-    host: &HostName,
+    end: &DomuSnapshot,
     seen: &ReplicaSeen,
     peer: &Peer,
 ) -> Option<(Message, Advice)> {
-    let name = &seen.replica.resource;
+    let (host, name) = (&end.host, &seen.replica.resource);
     let kib: u64 = peer.differing_volumes().map(|(_, kib)| kib).sum();
     if kib == 0 || !seen.replica.is_up_to_date() {
         return None;
@@ -27,7 +26,8 @@ pub(crate) fn differences(
         DrbdLink::of(peer, Some(&seen.configured)).called()
     );
     // Two Primaries that are disconnected for a moment have a split brain.
-    if seen.replica.role == Role::Primary && peer.role == Role::Primary {
+    let is_dual = seen.replica.role == Role::Primary && peer.role == Role::Primary;
+    if is_dual || end.shared_replica(name).is_some() {
         let see = msg!("See \"After an online verify\" in docs/shared-storage.md.");
         return Some((what, Advice::Do(see)));
     }

@@ -2,7 +2,7 @@
 
 use super::FailoverRefusal;
 use crate::core::drbd::Protocol;
-use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink};
+use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink, Fleet};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::ResourceName;
 use crate::core::start::Decision;
@@ -99,6 +99,27 @@ pub(crate) fn mutual_warning() -> Message {
     msg!(
         "WARNING: the dead host may have gone on without this one. If it comes back\nand cannot reach this host, it may start its domUs again.\nKeep it off until the link works."
     )
+}
+
+/// A shared resource is not promoted, so a tiebreaker that still sees the dead host cannot object.
+pub(crate) fn unasked_tiebreakers(fleet: &Fleet, here: &DomuOnHost<'_>) -> Vec<Message> {
+    let mut warnings = Vec::new();
+    for disk in &here.disks {
+        if !disk.is_shared || is_connected_to_all(disk) {
+            continue;
+        }
+        for link in &disk.links {
+            let has_answered = link.hosts.iter().any(|host| fleet.has_answered(host));
+            if link.is_diskless && link.is_connected() && !has_answered {
+                warnings.push(msg!(
+                    "WARNING: {} may still see the dead host. Look there first: {}",
+                    link.called(),
+                    format!("drbdadm status {}", disk.name())
+                ));
+            }
+        }
+    }
+    warnings
 }
 
 /// With protocol A or B a write is complete before the peer has it on its disk.

@@ -15,7 +15,7 @@ mod tests;
 pub(crate) use dead_hosts::{check_whole_host, doubts};
 pub(crate) use declaration::Declaration;
 pub use disks::LocalFacts;
-pub(crate) use disks::{asynchronous_loss, mutual_warning, quorum_warning};
+pub(crate) use disks::{asynchronous_loss, mutual_warning, quorum_warning, unasked_tiebreakers};
 pub(crate) use refusal::FailoverRefusal;
 
 use crate::core::advice::Advice;
@@ -98,6 +98,7 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     for (host, no_answer) in facts.fleet.missing() {
         warnings.push(msg!("{}: unreachable ({})", host, no_answer.said));
     }
+    warnings.extend(unasked_tiebreakers(facts.fleet, here));
     warnings.extend(disks::losses(here, facts.local));
     if !by_force.is_empty() {
         for host in &dead {

@@ -380,8 +380,8 @@ impl<'a> Domu<'a> {
                 problems.push(Problem::DualPrimaryLeftEnabled(name.clone()));
             }
             for peer in &disk.replica.peers {
-                if let Some(seen) = seen
-                    && let Some((what, advice)) = verify::differences(on.host, seen, peer)
+                if let Some((end, seen)) = on.snapshot.zip(seen)
+                    && let Some((what, advice)) = verify::differences(end, seen, peer)
                 {
                     problems.push(Problem::OutOfSync(Note::new(what, [advice])));
                 }

@@ -1,8 +1,9 @@
 //! What is wrong with a disk on which a domU runs.
 
+use super::hosts::Fleet;
 use super::links::DrbdLink;
 use super::on_host::{DiskOnHost, DomuOnHost};
-use super::problem::{PeerName, Problem};
+use super::problem::{DomuProblem, PeerName, Problem};
 use crate::core::drbd::{Disk, Replication};
 
 /// The domU runs on this disk, and not every replica gets what it writes. A resync is normal.
@@ -55,6 +56,11 @@ pub(super) fn not_promoted(on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>) -> Option
     if !disk.is_shared || !disk.replica.is_connected() || disk.replica.peer_is_primary() {
         return None;
     }
+    // It was demoted for the repair after a verify.
+    let mut peers = disk.replica.peers.iter();
+    if peers.any(|peer| peer.differing_volumes().next().is_some()) {
+        return None;
+    }
     let mut targets = on.listed.into_iter().flatten().chain(on.home());
     let host = targets.find(|host| {
         let mut links = disk.links.iter();
@@ -84,4 +90,28 @@ pub(super) fn blocked(disk: &DiskOnHost<'_>) -> Option<Problem> {
         return Some(Problem::NoQuorum(name, missing.map(PeerName::of).collect()));
     }
     Some(Problem::Suspended(name, disk.suspension()?.clone()))
+}
+
+impl Fleet {
+    /// Each pair of domUs that destroy each other's data, as after an `xl create` of a copied config.
+    pub(crate) fn colliding_writers(&self) -> Vec<DomuProblem> {
+        let mut users = Vec::new();
+        for inventory in self.inventories() {
+            users.extend(inventory.disk_users.iter().map(|user| (inventory, user)));
+        }
+        let mut found = Vec::new();
+        for (at, (inventory, user)) in users.iter().enumerate() {
+            let mut later = users[at + 1..].iter();
+            if let Some((there, other)) = later.find(|(_, other)| user.collides_with(other)) {
+                found.push(DomuProblem {
+                    domu: user.domu.clone(),
+                    host: inventory.host.clone(),
+                    toolstack: inventory.toolstack,
+                    problem: Problem::SecondWriter(other.domu.clone(), there.host.clone()),
+                });
+            }
+        }
+        found.dedup();
+        found
+    }
 }

@@ -111,6 +111,8 @@ pub enum Problem {
     StandAlone,
     StandAloneAfterMigration,
     SharedSplit(SharedSplit),
+    /// This other domU runs on its volume or image.
+    SecondWriter(DomuName, HostName),
     /// No other host has this shared resource as Primary, and this one could.
     NotPromoted(ResourceName, HostName),
     /// A volume is not active, or a file system is not mounted.
@@ -385,6 +387,9 @@ impl DomuProblem {
             Problem::NotPromoted(name, host) => {
                 msg!("cannot migrate: DRBD {} is Secondary on {}", name, host)
             }
+            Problem::SecondWriter(other, host) => {
+                msg!("{} on {} WRITES TO THE SAME DISK", other, host)
+            }
             Problem::DiskMissing(note) => note.what.clone(),
             Problem::Interrupted(host, interruption) => interruption.in_words(host),
             Problem::CleanupPending { open, .. } => msg!(
@@ -526,6 +531,9 @@ impl DomuProblem {
             Problem::NotPromoted(name, host) => {
                 vec![Advice::Fix(format!("drbdadm primary {name}")).on(host)]
             }
+            Problem::SecondWriter(..) => vec![Advice::Do(msg!(
+                "Destroy the one that is wrong, and check the file systems of the other."
+            ))],
             Problem::DiskMissing(note) => note.advice.clone(),
             Problem::RunningButKeptOff => start_or_stop(domu, &self.host),
             Problem::DamagedMark(_, teller) => start_or_stop(domu, teller),

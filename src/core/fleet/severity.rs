@@ -43,6 +43,7 @@ impl Problem {
             | Problem::DualPrimary(..)
             | Problem::StandAlone
             | Problem::SharedSplit(_)
+            | Problem::SecondWriter(..)
             | Problem::WithoutDisk(_)
             | Problem::NoDiskLeft(_)
             | Problem::OnlyDiskAway(..)

@@ -54,7 +54,7 @@ fn third_copies(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
                 .filter_map(|partner| seen.configured.peer_towards(partner))
                 .collect();
             for peer in &seen.replica.peers {
-                if let Some((what, advice)) = verify::differences(host, seen, peer)
+                if let Some((what, advice)) = verify::differences(end, seen, peer)
                     && !partners.iter().any(|partner| partner.is(peer))
                 {
                     found.push(Finding::warning(host, "drbd", what, advice.read_on(host)));
@@ -130,11 +130,22 @@ fn in_drbd_conf(what: Message) -> Advice {
 
 fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
     let host = &inventory.host;
+    // A config may name the whole device of a shared resource, which needs its two Primaries.
+    let mut own = health.resources.clone();
+    for config in inventory
+        .configs
+        .iter()
+        .filter(|it| it.missing_disk.is_none())
+    {
+        for name in &config.shared {
+            own.retain(|seen| seen.replica.resource != *name);
+        }
+    }
     // 8.3 cannot change the option at run time, so its file must have it.
     let old = health.generation == Some(DrbdVersion::V83);
     let two = |r: &&ReplicaSeen| !old && r.configured.options.two_primaries;
     let promoted = |r: &&ReplicaSeen| health.promoted_at_boot.contains(&r.replica.resource);
-    if let Some(names) = those(&health.resources, promoted) {
+    if let Some(names) = those(&own, promoted) {
         let what = msg!(
             "DRBD promotes {} at boot, so xen-drbd-auto starts no domU on it",
             names
@@ -142,7 +153,7 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
         let advice = in_drbd_conf(msg!("Remove become-primary-on"));
         found.push(Finding::warning(host, "boot", what, advice));
     }
-    if let Some(names) = those(&health.resources, two) {
+    if let Some(names) = those(&own, two) {
         let what = msg!("two Primaries are always allowed for {}", names);
         // drbdadm rejects a file that has `become-primary-on both` without the permission.
         let advice = if health.promoted_at_boot.is_empty() {
@@ -153,7 +164,7 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
         let advice = in_drbd_conf(advice);
         found.push(Finding::warning(host, "two-primaries", what, advice));
     }
-    if let Some(names) = those(&health.resources, |r| can_split(&r.configured)) {
+    if let Some(names) = those(&own, |r| can_split(&r.configured)) {
         let what = msg!("no fencing (split brain): {}", names);
         let section = match health.generation {
             Some(DrbdVersion::V9) => "net",

@@ -79,6 +79,7 @@ fn survey(end: DomuSnapshot) -> Inventory {
         dead_hosts: vec![],
         guests_apart: Default::default(),
         left_out: vec![],
+        disk_users: vec![],
         ahead: vec![],
         health: Some(Box::new(health_of(end))),
     }

@@ -14,13 +14,13 @@ use crate::core::drbd::{Configured, Replica, Role};
 use crate::core::fleet::{DomuOnHost, DrbdLink, links};
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::{DiskSeen, DomuSnapshot};
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::Proof;
 use crate::core::start::replicas::{self, StartObjection};
 use crate::core::start::{Decision, Evidence, LeftAlone, StartCause, StartFacts, absent};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::shared::{SharedSplit, how_to_prepare, how_to_promote};
-use crate::core::storage::{DiskKind, DiskUser, Exclusive, shared_resources_of, written_on_drbd};
+use crate::core::storage::{DiskKind, Exclusive, shared_resources_of};
 use crate::msg;
 
 /// Why a disk is not there, as far as DRBD tells.
@@ -305,33 +305,22 @@ fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
         let see = Advice::See("xl list -l".to_string()).on(&there.host);
         return Err(Evidence::new(what, [see]));
     }
-    let users = there.disk_users.iter();
-    let others = users.filter(|user| !(is_moving && user.domu == *facts.domu));
-    match first_in_use(facts, others) {
-        Some((user, disk)) => {
-            Err(msg!("{} uses {} on {}", user.domu, disk.target, there.host).into())
+    for user in &there.disk_users {
+        let is_itself = is_moving && user.domu == *facts.domu;
+        if !is_itself && let Some(disk) = user.takes_from(facts.disks) {
+            return Err(msg!("{} uses {} on {}", user.domu, disk.target, there.host).into());
         }
-        None => Ok(()),
     }
+    Ok(())
 }
 
 /// Xen notices that only for the very same device, and not at all for a disk that qemu serves.
 pub(super) fn used_here(facts: &StartFacts<'_>) -> Option<Evidence> {
-    let (user, disk) = first_in_use(facts, facts.local_users.iter())?;
-    Some(msg!("{} uses {} here", user.domu, disk.target).into())
-}
-
-fn first_in_use<'a>(
-    facts: &StartFacts<'a>,
-    users: impl Iterator<Item = &'a DiskUser>,
-) -> Option<(&'a DiskUser, &'a DiskSeen)> {
-    for user in users {
-        for (disk, is_first) in written_on_drbd(facts.disks) {
-            if let Some(stack) = &disk.stack
-                && user.excludes(&stack.extent, is_first)
-            {
-                return Some((user, disk));
-            }
+    for user in facts.local_users {
+        if user.domu != *facts.domu
+            && let Some(disk) = user.takes_from(facts.disks)
+        {
+            return Some(msg!("{} uses {} here", user.domu, disk.target).into());
         }
     }
     None

@@ -1,6 +1,8 @@
 //! Which part of a DRBD device a disk takes up, and whether two guests would write to the same blocks.
 
+use super::written_on_drbd;
 use crate::core::names::{DomuName, ResourceName};
+use crate::core::snapshot::DiskSeen;
 use serde::{Deserialize, Serialize};
 
 /// Its names are the same on every host. A logical volume keeps its name when it gets a snapshot.
@@ -37,11 +39,32 @@ impl DiskExtent {
 pub struct DiskUser {
     pub domu: DomuName,
     pub extent: DiskExtent,
-    /// See [`written_on_drbd`](super::written_on_drbd).
+    /// See [`written_on_drbd`].
     pub is_first: bool,
 }
 
 impl DiskUser {
+    /// The first of another guest's disks that it excludes.
+    pub(crate) fn takes_from<'d>(&self, disks: &'d [DiskSeen]) -> Option<&'d DiskSeen> {
+        for (disk, is_first) in written_on_drbd(disks) {
+            if let Some(stack) = &disk.stack
+                && self.excludes(&stack.extent, is_first)
+            {
+                return Some(disk);
+            }
+        }
+        None
+    }
+
+    /// Both run, and that cannot be meant: the disk is a further one for neither of them.
+    pub(crate) fn collides_with(&self, other: &DiskUser) -> bool {
+        let are_whole_devices = self.extent.within.is_empty() && other.extent.within.is_empty();
+        self.domu != other.domu
+            && !are_whole_devices
+            && self.excludes(&other.extent, false)
+            && other.excludes(&self.extent, false)
+    }
+
     /// Another guest must not write to this disk. Two may have a further disk in common on purpose, but
     /// only the very same one.
     pub(crate) fn excludes(&self, other: &DiskExtent, is_first: bool) -> bool {

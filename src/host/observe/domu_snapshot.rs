@@ -92,6 +92,9 @@ impl HostState {
         }
         let of_config = seen.boot().into_iter().flat_map(|boot| &boot.disks);
         seen.shared_replicas = self.shared_replicas(seen.disks.iter().chain(of_config));
+        if purpose != Purpose::Arrival {
+            seen.disk_users = self.rivals(system, &seen);
+        }
         seen.guests_apart = self.guests_apart(system, |name| {
             seen.shared_replica(name).is_some()
                 || seen.replica(name).is_some() && self.is_below_a_guest(system, name)

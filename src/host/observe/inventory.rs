@@ -108,6 +108,7 @@ pub(crate) fn survey_of(
         ahead,
         guests_apart,
         left_out: vec![],
+        disk_users: vec![],
         working,
         receiving,
         waiting,

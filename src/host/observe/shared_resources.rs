@@ -5,7 +5,7 @@ use crate::core::inventory::{Config, domu_of};
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
 use crate::core::storage::{DiskExtent, DiskKind, DiskUser, written_on_drbd};
-use crate::core::xen::Domain;
+use crate::core::xen::{Domain, is_stub_domain};
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 use crate::xen;
@@ -80,11 +80,40 @@ impl HostState {
         });
     }
 
+    /// The other domUs here that would keep this one from starting, which a cold move must know beforehand.
+    pub(super) fn rivals(&self, system: &dyn System, seen: &DomuSnapshot) -> Vec<DiskUser> {
+        let disks = seen
+            .boot()
+            .map_or(seen.disks.iter().as_slice(), |it| &it.disks);
+        // Without a config, any volume may be one of its disks.
+        let is_unknown = disks.is_empty() && self.has_shared_guests(system);
+        if seen.shared_replicas.is_empty() && !is_unknown {
+            return Vec::new();
+        }
+        let mut users = self.disk_users(system);
+        users.retain(|user| {
+            user.domu != seen.domu && (is_unknown || user.takes_from(disks).is_some())
+        });
+        users
+    }
+
+    /// By the configs here.
+    pub(crate) fn has_shared_guests(&self, system: &dyn System) -> bool {
+        self.may_share_a_resource()
+            && self
+                .all_configs(system)
+                .iter()
+                .any(|it| !it.shared.is_empty())
+    }
+
     /// What the domUs here write to, but for the resources that each has to itself.
     pub(crate) fn disk_users(&self, system: &dyn System) -> Vec<DiskUser> {
         let mut users = Vec::new();
         for (domain, disks) in self.domains_with_disks(system) {
-            let Some(domu) = writer(domain) else { continue };
+            let is_stub = is_stub_domain(&domain.name, &self.domains);
+            let Some(domu) = writer(domain).filter(|_| !is_stub) else {
+                continue;
+            };
             for (disk, is_first) in written_on_drbd(disks) {
                 for extent in self.shareable_extents(system, disk) {
                     users.push(DiskUser {

@@ -402,7 +402,7 @@ impl Checks<'_> {
             configured: &configured,
             trust_quorum: false,
             dead_peers: &[],
-            local_users: &[],
+            local_users: &host.disk_users,
             busy: None,
             unseen: &host.unseen,
             answers: &PeerAnswers {

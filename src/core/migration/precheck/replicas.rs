@@ -221,7 +221,7 @@ pub(super) fn differences(
         .peers
         .iter()
         .filter(|peer| partner.is_none_or(|partner| partner.is(peer)))
-        .find_map(|peer| verify::differences(&end.host, seen, peer))
+        .find_map(|peer| verify::differences(end, seen, peer))
 }
 
 /// If the config names a disk as `/dev/drbd7`, that must be the same resource on the target:
