@@ -22,11 +22,13 @@ pub(crate) fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
         ..context
     };
     let request = BatchRequest::Migrate(args);
-    let attempt = |context: Context<'_>, cancelled: &_| match args.which.one() {
-        Some(domu) if !args.shutdown => batch::attempt_one(context, domu, |context| {
-            migrate_one::run(context, domu, args.to.as_ref(), &args.how)
-        }),
-        _ => batch::run(context, &request, cancelled),
+    let attempt = |context: Context<'_>, setbacks: &mut _| match args.which.one() {
+        Some(domu) if !args.shutdown => {
+            batch::attempt_one(context, &request, domu, setbacks, |context| {
+                migrate_one::run(context, domu, args.to.as_ref(), &args.how)
+            })
+        }
+        _ => batch::run(context, &request, setbacks),
     };
     with_options(context, &args.which, &|context| {
         batch::retry_for(context, &request, attempt)
@@ -83,13 +85,15 @@ pub(crate) fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
         ..context
     };
     let request = BatchRequest::Reverse(args);
-    let attempt = |context: Context<'_>, cancelled: &_| match args.which.one() {
-        Some(domu) if !args.evacuated => batch::attempt_one(context, domu, |context| {
-            reverse_one::run(context, domu, &args.how)
-        }),
+    let attempt = |context: Context<'_>, setbacks: &mut _| match args.which.one() {
+        Some(domu) if !args.evacuated => {
+            batch::attempt_one(context, &request, domu, setbacks, |context| {
+                reverse_one::run(context, domu, &args.how)
+            })
+        }
         _ => {
             reverse_one::refuse_while_closed(context, &args.how)?;
-            batch::run(context, &request, cancelled)
+            batch::run(context, &request, setbacks)
         }
     };
     with_options(context, &args.which, &|context| {

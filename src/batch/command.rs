@@ -6,6 +6,7 @@ use crate::batch::progress::BatchProgress;
 use crate::batch::recover_first::Recovery;
 use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchEnd;
+use crate::batch::retry::Setbacks;
 use crate::batch::run::{Run, failed_look};
 use crate::batch::{lock, remaining};
 use crate::core::advice::Advice;
@@ -26,15 +27,15 @@ use std::collections::BTreeSet;
 /// How often the domUs that a host has refused are planned again, each time for another host.
 const ROUNDS: usize = 3;
 
-/// Migrates the domUs of `request`, or refuses to. The `cancelled` ones are not tried again.
+/// Migrates the domUs of `request`, or refuses to.
 pub(crate) fn run(
     context: Context<'_>,
     request: &BatchRequest<'_>,
-    cancelled: &BTreeSet<DomuName>,
+    setbacks: &mut Setbacks,
 ) -> CommandResult<BatchEnd> {
     let _lock = lock::take(context, request)?;
     let mut run = Run::new(context, request, session::host_state(context)?);
-    run.cancelled.clone_from(cancelled);
+    run.given_up = setbacks.given_up();
     // However many errors there are in one line.
     let lines: BTreeSet<u32> = run
         .here
@@ -77,12 +78,13 @@ pub(crate) fn run(
 
     run.begin_evacuated(&plan);
     let mut progress = BatchProgress::new(context, plan.moves.len(), not_tried);
-    progress.result.cancelled.clone_from(cancelled);
     if request.is_shutdown() {
         run.evacuate(&plan, &mut progress)?;
     } else {
         run.migrate(&plan, &mut progress)?;
     }
+    progress.result.count_in(setbacks);
+    run.given_up = setbacks.given_up();
     run.finish(&recovery, progress)
 }
 
@@ -123,9 +125,9 @@ impl Run<'_> {
         let mut candidates = self.look(&domus)?;
         let apart = &mut candidates.apart;
         let requests = &mut candidates.requests;
-        for wanted in requests.extract_if(.., |it| self.cancelled.contains(&it.domu)) {
+        for wanted in requests.extract_if(.., |it| self.given_up.contains(&it.domu)) {
             let see = Advice::See(format!("xen-migrate history {}", wanted.domu));
-            let why = Objection::new(Check::Domu, msg!("cancelled, and not tried again"), see);
+            let why = Objection::new(Check::Domu, msg!("failed, and not tried again"), see);
             apart.push(left(&wanted.domu, &self.here.host, why));
         }
         apart.retain(|left| !cluster.has(&left.domu));
@@ -283,10 +285,10 @@ impl Run<'_> {
         if let Some(events) = context.events {
             events(&result.event(exit, &still_here, &holds.dependents));
         }
+        let hopeless = [&recovery.undecided[..], &self.given_up].concat();
         Ok(BatchEnd {
             exit,
-            may_succeed_later: is_held || result.may_succeed_later(&recovery.undecided),
-            cancelled: result.cancelled.clone(),
+            may_succeed_later: is_held || result.may_succeed_later(&hopeless),
         })
     }
 

@@ -1,6 +1,7 @@
 //! How the migrations of one run have ended.
 
 use crate::batch::remaining::Here;
+use crate::batch::retry::Setbacks;
 use crate::core::batch::Left;
 use crate::core::event::{Done, Event};
 use crate::core::exit::Exit;
@@ -15,8 +16,6 @@ pub(crate) struct BatchEnd {
     pub exit: Exit,
     /// Some domUs have failed for a reason that can pass without a person.
     pub may_succeed_later: bool,
-    /// See [`BatchResult::cancelled`].
-    pub cancelled: BTreeSet<DomuName>,
 }
 
 impl BatchEnd {
@@ -25,7 +24,6 @@ impl BatchEnd {
         BatchEnd {
             exit,
             may_succeed_later: false,
-            cancelled: BTreeSet::new(),
         }
     }
 }
@@ -45,8 +43,7 @@ pub(super) struct BatchResult {
     pub crashes: Vec<(HostName, DomuName)>,
     /// A cold move has failed and may have left its guest down, so no other is begun.
     pub is_given_up: bool,
-    /// Their migrations were cancelled, in this run or an earlier one of `--wait`. Each further attempt
-    /// would slow and suspend the guest again.
+    /// By a limit, or on request.
     pub cancelled: BTreeSet<DomuName>,
 }
 
@@ -94,12 +91,19 @@ impl BatchResult {
         }
     }
 
+    pub(super) fn count_in(&self, setbacks: &mut Setbacks) {
+        for (domu, exit) in &self.ends {
+            if *exit == Exit::Failed {
+                let has_crashed = self.crashes.iter().any(|(_, it)| it == domu);
+                setbacks.add(domu, has_crashed || self.cancelled.contains(domu));
+            }
+        }
+    }
+
     /// Whether a domU has failed for a reason that can pass without a person.
-    pub(crate) fn may_succeed_later(&self, undecided: &[DomuName]) -> bool {
+    pub(crate) fn may_succeed_later(&self, hopeless: &[DomuName]) -> bool {
         let can_pass = |(domu, exit): &(DomuName, Exit)| {
-            !matches!(exit, Exit::Done | Exit::Undecided)
-                && !undecided.contains(domu)
-                && !self.cancelled.contains(domu)
+            !matches!(exit, Exit::Done | Exit::Undecided) && !hopeless.contains(domu)
         };
         self.crashes.is_empty() && (!self.not_begun.is_empty() || self.ends.iter().any(can_pass))
     }

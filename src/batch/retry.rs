@@ -7,15 +7,35 @@ use crate::core::names::DomuName;
 use crate::host::context::Context;
 use crate::host::store::maintenance;
 use crate::messages::Language;
+use crate::migration::session;
 use crate::msg;
 use crate::system::console::Redirected;
 use crate::system::{Console, SleepEnd, To};
 use indicatif::ProgressDrawTarget;
-use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_secs(60);
+
+/// How often a domU's migration may fail. Each attempt can slow and suspend the guest.
+const ATTEMPTS: u32 = 3;
+
+/// How often the migration of each domU has failed. A refusal does not count.
+#[derive(Default)]
+pub(crate) struct Setbacks(BTreeMap<DomuName, u32>);
+
+impl Setbacks {
+    /// `is_final`: another attempt would be cancelled too, or would hide that the guest has crashed.
+    pub(super) fn add(&mut self, domu: &DomuName, is_final: bool) {
+        *self.0.entry(domu.clone()).or_default() += if is_final { ATTEMPTS } else { 1 };
+    }
+
+    pub(super) fn given_up(&self) -> Vec<DomuName> {
+        let spent = self.0.iter().filter(|(_, count)| **count >= ATTEMPTS);
+        spent.map(|(domu, _)| domu.clone()).collect()
+    }
+}
 
 /// A console for repeated attempts: it prints no text twice.
 pub(super) struct PrintOnce<'a> {
@@ -49,16 +69,15 @@ impl Console for PrintOnce<'_> {
 }
 
 /// Calls `attempt` until it succeeds, a retry is pointless, or the time of `--wait` has passed. No lock is held
-/// during the pauses. A line that was printed once is not printed again. Each attempt is given the domUs
-/// whose migrations were cancelled before.
+/// during the pauses. A line that was printed once is not printed again.
 pub(crate) fn retry_for(
     context: Context<'_>,
     request: &BatchRequest<'_>,
-    attempt: impl Fn(Context<'_>, &BTreeSet<DomuName>) -> CommandResult<BatchEnd>,
+    attempt: impl Fn(Context<'_>, &mut Setbacks) -> CommandResult<BatchEnd>,
 ) -> CommandResult {
-    let mut cancelled = BTreeSet::new();
+    let mut setbacks = Setbacks::default();
     let Some(time) = request.wait() else {
-        return attempt(context, &cancelled).map(|end| end.exit);
+        return attempt(context, &mut setbacks).map(|end| end.exit);
     };
     let until = context.system.clock() + time;
     let console = PrintOnce::new(context.console);
@@ -67,14 +86,13 @@ pub(crate) fn retry_for(
         ..context
     };
     loop {
-        let end = attempt(context, &cancelled);
+        let end = attempt(context, &mut setbacks);
         let left = until.saturating_sub(context.system.clock());
-        if !is_worth_a_retry(&end) || left.is_zero() || context.stopping() {
+        if !is_worth_a_retry(&end, &setbacks) || left.is_zero() || context.stopping() {
             return end.map(|end| end.exit);
         }
-        match &end {
-            Ok(end) => cancelled.clone_from(&end.cancelled),
-            Err(failure) => context.err(failure.text.clone()),
+        if let Err(failure) = &end {
+            context.err(failure.text.clone());
         }
         let time = humantime::format_duration(time);
         context.warn(msg!("Retrying every minute for {} ...", time));
@@ -92,26 +110,37 @@ pub(crate) fn retry_for(
 /// An attempt for a single domU, which migrates in this process.
 pub(crate) fn attempt_one(
     context: Context<'_>,
+    request: &BatchRequest<'_>,
     domu: &DomuName,
+    setbacks: &mut Setbacks,
     migrate: impl Fn(Context<'_>) -> CommandResult,
 ) -> CommandResult<BatchEnd> {
-    let cancelled = RefCell::new(BTreeSet::new());
+    let is_cancelled = Cell::new(false);
     let say = |to, line: &str| {
-        if to == To::Cancelled {
-            cancelled.borrow_mut().insert(domu.clone());
-        }
+        is_cancelled.set(is_cancelled.get() || to == To::Cancelled);
         context.console.say(to, line);
     };
     let console = &Redirected::new(context.console, &say);
-    let exit = migrate(Context { console, ..context })?;
-    Ok(BatchEnd {
-        cancelled: cancelled.take(),
-        ..BatchEnd::of_one(exit)
-    })
+    let result = migrate(Context { console, ..context });
+    let exit = result.as_ref().map_or_else(|it| it.exit, |exit| *exit);
+    if exit != Exit::Failed || request.wait().is_none() {
+        return result.map(BatchEnd::of_one);
+    }
+    let is_wanted_here = matches!(request, BatchRequest::Reverse(_));
+    let here = session::host_state(context);
+    let has_moved = here.is_ok_and(|here| here.has_domain(domu) == is_wanted_here);
+    match result {
+        // Nothing was begun.
+        Err(failure) if !has_moved => return Err(failure),
+        Err(failure) => context.err(failure.text),
+        Ok(_) => {}
+    }
+    setbacks.add(domu, is_cancelled.get() || has_moved);
+    Ok(BatchEnd::of_one(exit))
 }
 
 /// An error in a file, and what a person must decide, stay as they are until a person acts.
-fn is_worth_a_retry(end: &CommandResult<BatchEnd>) -> bool {
+fn is_worth_a_retry(end: &CommandResult<BatchEnd>, setbacks: &Setbacks) -> bool {
     let may_succeed_later = end.as_ref().is_ok_and(|end| end.may_succeed_later);
     let exit = end
         .as_ref()
@@ -119,7 +148,7 @@ fn is_worth_a_retry(end: &CommandResult<BatchEnd>) -> bool {
     match exit {
         Exit::Done | Exit::Usage => false,
         Exit::Undecided | Exit::Partly => may_succeed_later,
-        _ if end.as_ref().is_ok_and(|end| !end.cancelled.is_empty()) => may_succeed_later,
+        _ if end.is_ok() && !setbacks.given_up().is_empty() => may_succeed_later,
         _ => true,
     }
 }

@@ -22,8 +22,8 @@ pub(super) struct Run<'a> {
     pub tried: BTreeSet<(DomuName, HostName)>,
     /// The domUs that crashed when they arrived, with their targets.
     pub crashes: Vec<(HostName, DomuName)>,
-    /// The domUs whose migrations were cancelled in earlier runs of `--wait`.
-    pub cancelled: BTreeSet<DomuName>,
+    /// The domUs that `--wait` does not try again.
+    pub given_up: Vec<DomuName>,
 }
 
 impl<'a> Run<'a> {
@@ -39,7 +39,7 @@ impl<'a> Run<'a> {
             evacuated: Sent::default(),
             tried: BTreeSet::new(),
             crashes: Vec::new(),
-            cancelled: BTreeSet::new(),
+            given_up: Vec::new(),
         }
     }
 
