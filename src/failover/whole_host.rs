@@ -257,7 +257,7 @@ fn ask_about(context: Context<'_>, dead: &[HostName]) -> CommandResult<Fleet> {
     let here = inventory::survey(context, &Scope::default(), None)?;
     let request = FleetRequest::about(&here, &[], WithoutKey::CallAnyway);
     let mut fleet = fleet::ask(context.system, here, &request, dead);
-    if let Some(host) = dead.first() {
+    for host in dead {
         fleet::check_host(&fleet, host)?;
     }
     let mut silent = dead.to_vec();
@@ -342,9 +342,11 @@ fn tell_kept_off(context: Context<'_>, args: &FailoverArgs, orphans: &Orphans) {
 
 /// The failover of one domU, with the options that were typed.
 fn failover_of(args: &FailoverArgs, domu: &DomuName, condition: Message) -> Advice {
+    // Of several dead hosts, it must name each.
+    let host = args.host.as_ref().filter(|_| !args.dead.is_empty());
     let command = OwnCommand::Failover {
         domu,
-        dead: &args.dead,
+        dead: &host.map_or_else(Vec::new, |host| named_dead(args, host)),
         reason: Some(&quoted(args.reason.trim())),
     };
     command.when(condition)

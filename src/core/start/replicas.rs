@@ -160,15 +160,8 @@ fn proof_by_peers(
             })
         }
         Some(Proof::Quorum) if !facts.trust_quorum => {
-            // `xen-drbd-auto` leaves alone a domU that was stopped, and may not have the config of one
-            // that is created by hand.
-            let is_stopped = matches!(&facts.mark, Ok(Some(mark)) if mark.off);
-            let command = if is_stopped || facts.cause == StartCause::Hotplug {
-                OwnCommand::failover(facts.domu).to_string()
-            } else {
-                "xen-drbd-auto start --trust-quorum".to_string()
-            };
-            let advice = Advice::If(msg!("{} is dead", missing), command);
+            // Not `--trust-quorum`: that holds for every host, and outlasts the return of this one.
+            let advice = OwnCommand::failover(facts.domu).when(msg!("{} is dead", missing));
             let what = msg!(
                 "DRBD {} has quorum without {}, which may be running it",
                 name,
