@@ -450,18 +450,33 @@ impl Fleet {
                     link.clear_bitmap();
                 }
             }
-            // A third host has marked what the Primary could not send to the target. It has that now.
-            for third in self.partition(&source, &resource) {
-                if let Some(link) = self.link_mut(&third, &resource, &target)
-                    && link.state == Connection::Connected
-                    && link.replication == Replication::Established
-                {
-                    link.clear_bitmap();
-                }
-            }
+            self.tell_thirds_of_resync(&resource, &source, &target);
             self.log(format!("{source}–{target}: {resource} resync is over"));
             self.cancel_other_syncs(&resource, &target);
             self.call_handler("after-resync-target", &target, &resource, &source);
+        }
+    }
+
+    /// A third host has marked what the Primary could not send to the target, which has that now. It
+    /// learns this from the source, even if it does not reach the target (`drbd_main.c`,
+    /// `drbd_uuid_detect_finished_resyncs`).
+    fn tell_thirds_of_resync(&mut self, resource: &str, source: &str, target: &str) {
+        let current = self.replica(source, resource).expect("a replica").current;
+        for third in self.partition(source, resource) {
+            let hears_source = self.drbd_path(source, &third);
+            let replica = self.replica_mut(&third, resource).expect("a replica");
+            let follows_source =
+                hears_source && replica.current == current && replica.role != Role::Primary;
+            let Some(link) = replica.peers.get_mut(target) else {
+                continue;
+            };
+            let is_told = match link.state {
+                Connection::Connected => link.replication == Replication::Established,
+                _ => follows_source,
+            };
+            if is_told {
+                link.clear_bitmap();
+            }
         }
     }
 
