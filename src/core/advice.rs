@@ -74,6 +74,15 @@ impl Advice {
         }
     }
 
+    /// For a disk that has failed while DRBD is not connected.
+    pub(crate) fn rescue_failed_disk(name: &ResourceName, host: &HostName) -> Advice {
+        Advice::Do(msg!(
+            "What {} wrote while DRBD {} was not connected is only on its failed disk. Rescue that before you replace it.",
+            host,
+            name
+        ))
+    }
+
     /// The same command, to be typed when `up` is up again.
     pub fn once(self, up: &HostName) -> Advice {
         self.when(msg!("{} is up again", up))

@@ -629,10 +629,13 @@ impl DomuProblem {
                     "Else shut the domU down, and choose between that data and a backup."
                 )),
             ],
-            Problem::OnlyDiskAway(_, peer) => vec![Advice::Do(msg!(
-                "Bring {} back: it may have the only good copy.",
-                peer.called
-            ))],
+            Problem::OnlyDiskAway(name, peer) => vec![
+                Advice::Do(msg!(
+                    "Bring {} back: it may have the only good copy.",
+                    peer.called
+                )),
+                Advice::rescue_failed_disk(name, &self.host),
+            ],
             Problem::NoQuorum(_, missing) if missing.is_empty() => vec![look],
             Problem::NoQuorum(_, missing) => {
                 let hosts = join(missing.iter().map(|peer| &peer.called), ", ");

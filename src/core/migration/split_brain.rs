@@ -7,7 +7,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::drbd::{Configured, Connection, DrbdVersion, Peer, Role};
-use crate::core::fleet::{DrbdLink, is_left_over};
+use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink, is_left_over};
 use crate::core::message::Message;
 use crate::core::migration::by_hand::recover;
 use crate::core::migration::{Migration, promoted_early};
@@ -323,7 +323,15 @@ pub(crate) fn of_two(
             Advice::Fix(connect).on(&end.host)
         }));
     }
-    if let Some((end, why)) = loser {
+    if let Some(end) = ends.iter().find(|end| has_failed_disk(end, name)) {
+        // The other side must not be discarded: it may be the only one that can be read.
+        commands.insert(0, Advice::rescue_failed_disk(name, &end.host));
+        let stop = msg!(
+            "If it is StandAlone again, first stop the domU on {}.",
+            end.host
+        );
+        commands.push(Advice::Do(stop));
+    } else if let Some((end, why)) = loser {
         commands.push(Advice::Do(why));
         let discard = |_: &DomuSnapshot, command| {
             if is_certain {
@@ -392,6 +400,11 @@ pub(crate) fn of_two(
         what,
         commands,
     }
+}
+
+fn has_failed_disk(end: &DomuSnapshot, name: &ResourceName) -> bool {
+    let on = DomuOnHost::of(end);
+    on.disk(name).is_some_and(DiskOnHost::has_failed)
 }
 
 fn spare_other_domus(name: &ResourceName) -> Advice {
