@@ -127,6 +127,10 @@ pub struct HostProblem {
     /// The command that solves it, typed on that host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fix: Option<String>,
+    /// A domU may be down.
+    #[serde(rename = "critical")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_critical: bool,
 }
 
 /// A running domain for which this program does nothing.

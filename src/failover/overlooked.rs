@@ -24,7 +24,12 @@ pub(super) fn tell(
     known: &[Domu<'_>],
 ) -> bool {
     let mut may_be_down = tell_unseen(context, fleet, dead);
-    let mut told: Vec<&DomuName> = known.iter().map(|domu| &domu.name).collect();
+    let has_a_disk_up = |domu: &&Domu<'_>| domu.disks().any(|disk| disk.replica.is_up());
+    let mut told: Vec<&DomuName> = known
+        .iter()
+        .filter(has_a_disk_up)
+        .map(|domu| &domu.name)
+        .collect();
     told.extend(&args.except);
     for host in fleet.inventories() {
         if !host.unseen.is_empty() {

@@ -1,5 +1,6 @@
 //! What this host shows of its domUs: for `status` here, and for the other hosts.
 
+use super::boot_domus;
 use super::table_faults::table_faults;
 use crate::core::command::OwnCommand;
 use crate::core::drbd::{Replica, Role};
@@ -15,7 +16,6 @@ use crate::core::storage::why_left_out;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState, LookError, Purpose};
 use crate::host::observe::inventory;
-use crate::host::store::autostart_files;
 use crate::msg;
 use crate::system::{SleepEnd, System};
 use std::collections::{BTreeMap, HashSet};
@@ -159,14 +159,19 @@ impl LocalStatus {
             .collect()
     }
 
+    pub(crate) fn unusable_boot_configs(&self, system: &dyn System) -> Vec<HostProblem> {
+        boot_domus::unusable_configs(system, &self.host_state, &self.names)
+    }
+
     /// Those that belong to no domU.
     fn host_problems(&self, system: &dyn System) -> Vec<HostProblem> {
-        let mut problems = Vec::new();
+        let mut problems = self.unusable_boot_configs(system);
         for split in self.stray_replicas(system) {
             problems.push(HostProblem {
                 resource: Some(split.resource),
                 what: split.what,
                 fix: Some(OwnCommand::RecoverAll.to_string()),
+                is_critical: false,
             });
         }
         for fault in table_faults(system, &self.host_state, None) {
@@ -174,6 +179,7 @@ impl LocalStatus {
                 resource: None,
                 what: msg!("{} line {}: {}", migrate_tab::PATH, fault.line, fault.what),
                 fix: None,
+                is_critical: false,
             });
         }
         problems
@@ -260,23 +266,10 @@ fn at_rest(
     Ok(status)
 }
 
-/// The domUs that `status` lists: the known ones, and those without an entry that were started here at
-/// boot and may have ended.
+/// The domUs that `status` lists.
 fn shown_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
     let mut domus = known_domus(context, host_state);
-    let known: HashSet<DomuName> = domus.iter().cloned().collect();
-    let diary = autostart_files::try_diary(context.system).unwrap_or_default();
-    for config in host_state.all_configs(context.system) {
-        let domu = &config.domu;
-        if config.is_for_boot()
-            && !known.contains(domu)
-            && !config.resources.is_empty()
-            && diary.has_run_here(domu)
-            && !host_state.has_left(context.system, domu)
-        {
-            domus.push(domu.clone());
-        }
-    }
+    domus.extend(boot_domus::missed(context.system, host_state, &domus));
     domus
 }
 

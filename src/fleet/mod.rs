@@ -1,6 +1,7 @@
 //! Gathers the facts for [`crate::core::fleet`]: what this host shows, and what the others answer.
 
 mod ask;
+mod boot_domus;
 mod dependents;
 mod local;
 mod table_faults;

@@ -5,7 +5,6 @@ use super::missing_hosts::MissingHosts;
 use super::report::ProblemReport;
 use super::table::{self, StatusLine};
 use crate::cli::status::StatusArgs;
-use crate::core::advice::{Advice, Note};
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{DiskOnHost, Domu, Fleet, Location};
 use crate::fleet::ask_all;
@@ -87,9 +86,7 @@ pub(super) fn problems(
         for problem in &inventory.problems {
             let resource = problem.resource.as_ref();
             if !resource.is_some_and(|name| reported_resources.contains(name)) {
-                let fix = problem.fix.clone().map(Advice::Fix);
-                let fix = fix.map(|fix| fix.on(host).read_on(us));
-                report.add(host, Note::new(problem.what.clone(), fix));
+                report.add_of_host(host, problem, us);
             }
         }
     }

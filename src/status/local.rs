@@ -40,6 +40,9 @@ pub(super) fn run(
     }
     if named.is_empty() {
         add_unlisted_resources(system, &status, report);
+        for problem in status.unusable_boot_configs(system) {
+            report.add_of_host(&here.host, &problem, &here.host);
+        }
     }
     if args.json {
         json::print_local(context, &status, &domus)?;

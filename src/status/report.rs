@@ -5,6 +5,7 @@ use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::exit::Exit;
 use crate::core::fleet::{Domu, DomuProblem, DomuState, DrbdHealth, Problem, Severity};
+use crate::core::inventory::HostProblem;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, HostName};
 use crate::host::context::Context;
@@ -52,6 +53,17 @@ impl ProblemReport {
             about: about.to_string(),
             note,
             problem: None,
+            is_for_rebalance: false,
+        });
+    }
+
+    pub(super) fn add_of_host(&mut self, host: &HostName, found: &HostProblem, reader: &HostName) {
+        let fix = found.fix.clone().map(Advice::Fix);
+        let fix = fix.map(|fix| fix.on(host).read_on(reader));
+        self.entries.push(ReportEntry {
+            about: host.to_string(),
+            note: Note::new(found.what.clone(), fix),
+            problem: found.is_critical.then_some(Problem::Stopped),
             is_for_rebalance: false,
         });
     }

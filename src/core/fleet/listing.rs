@@ -23,6 +23,7 @@ impl Fleet {
         let mut others = BTreeSet::new();
         for index in &indexes {
             others.extend(index.entries());
+            others.extend(index.inventory.taken_over.keys());
             let on_drbd = index.configs_on_drbd();
             others.extend(on_drbd.filter(|domu| !has_only_local_disks(domu, &indexes)));
             for (domu, copies) in &index.copies {

@@ -21,7 +21,7 @@ type FoundConfig = (ConfigSeen, Vec<DiskSeen>);
 const ENDINGS: [&str; 3] = ["", ".cfg", ".conf"];
 
 /// `web.cfg`, or `10-web.cfg` for its place in the order of the boot.
-fn is_named_after(path: &str, domu: &DomuName) -> bool {
+pub(crate) fn is_named_after(path: &str, domu: &DomuName) -> bool {
     let unnumbered = stem(path).trim_start_matches(|c: char| c.is_ascii_digit());
     stem(path) == domu.as_str() || unnumbered.strip_prefix(['-', '_']) == Some(domu.as_str())
 }

@@ -4,7 +4,7 @@ mod absent_peers;
 mod block_layers;
 mod cib;
 pub(crate) mod cluster_status;
-mod config_search;
+pub(crate) mod config_search;
 pub(crate) mod conflicts;
 pub(crate) mod details;
 pub(crate) mod domu_configs;

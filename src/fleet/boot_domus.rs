@@ -1,0 +1,77 @@
+//! The domUs of `/etc/xen/drbd-auto` that are in no table. Once one is down, only its config and the
+//! diary of `xen-drbd-auto` show that it is missing.
+
+use crate::core::inventory::{HostProblem, domu_of};
+use crate::core::names::DomuName;
+use crate::host::observe::config_search::is_named_after;
+use crate::host::observe::inspect::HostState;
+use crate::host::store::{autostart_files, domu_notes};
+use crate::msg;
+use crate::system::System;
+use std::collections::HashSet;
+
+/// Those beside the `known` ones that should run here, and that no other host uses.
+pub(super) fn missed(
+    system: &dyn System,
+    host_state: &HostState,
+    known: &[DomuName],
+) -> Vec<DomuName> {
+    let known: HashSet<&DomuName> = known.iter().collect();
+    let diary = autostart_files::try_diary(system).unwrap_or_default();
+    let mut domus = Vec::new();
+    for config in host_state.all_configs(system) {
+        let domu = &config.domu;
+        if config.is_for_boot()
+            && !known.contains(domu)
+            && !config.resources.is_empty()
+            && diary.should_run_here(domu)
+            && !host_state.has_left(system, domu)
+        {
+            domus.push(domu.clone());
+        }
+    }
+    domus
+}
+
+/// The configs that `xen-drbd-auto` has met, and from which it can start nothing. `shown`: the domUs that
+/// have their own problems.
+pub(super) fn unusable_configs(
+    system: &dyn System,
+    host_state: &HostState,
+    shown: &[DomuName],
+) -> Vec<HostProblem> {
+    let diary = autostart_files::try_diary(system).unwrap_or_default();
+    if diary.domus.is_empty() || !host_state.drbd.unseen.is_empty() {
+        return Vec::new();
+    }
+    let mut accounted_for = shown.to_vec();
+    accounted_for.extend(host_state.domains.iter().filter_map(|it| domu_of(&it.name)));
+    let marks = domu_notes::marks(system).into_iter();
+    accounted_for.extend(marks.filter(|(_, mark)| mark.off).map(|(domu, _)| domu));
+    let mut in_order = HashSet::new();
+    for config in host_state.all_configs(system) {
+        let is_on_drbd = config.all_resources().next().is_some() || config.one_host_disk.is_some();
+        if is_on_drbd || accounted_for.contains(&config.domu) {
+            in_order.extend(config.also.iter().chain([&config.path]));
+        }
+    }
+    let mut problems = Vec::new();
+    for file in autostart_files::names(system).unwrap_or_default() {
+        let path = format!("{}/{file}", autostart_files::FOLDER);
+        if diary.last(&file).is_some()
+            && !in_order.contains(&path)
+            && !accounted_for.iter().any(|domu| is_named_after(&path, domu))
+        {
+            problems.push(HostProblem {
+                resource: None,
+                what: msg!(
+                    "the domU of {} may be down: that config has an error, or no DRBD disk",
+                    path
+                ),
+                fix: None,
+                is_critical: true,
+            });
+        }
+    }
+    problems
+}
