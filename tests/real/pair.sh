@@ -149,7 +149,7 @@ rest() {
 			rm -f /var/log/xen/console/guest-* /srv/*.iso /etc/xen/auto/*
 			'"$USUAL_SCRIPT"'
 			'"$USUAL_KEYS"'
-			sed -i "s/allow-two-primaries.*/allow-two-primaries no;/; /fencing/d" /etc/drbd.d/r[01].res
+			sed -i "s/allow-two-primaries.*/allow-two-primaries no;/; /fencing/d; s/192.0.2.3:/192.0.2.2:/" /etc/drbd.d/r[01].res
 			for r in r0 r1; do drbdadm secondary $r; drbdadm adjust $r; done
 			# Started by a boot it counts as active until it is stopped, also when it has long ended.
 			systemctl stop xen-drbd-auto.service
