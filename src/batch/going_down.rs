@@ -42,6 +42,13 @@ impl Holds {
         dependents.any(|dependent| dependent.certainty == Certainty::Certain)
     }
 
+    /// It has not lost sight of a domU that needed this host before.
+    fn can_replace(&self, before: &Holds) -> bool {
+        let was_needed =
+            |doubt: &Dependent| before.dependents.iter().any(|it| it.name == doubt.name);
+        self.unseen.is_empty() && !self.doubts.iter().any(was_needed)
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.dependents.is_empty() && self.unseen.is_empty()
     }
@@ -110,11 +117,8 @@ impl Run<'_> {
             console: &console,
             ..self.context
         };
-        loop {
-            let holds = self.holds_now()?;
-            if !holds.may_end() || context.until.is_none() || context.stopping() {
-                return Ok(holds);
-            }
+        let mut holds = self.holds_now()?;
+        while holds.may_end() && context.until.is_some() && !context.stopping() {
             for dependent in &holds.dependents {
                 let what = dependent.note().what;
                 context.warn(msg!(
@@ -124,10 +128,16 @@ impl Run<'_> {
                 ));
             }
             if context.sleep(PAUSE) == SleepEnd::Stopped {
-                return Ok(holds);
+                break;
             }
-            self.look_here_again()?;
+            // A look that fails does not show that they have stopped needing this host.
+            match self.look_here_again().and_then(|()| self.holds_now()) {
+                Ok(now) if now.can_replace(&holds) => holds = now,
+                Ok(_) => {}
+                Err(failure) => context.warn(msg!("Warning: {}", failure.text)),
+            }
         }
+        Ok(holds)
     }
 
     pub(super) fn tell_holds(&self, holds: &Holds) {
