@@ -22,6 +22,7 @@ use crate::host::store::shutdown_list::{self, Sent};
 use crate::host::store::{shutdown_mark, status_file};
 use crate::migration::{migrate as migrate_one, not_cancelled, session};
 use crate::msg;
+use crate::system::To;
 use std::collections::BTreeSet;
 
 /// How often the domUs that a host has refused are planned again, each time for another host.
@@ -78,12 +79,13 @@ pub(crate) fn run(
 
     run.begin_evacuated(&plan);
     let mut progress = BatchProgress::new(context, plan.moves.len(), not_tried);
-    if request.is_shutdown() {
-        run.evacuate(&plan, &mut progress)?;
+    let ran = if request.is_shutdown() {
+        run.evacuate(&plan, &mut progress)
     } else {
-        run.migrate(&plan, &mut progress)?;
-    }
+        run.migrate(&plan, &mut progress)
+    };
     progress.result.count_in(setbacks);
+    ran?;
     run.given_up = setbacks.given_up();
     run.finish(&recovery, progress)
 }
@@ -257,6 +259,11 @@ impl Run<'_> {
         let looked = inspect::host_state(context.system, context.toolstack);
         if looked.is_err() && request.empties_host() && !request.is_shutdown() {
             shutdown_mark::clear_emptied(context.system);
+        }
+        if looked.is_err() {
+            for (_, line) in &progress.failed {
+                context.console.say(To::Err, line);
+            }
         }
         self.here = looked.map_err(failed_look)?;
         // The list is complete now, and the host may be switched off while it waits.

@@ -93,6 +93,7 @@ impl BatchResult {
 
     pub(super) fn count_in(&self, setbacks: &mut Setbacks) {
         for (domu, exit) in &self.ends {
+            setbacks.note_end(domu, *exit);
             if *exit == Exit::Failed {
                 let has_crashed = self.crashes.iter().any(|(_, it)| it == domu);
                 setbacks.add(domu, has_crashed || self.cancelled.contains(domu));
