@@ -17,6 +17,13 @@ groups:
         annotations:
           summary: "{{ $labels.domu }} on {{ $labels.instance }} cannot write to its disk, DRBD: {{ $labels.drbd }}"
           fix: xen-migrate status
+      - alert: XenDomuCritical
+        expr: xen_drbd_domu_critical == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.domu }} has a critical problem, as {{ $labels.instance }} sees it"
+          fix: xen-migrate status --fleet
       - alert: XenDomuNotStarted
         expr: xen_drbd_waiting_seconds > 900
         labels: {severity: critical}

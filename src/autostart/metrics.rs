@@ -5,7 +5,7 @@
 
 use crate::core::autostart::diary::Diary;
 use crate::core::exit::CommandResult;
-use crate::core::fleet::{Domu, DomuState, DrbdHealth};
+use crate::core::fleet::{Domu, DomuState, DrbdHealth, Severity};
 use crate::core::names::{DomuName, join};
 use crate::core::status_file::{MigrationState, Moment, StatusFile};
 use crate::fleet::LocalStatus;
@@ -44,13 +44,17 @@ struct DomuLabels {
     domu: DomuName,
     state: DomuState,
     drbd: DrbdHealth,
+    is_critical: bool,
 }
 
 impl DomuLabels {
     fn of(domu: &Domu<'_>) -> DomuLabels {
+        let state = domu.state();
+        let mut problems = domu.problems().into_iter();
         DomuLabels {
             domu: domu.name.clone(),
-            state: domu.state(),
+            is_critical: problems.any(|it| it.problem.severity(&state) == Severity::Critical),
+            state,
             drbd: domu.drbd_health(),
         }
     }
@@ -131,6 +135,16 @@ impl MetricsInput {
             "xen_drbd_domu",
             "The words of xen-migrate status for each domU; always 1.",
             self.domus.iter().flatten().map(|domu| (domu.text(), 1)),
+        );
+        output.metric(
+            "xen_drbd_domu_critical",
+            "1 if the domU is or may be down, runs twice, or has lost its disk.",
+            self.domus.iter().flatten().map(|it| {
+                (
+                    labels(&[("domu", it.domu.as_str())]),
+                    u8::from(it.is_critical),
+                )
+            }),
         );
         output.0
     }

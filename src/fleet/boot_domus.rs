@@ -21,10 +21,11 @@ pub(super) fn missed(
     let mut domus = Vec::new();
     for config in host_state.all_configs(system) {
         let domu = &config.domu;
+        let file = config.path.rsplit('/').next().unwrap_or_default();
         if config.is_for_boot()
             && !known.contains(domu)
             && !config.resources.is_empty()
-            && diary.should_run_here(domu)
+            && diary.should_run_here(domu, file)
             && !host_state.has_left(system, domu)
         {
             domus.push(domu.clone());

@@ -90,3 +90,16 @@ tests:
             value: 1
           - labels: '{alertname="XenDomuDegraded",domu="ftp"}'
             value: 1
+  - name: a critical problem is an alert, whatever the state of the domU is called
+    interval: 1m
+    input_series:
+      - series: xen_drbd_domu_critical{domu="web",instance="dom0-alpha"}
+        values: 1x20
+      - series: xen_drbd_domu_critical{domu="db",instance="dom0-alpha"}
+        values: 0x20
+    promql_expr_test:
+      - expr: count by (alertname, domu) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - labels: '{alertname="XenDomuCritical",domu="web"}'
+            value: 1

@@ -317,15 +317,15 @@ impl Diary {
             .any(|last| last.outcome.runs_here() || matches!(last.outcome, LookResult::Forced(_)))
     }
 
-    /// The same, or its start has failed.
-    pub(crate) fn should_run_here(&self, domu: &DomuName) -> bool {
+    /// The same, or its start has failed. A config with an error is only known by its `file`.
+    pub(crate) fn should_run_here(&self, domu: &DomuName, file: &str) -> bool {
         let has_failed = |last: &DiaryEntry| {
             matches!(
                 last.outcome,
                 LookResult::SteppedBack(_) | LookResult::Decided(Decision::Fault(_))
             )
         };
-        self.has_run_here(domu) || self.last_about(domu).any(has_failed)
+        self.has_run_here(domu) || self.last(file).is_some_and(has_failed)
     }
 
     pub(crate) fn knows(&self, domu: &DomuName) -> bool {

@@ -617,7 +617,10 @@ impl<'a> Domu<'a> {
         let is_on_drbd = self.hosts.iter().all(|on| on.missing_disk.is_none());
         // Any other config, unless somebody has asked about it, may be of a retired domU.
         let is_wanted = |on: &&DomuOnHost<'a>| {
-            on.listed.is_some() || on.has_config_for_boot && is_on_drbd || on.snapshot.is_some()
+            on.listed.is_some()
+                || on.is_awaited
+                || on.has_config_for_boot && is_on_drbd
+                || on.snapshot.is_some()
         };
         let home = self.home().and_then(|home| self.on(home));
         home.or_else(|| self.hosts.iter().find(is_wanted))

@@ -36,6 +36,15 @@ pub(super) fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
             }),
         }
     }
+    let is_unfinished = disk
+        .replica
+        .volumes
+        .iter()
+        .any(|it| it.disk == Disk::Inconsistent);
+    let mut theirs = connected.clone().flat_map(|(_, peer)| &peer.volumes);
+    if is_unfinished && !theirs.any(|it| it.disk == Disk::UpToDate) {
+        problems.push(Problem::ResyncSourceLost(name.clone()));
+    }
     for (link, peer) in connected {
         let volumes = || peer.volumes.iter().filter(|volume| !volume.client);
         if volumes().any(|volume| volume.replication == Replication::Ahead) {

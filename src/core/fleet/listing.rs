@@ -24,6 +24,7 @@ impl Fleet {
         for index in &indexes {
             others.extend(index.entries());
             others.extend(index.inventory.taken_over.keys());
+            others.extend(&index.inventory.waiting);
             let on_drbd = index.configs_on_drbd();
             others.extend(on_drbd.filter(|domu| !has_only_local_disks(domu, &indexes)));
             for (domu, copies) in &index.copies {

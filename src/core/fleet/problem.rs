@@ -129,6 +129,7 @@ pub enum Problem {
         can_migrate: bool,
     },
     NoDiskLeft(ResourceName),
+    ResyncSourceLost(ResourceName),
     /// The disk here has failed, and this peer, which has another, is not connected.
     OnlyDiskAway(ResourceName, PeerName),
     /// The local disk has failed, and that of this peer lacks the last writes.
@@ -390,6 +391,9 @@ impl DomuProblem {
             Problem::SecondWriter(other, host) => {
                 msg!("{} on {} WRITES TO THE SAME DISK", other, host)
             }
+            Problem::ResyncSourceLost(name) => {
+                msg!("DRBD {} is Inconsistent, and reaches no good disk", name)
+            }
             Problem::DiskMissing(note) => note.what.clone(),
             Problem::Interrupted(host, interruption) => interruption.in_words(host),
             Problem::CleanupPending { open, .. } => msg!(
@@ -534,6 +538,9 @@ impl DomuProblem {
             Problem::SecondWriter(..) => vec![Advice::Do(msg!(
                 "Destroy the one that is wrong, and check the file systems of the other."
             ))],
+            Problem::ResyncSourceLost(_) => {
+                vec![Advice::Do(msg!("Bring back the source of its resync."))]
+            }
             Problem::DiskMissing(note) => note.advice.clone(),
             Problem::RunningButKeptOff => start_or_stop(domu, &self.host),
             Problem::DamagedMark(_, teller) => start_or_stop(domu, teller),

@@ -327,7 +327,7 @@ pub(crate) fn of_two(
         // The other side must not be discarded: it may be the only one that can be read.
         commands.insert(0, Advice::rescue_failed_disk(name, &end.host));
         let stop = msg!(
-            "If it is StandAlone again, first stop the domU on {}.",
+            "If it is StandAlone again, stop the domU on {}, then connect DRBD on both hosts.",
             end.host
         );
         commands.push(Advice::Do(stop));
