@@ -44,8 +44,10 @@ impl Holds {
 
     /// It has not lost sight of a domU that needed this host before.
     fn can_replace(&self, before: &Holds) -> bool {
-        let was_needed =
-            |doubt: &Dependent| before.dependents.iter().any(|it| it.name == doubt.name);
+        let was_needed = |doubt: &Dependent| {
+            doubt.certainty == Certainty::IfSilentHostIsUp
+                && before.dependents.iter().any(|it| it.name == doubt.name)
+        };
         self.unseen.is_empty() && !self.doubts.iter().any(was_needed)
     }
 

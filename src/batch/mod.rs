@@ -22,6 +22,7 @@ mod retry;
 pub(crate) mod returning;
 mod run;
 mod selection;
+mod setbacks;
 mod workers;
 
 pub(crate) use command::run;

@@ -1,7 +1,7 @@
 //! How the migrations of one run have ended.
 
 use crate::batch::remaining::Here;
-use crate::batch::retry::Setbacks;
+use crate::batch::setbacks::Setbacks;
 use crate::core::batch::Left;
 use crate::core::event::{Done, Event};
 use crate::core::exit::Exit;

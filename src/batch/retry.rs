@@ -2,11 +2,9 @@
 
 use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchEnd;
-use crate::core::advice::Advice;
+use crate::batch::setbacks::Setbacks;
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::fleet::Location;
-use crate::core::names::{DomuName, join};
-use crate::fleet;
+use crate::core::names::DomuName;
 use crate::host::context::Context;
 use crate::host::store::maintenance;
 use crate::messages::Language;
@@ -16,66 +14,10 @@ use crate::system::console::Redirected;
 use crate::system::{Console, SleepEnd, To};
 use indicatif::ProgressDrawTarget;
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_secs(60);
-
-/// How often a domU's migration may fail. Each attempt can slow and suspend the guest.
-const ATTEMPTS: u32 = 3;
-
-/// What has gone wrong in the attempts so far. A refusal does not count.
-#[derive(Default)]
-pub(crate) struct Setbacks {
-    failures: BTreeMap<DomuName, u32>,
-    /// The domUs whose last migration has ended badly. Later attempts skip those that have left.
-    bad_ends: BTreeMap<DomuName, Exit>,
-}
-
-impl Setbacks {
-    /// `is_final`: another attempt would be cancelled too, or would hide that the guest has crashed.
-    pub(super) fn add(&mut self, domu: &DomuName, is_final: bool) {
-        *self.failures.entry(domu.clone()).or_default() += if is_final { ATTEMPTS } else { 1 };
-    }
-
-    pub(super) fn note_end(&mut self, domu: &DomuName, exit: Exit) {
-        if exit == Exit::Done {
-            self.bad_ends.remove(domu);
-        } else if matches!(exit, Exit::Failed | Exit::Undecided) {
-            self.bad_ends.insert(domu.clone(), exit);
-        }
-    }
-
-    /// After an attempt that has succeeded: fails if an earlier one has left a domU with a problem.
-    fn check_healed(mut self, context: Context<'_>) -> CommandResult {
-        let domus: Vec<DomuName> = self.bad_ends.keys().cloned().collect();
-        if !domus.is_empty()
-            && let Ok(fleet) = fleet::ask_all(context, &domus)
-        {
-            for domu in fleet.named(&domus) {
-                let is_in_use = matches!(domu.location, Location::On(..) | Location::Primary(_));
-                if is_in_use && !domu.has_silent_host() && domu.problems().is_empty() {
-                    self.bad_ends.remove(&domu.name);
-                }
-            }
-        }
-        let Some(exit) = self.bad_ends.values().max() else {
-            return Ok(Exit::Done);
-        };
-        let domus = join(self.bad_ends.keys(), ", ");
-        let text = msg!("Not in order since an earlier attempt: {}", domus);
-        let see = Advice::See("xen-migrate status --fleet".to_string());
-        Err(Failure::new(*exit, text).advise(see))
-    }
-
-    pub(super) fn given_up(&self) -> Vec<DomuName> {
-        let spent = self
-            .failures
-            .iter()
-            .filter(|(_, count)| **count >= ATTEMPTS);
-        spent.map(|(domu, _)| domu.clone()).collect()
-    }
-}
 
 /// A console for repeated attempts: it prints no text twice.
 pub(super) struct PrintOnce<'a> {
