@@ -496,7 +496,7 @@ fn a_quorum_replaces_only_missing_peers() {
         without_peer(s);
         s.configured[0].quorum = true;
     };
-    expect(asked, "wait", "--trust-quorum");
+    expect(asked, "wait", "xen-migrate failover");
     let with = |s: &mut Situation| {
         asked(s);
         s.trust_quorum = true;
