@@ -57,8 +57,15 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
     let (clustered, ours): (Vec<_>, Vec<_>) = domus.iter().partition(|it| cluster.has(&it.name));
     let clustered = Orphans::of(clustered, &all_dead);
     let orphans = Orphans::of(ours.iter().copied(), &all_dead);
-    let mut silent = all_dead.clone();
-    silent.retain(|host| fleet.may_be_dead(host));
+    let mut silent = Vec::new();
+    for host in &all_dead {
+        // One of `--dead` may be mistyped, or only known to the other dead hosts.
+        if let Err(unknown) = fleet::check_host(&fleet, host) {
+            context.warn(msg!("Warning: {}", unknown.text));
+        } else if fleet.may_be_dead(host) {
+            silent.push(host.clone());
+        }
+    }
     let declaration = Declaration::of_whole_hosts(&fleet, silent, &ours, &orphans);
     tell_kept_off(context, args, &orphans);
     warn_of_stopped(context, &declaration);
@@ -110,7 +117,7 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
         };
         exit = start(context, args, dead, us, &ready, all);
         // A start may have been refused because the host has answered.
-        if exit == Exit::Done || args.dry_run || are_still_silent(context, &all_dead) {
+        if exit == Exit::Done || args.dry_run || are_still_silent(context, &declaration.hosts) {
             declare_with_reason(context, args, us, &declaration);
         }
         if exit == Exit::Done && ready.len() < all {
@@ -257,7 +264,7 @@ fn ask_about(context: Context<'_>, dead: &[HostName]) -> CommandResult<Fleet> {
     let here = inventory::survey(context, &Scope::default(), None)?;
     let request = FleetRequest::about(&here, &[], WithoutKey::CallAnyway);
     let mut fleet = fleet::ask(context.system, here, &request, dead);
-    for host in dead {
+    if let Some(host) = dead.first() {
         fleet::check_host(&fleet, host)?;
     }
     let mut silent = dead.to_vec();
