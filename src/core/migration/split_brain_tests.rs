@@ -1,0 +1,208 @@
+//! The advice for replicas that are apart.
+
+use super::*;
+use crate::core::drbd::{ConfiguredPeer, Disk};
+use crate::core::message::ToMessage;
+use crate::core::migration::testing::*;
+use crate::core::xen::Toolstack;
+
+fn two() -> (DomuSnapshot, DomuSnapshot) {
+    let (mut here, mut there) = pair();
+    here.replicas[0].replica.peers[0].connection = Connection::StandAlone;
+    there.replicas[0].replica.peers[0].connection = Connection::Connecting;
+    (here, there)
+}
+
+fn discards_on(host: &str, split: &Split) -> bool {
+    let discard = format!("(on {host}): drbdadm disconnect r0");
+    let mut commands = split.commands.iter().map(|c| c.to_message().english());
+    commands.any(|command| command.ends_with(&discard))
+}
+
+#[test]
+fn the_host_without_the_domu_discards_its_changes() {
+    let (mut here, mut there) = two();
+    let said = |here: &DomuSnapshot, there: &DomuSnapshot| apart(here, Some(there)).pop().unwrap();
+    assert!(discards_on("dom0-b", &said(&here, &there)));
+    std::mem::swap(&mut here.copies, &mut there.copies);
+    std::mem::swap(
+        &mut here.replicas[0].replica.role,
+        &mut there.replicas[0].replica.role,
+    );
+    assert!(discards_on("dom0-a", &said(&here, &there)));
+    assert!(
+        discards_on("dom0-a", &said(&there, &here)),
+        "seen from the other host"
+    );
+}
+
+#[test]
+fn a_copy_with_two_disks_is_destroyed_once() {
+    let (mut here, mut there) = two();
+    there.copies = here.copies.clone();
+    for end in [&mut here, &mut there] {
+        let mut second = end.replicas[0].clone();
+        second.replica.resource = "r1".parse().unwrap();
+        end.replicas.push(second);
+    }
+    let said = apart(&here, Some(&there));
+    let on_there = |split: &Split| -> Vec<String> {
+        let told = split
+            .commands
+            .iter()
+            .map(|advice| advice.to_message().english());
+        told.filter(|line| line.contains("(on dom0-b)")).collect()
+    };
+    let [first, second] = [&said[0], &said[1]].map(on_there);
+    let destroy = "If the changes of dom0-b can be discarded (on dom0-b): xl destroy web";
+    assert!(first.iter().any(|line| line == destroy), "{first:#?}");
+    let disconnect = "If the changes of dom0-b can be discarded (on dom0-b): drbdadm disconnect r1";
+    assert!(second.iter().any(|line| line == disconnect), "{second:#?}");
+    assert!(!second.join(" ").contains("destroy"), "{second:#?}");
+}
+
+/// How to keep the data of that host.
+fn keeps(host: &str, split: &Split) -> bool {
+    let other = if host == "dom0-a" { "dom0-b" } else { "dom0-a" };
+    let mut told = split.commands.iter().map(|c| c.to_message().english());
+    discards_on(other, split)
+        || told.any(|line| line.starts_with(&format!("To keep {host}'s data instead, ")))
+}
+
+#[test]
+fn the_data_of_either_host_can_be_kept() {
+    type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
+    let cases: [Spoil; 7] = [
+        |_, _| (),
+        |h, _| h.copies[0] = copy(CopyName::Plain, "--p---"),
+        |h, _| h.copies.clear(),
+        |_, t| t.copies = vec![copy(CopyName::Plain, "-b----")],
+        |h, t| (h.toolstack, t.toolstack) = (Toolstack::Xm, Toolstack::Xm),
+        // Another domU uses the disk on the other host.
+        |_, t| t.replicas[0].replica.role = Role::Primary,
+        |h, t| (h.disks, t.disks) = Default::default(),
+    ];
+    for spoil in cases {
+        let (mut here, mut there) = two();
+        spoil(&mut here, &mut there);
+        for said in [apart(&here, Some(&there)), apart(&there, Some(&here))] {
+            for host in ["dom0-a", "dom0-b"] {
+                assert!(keeps(host, &said[0]), "{host}: {:#?}", said[0]);
+            }
+        }
+    }
+    let (here, there) = pair();
+    assert_eq!(apart(&here, Some(&there)), []);
+}
+
+#[test]
+fn what_an_unreachable_peer_has_is_discarded_there() {
+    let (mut here, _) = two();
+    here.replicas[0].configured.peers = vec![ConfiguredPeer {
+        name: Some("dom0-b".into()),
+        hosts: vec![],
+        connected: true,
+        ..ConfiguredPeer::default()
+    }];
+    let split = apart(&here, None).pop().unwrap();
+    assert!(discards_on("dom0-a", &split), "{split:#?}");
+    let there = "If dom0-a has the data to keep (on dom0-b): xen-migrate recover web";
+    let last = split.commands.last().unwrap().to_message().english();
+    assert_eq!(last, there);
+}
+
+#[test]
+fn what_was_suspended_all_the_time_has_no_changes() {
+    let (mut here, mut there) = two();
+    std::mem::swap(&mut here.copies, &mut there.copies);
+    let recovered = Migration {
+        reconnected: vec!["r0".parse().unwrap()],
+        was_suspended: true,
+        ..migration()
+    };
+    let said = |here: &DomuSnapshot, migration: &Migration| {
+        let seen = &here.replicas[0];
+        let split = of_two(seen, here, Some(&there), Some(migration), &mut vec![]);
+        let lines = split.commands.iter().map(|c| c.to_message().english());
+        lines.collect::<Vec<_>>()
+    };
+    let fix = "Fix (on dom0-a): drbdadm disconnect r0".to_string();
+    assert!(said(&here, &recovered).contains(&fix));
+    let unknown = Migration {
+        was_suspended: false,
+        ..recovered.clone()
+    };
+    assert!(!said(&here, &unknown).contains(&fix));
+    here.toolstack = Toolstack::Xm;
+    assert!(!said(&here, &recovered).contains(&fix), "promoted early");
+}
+
+#[test]
+fn a_host_that_has_written_nothing_can_take_the_data_of_the_other() {
+    let said = |written: u64, disk: Disk| {
+        let (mut here, mut there) = two();
+        here.replicas[0].replica.peers[0].volumes[0].unsent = Some(200);
+        there.replicas[0].replica.peers[0].volumes[0].unsent = Some(written);
+        there.replicas[0].replica.volumes[0].disk = disk;
+        let split = apart(&here, Some(&there)).pop().unwrap();
+        let lines = split.commands.iter().map(|c| c.to_message().english());
+        lines.collect::<Vec<_>>().join("\n")
+    };
+    let safe = "If it is StandAlone again (on dom0-b): drbdadm disconnect r0";
+    assert!(said(0, Disk::UpToDate).contains(safe));
+    let both = "Written since the two were last equal, at most: dom0-a 200 KiB, dom0-b 2 MiB";
+    let unsafe_lines = said(2048, Disk::UpToDate);
+    assert!(unsafe_lines.contains(both) && !unsafe_lines.contains(safe));
+    // Without its disk DRBD has no bitmap.
+    assert!(!said(0, Disk::Diskless).contains(safe));
+}
+
+#[test]
+fn a_standalone_third_replica_is_no_split_brain_of_the_two() {
+    let (mut here, mut there) = three_replicas();
+    assert_eq!(apart(&here, Some(&there)), []);
+    assert_eq!(apart(&here, None), []);
+    here.replicas[0].replica.peers[1].connection = Connection::StandAlone;
+    for far in [Some(&there), None] {
+        let said = apart(&here, far);
+        assert_eq!(said.len(), 1, "{said:?}");
+        assert!(
+            said[0].commands.contains(&on(
+                "dom0-c",
+                Advice::Fix("drbdadm adjust r0; drbdadm connect r0".to_string())
+            )),
+            "{said:?}"
+        );
+        assert!(
+            said[0]
+                .commands
+                .iter()
+                .all(|c| !c.to_message().english().contains("discard")),
+            "{said:?}"
+        );
+    }
+    assert!(
+        apart(&there, Some(&here))[0]
+            .what
+            .english()
+            .contains("dom0-c"),
+        "seen from the other host"
+    );
+    assert!(
+        is_connected(&here.replicas[0], &there.host)
+            && !is_standalone(&here.replicas[0], &there.host)
+    );
+    there.replicas[0].replica.peers[0].connection = Connection::StandAlone;
+    let said = apart(&here, Some(&there));
+    assert!(discards_on("dom0-b", &said[0]), "{said:?}");
+    assert_eq!(said.len(), 2);
+}
+
+#[test]
+fn if_no_peer_has_the_name_of_the_other_host_any_may_be_meant() {
+    let (mut here, there) = three_replicas();
+    here.replicas[0].replica.peers[0].name = "storage-b".into();
+    here.replicas[0].replica.peers[1].connection = Connection::StandAlone;
+    assert!(is_standalone(&here.replicas[0], &there.host));
+    assert!(!is_connected(&here.replicas[0], &there.host));
+}
