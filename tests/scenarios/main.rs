@@ -14,7 +14,7 @@ use xen_drbd::core::drbd::DrbdVersion;
 use xen_drbd::core::xen::Toolstack;
 
 fn main() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
+    let root = root();
     let mut trials = vec![
         Trial::test("mistakes-are-refused", mistakes_are_refused),
         Trial::test("lines-fit-a-terminal", lines_fit_a_terminal),
@@ -27,6 +27,14 @@ fn main() {
         }
     }
     libtest_mimic::run(&Arguments::from_args(), trials).exit()
+}
+
+/// The folder with the topics.
+fn root() -> PathBuf {
+    match std::env::var_os("SCENARIOS") {
+        Some(folder) => PathBuf::from(folder),
+        None => Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios"),
+    }
 }
 
 fn entries(folder: &Path) -> Vec<PathBuf> {
@@ -113,7 +121,7 @@ fn lines_fit_a_terminal() -> Result<(), Failed> {
             wide += &format!("\n{from}: {line}");
         }
     };
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
+    let root = root();
     let topics = entries(&root).into_iter().filter(|path| path.is_dir());
     for file in topics.flat_map(|topic| entries(&topic)) {
         let text = fs::read_to_string(&file)?;
