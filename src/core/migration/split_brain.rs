@@ -103,7 +103,12 @@ pub(crate) fn apart(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Sp
             found.push(of_two(seen, here, None, None, &mut destroyed));
         }
     }
-    found.extend(of_shared(here, there));
+    // A resource can be the domU's own on a host whose volumes are not active, and shared on the other.
+    for split in of_shared(here, there) {
+        if found.iter().all(|it| it.resource != split.resource) {
+            found.push(split);
+        }
+    }
     found
 }
 

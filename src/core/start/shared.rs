@@ -308,7 +308,8 @@ fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
     for user in &there.disk_users {
         let is_itself = is_moving && user.domu == *facts.domu;
         if !is_itself && let Some(disk) = user.takes_from(facts.disks) {
-            return Err(msg!("{} uses {} on {}", user.domu, disk.target, there.host).into());
+            let what = msg!("{} uses {} on {}", user.domu, disk.target, there.host);
+            return Err(Evidence::new(what, [correct_copied_config()]));
         }
     }
     Ok(())
@@ -320,10 +321,17 @@ pub(super) fn used_here(facts: &StartFacts<'_>) -> Option<Evidence> {
         if user.domu != *facts.domu
             && let Some(disk) = user.takes_from(facts.disks)
         {
-            return Some(msg!("{} uses {} here", user.domu, disk.target).into());
+            let what = msg!("{} uses {} here", user.domu, disk.target);
+            return Some(Evidence::new(what, [correct_copied_config()]));
         }
     }
     None
+}
+
+fn correct_copied_config() -> Advice {
+    Advice::Do(msg!(
+        "If one config is a copy of the other, correct its disk."
+    ))
 }
 
 /// That host may know that a volume has grown, or has a snapshot. Writes here would bypass that.

@@ -10,8 +10,18 @@ const BLOCK: &str = "/sys/class/block";
 /// Real stacks have less than half as many layers. An image that was replaced could lead in a circle.
 const DEEPEST: usize = 16;
 
+/// These bytes at this offset.
+type Signature = (u64, &'static [u8]);
+
 /// Where `mkswap` puts its signature, with pages of 4 KiB.
-const SWAP_SIGNATURE: (u64, &[u8]) = (4086, b"SWAPSPACE2");
+const SWAP: Signature = (4086, b"SWAPSPACE2");
+
+/// What `pvcreate`, `mkfs.ocfs2` and `mkfs.gfs2` write by default.
+const FOR_MANY_GUESTS: [Signature; 3] = [
+    (512, b"LABELONE"),
+    (8192, b"OCFSV2"),
+    (65536, b"\x01\x16\x19\x70"),
+];
 
 /// What cannot be read further down ends in a layer that is not DRBD.
 pub(super) fn below(system: &dyn System, path: &str) -> io::Result<Layer> {
@@ -64,8 +74,28 @@ fn mapped_group(name: &str) -> Option<String> {
     Some(name.split_once('-')?.0.to_string())
 }
 
+/// A volume on this DRBD device is active, or a file system on it is mounted.
+pub(super) fn is_built_on(system: &dyn System, minor: u32) -> bool {
+    let holders = system.list(Path::new(&format!("{BLOCK}/drbd{minor}/holders")));
+    let is_on_it = |mount: &Mount| {
+        let source = Some(&mount.source).filter(|source| source.starts_with("/dev/"));
+        let device = source.and_then(|source| system.resolve(Path::new(source)).ok());
+        device.is_some_and(|device| device == format!("/dev/drbd{minor}"))
+    };
+    holders.is_ok_and(|names| !names.is_empty()) || mounts(system).iter().any(is_on_it)
+}
+
+/// It has LVM or a cluster file system on it. `path` is the disk below DRBD, which can be read in any role.
+pub(super) fn can_hold_guests(system: &dyn System, path: &str) -> bool {
+    let mut signatures = FOR_MANY_GUESTS.into_iter();
+    path.starts_with('/') && signatures.any(|it| has_signature(system, path, it))
+}
+
 pub(super) fn is_swap(system: &dyn System, path: &str) -> bool {
-    let (offset, signature) = SWAP_SIGNATURE;
+    has_signature(system, path, SWAP)
+}
+
+fn has_signature(system: &dyn System, path: &str, (offset, signature): Signature) -> bool {
     let found = system.read_part(Path::new(path), offset, signature.len());
     found.is_ok_and(|bytes| bytes == signature)
 }
@@ -140,10 +170,14 @@ fn attribute(system: &dyn System, device: &str, name: &str) -> Option<String> {
     Some(text.trim_end_matches('\n').to_string())
 }
 
-fn file(system: &dyn System, path: &str, depth: usize) -> Layer {
+fn mounts(system: &dyn System) -> Vec<Mount> {
     let table = system.read(Path::new("/proc/self/mountinfo"));
     let table = String::from_utf8_lossy(&table.unwrap_or_default()).into_owned();
-    let mounts: Vec<Mount> = table.lines().filter_map(Mount::of_line).collect();
+    table.lines().filter_map(Mount::of_line).collect()
+}
+
+fn file(system: &dyn System, path: &str, depth: usize) -> Layer {
+    let mounts = mounts(system);
     let Some(mount) = mount_of(&mounts, Path::new(path)) else {
         return unknown(path);
     };
@@ -324,6 +358,18 @@ mod tests {
         fs::write(backing_file, "/dev/loop0\n").unwrap();
         let system = RealSystem::new(Some(root.path().to_path_buf()));
         assert!(!below(&system, "/dev/loop0").unwrap().has_drbd());
+    }
+
+    #[test]
+    fn a_device_is_built_on_by_a_holder_or_a_mount() {
+        let root = host();
+        let system = RealSystem::new(Some(root.path().to_path_buf()));
+        assert!(is_built_on(&system, 1));
+        fs::write(root.path().join("proc/self/mountinfo"), "").unwrap();
+        fs::create_dir_all(root.path().join("sys/devices/drbd0/holders/dm-3")).unwrap();
+        fs::create_dir_all(root.path().join("sys/devices/drbd1/holders")).unwrap();
+        assert!(is_built_on(&system, 0));
+        assert!(!is_built_on(&system, 1));
     }
 
     #[test]

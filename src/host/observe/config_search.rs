@@ -1,6 +1,6 @@
 //! Finds the config files of domUs on this host.
 
-use crate::core::domu_config::{self, BOOT_FOLDER};
+use crate::core::domu_config::{self, BOOT_FOLDER, DomuConfig};
 use crate::core::inventory::Config;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName, unique};
@@ -160,7 +160,8 @@ impl HostState {
         self.all_configs.get_or_init(|| self.read_configs(system))
     }
 
-    fn read_configs(&self, system: &dyn System) -> Vec<Config> {
+    /// The files that the toolstack accepts, in the order in which they count.
+    pub(super) fn parsed_configs(&self, system: &dyn System) -> Vec<(ConfigText, DomuConfig)> {
         let listed = self.table.entries.iter().map(|entry| &entry.domu);
         let recorded = self.status_file.rows.iter().map(|row| &row.domu);
         let known: Vec<&DomuName> = listed.chain(recorded).collect();
@@ -168,10 +169,15 @@ impl HostState {
             .iter()
             .filter_map(|path| ConfigText::open(system, path).ok())
             .collect();
+        let read = self.configs.read(system, self.toolstack, files).into_iter();
+        read.filter_map(|(file, config)| Some((file, config.ok()?)))
+            .collect()
+    }
+
+    fn read_configs(&self, system: &dyn System) -> Vec<Config> {
         let mut found: Vec<Config> = Vec::new();
         let mut absent = Vec::new();
-        for (file, config) in self.configs.read(system, self.toolstack, files) {
-            let Ok(config) = config else { continue };
+        for (file, config) in self.parsed_configs(system) {
             let Ok(domu) = config.name.parse() else {
                 continue;
             };

@@ -101,7 +101,7 @@ impl HostState {
         }
         let neighbour = block_layers::neighbour(system, &disk.target);
         let Some(Ok(top)) = neighbour.map(|path| self.below(system, &path)) else {
-            return self.shareable(configs);
+            return self.shareable(system, configs);
         };
         let stack = top.stack(&self.drbd.files.resources);
         let mut names = stack.map(|stack| stack.resources).unwrap_or_default();
@@ -187,7 +187,11 @@ impl HostState {
     }
 
     /// What the kernel shows below a disk that does not name DRBD. `None`: it is a CD, or has no path.
-    fn layers(&self, system: &dyn System, disk: &DomainDisk) -> Option<io::Result<Layer>> {
+    pub(super) fn layers(
+        &self,
+        system: &dyn System,
+        disk: &DomainDisk,
+    ) -> Option<io::Result<Layer>> {
         match disk.drbd_use() {
             Ok(DrbdUse::Plain(path)) if !disk.cdrom && path.starts_with('/') => {
                 Some(self.below(system, &path))
@@ -223,6 +227,11 @@ impl HostState {
         {
             resource = top.resource(configured).cloned();
             stack = top.stack(configured);
+        }
+        if let Some(name) = &resource
+            && let Some(part) = self.part_of_shared(system, disk, name)
+        {
+            (resource, stack) = (None, Some(part));
         }
         let promoter = match disk.has_block_drbd() {
             true => Promoter::Script,

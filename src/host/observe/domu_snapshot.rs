@@ -401,7 +401,7 @@ impl HostState {
         }
     }
 
-    fn longs(&self, system: &dyn System) -> &[xen::Long] {
+    pub(super) fn longs(&self, system: &dyn System) -> &[xen::Long] {
         let call = xen::argv::list_long(self.toolstack, None);
         let read = || xen::long_all(self.toolstack, system.run(&call)).unwrap_or_default();
         self.longs.get_or_init(read)

@@ -10,7 +10,7 @@ use crate::core::exit::{Exit, Failure, failed};
 use crate::core::inventory::Config;
 use crate::core::lifecycle::notes::Takeover;
 use crate::core::migrate_tab::Table;
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::needs::Offers;
 use crate::core::snapshot::{DiskSeen, copy_name};
 use crate::core::status_file::{PATH, StatusFile};
@@ -25,7 +25,7 @@ use crate::msg;
 use crate::system::System;
 use crate::xen::{self, XenError};
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 use std::rc::Rc;
@@ -111,6 +111,8 @@ pub(crate) struct HostState {
     pub(super) longs: Rc<OnceCell<Vec<xen::Long>>>,
     /// The disks of the domains in `xl list -l`.
     pub(super) domain_disks: Rc<OnceCell<Vec<DisksOfDomain>>>,
+    /// The resources on which some domU has a volume or an image.
+    pub(super) with_guests_on_top: Rc<OnceCell<BTreeSet<ResourceName>>>,
     /// The DRBD options in force, of all resources.
     pub(super) options: OnceCell<drbd::Shown>,
     /// [`HostState::for_many`] was called.
@@ -234,6 +236,7 @@ impl KnownHost {
             balloon: OnceCell::new(),
             longs: Rc::default(),
             domain_disks: Rc::default(),
+            with_guests_on_top: Rc::default(),
             options: OnceCell::new(),
             is_for_many: false,
         })

@@ -7,6 +7,7 @@ pub(crate) mod cluster_status;
 pub(crate) mod config_search;
 pub(crate) mod conflicts;
 pub(crate) mod details;
+mod direct_disks;
 pub(crate) mod domu_configs;
 mod domu_disks;
 mod domu_snapshot;

@@ -6,6 +6,7 @@ use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
 use crate::core::storage::{DiskExtent, DiskKind, DiskUser, written_on_drbd};
 use crate::core::xen::{Domain, is_stub_domain};
+use crate::host::observe::block_layers;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 use crate::xen;
@@ -26,13 +27,19 @@ impl HostState {
     }
 
     /// The resources that allow two Primaries, but for those that one of these domUs has all to itself.
-    pub(super) fn shareable(&self, configs: &[Config]) -> Vec<ResourceName> {
+    /// A config for the whole device does not show that, if there are volumes or images on it.
+    pub(super) fn shareable(&self, system: &dyn System, configs: &[Config]) -> Vec<ResourceName> {
         let mut names = Vec::new();
         for file in &self.drbd.files.resources {
             let name = &file.resource;
             let writes = |it: &Config| it.resources.contains(name) && !it.read_only.contains(name);
-            let is_owned = file.volumes.len() == 1 && configs.iter().any(writes);
-            if file.options.two_primaries && !is_owned {
+            let is_owned = || match &file.volumes[..] {
+                [only] if configs.iter().any(writes) => {
+                    !block_layers::can_hold_guests(system, &only.disk)
+                }
+                _ => false,
+            };
+            if file.options.two_primaries && !is_owned() {
                 names.push(file.resource.clone());
             }
         }

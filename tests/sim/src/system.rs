@@ -404,7 +404,11 @@ impl System for SimSystem<'_> {
     }
 
     fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-        let bytes = self.read(path)?;
+        let name = path.to_string_lossy();
+        let bytes = match self.lab.with(|f| f.first_blocks(&self.host, &name)) {
+            Some(blocks) => blocks.into_bytes(),
+            None => self.read(path)?,
+        };
         let part = bytes.get(offset as usize..offset as usize + length);
         Ok(part.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec())
     }

@@ -170,8 +170,9 @@ impl Fleet {
     pub fn resolve_stacked(&self, host: &str, path: &str) -> Option<String> {
         for (resource, stacked) in self.stacked_on(host) {
             let device = format!("/dev/{}", resource.device_name());
-            if path == device {
-                return Some(device);
+            let mut minors = resource.volumes.iter().map(|volume| volume.minor);
+            if minors.any(|minor| path == format!("/dev/drbd{minor}")) {
+                return Some(path.to_string());
             }
             match stacked.form {
                 _ if stacked.path != path => {}
@@ -187,18 +188,32 @@ impl Fleet {
         None
     }
 
-    /// The files of sysfs and `/proc` that tell of all this, by path. The entry in a folder `slaves` is a
-    /// link on a real host.
+    /// The beginning of the disk below a resource, with the signature of LVM or of OCFS2.
+    pub fn first_blocks(&self, host: &str, path: &str) -> Option<String> {
+        let mut resources = self.resources.iter();
+        let resource =
+            resources.find(|it| it.on.contains_key(host) && it.volumes[0].disk == path)?;
+        match &resource.stacked.first()?.form {
+            Form::Volume | Form::ThinVolume => Some(format!("{:512}LABELONE", "")),
+            Form::Image(name) if name == "ocfs2" => Some(format!("{:8192}OCFSV2", "")),
+            Form::Image(_) | Form::Link => None,
+        }
+    }
+
+    /// The files of sysfs and `/proc` that tell of all this, by path. The entries in `slaves` and
+    /// `holders` are links on a real host.
     pub fn block_files(&self, host: &str) -> BTreeMap<String, String> {
         let mut files = BTreeMap::new();
         let mut mounts = vec!["22 1 254:0 / / rw,noatime shared:1 - ext4 /dev/vda rw".to_string()];
         let mut mounted = Vec::new();
         for (resource, stacked) in self.stacked_on(host) {
             let (device, folder) = (resource.device_name(), stacked.folder());
-            files.insert(
-                format!("{BLOCK}/{device}/size"),
-                format!("{}\n", 64 * SECTORS),
-            );
+            for volume in &resource.volumes {
+                files.insert(
+                    format!("{BLOCK}/drbd{}/size", volume.minor),
+                    format!("{}\n", 64 * SECTORS),
+                );
+            }
             if let Form::Image(file_system) = &stacked.form
                 && !mounted.contains(&folder)
             {
@@ -214,6 +229,8 @@ impl Fleet {
             files.insert(format!("{folder}/size"), format!("{}\n", mapping.sectors));
             files.insert(format!("{folder}/dm/uuid"), format!("{}\n", mapping.uuid));
             files.insert(format!("{folder}/slaves/{}", mapping.lower), String::new());
+            let holder = format!("{BLOCK}/{}/holders/{}", mapping.lower, mapping.name);
+            files.insert(holder, String::new());
         }
         files.insert("/proc/self/mountinfo".to_string(), mounts.join("\n") + "\n");
         files

@@ -1,0 +1,69 @@
+//! Disks that name a DRBD device of a shared resource: its second volume, or the whole of it for a
+//! rescue system. The resource is not theirs, so its role and its options must stay as they are.
+
+use crate::core::domu_config::DrbdUse;
+use crate::core::names::ResourceName;
+use crate::core::storage::{DiskExtent, Exclusive, Stack};
+use crate::core::xen::DomainDisk;
+use crate::host::observe::block_layers;
+use crate::host::observe::inspect::HostState;
+use crate::system::System;
+use std::collections::BTreeSet;
+
+impl HostState {
+    /// For a disk that is a device of this resource. `None`: no other domU lies on top of it.
+    pub(super) fn part_of_shared(
+        &self,
+        system: &dyn System,
+        disk: &DomainDisk,
+        name: &ResourceName,
+    ) -> Option<Stack> {
+        let file = self.drbd.file(name).filter(|it| it.options.two_primaries)?;
+        // Asking the kernel first spares a domU with a resource of its own the reading of all configs.
+        let mut volumes = file.volumes.iter();
+        if !volumes.any(|volume| block_layers::is_built_on(system, volume.minor))
+            || !self.resources_with_guests_on_top(system).contains(name)
+        {
+            return None;
+        }
+        if !disk.has_block_drbd() {
+            let device = self.below(system, &disk.target).ok()?;
+            return device.stack(&self.drbd.files.resources);
+        }
+        let number = match disk.drbd_use() {
+            Ok(DrbdUse::ResourceVolume(_, number)) => number,
+            _ => file.volumes.first()?.number,
+        };
+        let extent = DiskExtent::of_volume(name, number);
+        Some(Stack {
+            resources: vec![name.clone()],
+            identity: extent.name.clone(),
+            extent,
+            sectors: None,
+            // That script promotes and demotes, and refuses a second Primary.
+            exclusive: Some(Exclusive::Device {
+                name: "block-drbd".to_string(),
+            }),
+        })
+    }
+
+    /// By the configs and the domains here. What Dom0 has mounted or activated for itself does not count.
+    fn resources_with_guests_on_top(&self, system: &dyn System) -> &BTreeSet<ResourceName> {
+        self.with_guests_on_top.get_or_init(|| {
+            let configs = self.parsed_configs(system);
+            let of_configs = configs.iter().flat_map(|(_, config)| &config.disks);
+            let of_domains = self.longs(system).iter().flat_map(|long| &long.disks);
+            let configured = &self.drbd.files.resources;
+            let mut names = BTreeSet::new();
+            for disk in of_configs.chain(of_domains) {
+                if let Some(Ok(top)) = self.layers(system, disk)
+                    && top.resource(configured).is_none()
+                    && let Some(stack) = top.stack(configured)
+                {
+                    names.extend(stack.resources);
+                }
+            }
+            names
+        })
+    }
+}
