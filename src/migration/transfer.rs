@@ -128,6 +128,10 @@ pub(crate) fn run<'a>(
     hotplug_script::watch_migration(context, here);
     let mut monitor = TransferMonitor::new(context, here, to, progress);
     monitor.timeout = how.live_timeout();
+    // xend goes on without `xm`.
+    if !is_xl && monitor.timeout.take().is_some() {
+        wire::warn_of_bypass(context, "timeout");
+    }
     let output = watch(context, &call, &mut monitor);
     monitor.progress.end();
     let output = output.map_err(Message::from)?;

@@ -253,7 +253,8 @@ fn ask_peer(
         if let Some(holder) = there.busy.as_ref().filter(|it| !it.waits_for_peer()) {
             return Err(session::locked(domu, holder));
         }
-        if is_source(there, here) {
+        // Only the host of a copy can lift its cap.
+        if is_source(there, here) || there.copies.iter().any(|copy| copy.slowed) {
             return ask_source(session, peer).map(Some);
         }
         // After an unfinished migration, the options have to be restored first.

@@ -164,8 +164,9 @@ impl Listener<'_> {
                 CopyEvent::Complete { .. } => self.follower.guards_end,
                 _ => false,
             };
+            // Without frames these come all the time, and the deadline is checked at a tick.
+            is_up_to_date &= matches!(event, CopyEvent::Confirmed(_));
             (self.follower.on_event)(event);
-            is_up_to_date = false;
         }
         if !is_up_to_date {
             return Flow::On;
@@ -179,5 +180,25 @@ impl Listener<'_> {
             Steering::On | Steering::Hold => {}
         }
         Flow::On
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_steady_stream_without_receipts_does_not_keep_the_ticks_away() {
+        let follower = StreamFollower {
+            guards_end: false,
+            steers: true,
+            on_event: &mut |event| match event {
+                CopyEvent::Tick => Steering::Stop,
+                _ => Steering::On,
+            },
+        };
+        let (mut reporter, mut listener) = connect(follower, false).unwrap();
+        reporter.has_sent(&Stream::default(), PER_RECEIPT);
+        assert_eq!(listener.follow(0), Flow::Stop);
     }
 }
