@@ -5,7 +5,7 @@ use crate::core::dead_host::DeadPeer;
 use crate::core::domu_config::disks::script_target;
 use crate::core::fleet::DiskOnHost;
 use crate::core::message::Message;
-use crate::core::names::DomuName;
+use crate::core::names::{DomuName, unique};
 use crate::core::start::claim::Proof;
 use crate::core::start::hotplug::{self, Attach, AttachFacts, Mode, Occasion};
 use crate::core::status_file::{MigrationState, StatusRow};
@@ -17,6 +17,7 @@ use crate::hotplug::caller::{self, XlProcess};
 use crate::hotplug::resource::LockedResource;
 use crate::hotplug::{promote, reservation};
 use crate::msg;
+use crate::start::dead_hosts::find_alive;
 use crate::start::facts;
 use crate::system::System;
 use crate::xen;
@@ -52,6 +53,16 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
     let may_connect = matches!(decision, Attach::Refuse(_))
         && hotplug::is_connecting(&resource.replica)
         && !name.ends_with("--incoming");
+    // Before the wait, so that the two overlap: the other volumes wait for the lock of this resource.
+    if relies_on_word {
+        let hosts = unique(dead.iter().map(|peer| peer.host.clone()));
+        if let [host, ..] = &find_alive(system, &hostname::host(system)?, &hosts, &[])[..] {
+            let mut what = msg!("{} was called dead, and responds", host);
+            let see = Advice::See("xen-migrate status --fleet".to_string());
+            what += advice::lines(&[see]);
+            return Err(what);
+        }
+    }
     if may_connect || relies_on_word {
         while hotplug::is_connecting(&resource.replica) && system.clock() < until {
             system.sleep_uninterrupted(Duration::from_millis(500));

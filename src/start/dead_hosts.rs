@@ -34,7 +34,7 @@ pub(super) fn wait_for_drbd(system: &dyn System, drbd: &DrbdState, resources: &[
 
 /// Calls these hosts, and has the witnesses call them. Returns those that respond in any way; they no
 /// longer count as dead.
-pub(super) fn find_alive(
+pub(crate) fn find_alive(
     system: &dyn System,
     us: &HostName,
     hosts: &[HostName],

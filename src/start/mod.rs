@@ -2,7 +2,7 @@
 
 pub(crate) mod claim;
 pub(crate) mod create;
-mod dead_hosts;
+pub(crate) mod dead_hosts;
 pub(crate) mod facts;
 pub(crate) mod lock;
 pub(crate) mod peers;

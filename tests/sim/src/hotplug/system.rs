@@ -94,9 +94,22 @@ impl<'a> ScriptSystem<'a> {
         self.lab.with(|f| xenstore::keys(f, self.host, unlisted))
     }
 
+    /// Never while an arriving guest is paused.
+    fn may_look_for_a_dead_host(&self) -> bool {
+        let word = self
+            .lab
+            .file(self.host, "/var/lib/xen-migrate/dead-hosts.json");
+        word.is_some()
+            && self
+                .domain
+                .is_some_and(|it| !it.name.ends_with("--incoming"))
+    }
+
     fn program(&self, argv: &[String]) -> Option<Printed> {
         match argv[0].as_str() {
-            "ssh" => panic!("block-drbd must not ask another host"),
+            "ssh" if !self.may_look_for_a_dead_host() => {
+                panic!("block-drbd must not ask another host")
+            }
             "xenstore-read" => Some(xenstore::read(&self.keys(), &argv[1..])),
             "xenstore-ls" => Some(xenstore::list_backends(&self.keys())),
             "xenstore-write" => {
