@@ -33,6 +33,7 @@ pub(crate) enum OwnCommand<'a> {
         except: &'a [DomuName],
         reason: Option<&'a str>,
     },
+    NotDead(&'a HostName),
 }
 
 impl<'a> OwnCommand<'a> {
@@ -85,6 +86,9 @@ impl fmt::Display for OwnCommand<'_> {
                 write_each(f, "--dead", dead)?;
                 write_each(f, "--except", except)?;
                 write_reason(f, *reason)
+            }
+            OwnCommand::NotDead(host) => {
+                write!(f, "xen-migrate failover ALL --host {host} --not-dead")
             }
         }
     }

@@ -275,6 +275,10 @@ impl Inventory {
         self.replicas.iter().find(|r| &r.resource == name)
     }
 
+    pub(crate) fn calls_dead(&self, host: &HostName) -> bool {
+        self.dead_hosts.iter().any(|dead| dead.host.same_host(host))
+    }
+
     pub(crate) fn release(&self) -> Release {
         Release::of(&self.version)
     }

@@ -1,4 +1,4 @@
-//! Saves the operator's word that hosts are dead, and takes it back.
+//! Saves the operator's word that hosts are dead.
 
 use super::facts::LocalLook;
 use crate::core::advice::Advice;
@@ -25,8 +25,8 @@ use crate::start::takeover;
 use crate::system::{System, To};
 use std::collections::BTreeMap;
 
-/// Saves the word. A failure only warns: later starts then wait, as they do without it.
-pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declaration) {
+/// Saves the word. Returns [`Exit::Failed`] after a warning if it cannot: later starts then wait.
+pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declaration) -> Exit {
     let system = context.system;
     for domu in &declaration.stopped {
         if let Err(failure) = begin_generations(context, us, domu, &declaration.hosts) {
@@ -51,9 +51,12 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
             .advise(To::Warning, &text, &[Advice::Do(advice)], 2);
     }
     let drbd = inspect::drbd_state(system, us);
+    let mut exit = Exit::Done;
     for host in &declaration.hosts {
         let (disks, mut unproved) = uuids_of(system, &drbd, &declaration.disks, host);
         unproved.extend(not_yet_said(system, &drbd, &declaration.doubtful, host));
+        let tiebreakers = declaration.without_metadata.iter();
+        unproved.extend(tiebreakers.filter_map(|(it, name)| it.same_host(host).then_some(name)));
         // Two domUs may read the same disk.
         unproved.retain(|name| !disks.contains_key(name));
         let dead = DeadHost {
@@ -66,6 +69,7 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
         };
         if let Err(why) = dead_hosts::add(system, dead) {
             context.warn(msg!("Warning: {}", why));
+            exit = Exit::Failed;
             continue;
         }
         system.log(&format!("{host} was called dead"));
@@ -80,6 +84,7 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
         };
         context.console.tell(To::Warning, &text);
     }
+    exit
 }
 
 /// Those of these disks that are shared with the host, and for which it does not count as dead.
@@ -189,24 +194,4 @@ fn promote_briefly(
         read_if_primary(system, &drbd, name);
     }
     claim.give_up(diary)
-}
-
-/// `failover ALL --host HOST --not-dead`.
-pub(super) fn take_back(context: Context<'_>, host: &HostName) -> CommandResult {
-    let system = context.system;
-    let by = history::who(context).unwrap_or_else(|| "an operator".to_string());
-    if dead_hosts::remove(system, host, &format!("taken back by {by}")).map_err(failed)? {
-        context.out(msg!(
-            "{} no longer counts as dead. Running domUs are not affected.",
-            host
-        ));
-        return Ok(Exit::Done);
-    }
-    context.out(msg!("{} was not called dead on this host.", host));
-    let others = dead_hosts::read(system);
-    if !others.is_empty() {
-        let others = join(others.iter().map(|dead| &dead.host), ", ");
-        context.out(msg!("Called dead here: {}", others));
-    }
-    Ok(Exit::Done)
 }

@@ -8,6 +8,7 @@ mod facts;
 mod one;
 mod overlooked;
 mod start;
+mod take_back;
 mod unfinished;
 mod whole_host;
 
@@ -35,7 +36,7 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
     let usage = |text: Message| Err(Failure::new(Exit::Usage, text));
     if args.not_dead {
         return match (&args.which, &args.host) {
-            (DomuWord::All, Some(host)) => declare::take_back(context, host),
+            (DomuWord::All, Some(host)) => take_back::run(context, host),
             _ => usage(msg!("--not-dead goes with: ALL --host HOST")),
         };
     }

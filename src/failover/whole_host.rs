@@ -95,9 +95,10 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
             )
         };
         console.tell(To::Out, &text);
-        declare_if_confirmed(context, args, us, &declaration);
+        let exit = declare_if_confirmed(context, args, us, &declaration);
         warn_of_absent(context, args, dead, &declaration);
-        return Ok(at_best);
+        warn_of_survivors(context, args, dead, &declaration, &orphans);
+        return Ok(if exit == Exit::Done { at_best } else { exit });
     }
 
     let uncertain = orphans.to_start.iter().filter(|it| it.is_uncertain_on(us));
@@ -143,6 +144,7 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
         declare_if_confirmed(context, args, us, &declaration);
     }
     warn_of_absent(context, args, dead, &declaration);
+    warn_of_survivors(context, args, dead, &declaration, &orphans);
     Ok(if exit == Exit::Done { at_best } else { exit })
 }
 
@@ -185,6 +187,34 @@ fn warn_of_absent(
     }
 }
 
+/// [`tell_the_rest`] has named those that have a domU to start.
+fn warn_of_survivors(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    dead: &HostName,
+    declaration: &Declaration,
+    orphans: &Orphans,
+) {
+    for host in &declaration.also_to_tell {
+        if !ready_on(orphans, host).is_empty() {
+            continue;
+        }
+        let text = msg!(
+            "Warning: {} has other disks with {}. Starts there will wait for it.",
+            host,
+            join(&declaration.hosts, ", ")
+        );
+        let again = OwnCommand::FailoverAll {
+            host: dead,
+            dead: &args.dead,
+            except: &args.except,
+            reason: Some(&quoted(args.reason.trim())),
+        };
+        let advice = again.fix().on(host);
+        context.console.advise(To::Warning, &text, &[advice], 2);
+    }
+}
+
 /// `failover DOMU` for a domU that runs here: its absent hosts are called dead for it.
 pub(super) fn declare_for_running(
     context: Context<'_>,
@@ -212,18 +242,19 @@ fn declare_if_confirmed(
     args: &FailoverArgs,
     us: &HostName,
     declaration: &Declaration,
-) {
+) -> Exit {
     if declaration.hosts.is_empty() || args.dry_run {
-        return;
+        return Exit::Done;
     }
     let hosts = join(&declaration.hosts, ", ");
     let question = msg!("Is {} dead, and shall domUs start without it? [y/N]", hosts);
     if args.yes {
-        declare_with_reason(context, args, us, declaration);
-    } else if context.console.confirm(&question) == Some(true) {
+        return declare_with_reason(context, args, us, declaration);
+    }
+    if context.console.confirm(&question) == Some(true) {
         // The answer may have taken long.
         if are_still_silent(context, &declaration.hosts) {
-            declare_with_reason(context, args, us, declaration);
+            return declare_with_reason(context, args, us, declaration);
         }
     } else if !context.console.is_attended() {
         context.warn(msg!(
@@ -231,6 +262,7 @@ fn declare_if_confirmed(
             hosts
         ));
     }
+    Exit::Done
 }
 
 fn declare_with_reason(
@@ -238,11 +270,12 @@ fn declare_with_reason(
     args: &FailoverArgs,
     us: &HostName,
     declaration: &Declaration,
-) {
-    if !args.dry_run && !context.stopping() {
-        let reason = Some(args.reason.trim());
-        declare(Context { reason, ..context }, us, declaration);
+) -> Exit {
+    if args.dry_run || context.stopping() {
+        return Exit::Done;
     }
+    let reason = Some(args.reason.trim());
+    declare(Context { reason, ..context }, us, declaration)
 }
 
 fn are_still_silent(context: Context<'_>, hosts: &[HostName]) -> bool {

@@ -1,6 +1,6 @@
 //! The hosts that were called dead, below the table of `status` and in `--json`.
 
-use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::file_error::printable;
 use crate::core::inventory::Inventory;
 use crate::core::names::{DomuName, HostName, ResourceName};
@@ -20,8 +20,8 @@ pub(super) fn print(context: Context<'_>, inventory: &Inventory, reader: &HostNa
             printable(&dead.by),
             printable(&dead.reason)
         );
-        let command = format!("xen-migrate failover ALL --host {} --not-dead", dead.host);
-        let advice = Advice::If(msg!("that is wrong"), command).on(&inventory.host);
+        let take_back = OwnCommand::NotDead(&dead.host).when(msg!("that is wrong"));
+        let advice = take_back.on(&inventory.host);
         context
             .console
             .advise(To::Err, &text, &[advice.read_on(reader)], 2);

@@ -1,8 +1,8 @@
 //! What `failover ALL` says about a dead host, beside starting its domUs.
 
 use crate::core::domu_config::{BOOT_FOLDER, COPIES};
-use crate::core::fleet::{DiskOnHost, Domu, Fleet, Orphans, TakeoverChange};
-use crate::core::inventory::Config;
+use crate::core::fleet::{DiskOnHost, Domu, DrbdLink, Fleet, Orphans, TakeoverChange};
+use crate::core::inventory::{Config, Inventory};
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,6 +25,11 @@ pub(crate) struct Declaration {
     pub maybe_behind: Vec<DomuName>,
     /// Further hosts for which the domUs would wait: they may be dead, and no host has that word.
     pub also_absent: Vec<HostName>,
+    /// The other survivors that have not heard the word, and need it for a disk that this host lacks.
+    pub also_to_tell: Vec<HostName>,
+    /// Each host without a disk, with a shared resource. No metadata shows whether it has been back and
+    /// runs a domU there, so the word cannot count.
+    pub without_metadata: Vec<(HostName, ResourceName)>,
 }
 
 impl Declaration {
@@ -90,12 +95,40 @@ impl Declaration {
                     add_host(&mut declaration.also_absent, host);
                 }
             }
+            for survivor in survivors_to_tell(fleet, domu, &hosts) {
+                add_host(&mut declaration.also_to_tell, survivor);
+            }
+            for disk in here.disks.iter().filter(|disk| disk.is_shared) {
+                let tiebreakers = disk.links.iter().filter(|link| link.is_diskless);
+                for host in tiebreakers.filter_map(DrbdLink::host) {
+                    let resource = disk.name().clone();
+                    declaration.without_metadata.push((host.clone(), resource));
+                }
+            }
         }
         Declaration {
             hosts,
             ..declaration
         }
     }
+}
+
+fn survivors_to_tell<'a>(fleet: &Fleet, domu: &Domu<'a>, dead: &[HostName]) -> Vec<&'a HostName> {
+    let mut survivors = Vec::new();
+    for on in &domu.hosts[1..] {
+        let has_other_disk = on
+            .disks
+            .iter()
+            .any(|it| domu.here().disk(it.name()).is_none());
+        let inventory = inventory_of(fleet, on.host);
+        let is_news = |host: &HostName| {
+            has_host(dead, host) && inventory.is_some_and(|it| !it.calls_dead(host))
+        };
+        if has_other_disk && on.absent_and_not_dead().iter().any(is_news) {
+            survivors.push(on.host);
+        }
+    }
+    survivors
 }
 
 /// On any host that has answered. A start asks the others for their word.
@@ -105,11 +138,11 @@ fn is_called_dead(domu: &Domu<'_>, host: &HostName) -> bool {
 }
 
 fn config_on<'a>(fleet: &'a Fleet, host: &HostName, domu: &DomuName) -> Option<&'a Config> {
-    let inventory = fleet
-        .inventories()
-        .into_iter()
-        .find(|it| it.host == *host)?;
-    inventory.configs.iter().find(|config| config.domu == *domu)
+    inventory_of(fleet, host)?.config(domu)
+}
+
+fn inventory_of<'a>(fleet: &'a Fleet, host: &HostName) -> Option<&'a Inventory> {
+    fleet.inventories().into_iter().find(|it| it.host == *host)
 }
 
 /// Nothing here hints at newer data elsewhere, which a new generation would compete with.
