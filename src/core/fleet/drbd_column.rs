@@ -4,6 +4,7 @@ use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::resync::is_resyncing;
 use crate::core::drbd::{Configured, Disk, Role};
+use crate::core::names::HostName;
 use crate::core::table_cell::{Color, TableCell};
 use crate::msg;
 
@@ -80,11 +81,21 @@ impl<'a> Domu<'a> {
     }
 
     fn is_split(&self, disk: &DiskOnHost<'_>) -> bool {
-        let primaries: Vec<_> = self
-            .disks()
-            .filter(|other| other.name() == disk.name() && other.is_primary())
-            .collect();
-        primaries.len() > 1 && primaries.iter().any(|it| !it.replica.is_connected())
+        let mut primaries = Vec::new();
+        for on in &self.hosts {
+            let theirs = on.disk(disk.name()).filter(|it| it.is_primary());
+            primaries.extend(theirs.map(|it| (on.host, it)));
+        }
+        // A third host may be missing beside two Primaries that are connected.
+        let is_apart = |ours: &DiskOnHost<'_>, other: &HostName| {
+            let mut links = ours.links.iter();
+            !ours.replica.is_connected()
+                && !links.any(|link| link.is_connected() && link.leads_to(other))
+        };
+        primaries.iter().any(|(host, ours)| {
+            let mut others = primaries.iter().filter(|(other, _)| other != host);
+            others.any(|(other, _)| is_apart(ours, other))
+        })
     }
 
     /// For a migration, not by drbd.conf.

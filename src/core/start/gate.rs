@@ -125,7 +125,7 @@ fn finds_nothing_against(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     if let Some(decision) = elsewhere::objection(facts) {
         return Err(decision);
     }
-    match local_disks::objection(facts) {
+    match shared::other_disk_elsewhere(facts).or_else(|| local_disks::objection(facts)) {
         Some(evidence) => Err(Decision::Wait(evidence)),
         None => Ok(permit),
     }

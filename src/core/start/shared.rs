@@ -14,7 +14,7 @@ use crate::core::drbd::{Configured, Replica, Role};
 use crate::core::fleet::{DomuOnHost, DrbdLink, links};
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::snapshot::{DiskSeen, DomuSnapshot};
 use crate::core::start::claim::Proof;
 use crate::core::start::replicas::{self, StartObjection};
 use crate::core::start::{Decision, Evidence, LeftAlone, StartCause, StartFacts, absent};
@@ -332,6 +332,35 @@ fn correct_copied_config() -> Advice {
     Advice::Do(msg!(
         "If one config is a copy of the other, correct its disk."
     ))
+}
+
+/// Under the path of a written disk, another host has a shared one that is not the same. One of the two is
+/// a mapping from before a `pvmove`, or a file in the bare mount point.
+pub(super) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence> {
+    if facts.cause == StartCause::ColdRollback {
+        return None;
+    }
+    for ours in facts.disks.iter().filter(|disk| disk.is_written()) {
+        for there in &facts.answers.seen {
+            let theirs = there.disks.iter().find(|it| it.target == ours.target);
+            let is_other = match (ours.kind(), theirs.map(DiskSeen::kind)) {
+                (DiskKind::Shared(one), Some(DiskKind::Shared(other))) => {
+                    one.identity != other.identity
+                }
+                (DiskKind::Outside, Some(DiskKind::Shared(_))) => true,
+                _ => false,
+            };
+            if is_other {
+                let (path, host) = (&ours.target, &there.host);
+                let what = msg!("{} on {} is not the same disk as here", path, host);
+                let advice = Advice::Do(msg!(
+                    "If it is a volume, run lvchange --refresh on both hosts. If it is an image, mount its file system."
+                ));
+                return Some(Evidence::new(what, [advice]));
+            }
+        }
+    }
+    None
 }
 
 /// That host may know that a volume has grown, or has a snapshot. Writes here would bypass that.
