@@ -110,7 +110,7 @@ pub struct Inventory {
     /// The domains here that `status` does not list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<LeftOutDomain>,
-    /// For `status --fleet`, if a config here is on a shared resource.
+    /// If a config here is on a shared resource.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disk_users: Vec<DiskUser>,
     /// `None`: not asked for.

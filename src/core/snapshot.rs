@@ -411,6 +411,13 @@ impl DomuSnapshot {
         storage::shared_resources_of(&self.disks)
     }
 
+    /// For a domU that runs on DRBD, and is left out because one host at a time can use its disks.
+    pub(crate) fn why_only_here(&self) -> Option<Message> {
+        let disks = self.disks.iter().as_slice();
+        let runs_on_drbd = self.running().is_some() && disks.iter().any(DiskSeen::is_on_drbd);
+        storage::why_left_out(disks).filter(|_| runs_on_drbd)
+    }
+
     /// See [`storage::is_shared_only`].
     pub(crate) fn is_shared_only(&self) -> bool {
         storage::is_shared_only(self.disks.iter().as_slice())

@@ -14,6 +14,7 @@ use crate::migration::session;
 use crate::msg;
 use crate::peer::ssh;
 use crate::system::To;
+use std::cell::LazyCell;
 
 /// Returns whether a domU may be down. `known`: the domUs that the failover has looked at.
 pub(super) fn tell(
@@ -48,6 +49,7 @@ pub(super) fn tell(
         }
     }
     warn_of_unused(context, fleet, dead);
+    warn_of_unnamed_volumes(context, &fleet.here, dead);
     warn_of_hangs(context, &fleet.here.host, known);
     may_be_down
 }
@@ -148,6 +150,26 @@ fn warn_of_unused(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) {
 join(dead, ", "),
             join(unused, ", ")
         ));
+    }
+}
+
+/// The same for the parts of a shared resource. The images of a file system cannot be told from other files.
+fn warn_of_unnamed_volumes(context: Context<'_>, here: &Inventory, dead: &[HostName]) {
+    let allows_two = |name: &&ResourceName| {
+        let mut files = here.configured.iter();
+        files.any(|file| file.resource == **name && file.options.two_primaries)
+    };
+    let host_state = LazyCell::new(|| session::host_state(context));
+    for name in shared_with(here, dead).into_iter().filter(allows_two) {
+        let Ok(host_state) = &*host_state else { return };
+        let volumes = host_state.unnamed_volumes(context.system, name);
+        if !volumes.is_empty() {
+            context.warn(msg!(
+                "Warning: no domU can be started here on these volumes of {}, because no readable config names them: {}",
+                name,
+                join(volumes, ", ")
+            ));
+        }
     }
 }
 

@@ -68,6 +68,9 @@ impl LocalStatus {
         scope: &Scope,
     ) -> Result<LocalStatus, LookError> {
         let mut inventory = inventory::survey_of(context, host_state.clone(), scope, None)?;
+        if host_state.has_shared_guests(context.system) {
+            inventory.disk_users = host_state.disk_users(context.system).to_vec();
+        }
         let mut error = None;
         for domu in &names {
             match host_state.snapshot(context.system, domu, &[], Purpose::General) {
@@ -84,7 +87,15 @@ impl LocalStatus {
     }
 
     fn find_left_out(&mut self, system: &dyn System) {
-        self.fleet.here.left_out = left_out(system, &self.host_state, &self.names);
+        let here = &mut self.fleet.here;
+        here.left_out = left_out(system, &self.host_state, &self.names);
+        // An entry gives it a line in the table, and does not make it movable or its DRBD watched.
+        for end in &here.ends {
+            if let Some(why) = end.why_only_here() {
+                let name = end.domu.to_string();
+                here.left_out.push(LeftOutDomain { name, why });
+            }
+        }
     }
 
     pub(crate) fn domus(&self) -> Vec<Domu<'_>> {
@@ -229,9 +240,6 @@ pub(crate) fn survey(
     let ends = status.telling_snapshots();
     let problems = if scope.domus.is_empty() {
         status.find_left_out(context.system);
-        if status.host_state.has_shared_guests(context.system) {
-            status.fleet.here.disk_users = status.host_state.disk_users(context.system);
-        }
         status.host_problems(context.system)
     } else {
         Vec::new()

@@ -1,7 +1,7 @@
 //! `xen-migrate migrate DOMU`: to a host of its route, live or cold.
 
 use crate::cli::xen_migrate::MigrateFlags;
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, Note};
 use crate::core::batch::Left;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::file_error::Fault;
@@ -14,6 +14,7 @@ use crate::core::names::DomuName;
 use crate::core::names::HostName;
 use crate::core::status_file::MigrationState;
 use crate::core::status_file::StatusRow;
+use crate::core::storage::own_resource_advice;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect;
@@ -204,8 +205,12 @@ fn not_in_table(context: Context<'_>, host_state: &inspect::HostState, domu: &Do
         return fleet::not_found(context, host_state, domu);
     }
     let snapshot = host_state.snapshot(context.system, domu, &[], Purpose::Sending);
-    if let Some(note) = snapshot.ok().and_then(|snapshot| twice_warning(&snapshot)) {
-        return session::note_as_failure(Exit::Usage, domu, note);
+    if let Ok(snapshot) = snapshot {
+        let only_here = snapshot.why_only_here();
+        let only_here = only_here.map(|why| Note::new(why, [own_resource_advice()]));
+        if let Some(note) = twice_warning(&snapshot).or(only_here) {
+            return session::note_as_failure(Exit::Usage, domu, note);
+        }
     }
     no_entry(context.system, host_state, domu)
 }

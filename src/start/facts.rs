@@ -64,7 +64,7 @@ impl<'a> WantedStart<'a> {
         let local_users = if shared.is_empty() || !copies.is_empty() {
             Vec::new()
         } else {
-            host_state.disk_users(system)
+            host_state.present_and_coming_users(system)
         };
         decide(&StartFacts {
             cause: self.cause,

@@ -70,7 +70,7 @@ pub(super) fn problems(
     missing: &MissingHosts<'_>,
 ) -> ProblemReport {
     let us = &fleet.here.host;
-    let mut of_domus = fleet.colliding_writers();
+    let mut of_domus = Vec::new();
     let mut reported_resources = HashSet::new();
     for domu in domus {
         let problems = domu.problems();

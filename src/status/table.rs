@@ -106,11 +106,9 @@ pub(super) fn print_left_out(
     let mut is_any = false;
     for inventory in inventories {
         for LeftOutDomain { name, why } in &inventory.left_out {
-            if listed.iter().all(|domu| domu.name != **name) {
-                let text = msg!("{} on {} is left out: {}", name, inventory.host, why);
-                context.console.tell(To::Err, &text);
-                is_any = true;
-            }
+            let text = msg!("{} on {} is left out: {}", name, inventory.host, why);
+            context.console.tell(To::Err, &text);
+            is_any = true;
         }
     }
     if listed.is_empty() && !is_any {

@@ -97,6 +97,7 @@ impl<'a> Domu<'a> {
         if !is_busy {
             found.extend(self.of_marks());
         }
+        found.extend(self.second_writer());
         found.extend(self.stalled_resync());
         found.extend(self.shared_splits());
         found

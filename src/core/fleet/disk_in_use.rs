@@ -1,7 +1,7 @@
 //! What is wrong with a disk on which a domU runs.
 
-use super::hosts::Fleet;
 use super::links::DrbdLink;
+use super::location::Domu;
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{DomuProblem, PeerName, Problem};
 use crate::core::drbd::{Disk, Replication};
@@ -101,26 +101,19 @@ pub(super) fn blocked(disk: &DiskOnHost<'_>) -> Option<Problem> {
     Some(Problem::Suspended(name, disk.suspension()?.clone()))
 }
 
-impl Fleet {
-    /// Each pair of domUs that destroy each other's data, as after an `xl create` of a copied config.
-    pub(crate) fn colliding_writers(&self) -> Vec<DomuProblem> {
+impl Domu<'_> {
+    /// Another domU destroys its data, as after an `xl create` of a copied config.
+    pub(super) fn second_writer(&self) -> Option<DomuProblem> {
         let mut users = Vec::new();
-        for inventory in self.inventories() {
-            users.extend(inventory.disk_users.iter().map(|user| (inventory, user)));
+        for inventory in self.fleet?.inventories() {
+            users.extend(inventory.disk_users.iter().map(|it| (&inventory.host, it)));
         }
-        let mut found = Vec::new();
-        for (at, (inventory, user)) in users.iter().enumerate() {
-            let mut later = users[at + 1..].iter();
-            if let Some((there, other)) = later.find(|(_, other)| user.collides_with(other)) {
-                found.push(DomuProblem {
-                    domu: user.domu.clone(),
-                    host: inventory.host.clone(),
-                    toolstack: inventory.toolstack,
-                    problem: Problem::SecondWriter(other.domu.clone(), there.host.clone()),
-                });
+        for (host, ours) in users.iter().filter(|(_, it)| it.domu == self.name) {
+            if let Some((there, other)) = users.iter().find(|(_, it)| ours.collides_with(it)) {
+                let problem = Problem::SecondWriter(other.domu.clone(), (*there).clone());
+                return Some(self.seen_on(self.on(host)?, problem));
             }
         }
-        found.dedup();
-        found
+        None
     }
 }

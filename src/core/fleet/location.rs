@@ -19,7 +19,7 @@ pub struct Domu<'a> {
     pub hosts: Vec<DomuOnHost<'a>>,
     pub location: Location<'a>,
     /// `None`: there are only the snapshots in `hosts`.
-    fleet: Option<&'a Fleet>,
+    pub(super) fleet: Option<&'a Fleet>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -15,6 +15,7 @@ use crate::core::names::{DomuName, HostName, join};
 use crate::core::similar;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
+use crate::core::storage::own_resource_advice;
 use crate::msg;
 
 pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
@@ -71,6 +72,9 @@ fn one(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot, found: &mut 
                 None => msg!("taken over; its home is unknown"),
             };
             return found.push(Finding::ok(domu, "domu", what));
+        }
+        if let Some(why) = here.why_only_here() {
+            return found.push(Finding::warning(domu, "disks", why, own_resource_advice()));
         }
         let path = migrate_tab::PATH;
         let what = msg!("no entry in {}, so migrate ALL leaves it here", path);

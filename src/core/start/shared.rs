@@ -20,7 +20,7 @@ use crate::core::start::replicas::{self, StartObjection};
 use crate::core::start::{Decision, Evidence, LeftAlone, StartCause, StartFacts, absent};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::shared::{SharedSplit, how_to_prepare, how_to_promote};
-use crate::core::storage::{DiskKind, Exclusive, shared_resources_of};
+use crate::core::storage::{DiskKind, DiskUse, DiskUser, Exclusive, shared_resources_of};
 use crate::msg;
 
 /// Why a disk is not there, as far as DRBD tells.
@@ -299,16 +299,22 @@ fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
 /// That host may run the domU under another name, or the guest from whose config this one was copied.
 fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
     // A target that is in trouble must not keep the guest from starting again where it was.
-    let is_moving = facts.cause.is_cold_move();
     if there.has_unread_disks && facts.cause != StartCause::ColdRollback {
         let what = msg!("{} does not tell which disks its domUs use", there.host);
         let see = Advice::See("xl list -l".to_string()).on(&there.host);
         return Err(Evidence::new(what, [see]));
     }
     for user in &there.disk_users {
-        let is_itself = is_moving && user.domu == *facts.domu;
-        if !is_itself && let Some(disk) = user.takes_from(facts.disks) {
-            let what = msg!("{} uses {} on {}", user.domu, disk.target, there.host);
+        if let Some(disk) = taken_by(facts, user) {
+            let what = match user.how {
+                DiskUse::Locked => msg!(
+                    "{} may be starting on {} with {}",
+                    user.domu,
+                    there.host,
+                    disk.target
+                ),
+                _ => msg!("{} uses {} on {}", user.domu, disk.target, there.host),
+            };
             return Err(Evidence::new(what, [correct_copied_config()]));
         }
     }
@@ -318,14 +324,25 @@ fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
 /// Xen notices that only for the very same device, and not at all for a disk that qemu serves.
 pub(super) fn used_here(facts: &StartFacts<'_>) -> Option<Evidence> {
     for user in facts.local_users {
-        if user.domu != *facts.domu
-            && let Some(disk) = user.takes_from(facts.disks)
-        {
-            let what = msg!("{} uses {} here", user.domu, disk.target);
+        if let Some(disk) = taken_by(facts, user) {
+            let what = match user.how {
+                DiskUse::Locked => msg!("{} may be starting here with {}", user.domu, disk.target),
+                _ => msg!("{} uses {} here", user.domu, disk.target),
+            };
             return Some(Evidence::new(what, [correct_copied_config()]));
         }
     }
     None
+}
+
+/// Of two domUs that start together on one disk, at least one finds the other's lock. The guest of a cold
+/// move has held its lock since it last ran, so the other one is that which waits.
+fn taken_by<'a>(facts: &StartFacts<'a>, user: &DiskUser) -> Option<&'a DiskSeen> {
+    let gives_way = user.how == DiskUse::Locked && facts.cause.is_cold_move();
+    if user.domu == *facts.domu || gives_way {
+        return None;
+    }
+    user.takes_from(facts.disks)
 }
 
 fn correct_copied_config() -> Advice {

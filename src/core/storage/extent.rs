@@ -34,13 +34,27 @@ impl DiskExtent {
     }
 }
 
-/// A running domU that writes to a disk.
+/// A domU that writes to a disk, or is about to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskUser {
     pub domu: DomuName,
     pub extent: DiskExtent,
     /// See [`written_on_drbd`].
     pub is_first: bool,
+    #[serde(default)]
+    pub how: DiskUse,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DiskUse {
+    /// It reboots, or is being handed over. The disk is that of its config.
+    BetweenDomains,
+    /// A process has its lock, and may be starting it.
+    Locked,
+    #[default]
+    #[serde(other)]
+    Running,
 }
 
 impl DiskUser {

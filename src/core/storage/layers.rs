@@ -204,7 +204,7 @@ fn volume_of(minor: u32, configured: &[Configured]) -> Option<(&Configured, u32)
 mod tests {
     use super::*;
     use crate::core::drbd::{ConfiguredVolume, Options};
-    use crate::core::storage::DiskUser;
+    use crate::core::storage::{DiskUse, DiskUser};
 
     const GROUP: &str = "LVM-aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";
 
@@ -313,6 +313,7 @@ mod tests {
                 domu: "web".parse().unwrap(),
                 extent: used.extent(&configured),
                 is_first,
+                how: DiskUse::Running,
             };
             user.excludes(&wanted.extent(&configured), is_first)
         };

@@ -9,7 +9,7 @@ mod extent;
 mod layers;
 pub(crate) mod shared;
 
-pub use extent::{DiskExtent, DiskUser};
+pub use extent::{DiskExtent, DiskUse, DiskUser};
 pub(crate) use layers::{Layer, LayerKind};
 
 use crate::core::advice::Advice;

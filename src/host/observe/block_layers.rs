@@ -76,13 +76,29 @@ fn mapped_group(name: &str) -> Option<String> {
 
 /// A volume on this DRBD device is active, or a file system on it is mounted.
 pub(super) fn is_built_on(system: &dyn System, minor: u32) -> bool {
-    let holders = system.list(Path::new(&format!("{BLOCK}/drbd{minor}/holders")));
     let is_on_it = |mount: &Mount| {
         let source = Some(&mount.source).filter(|source| source.starts_with("/dev/"));
         let device = source.and_then(|source| system.resolve(Path::new(source)).ok());
         device.is_some_and(|device| device == format!("/dev/drbd{minor}"))
     };
-    holders.is_ok_and(|names| !names.is_empty()) || mounts(system).iter().any(is_on_it)
+    !holders(system, minor).is_empty() || mounts(system).iter().any(is_on_it)
+}
+
+/// The uuid and the name of each one that is active on this DRBD device.
+pub(super) fn logical_volumes_on(system: &dyn System, minor: u32) -> Vec<(String, String)> {
+    let mut volumes = Vec::new();
+    for holder in holders(system, minor) {
+        if let Some(uuid) = device(system, &holder, 0).lvm_uuid() {
+            let name = attribute(system, &holder, "dm/name");
+            volumes.push((uuid.to_string(), name.unwrap_or(holder)));
+        }
+    }
+    volumes
+}
+
+fn holders(system: &dyn System, minor: u32) -> Vec<String> {
+    let folder = format!("{BLOCK}/drbd{minor}/holders");
+    system.list(Path::new(&folder)).unwrap_or_default()
 }
 
 /// It has LVM or a cluster file system on it. `path` is the disk below DRBD, which can be read in any role.

@@ -50,14 +50,10 @@ impl HostState {
     /// By the configs and the domains here. What Dom0 has mounted or activated for itself does not count.
     fn resources_with_guests_on_top(&self, system: &dyn System) -> &BTreeSet<ResourceName> {
         self.with_guests_on_top.get_or_init(|| {
-            let configs = self.parsed_configs(system);
-            let of_configs = configs.iter().flat_map(|(_, config)| &config.disks);
-            let of_domains = self.longs(system).iter().flat_map(|long| &long.disks);
             let configured = &self.drbd.files.resources;
             let mut names = BTreeSet::new();
-            for disk in of_configs.chain(of_domains) {
-                if let Some(Ok(top)) = self.layers(system, disk)
-                    && top.resource(configured).is_none()
+            for top in self.tops_of_all_disks(system) {
+                if top.resource(configured).is_none()
                     && let Some(stack) = top.stack(configured)
                 {
                     names.extend(stack.resources);

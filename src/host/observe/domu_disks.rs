@@ -186,12 +186,19 @@ impl HostState {
         block_layers::without_waiting(system, path, &minors)
     }
 
+    /// What the kernel shows below the disks of all configs and domains here that do not name DRBD.
+    pub(super) fn tops_of_all_disks(&self, system: &dyn System) -> Vec<Layer> {
+        let configs = self.parsed_configs(system);
+        let of_configs = configs.iter().flat_map(|(_, config)| &config.disks);
+        let of_domains = self.longs(system).iter().flat_map(|long| &long.disks);
+        let disks = of_configs.chain(of_domains);
+        disks
+            .filter_map(|disk| self.layers(system, disk)?.ok())
+            .collect()
+    }
+
     /// What the kernel shows below a disk that does not name DRBD. `None`: it is a CD, or has no path.
-    pub(super) fn layers(
-        &self,
-        system: &dyn System,
-        disk: &DomainDisk,
-    ) -> Option<io::Result<Layer>> {
+    fn layers(&self, system: &dyn System, disk: &DomainDisk) -> Option<io::Result<Layer>> {
         match disk.drbd_use() {
             Ok(DrbdUse::Plain(path)) if !disk.cdrom && path.starts_with('/') => {
                 Some(self.below(system, &path))

@@ -14,6 +14,7 @@ use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::needs::Offers;
 use crate::core::snapshot::{DiskSeen, copy_name};
 use crate::core::status_file::{PATH, StatusFile};
+use crate::core::storage::DiskUser;
 use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
 use crate::host::observe::domu_configs::ConfigReader;
@@ -113,6 +114,7 @@ pub(crate) struct HostState {
     pub(super) domain_disks: Rc<OnceCell<Vec<DisksOfDomain>>>,
     /// The resources on which some domU has a volume or an image.
     pub(super) with_guests_on_top: Rc<OnceCell<BTreeSet<ResourceName>>>,
+    pub(super) disk_users: Rc<OnceCell<Vec<DiskUser>>>,
     /// The DRBD options in force, of all resources.
     pub(super) options: OnceCell<drbd::Shown>,
     /// [`HostState::for_many`] was called.
@@ -237,6 +239,7 @@ impl KnownHost {
             longs: Rc::default(),
             domain_disks: Rc::default(),
             with_guests_on_top: Rc::default(),
+            disk_users: Rc::default(),
             options: OnceCell::new(),
             is_for_many: false,
         })

@@ -8,6 +8,7 @@ pub(crate) mod config_search;
 pub(crate) mod conflicts;
 pub(crate) mod details;
 mod direct_disks;
+mod disk_users;
 pub(crate) mod domu_configs;
 mod domu_disks;
 mod domu_snapshot;

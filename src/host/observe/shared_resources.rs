@@ -4,16 +4,13 @@ use crate::core::drbd::{Replica, Role};
 use crate::core::inventory::{Config, domu_of};
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
-use crate::core::storage::{DiskExtent, DiskKind, DiskUser, written_on_drbd};
-use crate::core::xen::{Domain, is_stub_domain};
+use crate::core::storage::DiskKind;
+use crate::core::xen::Domain;
 use crate::host::observe::block_layers;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 use crate::xen;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The domain in which xenstored may run. It has no config.
-const XENSTORE: &str = "Xenstore";
 
 impl HostState {
     pub(super) fn may_share_a_resource(&self) -> bool {
@@ -69,41 +66,6 @@ impl HostState {
         self.all_configs(system).iter().any(lies_on_it) || !self.guests_on(system, name).is_empty()
     }
 
-    /// Fills in [`DomuSnapshot::disk_users`]. They only matter to a host that is Primary too, or may be.
-    pub(crate) fn add_disk_users(&self, system: &dyn System, seen: &mut DomuSnapshot) {
-        let is_dual = |it: &Replica| {
-            let is_apart = !it.is_connected() && self.allows_two_primaries(&it.resource);
-            it.role == Role::Primary && (it.peer_is_primary() || is_apart)
-        };
-        if !self.may_share_a_resource() || !self.drbd.replicas.iter().any(is_dual) {
-            return;
-        }
-        seen.disk_users = self.disk_users(system);
-        let read = self.domains_with_disks(system);
-        let read: Vec<u32> = read.map(|(domain, _)| domain.id).collect();
-        let mut guests = self.domains.iter().filter(|it| it.is_guest(&self.domains));
-        seen.has_unread_disks = guests.any(|domain| {
-            writer(domain).is_some() && domain.name != XENSTORE && !read.contains(&domain.id)
-        });
-    }
-
-    /// The other domUs here that would keep this one from starting, which a cold move must know beforehand.
-    pub(super) fn rivals(&self, system: &dyn System, seen: &DomuSnapshot) -> Vec<DiskUser> {
-        let disks = seen
-            .boot()
-            .map_or(seen.disks.iter().as_slice(), |it| &it.disks);
-        // Without a config, any volume may be one of its disks.
-        let is_unknown = disks.is_empty() && self.has_shared_guests(system);
-        if seen.shared_replicas.is_empty() && !is_unknown {
-            return Vec::new();
-        }
-        let mut users = self.disk_users(system);
-        users.retain(|user| {
-            user.domu != seen.domu && (is_unknown || user.takes_from(disks).is_some())
-        });
-        users
-    }
-
     /// By the configs here.
     pub(crate) fn has_shared_guests(&self, system: &dyn System) -> bool {
         self.may_share_a_resource()
@@ -111,48 +73,6 @@ impl HostState {
                 .all_configs(system)
                 .iter()
                 .any(|it| !it.shared.is_empty())
-    }
-
-    /// What the domUs here write to, but for the resources that each has to itself.
-    pub(crate) fn disk_users(&self, system: &dyn System) -> Vec<DiskUser> {
-        let mut users = Vec::new();
-        for (domain, disks) in self.domains_with_disks(system) {
-            let is_stub = is_stub_domain(&domain.name, &self.domains);
-            let Some(domu) = writer(domain).filter(|_| !is_stub) else {
-                continue;
-            };
-            for (disk, is_first) in written_on_drbd(disks) {
-                for extent in self.shareable_extents(system, disk) {
-                    users.push(DiskUser {
-                        domu: domu.clone(),
-                        extent,
-                        is_first,
-                    });
-                }
-            }
-        }
-        users
-    }
-
-    /// What this disk takes up of the resources that another host may be using.
-    fn shareable_extents(&self, system: &dyn System, disk: &DiskSeen) -> Vec<DiskExtent> {
-        if let Some(stack) = &disk.stack {
-            return vec![stack.extent.clone()];
-        }
-        let file = disk.resource.as_ref().and_then(|name| self.drbd.file(name));
-        let Some(file) = file.filter(|file| file.options.two_primaries) else {
-            return Vec::new();
-        };
-        if file.volumes.len() > 1
-            && disk.target.starts_with('/')
-            && let Ok(top) = self.below(system, &disk.target)
-        {
-            return vec![top.extent(&self.drbd.files.resources)];
-        }
-        file.volumes
-            .iter()
-            .map(|volume| DiskExtent::of_volume(&file.resource, volume.number))
-            .collect()
     }
 
     /// Also for a disk that only one host can use: it must not cross a split brain either.
@@ -208,7 +128,7 @@ impl HostState {
 }
 
 /// `None` for the copies of a migration, which write nothing.
-fn writer(domain: &Domain) -> Option<DomuName> {
+pub(super) fn writer(domain: &Domain) -> Option<DomuName> {
     domu_of(&domain.name).filter(|domu| domu.as_str() == domain.name)
 }
 

@@ -6,6 +6,8 @@
 mod system;
 mod xenstore;
 
+pub(crate) use system::file_of_a_reboot;
+
 use crate::faults::CurrentEvent;
 use crate::hotplug::system::ScriptSystem;
 use crate::model::xen::AttachError;

@@ -50,6 +50,21 @@ fn monitor_log(host: &Host, pid: u32) -> Option<String> {
     Some(log)
 }
 
+/// What every process can read of the `xl` that restarts a guest: its log, and its name.
+pub(crate) fn file_of_a_reboot(host: &Host, path: &str) -> Option<String> {
+    host.xl?;
+    for domain in &host.hotplug.rebooting {
+        let pid = xl_pid(&domain.uuid);
+        if path == format!("/var/log/xen/xl-{}.log", domain.name) {
+            return monitor_log(host, pid);
+        }
+        if path == format!("/proc/{pid}/comm") {
+            return Some("xl\n".to_string());
+        }
+    }
+    None
+}
+
 fn proc_stat(pid: u32, name: &str, parent: u32) -> String {
     format!("{pid} ({name}) S {parent}{}\n", " 0".repeat(48))
 }

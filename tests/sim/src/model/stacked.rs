@@ -224,8 +224,10 @@ impl Fleet {
                 mounted.push(folder);
             }
         }
-        for (_, mapping) in self.mappings(host) {
+        for (stacked, mapping) in self.mappings(host) {
             let folder = format!("{BLOCK}/{}", mapping.name);
+            let name = stacked.path.trim_start_matches("/dev/").replace('/', "-");
+            files.insert(format!("{folder}/dm/name"), format!("{name}\n"));
             files.insert(format!("{folder}/size"), format!("{}\n", mapping.sectors));
             files.insert(format!("{folder}/dm/uuid"), format!("{}\n", mapping.uuid));
             files.insert(format!("{folder}/slaves/{}", mapping.lower), String::new());

@@ -147,7 +147,8 @@ pub fn virtual_file(lab: &Lab, host: &str, path: &str) -> Option<String> {
     if path.starts_with("/sys/class/block/") || (path == "/proc/self/mountinfo" && !is_written()) {
         return lab.with(|f| f.block_files(host).remove(path));
     }
-    misc::virtual_file(lab, host, path)
+    let of_a_reboot = lab.with(|f| crate::hotplug::file_of_a_reboot(f.host(host), path));
+    of_a_reboot.or_else(|| misc::virtual_file(lab, host, path))
 }
 
 pub fn virtual_folder(lab: &Lab, host: &str, path: &str) -> Option<Vec<String>> {

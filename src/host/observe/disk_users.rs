@@ -1,0 +1,168 @@
+//! Which domUs here write to which parts of the resources that another host may be using.
+
+use crate::core::drbd::{Replica, Role};
+use crate::core::inventory::domu_of;
+use crate::core::names::{DomuName, ResourceName};
+use crate::core::snapshot::{DiskSeen, DomuSnapshot};
+use crate::core::storage::{DiskExtent, DiskUse, DiskUser, written_on_drbd};
+use crate::core::xen::is_stub_domain;
+use crate::host::observe::block_layers;
+use crate::host::observe::inspect::HostState;
+use crate::host::observe::shared_resources::writer;
+use crate::host::store::domu_lock;
+use crate::system::System;
+use crate::xen;
+use std::collections::HashSet;
+
+/// The domain in which xenstored may run. It has no config.
+const XENSTORE: &str = "Xenstore";
+
+impl HostState {
+    /// Fills in [`DomuSnapshot::disk_users`]. They only matter to a host that is Primary too, or may be.
+    pub(crate) fn add_disk_users(&self, system: &dyn System, seen: &mut DomuSnapshot) {
+        let is_dual = |it: &Replica| {
+            let is_apart = !it.is_connected() && self.allows_two_primaries(&it.resource);
+            it.role == Role::Primary && (it.peer_is_primary() || is_apart)
+        };
+        if !self.may_share_a_resource() || !self.drbd.replicas.iter().any(is_dual) {
+            return;
+        }
+        seen.disk_users = self.present_and_coming_users(system);
+        let read = self.domains_with_disks(system);
+        let read: Vec<u32> = read.map(|(domain, _)| domain.id).collect();
+        let mut guests = self.domains.iter().filter(|it| it.is_guest(&self.domains));
+        seen.has_unread_disks = guests.any(|domain| {
+            writer(domain).is_some() && domain.name != XENSTORE && !read.contains(&domain.id)
+        });
+    }
+
+    /// The other domUs here that would keep this one from starting, which a cold move must know beforehand.
+    pub(super) fn rivals(&self, system: &dyn System, seen: &DomuSnapshot) -> Vec<DiskUser> {
+        let disks = seen
+            .boot()
+            .map_or(seen.disks.iter().as_slice(), |it| &it.disks);
+        // Without a config, any volume may be one of its disks.
+        let is_unknown = disks.is_empty() && self.has_shared_guests(system);
+        if seen.shared_replicas.is_empty() && !is_unknown {
+            return Vec::new();
+        }
+        let mut users = self.disk_users(system).to_vec();
+        users.retain(|user| {
+            user.domu != seen.domu && (is_unknown || user.takes_from(disks).is_some())
+        });
+        users
+    }
+
+    /// What the domUs here write to, but for the resources that each has to itself.
+    pub(crate) fn disk_users(&self, system: &dyn System) -> &[DiskUser] {
+        self.disk_users.get_or_init(|| self.running_users(system))
+    }
+
+    /// The same with those that are about to. It reads all configs, so only a start asks for it.
+    pub(crate) fn present_and_coming_users(&self, system: &dyn System) -> Vec<DiskUser> {
+        let mut users = self.disk_users(system).to_vec();
+        let running: HashSet<DomuName> = users.iter().map(|it| it.domu.clone()).collect();
+        for config in self.all_configs(system) {
+            let domu = &config.domu;
+            let is_stacked = !config.shared.is_empty() || config.one_host_disk.is_some();
+            if is_stacked
+                && !running.contains(domu)
+                && let Some(how) = self.coming_use(system, domu)
+            {
+                let (_, disks) = self.config(system, domu);
+                users.extend(self.users_of(system, domu, &disks, how));
+            }
+        }
+        users
+    }
+
+    fn running_users(&self, system: &dyn System) -> Vec<DiskUser> {
+        let mut users = Vec::new();
+        for (domain, disks) in self.domains_with_disks(system) {
+            let is_stub = is_stub_domain(&domain.name, &self.domains);
+            if let Some(domu) = writer(domain).filter(|_| !is_stub) {
+                users.extend(self.users_of(system, &domu, disks, DiskUse::Running));
+            }
+        }
+        users
+    }
+
+    /// For a domU of which the toolstack shows no disks.
+    fn coming_use(&self, system: &dyn System, domu: &DomuName) -> Option<DiskUse> {
+        let mut names = self.domains.iter().map(|domain| domu_of(&domain.name));
+        let is_held = |lock: String| system.lock_holder(&lock).is_some();
+        if names.any(|name| name.as_ref() == Some(domu))
+            || xen::is_restarting(system, domu.as_str())
+            || xen::is_watched(system, domu.as_str())
+        {
+            Some(DiskUse::BetweenDomains)
+        } else if is_held(domu_lock::lock_name(domu)) || is_held(domu_lock::receive_lock_name(domu))
+        {
+            Some(DiskUse::Locked)
+        } else {
+            None
+        }
+    }
+
+    fn users_of(
+        &self,
+        system: &dyn System,
+        domu: &DomuName,
+        disks: &[DiskSeen],
+        how: DiskUse,
+    ) -> Vec<DiskUser> {
+        let mut users = Vec::new();
+        for (disk, is_first) in written_on_drbd(disks) {
+            for extent in self.shareable_extents(system, disk) {
+                users.push(DiskUser {
+                    domu: domu.clone(),
+                    extent,
+                    is_first,
+                    how,
+                });
+            }
+        }
+        users
+    }
+
+    /// The logical volumes that are active on this resource, and that no config or domain here names.
+    pub(crate) fn unnamed_volumes(&self, system: &dyn System, name: &ResourceName) -> Vec<String> {
+        let configured = &self.drbd.files.resources;
+        let mut named = HashSet::new();
+        for top in self.tops_of_all_disks(system) {
+            let extent = top.extent(configured);
+            named.insert(extent.name);
+            named.extend(extent.within);
+        }
+        let mut names = Vec::new();
+        for volume in self.drbd.file(name).iter().flat_map(|file| &file.volumes) {
+            for (uuid, name) in block_layers::logical_volumes_on(system, volume.minor) {
+                if !named.contains(&uuid) {
+                    names.push(name);
+                }
+            }
+        }
+        names
+    }
+
+    /// What this disk takes up of the resources that another host may be using.
+    fn shareable_extents(&self, system: &dyn System, disk: &DiskSeen) -> Vec<DiskExtent> {
+        if let Some(stack) = &disk.stack {
+            return vec![stack.extent.clone()];
+        }
+        let file = disk.resource.as_ref().and_then(|name| self.drbd.file(name));
+        let Some(file) = file.filter(|file| file.options.two_primaries) else {
+            return Vec::new();
+        };
+        if file.volumes.len() > 1
+            && disk.target.starts_with('/')
+            && let Ok(top) = self.below(system, &disk.target)
+        {
+            return vec![top.extent(&self.drbd.files.resources)];
+        }
+        file.volumes
+            .iter()
+            .map(|volume| DiskExtent::of_volume(&file.resource, volume.number))
+            .collect()
+    }
+}
