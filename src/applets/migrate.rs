@@ -4,17 +4,23 @@ use crate::batch::{self, BatchRequest};
 use crate::cli::migrate::{DomuSelection, DomuWord, Migrate, Reverse};
 use crate::core::exit::CommandResult;
 use crate::core::names::HostName;
+use crate::core::settings::SettingsFile;
 use crate::core::similar::nearest;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
-use crate::host::store::{shutdown_mark, status_file};
+use crate::host::store::{settings, shutdown_mark, status_file};
 use crate::migration::takeover;
 use crate::migration::{json, migrate as migrate_one};
 use crate::migration::{reverse as reverse_one, verbosity};
 
 /// `xen-migrate migrate`.
 pub(crate) fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
-    let args = &with_target(context, args);
+    let mut args = with_target(context, args);
+    if args.which.as_service {
+        let settings = settings::read(context, SettingsFile::Evacuation);
+        args.which.deadline = settings.deadline.or(args.which.deadline);
+    }
+    let args = &args;
     args.which.makes_sense()?;
     let at_shutdown = args.shutdown.then_some("the host shuts down");
     let context = Context {
@@ -72,6 +78,12 @@ fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
 
 /// `xen-migrate reverse`.
 pub(crate) fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
+    let mut args = args.clone();
+    if args.which.as_service {
+        let settings = settings::read(context, SettingsFile::Evacuation);
+        args.wait = settings.wait.or(args.wait);
+    }
+    let args = &args;
     // For a single domU, only its arrival shows that this host stays up.
     if (args.which.all() || args.evacuated) && !args.how.dry_run {
         shutdown_mark::clear_emptied(context.system);

@@ -77,6 +77,9 @@ pub struct DomuSelection {
     /// Stop after TIME: start no more, cancel or finish the running ones
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub deadline: Option<Duration>,
+    /// The times in /etc/default/xen-drbd-evacuate replace --deadline and --wait
+    #[arg(long, hide = true)]
+    pub as_service: bool,
     #[command(flatten)]
     pub wire: WireFlags,
     /// JSON output, one event per line

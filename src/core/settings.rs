@@ -9,7 +9,6 @@
 use crate::core::file_error::{Fault, quoted};
 use crate::core::message::Message;
 use crate::core::pause::MaxPause;
-use crate::core::plain_text;
 use crate::core::wire::options::WireOptions;
 use crate::msg;
 use std::time::Duration;
@@ -24,7 +23,6 @@ const QUOTES: [char; 6] = ['"', '\'', '“', '”', '‘', '’'];
 pub(crate) enum SettingsFile {
     Migrate,
     Autostart,
-    /// systemd or the init script reads it, and passes its values as options.
     Evacuation,
 }
 
@@ -35,6 +33,10 @@ pub(crate) struct HostSettings {
     pub max_pause: Option<MaxPause>,
     /// Between the starts of two domUs.
     pub pause: Duration,
+    /// For the evacuation at shutdown.
+    pub deadline: Option<Duration>,
+    /// For the way back after the boot.
+    pub wait: Option<Duration>,
 }
 
 /// A line with a setting. The columns are counted from 1.
@@ -69,24 +71,10 @@ impl SettingsFile {
         }
     }
 
-    /// The text as its reader sees it: only this program makes up for what editors leave.
-    pub(crate) fn text(self, bytes: &[u8]) -> String {
-        if self == SettingsFile::Evacuation {
-            String::from_utf8_lossy(bytes).into_owned()
-        } else {
-            plain_text::read(bytes)
-        }
-    }
-
     /// Lines with an error are left out. Of two lines with the same name, the later one counts.
     pub(crate) fn parse(self, text: &str) -> (HostSettings, Vec<Fault>) {
         let mut settings = HostSettings::default();
         let mut faults = Vec::new();
-        if self == SettingsFile::Evacuation && text.contains(['\0', '\u{feff}']) {
-            let what = msg!("the file is UTF-16, or has a byte-order mark");
-            let expected = msg!("plain text, as dos2unix makes it");
-            return (settings, vec![Fault::new(1, 1, what, expected)]);
-        }
         for (line, number) in text.lines().zip(1..) {
             if let Err(fault) = self.read_line(line, number, &mut settings) {
                 faults.push(fault);
@@ -109,11 +97,6 @@ impl SettingsFile {
             let what = msg!("{} is {}", name, quoted(assignment.value));
             return Err(Fault::new(number, assignment.value_column, what, expected));
         }
-        if self == SettingsFile::Evacuation && !is_portable(line, &name, value) {
-            let what = msg!("systemd or the init script would misread this line");
-            let expected = msg!("{} and nothing else", format!("{name}=\"{value}\""));
-            return Err(Fault::new(number, 1, what, expected));
-        }
         Ok(())
     }
 
@@ -133,8 +116,7 @@ impl SettingsFile {
 }
 
 impl HostSettings {
-    /// The error says what is expected. An empty value is the default, except where it would be
-    /// passed as an option.
+    /// The error says what is expected. An empty value is the default.
     fn set(&mut self, name: &str, value: &str) -> Result<(), Message> {
         match name {
             "BWLIMIT" if value.is_empty() => self.wire.bwlimit = None,
@@ -146,9 +128,8 @@ impl HostSettings {
             "PAUSE" => {
                 self.pause = pause(value).ok_or_else(|| msg!("a time of at most 5m, e.g. 10s"))?
             }
-            _ => {
-                humantime::parse_duration(value).map_err(|_| msg!("a time, e.g. 90s, 4m or 2h"))?;
-            }
+            "DEADLINE" => self.deadline = time(value)?,
+            _ => self.wait = time(value)?,
         }
         Ok(())
     }
@@ -186,6 +167,15 @@ fn column(line: &str, end: &str) -> u32 {
     (line.chars().count() - end.chars().count()) as u32 + 1
 }
 
+/// It needs a unit: `DEADLINE=4` is hardly meant as seconds.
+fn time(value: &str) -> Result<Option<Duration>, Message> {
+    if value.is_empty() {
+        return Ok(None);
+    }
+    let time = humantime::parse_duration(value).map_err(|_| msg!("a time, e.g. 90s, 4m or 2h"))?;
+    Ok(Some(time))
+}
+
 /// A number without a unit is seconds.
 fn pause(value: &str) -> Option<Duration> {
     if value.is_empty() {
@@ -196,21 +186,13 @@ fn pause(value: &str) -> Option<Duration> {
     (time <= LONGEST_PAUSE).then_some(time)
 }
 
-/// Whether systemd and a shell both read this value. systemd knows no `export`, and takes a comment
-/// for a part of the value; a shell allows no spaces outside of quotes.
-fn is_portable(line: &str, name: &str, value: &str) -> bool {
-    let line = line.trim_ascii();
-    line == format!("{name}=\"{value}\"")
-        || line == format!("{name}='{value}'")
-        || line == format!("{name}={value}") && !value.contains(char::is_whitespace)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::plain_text;
 
     fn read(file: SettingsFile, text: &str) -> (HostSettings, Vec<String>) {
-        let (settings, faults) = file.parse(&file.text(text.as_bytes()));
+        let (settings, faults) = file.parse(&plain_text::read(text.as_bytes()));
         (settings, faults.iter().map(Fault::to_string).collect())
     }
 
@@ -276,23 +258,19 @@ mod tests {
     }
 
     #[test]
-    fn the_times_of_an_evacuation_must_suit_systemd_and_a_shell() {
-        let good = "# ours\n\nDEADLINE=4m\r\n  WAIT=\"1h 30m\" \nWAIT='2h'";
-        assert!(read(SettingsFile::Evacuation, good).1.is_empty());
+    fn the_times_of_an_evacuation_are_read_like_the_others() {
         for text in [
-            "DEADLINE=240",
-            "DEADLINE=",
-            "DEADLIN=4m",
-            "deadline=4m",
-            "DEADLINE = 4m",
-            "DEADLINE=4m 30s",
-            "DEADLINE=4m # the UPS lasts 10",
-            "DEADLINE=“4m”",
-            "export DEADLINE=4m",
-            "\u{feff}DEADLINE=4m",
-            "W\0A\0I\0T\0=\0",
+            "# ours\n\nDEADLINE=4m\r\n  WAIT=\"1h 30m\" \n",
+            "\u{feff}deadline = 4m # the UPS lasts 10\nexport WAIT=“90m”",
         ] {
-            assert_eq!(read(SettingsFile::Evacuation, text).1.len(), 1, "{text}");
+            let (settings, faults) = read(SettingsFile::Evacuation, text);
+            assert_eq!(settings.deadline, Some(Duration::from_secs(240)), "{text}");
+            assert_eq!(settings.wait, Some(Duration::from_secs(5400)), "{text}");
+            assert!(faults.is_empty(), "{faults:?}");
+        }
+        for text in ["DEADLINE=240", "DEADLIN=4m", "DEADLINE=soon"] {
+            let (settings, faults) = read(SettingsFile::Evacuation, text);
+            assert_eq!((settings.deadline, faults.len()), (None, 1), "{text}");
         }
     }
 }

@@ -167,6 +167,7 @@ mod tests {
             partial: false,
             jobs: None,
             deadline: None,
+            as_service: false,
             wire: Default::default(),
             json: true,
             french: false,

@@ -175,7 +175,7 @@ fn asked(place: &TempDir) -> Vec<String> {
         .collect()
 }
 
-const SENT: &str = "migrate ALL --shutdown --deadline 4m";
+const SENT: &str = "migrate ALL --shutdown --deadline 4m --as-service";
 
 #[test]
 fn only_a_system_that_goes_down_sends_its_domus_away() {

@@ -3,6 +3,7 @@
 use crate::core::file_error;
 use crate::core::health::Finding;
 use crate::core::health::settings::wrong_setting;
+use crate::core::plain_text;
 use crate::core::settings::{HostSettings, SettingsFile};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
@@ -60,7 +61,7 @@ pub(crate) fn findings(system: &dyn System) -> Vec<Finding> {
 /// A missing file is an empty one.
 fn text(system: &dyn System, file: SettingsFile) -> io::Result<String> {
     match system.read(Path::new(file.path())) {
-        Ok(bytes) => Ok(file.text(&bytes)),
+        Ok(bytes) => Ok(plain_text::read(&bytes)),
         Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(String::new()),
         Err(why) => Err(why),
     }
