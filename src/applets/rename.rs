@@ -36,7 +36,8 @@ pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult
         tell_changed(context, AUTHORIZED_KEYS, rename);
         is_changed = true;
     }
-    if !is_changed {
+    let has_old_key = is_renamed_here && key_of(system, rename.old).is_some();
+    if !is_changed && !has_old_key {
         context.out(msg!("No file of xen-migrate here names {}.", rename.old));
     }
     tell_of_table(context, rename);
@@ -89,13 +90,20 @@ fn file_failure(path: &str, why: &io::Error) -> Failure {
 /// Returns whether a key was moved.
 fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResult<bool> {
     let system = context.system;
-    if ssh::has_key(system, us) {
-        return Ok(false);
-    }
-    let Some(from) = key_of(system, old) else {
+    let to = ssh::key(us);
+    let Some(from) = key_of(system, old).filter(|from| *from != to) else {
         return Ok(false);
     };
-    let to = ssh::key(us);
+    if ssh::has_key(system, us) {
+        let what = msg!(
+            "There are two migration keys, and the older one is not used: {}",
+            from
+        );
+        let again = format!("rm {to} {to}.pub; xen-migrate setup {us} --renamed-from {old}");
+        let advice = Advice::If(msg!("the peers accept only that one"), again);
+        context.console.advise(To::Err, &what, &[advice], 2);
+        return Ok(false);
+    }
     // The private half comes last, so that a second run finishes an interrupted one.
     for ending in [".pub", ""] {
         let (from, to) = (format!("{from}{ending}"), format!("{to}{ending}"));
@@ -108,17 +116,39 @@ fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResul
 
 /// Its file may have the name with a domain, or without.
 fn key_of(system: &dyn System, host: &HostName) -> Option<String> {
+    let mut names = names_of_keys(system).into_iter();
+    match names.find(|name| name.same_host(host)) {
+        Some(name) => Some(ssh::key(&name)),
+        None => ssh::has_key(system, host).then(|| ssh::key(host)),
+    }
+}
+
+/// The hosts after which a migration key here is named.
+fn names_of_keys(system: &dyn System) -> Vec<HostName> {
+    let mut names = Vec::new();
     for file in system.list(Path::new(KEYS)).unwrap_or_default() {
         if let Some(name) = file.strip_prefix("xen-migrate-")
             && let Some(name) = name.strip_suffix(".pub")
             && let Ok(name) = name.parse::<HostName>()
-            && name.same_host(host)
             && ssh::has_key(system, &name)
         {
-            return Some(ssh::key(&name));
+            names.push(name);
         }
     }
-    ssh::has_key(system, host).then(|| ssh::key(host))
+    names
+}
+
+/// Before a new key is made: after a rename the peers accept the old one.
+pub(super) fn warn_of_old_key(context: Context<'_>, us: &HostName) {
+    for old in names_of_keys(context.system) {
+        let what = msg!(
+            "Warning: there is a migration key for the host name {}.",
+            old
+        );
+        let command = format!("xen-migrate setup {us} --renamed-from {old}");
+        let advice = Advice::If(msg!("this host was renamed"), command);
+        context.console.advise(To::Warning, &what, &[advice], 2);
+    }
 }
 
 /// It is no error if there is none.

@@ -226,6 +226,7 @@ fn key(context: Context<'_>, us: &HostName, kind: &str) -> Result<String, Failur
     let path = ssh::key(us);
     let public_path = format!("{path}.pub");
     if !ssh::has_key(system, us) {
+        rename::warn_of_old_key(context, us);
         create_key(context, us, kind, &public_path)?;
     }
     let renew = Advice::Fix(format!("ssh-keygen -y -f {path} > {public_path}"));

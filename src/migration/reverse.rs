@@ -6,8 +6,8 @@ use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
-use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::fleet::{third_primary, twice_warning};
+use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::fleet::{DomuOnHost, third_primary, twice_warning};
 use crate::core::history::Operation;
 use crate::core::migration::Migration;
 use crate::core::migration::Transfer;
@@ -48,6 +48,9 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
     };
     let (looked, early) = look_while_asking(&mut session, depth);
     let (host_state, mut here) = looked?;
+    if !how.dry_run && adopt(&mut session, &host_state, &here)? {
+        return Ok(Exit::Done);
+    }
     if let Some(exit) = at_home(context, &here)? {
         return Ok(exit);
     }
@@ -334,6 +337,31 @@ fn hosts_to_ask(
         return Err(Failure::new(Exit::Unreachable, text).advise(setup));
     }
     Ok(hosts)
+}
+
+/// Makes this host the home of a visitor that its table lists, if the former home has been retired. That
+/// host cannot fetch the domU any more, and nothing else would end the visit.
+fn adopt(
+    session: &mut Session<'_>,
+    host_state: &HostState,
+    glance: &DomuSnapshot,
+) -> CommandResult<bool> {
+    if !glance.is_visited() || glance.running().is_none() {
+        return Ok(false);
+    }
+    let here = session.look_in(host_state)?;
+    let Some(former) = DomuOnHost::of(&here).retired_home() else {
+        return Ok(false);
+    };
+    let clear = Step::here(Action::ClearStatus);
+    session.execute(former, &[clear]).map_err(failed)?;
+    session.context.out(msg!(
+        "{} is now at home on {}, because {} no longer has its disks.",
+        here.domu,
+        here.host,
+        former
+    ));
+    Ok(true)
 }
 
 /// `Some` if the domU runs here already. Fails if it is here in another state.

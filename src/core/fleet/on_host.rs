@@ -198,6 +198,18 @@ impl<'a> DomuOnHost<'a> {
         }
     }
 
+    /// For a visitor that the table here has as its own: its home, if drbd.conf no longer names that.
+    pub(crate) fn retired_home(&self) -> Option<&'a HostName> {
+        let row = self.row.filter(|row| !row.is_unfinished())?;
+        let home = row.home_seen_from(self.host);
+        let is_retired = row.state == MigrationState::Visiting
+            && self.lists_as_own()
+            && !self.listed?.iter().any(|host| host.same_host(home))
+            && !self.disks.is_empty()
+            && self.disks.iter().all(|disk| !disk.may_be_on(home));
+        is_retired.then_some(home)
+    }
+
     pub(crate) fn is_home(&self) -> bool {
         self.home().is_some_and(|home| home.same_host(self.host))
     }
