@@ -22,10 +22,11 @@ pub(super) fn missed(
     for config in host_state.all_configs(system) {
         let domu = &config.domu;
         let file = config.path.rsplit('/').next().unwrap_or_default();
+        // On a shared resource, one that has run here may have been started elsewhere since.
+        let has_stopped = !config.resources.is_empty() && diary.should_run_here(domu, file);
         if config.is_for_boot()
             && !known.contains(domu)
-            && !config.resources.is_empty()
-            && diary.should_run_here(domu, file)
+            && (has_stopped || diary.waits_for_proof(domu))
             && !host_state.has_left(system, domu)
         {
             domus.push(domu.clone());

@@ -40,6 +40,8 @@ struct StatusJson<'a> {
     dead_hosts: Vec<DeadHostJson<'a>>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     left_out: &'a [LeftOutDomain],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    problems: Vec<HostProblem>,
 }
 
 #[derive(Serialize)]
@@ -95,6 +97,7 @@ pub(super) fn print_local(
     context: Context<'_>,
     status: &LocalStatus,
     domus: &[Domu<'_>],
+    problems: Vec<HostProblem>,
 ) -> Result<(), Failure> {
     let (here, table) = (&status.fleet.here, &status.host_state.table);
     let faults = table_faults(context.system, &status.host_state, None);
@@ -112,6 +115,7 @@ pub(super) fn print_local(
         maintenance: here.maintenance.as_deref(),
         dead_hosts: dead_hosts::json(here),
         left_out: &here.left_out,
+        problems,
     };
     print(context, &report)
 }

@@ -38,14 +38,16 @@ pub(super) fn run(
     for domu in &known {
         report.add_problems(&domu.problems(), &here.host);
     }
+    let mut of_configs = Vec::new();
     if named.is_empty() {
         add_unlisted_resources(system, &status, report);
-        for problem in status.unusable_boot_configs(system) {
-            report.add_of_host(&here.host, &problem, &here.host);
-        }
+        of_configs = status.unusable_boot_configs(system);
+    }
+    for problem in &of_configs {
+        report.add_of_host(&here.host, problem, &here.host);
     }
     if args.json {
-        json::print_local(context, &status, &domus)?;
+        json::print_local(context, &status, &domus, of_configs)?;
     } else {
         table::begin_screen(context, args);
         if named.is_empty() && host_state.table.missing {

@@ -328,6 +328,12 @@ impl Diary {
         self.has_run_here(domu) || self.last(file).is_some_and(has_failed)
     }
 
+    /// Nothing has shown that it runs on another host, or may start here.
+    pub(crate) fn waits_for_proof(&self, domu: &DomuName) -> bool {
+        self.last_about(domu)
+            .any(|last| matches!(last.outcome, LookResult::Decided(Decision::Wait(_))))
+    }
+
     pub(crate) fn knows(&self, domu: &DomuName) -> bool {
         self.last_about(domu).next().is_some()
     }
