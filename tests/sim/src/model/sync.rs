@@ -63,7 +63,8 @@ impl Fleet {
         }
     }
 
-    /// A Primary begins to write without this peer: DRBD 8 starts a new data generation at once.
+    /// A Primary begins to write without this peer: DRBD 8 starts a new data generation at once, unless
+    /// its own disk is not UpToDate (`drbd_state.c`, `after_state_ch`).
     pub(crate) fn write_without_peer(&mut self, host: &str, resource: &str, peer: &str) {
         let v9 = self.host(host).drbd == DrbdVersion::V9;
         let is_client = self.is_client(peer, resource);
@@ -75,7 +76,10 @@ impl Fleet {
             self.replica_mut(host, resource)
                 .expect("just seen")
                 .bump_on_write = true;
-        } else {
+        } else if self
+            .replica(host, resource)
+            .is_some_and(|it| it.is_up_to_date())
+        {
             self.begin_generation(host, resource);
             // DRBD 8 keeps the bit that says "Primary".
             self.link_mut(host, resource, peer).expect("just seen").base |= 1;
