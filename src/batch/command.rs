@@ -6,7 +6,7 @@ use crate::batch::progress::BatchProgress;
 use crate::batch::recover_first::Recovery;
 use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchEnd;
-use crate::batch::run::{Run, failed_look};
+use crate::batch::run::{Run, failed_look, patiently};
 use crate::batch::setbacks::Setbacks;
 use crate::batch::{lock, remaining};
 use crate::core::advice::Advice;
@@ -17,7 +17,7 @@ use crate::core::names::DomuName;
 use crate::core::status_file::PATH as STATE_FILE;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
-use crate::host::observe::inspect;
+use crate::host::observe::inspect::{self, HostState, LookError};
 use crate::host::store::shutdown_list::{self, Sent};
 use crate::host::store::{shutdown_mark, status_file};
 use crate::migration::{migrate as migrate_one, not_cancelled, session};
@@ -256,11 +256,11 @@ impl Run<'_> {
         if !request.is_shutdown() && progress.result.exit() == Exit::Done {
             self.mark_emptied();
         }
-        let looked = inspect::host_state(context.system, context.toolstack);
-        if looked.is_err() && request.empties_host() && !request.is_shutdown() {
-            shutdown_mark::clear_emptied(context.system);
-        }
+        let looked = self.last_look();
         if looked.is_err() {
+            if request.empties_host() && !request.is_shutdown() {
+                shutdown_mark::clear_emptied(context.system);
+            }
             for (_, line) in &progress.failed {
                 context.console.say(To::Err, line);
             }
@@ -297,6 +297,17 @@ impl Run<'_> {
             exit,
             may_succeed_later: is_held || result.may_succeed_later(&hopeless),
         })
+    }
+
+    /// At a shutdown, the wait for the domUs that need this host depends on it.
+    fn last_look(&self) -> Result<HostState, LookError> {
+        let context = self.context;
+        let look = || inspect::host_state(context.system, context.toolstack);
+        if self.request.is_shutdown() {
+            patiently(context, look)
+        } else {
+            look()
+        }
     }
 
     /// Neither here nor on its way from or to this host.

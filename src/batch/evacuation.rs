@@ -4,7 +4,7 @@
 use crate::batch::candidates::{Candidates, Delay};
 use crate::batch::progress::BatchProgress;
 use crate::batch::retry::PrintOnce;
-use crate::batch::run::{Run, failed_look};
+use crate::batch::run::{PAUSE, Run, failed_look, patiently};
 use crate::core::batch::Plan;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::names::{DomuName, HostName};
@@ -14,13 +14,8 @@ use crate::host::observe::conflicts::ClusterDomus;
 use crate::host::store::shutdown_mark;
 use crate::msg;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-/// Between two looks at the hosts.
-const PAUSE: Duration = Duration::from_secs(5);
-
-/// How often a migration to one host may fail although nothing is seen to be in its way, and
-/// how often a look at this host may fail.
+/// How often a migration to one host may fail although nothing is seen to be in its way.
 const ATTEMPTS: u32 = 3;
 
 /// How often each migration has failed.
@@ -89,7 +84,7 @@ impl Run<'_> {
         let mut has_paused = false;
         let mut was_hopeless = false;
         while !context.stopping() {
-            let Some(candidates) = self.look_patiently(context)? else {
+            let Some(candidates) = patiently(context, || self.look_at_remaining(context))? else {
                 break;
             };
             // A host that was not tried yet is better than a second attempt.
@@ -125,17 +120,6 @@ impl Run<'_> {
             }
         }
         Ok(None)
-    }
-
-    /// A host that shuts down is busy, and one `xl list` that fails must not strand the rest.
-    fn look_patiently(&mut self, context: Context<'_>) -> CommandResult<Option<Candidates>> {
-        for _ in 1..ATTEMPTS {
-            match self.look_at_remaining(context) {
-                Err(_) if !context.stopping() => context.sleep(PAUSE),
-                result => return result,
-            };
-        }
-        self.look_at_remaining(context)
     }
 
     /// Recovers interrupted migrations, and looks at the domUs that still have to leave, if any.

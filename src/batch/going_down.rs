@@ -1,7 +1,7 @@
 //! The end of `migrate ALL`: this host may go down only if no domU elsewhere depends on it.
 
 use crate::batch::retry::PrintOnce;
-use crate::batch::run::{Run, failed_look};
+use crate::batch::run::{PAUSE, Run, failed_look, patiently};
 use crate::core::batch::Plan;
 use crate::core::drbd::Role;
 use crate::core::exit::CommandResult;
@@ -11,10 +11,6 @@ use crate::host::observe::inspect::HostState;
 use crate::host::store::shutdown_mark;
 use crate::system::{SleepEnd, To};
 use crate::{fleet, msg};
-use std::time::Duration;
-
-/// Between two looks during a shutdown.
-const PAUSE: Duration = Duration::from_secs(5);
 
 /// Why this host must stay up although it is empty.
 #[derive(Default)]
@@ -119,7 +115,7 @@ impl Run<'_> {
             console: &console,
             ..self.context
         };
-        let mut holds = self.holds_now()?;
+        let mut holds = self.first_holds()?;
         while holds.may_end() && context.until.is_some() && !context.stopping() {
             for dependent in &holds.dependents {
                 let what = dependent.note().what;
@@ -140,6 +136,20 @@ impl Run<'_> {
             }
         }
         Ok(holds)
+    }
+
+    /// One look that fails must not end the wait before it has begun.
+    fn first_holds(&mut self) -> CommandResult<Holds> {
+        let is_seen = |holds: &Holds| holds.unseen.is_empty();
+        let first = self.holds_now();
+        if first.as_ref().is_ok_and(is_seen) {
+            return first;
+        }
+        let later = patiently(self.context, || {
+            let holds = self.look_here_again().and_then(|()| self.holds_now());
+            holds.ok().filter(is_seen).ok_or(())
+        });
+        later.or(first)
     }
 
     pub(super) fn tell_holds(&self, holds: &Holds) {

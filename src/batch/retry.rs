@@ -74,7 +74,7 @@ pub(crate) fn retry_for(
         }
         let left = until.saturating_sub(context.system.clock());
         if !is_worth_a_retry(&end, &setbacks) || left.is_zero() || context.stopping() {
-            return end.map(|end| end.exit);
+            return after_all(end, &setbacks);
         }
         if let Err(failure) = &end {
             context.err(failure.text.clone());
@@ -87,8 +87,18 @@ pub(crate) fn retry_for(
         }
         if context.sleep(PAUSE.min(left)) == SleepEnd::Stopped {
             let cancelled = |failure: Failure| Failure::new(failure.exit, msg!("Cancelled."));
-            return end.map(|end| end.exit).map_err(cancelled);
+            return after_all(end, &setbacks).map_err(cancelled);
         }
+    }
+}
+
+fn after_all(last: CommandResult<BatchEnd>, setbacks: &Setbacks) -> CommandResult {
+    match last {
+        Ok(end) => Ok(setbacks.exit_after(end.exit)),
+        Err(failure) => Err(Failure::new(
+            setbacks.exit_after(failure.exit),
+            failure.text,
+        )),
     }
 }
 

@@ -10,6 +10,13 @@ use crate::host::store::shutdown_list::Sent;
 use crate::migration::session;
 use crate::msg;
 use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// Between two looks during a shutdown.
+pub(super) const PAUSE: Duration = Duration::from_secs(5);
+
+/// How often one of them may fail.
+const LOOKS: u32 = 3;
 
 pub(super) struct Run<'a> {
     pub context: Context<'a>,
@@ -55,6 +62,20 @@ impl<'a> Run<'a> {
         self.here = here.for_many(system);
         Ok(())
     }
+}
+
+/// A host that shuts down is busy, and one program that fails must not strand the rest.
+pub(super) fn patiently<T, E>(
+    context: Context<'_>,
+    mut look: impl FnMut() -> Result<T, E>,
+) -> Result<T, E> {
+    for _ in 1..LOOKS {
+        match look() {
+            Err(_) if !context.stopping() => context.sleep(PAUSE),
+            result => return result,
+        };
+    }
+    look()
 }
 
 /// Why a look has failed after migrations were begun.

@@ -17,6 +17,7 @@ pub(crate) struct Setbacks {
     failures: BTreeMap<DomuName, u32>,
     /// The domUs whose last migration has ended badly. Later attempts skip those that have left.
     bad_ends: BTreeMap<DomuName, Exit>,
+    has_moved_any: bool,
 }
 
 impl Setbacks {
@@ -28,12 +29,22 @@ impl Setbacks {
     pub(super) fn note_end(&mut self, domu: &DomuName, exit: Exit) {
         if exit == Exit::Done {
             self.bad_ends.remove(domu);
+            self.has_moved_any = true;
         } else if matches!(exit, Exit::Failed | Exit::Undecided) {
             self.bad_ends.insert(domu.clone(), exit);
         }
     }
 
-    /// After an attempt that has succeeded: fails if an earlier one has left a domU with a problem.
+    /// The exit code of all attempts, from that of the last. 3 and 4 say that nothing has changed.
+    pub(super) fn exit_after(&self, last: Exit) -> Exit {
+        match last {
+            Exit::Refused | Exit::Unreachable if self.has_moved_any => Exit::Partly,
+            exit => exit,
+        }
+    }
+
+    /// After an attempt that has succeeded: fails if an earlier one has left a domU with a problem, or
+    /// on another host that is about to go down.
     pub(super) fn check_healed(mut self, context: Context<'_>) -> CommandResult {
         let domus: Vec<DomuName> = self.bad_ends.keys().cloned().collect();
         if !domus.is_empty()
@@ -41,7 +52,10 @@ impl Setbacks {
         {
             for domu in fleet.named(&domus) {
                 let is_in_use = matches!(domu.location, Location::On(..) | Location::Primary(_));
-                if (is_in_use || domu.is_kept_off())
+                let may_go_down = fleet.inventories()[1..]
+                    .iter()
+                    .any(|there| there.may_go_down && domu.location.host() == Some(&there.host));
+                if (is_in_use && !may_go_down || domu.is_kept_off())
                     && !domu.has_silent_host()
                     && domu.problems().is_empty()
                 {
