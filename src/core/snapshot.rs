@@ -343,6 +343,11 @@ impl DomuSnapshot {
         self.row.as_ref().is_some_and(visits)
     }
 
+    /// A copy has a cap that a migration has set.
+    pub(crate) fn is_slowed(&self) -> bool {
+        self.copies.iter().any(|copy| copy.slowed)
+    }
+
     pub fn copy(&self, called: CopyName) -> Option<&CopySeen> {
         self.copies.iter().find(|c| c.called == called)
     }

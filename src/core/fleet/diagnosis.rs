@@ -213,8 +213,7 @@ impl<'a> Domu<'a> {
         for copy in &on.copies {
             problems.extend(self.of_copy(on, copy));
         }
-        let mut copies = on.snapshot.iter().flat_map(|snapshot| &snapshot.copies);
-        if copies.any(|copy| copy.slowed) {
+        if on.snapshot.is_some_and(DomuSnapshot::is_slowed) {
             problems.push(Problem::Slowed);
         }
         for disk in &on.disks {

@@ -12,6 +12,11 @@ use std::time::Duration;
 /// The part of the limit that a cap aims at. The rest is for what cannot be foreseen.
 const AIM: f64 = 0.8;
 
+/// The same for a cap that is raised by more than [`STEEP`] times. Few rounds are left by then in which
+/// to correct it.
+const AIM_WHEN_RAISED: f64 = 0.65;
+const STEEP: u32 = 3;
+
 /// In the middle of a round, a cap stays as long as it keeps this part of the limit.
 const TOLERATED: f64 = 0.9;
 
@@ -299,8 +304,15 @@ impl Controller {
 
     fn wanted(&self, outlook: Outlook<'_>, part_of_limit: f64) -> Option<u32> {
         let limit = self.limit?.time.as_secs_f64();
-        (self.needs_cap || outlook.unslowed() > limit)
-            .then(|| outlook.percent_for(limit, part_of_limit, self.cap_takes.as_secs_f64()))
+        if !self.needs_cap && outlook.unslowed() <= limit {
+            return None;
+        }
+        let percent_for = |part| outlook.percent_for(limit, part, self.cap_takes.as_secs_f64());
+        let wanted = percent_for(part_of_limit);
+        Some(match self.percent {
+            Some(now) if wanted > STEEP * now => percent_for(AIM_WHEN_RAISED).max(now),
+            _ => wanted,
+        })
     }
 
     fn slow_to(&mut self, wanted: Option<u32>) {

@@ -253,9 +253,16 @@ fn ask_peer(
         if let Some(holder) = there.busy.as_ref().filter(|it| !it.waits_for_peer()) {
             return Err(session::locked(domu, holder));
         }
-        // Only the host of a copy can lift its cap.
-        if is_source(there, here) || there.copies.iter().any(|copy| copy.slowed) {
+        // Only the host of a copy can lift its cap, and only a host in its state file may ask for that.
+        let has_come_from_here = there.row.as_ref().is_some_and(|row| row.host.same_host(us));
+        if is_source(there, here) || there.is_slowed() && has_come_from_here {
             return ask_source(session, peer).map(Some);
+        }
+        if DomuOnHost::of(here).has_forwarded_for_retired_home() && there.row.is_none() {
+            let clear = Step::here(Action::ClearStatus);
+            session.execute(peer, &[clear]).map_err(failed)?;
+            let here = session.look_here()?;
+            return ask_peer(session, &here, peer, extent);
         }
         // After an unfinished migration, the options have to be restored first.
         if extent == Extent::Everything
@@ -334,7 +341,13 @@ fn nothing_to_recover(
     there: Option<&DomuSnapshot>,
 ) -> CommandResult {
     let context = session.context;
-    let exit = report_disconnected(context, &here.host, &split_brain::apart(here, there));
+    let mut exit = report_disconnected(context, &here.host, &split_brain::apart(here, there));
+    if let Some(there) = there.filter(|there| there.is_slowed()) {
+        let text = msg!("{} is still slowed on {}.", here.domu, there.host);
+        let advice = Advice::recover(&here.domu).on(&there.host);
+        context.console.advise(To::Err, &text, &[advice], 2);
+        exit = Exit::Failed;
+    }
     if exit == Exit::Done {
         context.out(match only_paused(here, there) {
             Some((snapshot, copy)) => {
