@@ -132,6 +132,10 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
             &hostname::host(system)?,
             &hosts,
         )),
+        (RequestKind::NotDead { host }, Some(peer)) => {
+            dead_hosts::remove(system, &host, &format!("{peer} says so"))?;
+            Answer::Ended(0)
+        }
         (RequestKind::Outdate { resource }, Some(peer)) => {
             Answer::Data(outdate::outdate(system, &resource, peer)?)
         }

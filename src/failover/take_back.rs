@@ -5,6 +5,7 @@ use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::names::{HostName, join};
 use crate::host::context::Context;
 use crate::host::store::{dead_hosts, history};
+use crate::peer::RemoteHost;
 use crate::system::To;
 use crate::{fleet, msg};
 
@@ -24,11 +25,11 @@ pub(super) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
             context.out(msg!("Called dead here: {}", others));
         }
     }
-    Ok(tell_of_other_hosts(context, host))
+    Ok(take_back_elsewhere(context, host))
 }
 
 /// A start here also goes by the word of the other hosts with its disks.
-fn tell_of_other_hosts(context: Context<'_>, host: &HostName) -> Exit {
+fn take_back_elsewhere(context: Context<'_>, host: &HostName) -> Exit {
     let fleet = match fleet::ask_all(context, &[]) {
         Ok(fleet) => fleet,
         Err(why) => {
@@ -36,14 +37,33 @@ fn tell_of_other_hosts(context: Context<'_>, host: &HostName) -> Exit {
             return Exit::Done;
         }
     };
+    let is_third = |other: &HostName| {
+        let mut files = fleet.here.configured.iter();
+        files.any(|file| file.has_host(host) && file.has_host(other))
+    };
     let mut exit = Exit::Done;
-    for there in &fleet.inventories()[1..] {
-        if there.calls_dead(host) {
-            let text = msg!("{} still counts as dead on {}.", host, there.host);
-            let advice = OwnCommand::NotDead(host).fix().on(&there.host);
-            context.console.advise(To::Err, &text, &[advice], 2);
-            exit = Exit::Partly;
-        }
+    for other in fleet.others.iter().filter(|it| !it.host.same_host(host)) {
+        let why = match &other.answer {
+            Ok(there) if there.calls_dead(host) => {
+                let peer = RemoteHost::new(context.system, &fleet.here.host, &other.host);
+                let Err(error) = peer.end_word(host) else {
+                    context.out(msg!("{} no longer counts as dead on {}.", host, there.host));
+                    continue;
+                };
+                error.message()
+            }
+            Err(no_answer) if is_third(&other.host) => no_answer.about(&other.host),
+            _ => continue,
+        };
+        let text = msg!(
+            "{} may still count as dead on {}: {}",
+            host,
+            other.host,
+            why
+        );
+        let advice = OwnCommand::NotDead(host).fix().on(&other.host);
+        context.console.advise(To::Err, &text, &[advice], 2);
+        exit = Exit::Partly;
     }
     exit
 }

@@ -15,6 +15,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, LookError};
 use crate::host::observe::inventory::{self, AT_ONCE};
+use crate::host::observe::reachability::pass_on_sign_of_life;
 use crate::host::store::dead_hosts;
 use crate::msg;
 use crate::peer::ssh::{self, Trouble};
@@ -146,18 +147,34 @@ pub(crate) fn ask_with_strangers(
     fleet
 }
 
-/// A host that responds, here or to a witness, no longer counts as dead.
+/// A host that responds, here or to a witness, no longer counts as dead on any host that has answered.
 fn note_signs_of_life(system: &dyn System, fleet: &mut Fleet) {
     for DeadHost { host, .. } in dead_hosts::read(system) {
-        let no_answer = fleet.no_answer(&host);
-        if fleet.has_answered(&host)
-            || no_answer.is_some_and(|it| it.kind == NoAnswerKind::Responded)
-            || fleet.reached_by(&host).is_some()
-        {
+        if has_responded(fleet, &host) {
             dead_hosts::note_alive(system, &host, "it responds");
             fleet.here.dead_hosts.retain(|dead| dead.host != host);
         }
     }
+    let mut alive = Vec::new();
+    for there in fleet.others.iter().flat_map(|other| &other.answer) {
+        let called_dead = there.dead_hosts.iter().map(|dead| &dead.host);
+        alive.extend(called_dead.filter(|it| has_responded(fleet, it)).cloned());
+    }
+    for other in &mut fleet.others {
+        if let Ok(there) = &mut other.answer {
+            there.dead_hosts.retain(|dead| {
+                !alive.contains(&dead.host)
+                    || !pass_on_sign_of_life(system, &fleet.here.host, &other.host, &dead.host)
+            });
+        }
+    }
+}
+
+fn has_responded(fleet: &Fleet, host: &HostName) -> bool {
+    let no_answer = fleet.no_answer(host);
+    fleet.has_answered(host)
+        || no_answer.is_some_and(|it| it.kind == NoAnswerKind::Responded)
+        || fleet.reached_by(host).is_some()
 }
 
 /// Asks `hosts`, and then those that `next` finds in each answer, until no new one is left.

@@ -417,6 +417,14 @@ impl<'a> RemoteHost<'a> {
         }
     }
 
+    /// Ends the peer's word that a host is dead. Only a version that knows this request has one.
+    pub(crate) fn end_word(&self, host: &HostName) -> Result<(), PeerError> {
+        match self.ask(RequestKind::NotDead { host: host.clone() }, 30)? {
+            Answer::Ended(0) => Ok(()),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
     /// Marks the peer's data of a resource as outdated, and returns its state afterwards. An older
     /// version only returns the state.
     pub fn outdate(&self, resource: &ResourceName) -> Result<DataState, PeerError> {

@@ -12,6 +12,7 @@ use crate::core::start::{StartCause, shared};
 use crate::core::storage::{all_resources_of, is_shared_only, needs_answers, shared_resources_of};
 use crate::host::observe::inspect::{HostState, Purpose};
 use crate::host::observe::inventory;
+use crate::host::observe::reachability::pass_on_sign_of_life;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::domu_notes;
 use crate::peer::ssh::{self, Trouble};
@@ -80,7 +81,19 @@ impl Peers {
         let said_there = seen.iter().flat_map(|there| there.dead_hosts.clone());
         let mut called_dead: Vec<DeadHost> = said_there.collect();
         self.seek(system, host_state, &called_dead, &resources);
+        for there in &seen {
+            add_host(&mut self.alive, &there.host);
+        }
         called_dead.retain(|dead| !has_host(&self.alive, &dead.host));
+        for there in &seen {
+            for dead in there
+                .dead_hosts
+                .iter()
+                .filter(|it| has_host(&self.alive, &it.host))
+            {
+                pass_on_sign_of_life(system, &host_state.host, &there.host, &dead.host);
+            }
+        }
         let mut silent = Vec::new();
         if ssh::has_key(system, &host_state.host) {
             silent = self.hosts(host_state);

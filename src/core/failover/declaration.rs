@@ -121,8 +121,12 @@ fn survivors_to_tell<'a>(fleet: &Fleet, domu: &Domu<'a>, dead: &[HostName]) -> V
             .iter()
             .any(|it| domu.here().disk(it.name()).is_none());
         let inventory = inventory_of(fleet, on.host);
+        // Asking again does not help a domU that is down, for which the word may be unable to count.
         let is_news = |host: &HostName| {
-            has_host(dead, host) && inventory.is_some_and(|it| !it.calls_dead(host))
+            let mut words = inventory.iter().flat_map(|it| &it.dead_hosts);
+            let word = words.find(|word| word.host.same_host(host));
+            has_host(dead, host)
+                && word.is_none_or(|it| on.running().is_some() && !it.domus.contains(&domu.name))
         };
         if has_other_disk && on.absent_and_not_dead().iter().any(is_news) {
             survivors.push(on.host);

@@ -55,6 +55,10 @@ pub enum RequestKind {
     Hear {
         hosts: Vec<HostName>,
     },
+    /// This host no longer counts as dead: it has responded to the peer, or an operator there says so.
+    NotDead {
+        host: HostName,
+    },
     /// Mark the data of a resource as outdated: the peer goes on without this host.
     Outdate {
         resource: ResourceName,
@@ -185,6 +189,7 @@ impl fmt::Display for Request {
             }
             RequestKind::Details(inquiry) => format!("details{}", all(&inquiry_words(inquiry))),
             RequestKind::Hear { hosts } => format!("hear{}", all(hosts)),
+            RequestKind::NotDead { host } => format!("not-dead {host}"),
             RequestKind::Outdate { resource } => format!("outdate {resource}"),
             RequestKind::Do { domu, actions } => {
                 let words: Vec<String> = actions.iter().filter_map(Action::word).collect();
@@ -337,6 +342,7 @@ fn kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
         ("hear", [_, ..]) if words.len() <= 16 => {
             parsed(words).map(|hosts| RequestKind::Hear { hosts })
         }
+        ("not-dead", [host]) => host.parse().ok().map(|host| RequestKind::NotDead { host }),
         ("outdate", [resource]) => {
             let resource = resource.parse().ok()?;
             Some(RequestKind::Outdate { resource })

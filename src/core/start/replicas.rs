@@ -1,7 +1,6 @@
 //! Whether one DRBD resource allows a start: all its volumes and peers must be safe.
 
 use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
 use crate::core::drbd::{
     Configured, Connection, Disk, Peer, PeerVolume, Replica, Replication, Role,
 };
@@ -161,7 +160,7 @@ fn proof_by_peers(
         }
         Some(Proof::Quorum) if !facts.trust_quorum => {
             // Not `--trust-quorum`: that holds for every host, and outlasts the return of this one.
-            let advice = OwnCommand::failover(facts.domu).when(msg!("{} is dead", missing));
+            let advice = Advice::failover_if_dead(&missing, facts.domu);
             let what = msg!(
                 "DRBD {} has quorum without {}, which may be running it",
                 name,
@@ -177,7 +176,7 @@ fn proof_by_peers(
                 name,
                 missing
             );
-            Err((what, None))
+            Err((what, Some(Advice::failover_if_dead(missing, facts.domu))))
         }
         Some(proof) => Ok(proof),
     }

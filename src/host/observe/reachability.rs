@@ -6,11 +6,13 @@ use crate::core::inventory::Reachability;
 use crate::core::names::HostName;
 use crate::host::observe::inspect;
 use crate::host::observe::inventory;
+use crate::host::store::dead_hosts;
 use crate::peer::ssh::Trouble;
 use crate::peer::{PeerError, PeerFault, Pong, RemoteHost};
 use crate::system::System;
 
-/// Whether this host can reach each of these hosts, by its DRBD connections and by ssh.
+/// Whether this host can reach each of these hosts, by its DRBD connections and by ssh. One that it reaches
+/// no longer counts as dead here.
 pub(crate) fn heard(
     system: &dyn System,
     us: &HostName,
@@ -33,9 +35,24 @@ pub(crate) fn heard(
         } else {
             hearing
         };
+        if matches!(hearing, Reachability::Alive(_)) {
+            dead_hosts::note_alive(system, &peer.host, "it responds");
+        }
         (peer.host.clone(), hearing)
     };
     peers.iter().zip(answers).map(hear).collect()
+}
+
+/// Tells `holder` that a host which counts as dead there has responded. Starts here go by that word, too.
+pub(crate) fn pass_on_sign_of_life(
+    system: &dyn System,
+    us: &HostName,
+    holder: &HostName,
+    alive: &HostName,
+) -> bool {
+    let told = RemoteHost::new(system, us, holder).end_word(alive);
+    told.inspect_err(|error| system.log(&error.reason()))
+        .is_ok()
 }
 
 fn by_ssh(host: &HostName, answer: Result<Pong, PeerError>) -> Reachability {

@@ -236,6 +236,12 @@ impl System for ScriptSystem<'_> {
             .with(|f| f.host_mut(self.host).files.replace(&path, text))
     }
 
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        let path = path.to_string_lossy();
+        self.lab.with(|f| f.host_mut(self.host).files.remove(&path));
+        Ok(())
+    }
+
     fn lock(&self, _: &str, _: &str) -> Result<Box<dyn LockGuard>, LockError> {
         Ok(Box::new(NoLock))
     }
