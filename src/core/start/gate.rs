@@ -125,7 +125,10 @@ fn finds_nothing_against(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     if let Some(decision) = elsewhere::objection(facts) {
         return Err(decision);
     }
-    match shared::other_disk_elsewhere(facts).or_else(|| local_disks::objection(facts)) {
+    let wrong_disk = shared::other_disk_elsewhere(facts)
+        .or_else(|| shared::disk_given_up_at_home(facts))
+        .or_else(|| local_disks::objection(facts));
+    match wrong_disk {
         Some(evidence) => Err(Decision::Wait(evidence)),
         None => Ok(permit),
     }

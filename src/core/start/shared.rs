@@ -17,10 +17,14 @@ use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot};
 use crate::core::start::claim::Proof;
 use crate::core::start::replicas::{self, StartObjection};
-use crate::core::start::{Decision, Evidence, LeftAlone, StartCause, StartFacts, absent};
+use crate::core::start::{
+    Decision, Evidence, LeftAlone, Residence, StartCause, StartFacts, absent,
+};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::shared::{SharedSplit, how_to_prepare, how_to_promote};
-use crate::core::storage::{DiskKind, DiskUse, DiskUser, Exclusive, shared_resources_of};
+use crate::core::storage::{
+    DiskKind, DiskUse, DiskUser, Exclusive, shared_resources_of, written_on_drbd,
+};
 use crate::msg;
 
 /// Why a disk is not there, as far as DRBD tells.
@@ -364,6 +368,10 @@ pub(super) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence> {
                 (DiskKind::Shared(one), Some(DiskKind::Shared(other))) => {
                     one.identity != other.identity
                 }
+                // A snapshot there changes the identity, and has an objection of its own.
+                (DiskKind::Shared(one), Some(DiskKind::OneHost(other, why))) => {
+                    one.identity != other.identity && *why != Exclusive::LvmPool
+                }
                 (DiskKind::Outside, Some(DiskKind::Shared(_))) => true,
                 _ => false,
             };
@@ -378,6 +386,29 @@ pub(super) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence> {
         }
     }
     None
+}
+
+/// The config at its home no longer has the domU's first disk here, as after a move to a resource of its
+/// own. That disk has been left behind with old data.
+pub(super) fn disk_given_up_at_home(facts: &StartFacts<'_>) -> Option<Evidence> {
+    if facts.residence == Residence::Here || facts.cause.is_cold_move() {
+        return None;
+    }
+    let (first, _) = written_on_drbd(facts.disks).next()?;
+    let DiskKind::Shared(ours) = first.kind() else {
+        return None;
+    };
+    let home = facts.answers.seen.iter().find(|there| there.is_at_home())?;
+    let is_it = |disk: &DiskSeen| {
+        let mut stack = disk.stack.iter();
+        disk.target == first.target || disk.is_missing() || stack.any(|it| it.extent == ours.extent)
+    };
+    if !home.disks.iter().any(DiskSeen::is_on_drbd) || home.disks.iter().any(is_it) {
+        return None;
+    }
+    let what = msg!("its config on {} does not have {}", home.host, first.target);
+    let sync = Advice::Fix(format!("xen-migrate check {} --sync", facts.domu));
+    Some(Evidence::new(what, [sync.on(&home.host)]))
 }
 
 /// That host may know that a volume has grown, or has a snapshot. Writes here would bypass that.

@@ -41,6 +41,9 @@ pub struct DiskUser {
     pub extent: DiskExtent,
     /// See [`written_on_drbd`].
     pub is_first: bool,
+    /// The disk is a resource that no other domU is known to lie on.
+    #[serde(default)]
+    pub is_own: bool,
     #[serde(default)]
     pub how: DiskUse,
 }
@@ -72,9 +75,10 @@ impl DiskUser {
 
     /// Both run, and that cannot be meant: the disk is a further one for neither of them.
     pub(crate) fn collides_with(&self, other: &DiskUser) -> bool {
-        let are_whole_devices = self.extent.within.is_empty() && other.extent.within.is_empty();
+        // Two Primaries for such disks are a problem of their own.
+        let are_own = self.is_own && other.is_own;
         self.domu != other.domu
-            && !are_whole_devices
+            && !are_own
             && self.excludes(&other.extent, false)
             && other.excludes(&self.extent, false)
     }

@@ -313,6 +313,7 @@ mod tests {
                 domu: "web".parse().unwrap(),
                 extent: used.extent(&configured),
                 is_first,
+                is_own: false,
                 how: DiskUse::Running,
             };
             user.excludes(&wanted.extent(&configured), is_first)

@@ -11,17 +11,20 @@ const BLOCK: &str = "/sys/class/block";
 const DEEPEST: usize = 16;
 
 /// These bytes at this offset.
-type Signature = (u64, &'static [u8]);
+type Signature<'a> = (u64, &'a [u8]);
 
 /// Where `mkswap` puts its signature, with pages of 4 KiB.
-const SWAP: Signature = (4086, b"SWAPSPACE2");
+const SWAP: Signature<'_> = (4086, b"SWAPSPACE2");
 
-/// What `pvcreate`, `mkfs.ocfs2` and `mkfs.gfs2` write by default.
-const FOR_MANY_GUESTS: [Signature; 3] = [
-    (512, b"LABELONE"),
-    (8192, b"OCFSV2"),
-    (65536, b"\x01\x16\x19\x70"),
-];
+/// What `mkfs.ocfs2` and `mkfs.gfs2` write by default.
+const CLUSTER_FILE_SYSTEMS: [Signature<'_>; 2] = [(8192, b"OCFSV2"), (65536, b"\x01\x16\x19\x70")];
+
+/// What `pvcreate` writes by default.
+const LVM_LABEL: Signature<'_> = (512, b"LABELONE");
+
+/// Where LVM's metadata area begins, and where its header has the offset of the current text in it.
+const LVM_METADATA: u64 = 4096;
+const LVM_TEXT_OFFSET: u64 = LVM_METADATA + 40;
 
 /// What cannot be read further down ends in a layer that is not DRBD.
 pub(super) fn below(system: &dyn System, path: &str) -> io::Result<Layer> {
@@ -101,17 +104,38 @@ fn holders(system: &dyn System, minor: u32) -> Vec<String> {
     system.list(Path::new(&folder)).unwrap_or_default()
 }
 
-/// It has LVM or a cluster file system on it. `path` is the disk below DRBD, which can be read in any role.
-pub(super) fn can_hold_guests(system: &dyn System, path: &str) -> bool {
-    let mut signatures = FOR_MANY_GUESTS.into_iter();
-    path.starts_with('/') && signatures.any(|it| has_signature(system, path, it))
+/// `lower` has the volume group of the disk `path`, or for an image a cluster file system. It is the disk
+/// below DRBD, which can be read in any role.
+pub(super) fn may_hold(system: &dyn System, lower: &str, path: &str) -> bool {
+    if !lower.starts_with('/') {
+        return false;
+    }
+    let Some((folder, name)) = path.strip_prefix("/dev/").and_then(|it| it.split_once('/')) else {
+        let mut signatures = CLUSTER_FILE_SYSTEMS.into_iter();
+        return signatures.any(|it| has_signature(system, lower, it));
+    };
+    let group = match folder {
+        "mapper" => mapped_group(name).unwrap_or_default().replace('/', "-"),
+        group => group.to_string(),
+    };
+    has_signature(system, lower, LVM_LABEL) && has_volume_group(system, lower, &group)
+}
+
+/// The text of the metadata begins with the name of the group.
+fn has_volume_group(system: &dyn System, lower: &str, group: &str) -> bool {
+    let offset = system.read_part(Path::new(lower), LVM_TEXT_OFFSET, 8);
+    let Some(offset) = offset.ok().and_then(|bytes| bytes.try_into().ok()) else {
+        return false;
+    };
+    let text = LVM_METADATA.saturating_add(u64::from_le_bytes(offset));
+    has_signature(system, lower, (text, format!("{group} {{").as_bytes()))
 }
 
 pub(super) fn is_swap(system: &dyn System, path: &str) -> bool {
     has_signature(system, path, SWAP)
 }
 
-fn has_signature(system: &dyn System, path: &str, (offset, signature): Signature) -> bool {
+fn has_signature(system: &dyn System, path: &str, (offset, signature): Signature<'_>) -> bool {
     let found = system.read_part(Path::new(path), offset, signature.len());
     found.is_ok_and(|bytes| bytes == signature)
 }

@@ -4,7 +4,7 @@ use crate::core::drbd::{Replica, Role};
 use crate::core::inventory::domu_of;
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot};
-use crate::core::storage::{DiskExtent, DiskUse, DiskUser, written_on_drbd};
+use crate::core::storage::{DiskExtent, DiskKind, DiskUse, DiskUser, written_on_drbd};
 use crate::core::xen::is_stub_domain;
 use crate::host::observe::block_layers;
 use crate::host::observe::inspect::HostState;
@@ -118,6 +118,7 @@ impl HostState {
                     domu: domu.clone(),
                     extent,
                     is_first,
+                    is_own: matches!(disk.kind(), DiskKind::Own(_)),
                     how,
                 });
             }

@@ -101,7 +101,7 @@ impl HostState {
         }
         let neighbour = block_layers::neighbour(system, &disk.target);
         let Some(Ok(top)) = neighbour.map(|path| self.below(system, &path)) else {
-            return self.shareable(system, configs);
+            return self.shareable(system, &disk.target, configs);
         };
         let stack = top.stack(&self.drbd.files.resources);
         let mut names = stack.map(|stack| stack.resources).unwrap_or_default();

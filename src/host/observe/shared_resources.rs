@@ -24,15 +24,20 @@ impl HostState {
     }
 
     /// The resources that allow two Primaries, but for those that one of these domUs has all to itself.
-    /// A config for the whole device does not show that, if there are volumes or images on it.
-    pub(super) fn shareable(&self, system: &dyn System, configs: &[Config]) -> Vec<ResourceName> {
+    /// A config for the whole device does not show that, if the device has what the disk `path` lies on.
+    pub(super) fn shareable(
+        &self,
+        system: &dyn System,
+        path: &str,
+        configs: &[Config],
+    ) -> Vec<ResourceName> {
         let mut names = Vec::new();
         for file in &self.drbd.files.resources {
             let name = &file.resource;
             let writes = |it: &Config| it.resources.contains(name) && !it.read_only.contains(name);
             let is_owned = || match &file.volumes[..] {
                 [only] if configs.iter().any(writes) => {
-                    !block_layers::can_hold_guests(system, &only.disk)
+                    !block_layers::may_hold(system, &only.disk, path)
                 }
                 _ => false,
             };

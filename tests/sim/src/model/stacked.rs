@@ -188,13 +188,22 @@ impl Fleet {
         None
     }
 
-    /// The beginning of the disk below a resource, with the signature of LVM or of OCFS2.
+    /// The beginning of the disk below a resource, with the metadata of LVM or the signature of OCFS2.
     pub fn first_blocks(&self, host: &str, path: &str) -> Option<String> {
         let mut resources = self.resources.iter();
         let resource =
             resources.find(|it| it.on.contains_key(host) && it.volumes[0].disk == path)?;
-        match &resource.stacked.first()?.form {
-            Form::Volume | Form::ThinVolume => Some(format!("{:512}LABELONE", "")),
+        let first = resource.stacked.first()?;
+        match &first.form {
+            Form::Volume | Form::ThinVolume => {
+                // The header of the metadata area says that its text begins 512 bytes behind it.
+                let header = format!("{:40}\0\x02\0\0\0\0\0\0", "");
+                let group = first.folder().trim_start_matches("/dev/");
+                Some(format!(
+                    "{:512}{:3584}{header:512}{group} {{\n",
+                    "", "LABELONE"
+                ))
+            }
             Form::Image(name) if name == "ocfs2" => Some(format!("{:8192}OCFSV2", "")),
             Form::Image(_) | Form::Link => None,
         }
