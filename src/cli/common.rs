@@ -3,6 +3,7 @@
 use crate::core::exit::{Exit, Failure};
 use crate::core::message::Message;
 use crate::core::names::{BadName, DomuName, HostName};
+use crate::core::settings::LONGEST_TIME;
 use crate::core::wire::options::{Compression, Rate, WireOptions};
 use crate::core::xen::Toolstack;
 use crate::msg;
@@ -33,9 +34,6 @@ pub struct Everywhere {
 #[derive(Debug, Error)]
 #[error("{}", .0.english())]
 pub(crate) struct BadValue(pub Message);
-
-/// 10,000 years. A longer time means the same, and would overflow the clock.
-const LONGEST_TIME: Duration = Duration::from_secs(10_000 * 365 * 86_400);
 
 /// Of `--reason`, in characters.
 pub(crate) const LONGEST_REASON: usize = 1000;

@@ -16,6 +16,9 @@ use std::time::Duration;
 /// Other commands wait for the starts at boot, and not for ever.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
+/// 10,000 years. A longer time means the same, and would overflow the clock.
+pub(crate) const LONGEST_TIME: Duration = Duration::from_secs(10_000 * 365 * 86_400);
+
 /// With those that word processors and web pages make of them.
 const QUOTES: [char; 6] = ['"', '\'', '“', '”', '‘', '’'];
 
@@ -167,13 +170,15 @@ fn column(line: &str, end: &str) -> u32 {
     (line.chars().count() - end.chars().count()) as u32 + 1
 }
 
-/// It needs a unit: `DEADLINE=4` is hardly meant as seconds.
+/// It needs a unit: `DEADLINE=4` is hardly meant as seconds, nor 0 as no time at all.
 fn time(value: &str) -> Result<Option<Duration>, Message> {
     if value.is_empty() {
         return Ok(None);
     }
-    let time = humantime::parse_duration(value).map_err(|_| msg!("a time, e.g. 90s, 4m or 2h"))?;
-    Ok(Some(time))
+    match humantime::parse_duration(value) {
+        Ok(time) if !time.is_zero() => Ok(Some(time.min(LONGEST_TIME))),
+        _ => Err(msg!("a time, e.g. 90s, 4m or 2h")),
+    }
 }
 
 /// A number without a unit is seconds.
@@ -268,7 +273,7 @@ mod tests {
             assert_eq!(settings.wait, Some(Duration::from_secs(5400)), "{text}");
             assert!(faults.is_empty(), "{faults:?}");
         }
-        for text in ["DEADLINE=240", "DEADLIN=4m", "DEADLINE=soon"] {
+        for text in ["DEADLINE=240", "DEADLIN=4m", "DEADLINE=soon", "DEADLINE=0"] {
             let (settings, faults) = read(SettingsFile::Evacuation, text);
             assert_eq!((settings.deadline, faults.len()), (None, 1), "{text}");
         }

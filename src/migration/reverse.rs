@@ -48,7 +48,7 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
     };
     let (looked, early) = look_while_asking(&mut session, depth);
     let (host_state, mut here) = looked?;
-    if !how.dry_run && adopt(&mut session, &host_state, &here)? {
+    if adopt(&mut session, &host_state, &here, how.dry_run)? {
         return Ok(Exit::Done);
     }
     if let Some(exit) = at_home(context, &here)? {
@@ -345,14 +345,25 @@ fn adopt(
     session: &mut Session<'_>,
     host_state: &HostState,
     glance: &DomuSnapshot,
+    is_dry_run: bool,
 ) -> CommandResult<bool> {
     if !glance.is_visited() || glance.running().is_none() {
         return Ok(false);
     }
     let here = session.look_in(host_state)?;
-    let Some(former) = DomuOnHost::of(&here).retired_home() else {
+    let on = DomuOnHost::of(&here);
+    let Some(former) = on.retired_home().filter(|_| on.lists_as_own()) else {
         return Ok(false);
     };
+    if is_dry_run {
+        let text = msg!(
+            "Dry run: no changes made. {} would become the home of {}.",
+            here.host,
+            here.domu
+        );
+        session.context.out(text);
+        return Ok(true);
+    }
     let clear = Step::here(Action::ClearStatus);
     session.execute(former, &[clear]).map_err(failed)?;
     session.context.out(msg!(

@@ -281,6 +281,11 @@ impl<'a> Domu<'a> {
                     Some(Problem::StoppedAway(host, fix))
                 }
             }
+            MigrationState::Passed
+                if on.has_forwarded_for_retired_home() && self.rows().count() == 1 =>
+            {
+                Some(Problem::OutdatedEntry(row.clone()))
+            }
             MigrationState::Passed if self.is_at_home() => Some(Problem::BackHome {
                 home: self.home()?.clone(),
                 recorded: host,

@@ -198,16 +198,24 @@ impl<'a> DomuOnHost<'a> {
         }
     }
 
-    /// For a visitor that the table here has as its own: its home, if drbd.conf no longer names that.
+    /// The home by the state file, if drbd.conf no longer names it.
     pub(crate) fn retired_home(&self) -> Option<&'a HostName> {
         let row = self.row.filter(|row| !row.is_unfinished())?;
         let home = row.home_seen_from(self.host);
-        let is_retired = row.state == MigrationState::Visiting
-            && self.lists_as_own()
-            && !self.listed?.iter().any(|host| host.same_host(home))
+        let is_retired = !home.same_host(self.host)
+            && !self
+                .listed
+                .into_iter()
+                .flatten()
+                .any(|it| it.same_host(home))
             && !self.disks.is_empty()
             && self.disks.iter().all(|disk| !disk.may_be_on(home));
         is_retired.then_some(home)
+    }
+
+    /// This host has only forwarded the domU, for such a home.
+    pub(crate) fn has_forwarded_for_retired_home(&self) -> bool {
+        self.row_is(MigrationState::Passed) && self.retired_home().is_some()
     }
 
     pub(crate) fn is_home(&self) -> bool {

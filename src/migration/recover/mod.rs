@@ -12,7 +12,7 @@ use crate::cli::common::Verbosity;
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::fleet::Domu;
+use crate::core::fleet::{Domu, DomuOnHost};
 use crate::core::history::Operation;
 use crate::core::migrate_tab;
 use crate::core::migration::outcome::Outcome;
