@@ -71,7 +71,7 @@ impl<'a> Domu<'a> {
                 let is_outdated =
                     |it: &DomuProblem| matches!(it.problem, Problem::OutdatedEntry(_));
                 problems.retain(|problem| match problem {
-                    Problem::SecondCopy(_) => true,
+                    Problem::SecondCopy(_) | Problem::Slowed => true,
                     Problem::Interrupted(..) => found.iter().any(is_outdated),
                     Problem::StandAlone => is_third,
                     other => !other.is_for_recover(),
