@@ -317,6 +317,7 @@ fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
                     there.host,
                     disk.target
                 ),
+                DiskUse::KeptOff => of_stopped_domu(user, disk),
                 _ => msg!("{} uses {} on {}", user.domu, disk.target, there.host),
             };
             return Err(Evidence::new(what, [correct_copied_config()]));
@@ -331,6 +332,7 @@ pub(super) fn used_here(facts: &StartFacts<'_>) -> Option<Evidence> {
         if let Some(disk) = taken_by(facts, user) {
             let what = match user.how {
                 DiskUse::Locked => msg!("{} may be starting here with {}", user.domu, disk.target),
+                DiskUse::KeptOff => of_stopped_domu(user, disk),
                 _ => msg!("{} uses {} here", user.domu, disk.target),
             };
             return Some(Evidence::new(what, [correct_copied_config()]));
@@ -342,11 +344,24 @@ pub(super) fn used_here(facts: &StartFacts<'_>) -> Option<Evidence> {
 /// Of two domUs that start together on one disk, at least one finds the other's lock. The guest of a cold
 /// move has held its lock since it last ran, so the other one is that which waits.
 fn taken_by<'a>(facts: &StartFacts<'a>, user: &DiskUser) -> Option<&'a DiskSeen> {
-    let gives_way = user.how == DiskUse::Locked && facts.cause.is_cold_move();
+    let gives_way = match user.how {
+        DiskUse::Running | DiskUse::BetweenDomains => false,
+        DiskUse::Locked => facts.cause.is_cold_move(),
+        // A person may give the disk to another domU.
+        DiskUse::KeptOff => !facts.cause.heeds_stop(),
+    };
     if user.domu == *facts.domu || gives_way {
         return None;
     }
     user.takes_from(facts.disks)
+}
+
+fn of_stopped_domu(user: &DiskUser, disk: &DiskSeen) -> Message {
+    msg!(
+        "{} is also a disk of {}, which was stopped on purpose",
+        disk.target,
+        user.domu
+    )
 }
 
 fn correct_copied_config() -> Advice {
