@@ -197,6 +197,9 @@ fn migrate_all(
         let obstacles = obstacles(context, &domu, us);
         if obstacles.is_empty() && !args.except.contains(&domu.name) {
             visitors.extend(visitor(context, &cluster, &domu));
+            if cluster.refusal(&domu.name).is_none() {
+                exits.extend(tell_if_down(context, &domu, us));
+            }
         }
         exits.extend(obstacles);
     }
@@ -250,6 +253,15 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
         session::tell_note(context, &domu.name, &found.note(us));
     }
     exits
+}
+
+/// After the return of a host, "nothing to migrate" must not pass for "all is well". Returns an exit code
+/// for a domU that has ended away from its home, and so was not brought there.
+fn tell_if_down(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Option<Exit> {
+    let mut problems = domu.problems().into_iter();
+    let found = problems.find(|it| it.problem.is_only_a_stop())?;
+    session::tell_note(context, &domu.name, &found.note(us));
+    matches!(found.problem, Problem::StoppedAway(..)).then_some(Exit::Undecided)
 }
 
 /// Its host and its home, if it runs on another host than its home and both answer.
