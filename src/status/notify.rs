@@ -3,11 +3,11 @@
 
 use crate::cli::status::StatusArgs;
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::fleet::{DomuState, Severity};
+use crate::core::fleet::{DomuState, DrbdHealth, Severity};
 use crate::core::message::ToMessage;
 use crate::host::context::Context;
 use crate::msg;
-use crate::status::report::{ProblemReport, ReportEntry};
+use crate::status::report::{DomuSummary, ProblemReport, ReportEntry};
 use crate::system::{Call, To};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -98,8 +98,17 @@ fn is_seen(about: &str, args: &StatusArgs, report: &ProblemReport, result: &Comm
             state,
             DomuState::Migrating | DomuState::Unreachable | DomuState::CutOff | DomuState::Unknown
         ),
+        // Such a resource may since be listed with its domU, which then has the problem.
+        None if about == "DRBD" && report.domus.iter().any(lacks_a_peer) => false,
         None => args.domus.iter().all(|word| word == "ALL"),
     }
+}
+
+fn lacks_a_peer(domu: &DomuSummary) -> bool {
+    matches!(
+        domu.drbd,
+        DrbdHealth::Degraded | DrbdHealth::NotConnected | DrbdHealth::StandAlone
+    )
 }
 
 /// The key of a problem, and its text. The key has no times and figures, because they change
