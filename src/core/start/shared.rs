@@ -317,7 +317,6 @@ fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
                     there.host,
                     disk.target
                 ),
-                DiskUse::KeptOff => of_stopped_domu(user, disk),
                 _ => msg!("{} uses {} on {}", user.domu, disk.target, there.host),
             };
             return Err(Evidence::new(what, [correct_copied_config()]));
@@ -332,7 +331,6 @@ pub(super) fn used_here(facts: &StartFacts<'_>) -> Option<Evidence> {
         if let Some(disk) = taken_by(facts, user) {
             let what = match user.how {
                 DiskUse::Locked => msg!("{} may be starting here with {}", user.domu, disk.target),
-                DiskUse::KeptOff => of_stopped_domu(user, disk),
                 _ => msg!("{} uses {} here", user.domu, disk.target),
             };
             return Some(Evidence::new(what, [correct_copied_config()]));
@@ -344,24 +342,11 @@ pub(super) fn used_here(facts: &StartFacts<'_>) -> Option<Evidence> {
 /// Of two domUs that start together on one disk, at least one finds the other's lock. The guest of a cold
 /// move has held its lock since it last ran, so the other one is that which waits.
 fn taken_by<'a>(facts: &StartFacts<'a>, user: &DiskUser) -> Option<&'a DiskSeen> {
-    let gives_way = match user.how {
-        DiskUse::Running | DiskUse::BetweenDomains => false,
-        DiskUse::Locked => facts.cause.is_cold_move(),
-        // A person may give the disk to another domU.
-        DiskUse::KeptOff => !facts.cause.heeds_stop(),
-    };
+    let gives_way = user.how == DiskUse::Locked && facts.cause.is_cold_move();
     if user.domu == *facts.domu || gives_way {
         return None;
     }
     user.takes_from(facts.disks)
-}
-
-fn of_stopped_domu(user: &DiskUser, disk: &DiskSeen) -> Message {
-    msg!(
-        "{} is also a disk of {}, which was stopped on purpose",
-        disk.target,
-        user.domu
-    )
 }
 
 fn correct_copied_config() -> Advice {
@@ -403,27 +388,30 @@ pub(super) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence> {
     None
 }
 
-/// The config at its home no longer has the domU's first disk here, as after a move to a resource of its
-/// own. That disk has been left behind with old data.
+/// The config at its home no longer has a disk of the one here, as after a move to a resource of its own.
+/// That disk has been left behind with old data.
 pub(super) fn disk_given_up_at_home(facts: &StartFacts<'_>) -> Option<Evidence> {
     if facts.residence == Residence::Here || facts.cause.is_cold_move() {
         return None;
     }
-    let (first, _) = written_on_drbd(facts.disks).next()?;
-    let DiskKind::Shared(ours) = first.kind() else {
-        return None;
-    };
     let home = facts.answers.seen.iter().find(|there| there.is_at_home())?;
-    let is_it = |disk: &DiskSeen| {
-        let mut stack = disk.stack.iter();
-        disk.target == first.target || disk.is_missing() || stack.any(|it| it.extent == ours.extent)
-    };
-    if !home.disks.iter().any(DiskSeen::is_on_drbd) || home.disks.iter().any(is_it) {
+    if !home.disks.iter().any(DiskSeen::is_on_drbd) || home.disks.iter().any(DiskSeen::is_missing) {
         return None;
     }
-    let what = msg!("its config on {} does not have {}", home.host, first.target);
-    let sync = Advice::Fix(format!("xen-migrate check {} --sync", facts.domu));
-    Some(Evidence::new(what, [sync.on(&home.host)]))
+    for (ours, _) in written_on_drbd(facts.disks) {
+        let DiskKind::Shared(stack) = ours.kind() else {
+            continue;
+        };
+        let is_it = |theirs: &DiskSeen| {
+            theirs.target == ours.target || theirs.stack.iter().any(|it| it.extent == stack.extent)
+        };
+        if !home.disks.iter().any(is_it) {
+            let what = msg!("its config on {} does not have {}", home.host, ours.target);
+            let sync = Advice::Fix(format!("xen-migrate check {} --sync", facts.domu));
+            return Some(Evidence::new(what, [sync.on(&home.host)]));
+        }
+    }
+    None
 }
 
 /// That host may know that a volume has grown, or has a snapshot. Writes here would bypass that.

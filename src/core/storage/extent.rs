@@ -55,8 +55,6 @@ pub enum DiskUse {
     BetweenDomains,
     /// A process has its lock, and may be starting it.
     Locked,
-    /// `stop` keeps it off, perhaps for a backup of that disk.
-    KeptOff,
     #[default]
     #[serde(other)]
     Running,

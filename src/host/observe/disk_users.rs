@@ -9,7 +9,7 @@ use crate::core::xen::is_stub_domain;
 use crate::host::observe::block_layers;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::shared_resources::writer;
-use crate::host::store::{domu_lock, domu_notes};
+use crate::host::store::domu_lock;
 use crate::system::System;
 use crate::xen;
 use std::collections::HashSet;
@@ -100,8 +100,7 @@ impl HostState {
         {
             Some(DiskUse::Locked)
         } else {
-            let mark = domu_notes::read(system, domu).ok()?.mark?;
-            mark.off.then_some(DiskUse::KeptOff)
+            None
         }
     }
 
