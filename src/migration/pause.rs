@@ -102,7 +102,8 @@ impl<'a, 'p> PauseWatch<'a, 'p> {
             CopyNote::WouldTake(time) => {
                 self.cancelled = Some(msg!(
                     "the last copy would take {}, more than --max-pause",
-                    seconds(time)
+                    // Rounded up, or it could read as the limit itself.
+                    seconds(time.next_multiple_of(100))
                 ));
             }
             CopyNote::TooLong => {

@@ -285,6 +285,36 @@ fn little_is_sent_before_the_first_receipt() {
     });
 }
 
+/// As while the follower waits for `xl list`.
+#[test]
+fn the_stream_goes_on_while_its_follower_is_busy() {
+    let (root, real) = system();
+    let ssh = script_in(
+        root.path(),
+        r"echo banner; until [ -e busy ]; do sleep 0.01; done
+          while [ $(head -c 256 | wc -c) -gt 0 ]; do printf '\6'; done",
+    );
+    let sent = example(32 << 20);
+    let (written, is_written) = std::sync::mpsc::channel();
+    let mut has_gone_on = None;
+    let follower = StreamFollower {
+        guards_end: false,
+        steers: false,
+        on_event: &mut |_| {
+            has_gone_on.get_or_insert_with(|| {
+                fs::write(root.path().join("busy"), "").unwrap();
+                is_written.recv_timeout(Duration::from_secs(120)).is_ok()
+            });
+            Steering::On
+        },
+    };
+    send_followed(&real, &ssh, "", follower, move |mut xl| {
+        xl.stream.write_all(&sent).unwrap();
+        written.send(()).unwrap();
+    });
+    assert_eq!(has_gone_on, Some(true));
+}
+
 #[test]
 fn without_frames_both_directions_stay_as_they_are() {
     let (root, real) = system();

@@ -4,9 +4,11 @@
 mod bandwidth;
 mod events;
 pub(crate) mod receiver;
+mod return_path;
 pub(crate) mod sender;
 
 use rustix::pipe::fcntl_setpipe_size;
+use std::io::{self, Read};
 use std::os::fd::AsFd;
 
 /// For a pipe whose content no receipt accounts for. What waits there when the domU is suspended
@@ -19,6 +21,17 @@ const MORE_FRAMES: usize = 4;
 /// Makes room for so many frames. It also works with a smaller pipe.
 fn widen(pipe: impl AsFd, frames: usize) {
     let _ = fcntl_setpipe_size(pipe, frames * crate::core::wire::frames::LARGEST);
+}
+
+/// `None` at the end of the input.
+fn read_some<'a>(from: &mut impl Read, buffer: &'a mut [u8]) -> Option<&'a [u8]> {
+    loop {
+        match from.read(buffer) {
+            Ok(count @ 1..) => return Some(&buffer[..count]),
+            Err(why) if why.kind() == io::ErrorKind::Interrupted => {}
+            Ok(0) | Err(_) => return None,
+        }
+    }
 }
 
 /// Whether the processor has instructions for AES-GCM.

@@ -10,24 +10,26 @@ use crate::core::wire::choice::{Backlog, Chooser};
 use crate::core::wire::frames::{FrameEncoder, Packing};
 use crate::core::wire::options::{Compression, WireOptions};
 use crate::core::wire::pace;
-use crate::core::wire::receipts::{ReceiptFilter, RecentReceipts};
+use crate::core::wire::receipts::RecentReceipts;
 use crate::system::real::{RealSystem, now};
-use crate::system::signals::is_readable;
 use crate::system::wire::bandwidth::Bandwidth;
 use crate::system::wire::events::{self, Listener, Reporter};
-use crate::system::wire::{FEW_FRAMES, MORE_FRAMES, widen};
+use crate::system::wire::return_path::ReturnPath;
+use crate::system::wire::{FEW_FRAMES, MORE_FRAMES, read_some, widen};
 use crate::system::{Call, CallError, Flow, Output, StreamFollower, System};
 use crate::system::{process, transport};
 use rustix::process::{Pid, Signal};
 use std::fs::File;
-use std::io::{self, Read, Write};
-use std::iter;
-use std::os::fd::AsFd;
-use std::process::{Child, ChildStdin, ChildStdout, ExitStatus, Stdio};
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::io::{self, Write};
+use std::os::fd::{AsFd, OwnedFd};
+use std::process::{Child, ChildStdin, ExitStatus, Stdio};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
+
+/// After so long the sending thread looks for receipts itself.
+const RECEIPTS_ARE_LATE: Duration = Duration::from_millis(2);
 
 /// What connects this process with `xl migrate`.
 pub(crate) struct XlPipes {
@@ -82,6 +84,10 @@ pub(crate) fn send_between(
         return Err(process::not_started(ssh, &"it has no pipes"));
     };
     let (confirm, receipts) = channel();
+    let from_ssh = OwnedFd::from(from_ssh);
+    let watched = from_ssh.try_clone();
+    let watched = watched.map_err(|why| process::not_started(ssh, &why))?;
+    let answers = ReturnPath::new(from_ssh.into(), xl.answers, has_frames.then_some(confirm));
     let tally = Arc::new(Mutex::new(Tally {
         totals: WireTotals::default(),
         log: Some(xl.log),
@@ -93,6 +99,7 @@ pub(crate) fn send_between(
         chooser: Chooser::new(compression, strongest),
         bandwidth: options.limit().map(|rate| Bandwidth::new(real, rate)),
         receipts,
+        answers: answers.clone(),
         confirmed: 0,
         recent: RecentReceipts::default(),
         began: now(),
@@ -103,91 +110,50 @@ pub(crate) fn send_between(
     thread::Builder::new()
         .spawn(move || pump.run())
         .map_err(|why| process::not_started(ssh, &why))?;
-    let answers = ReturnPath {
-        from: from_ssh,
-        to: xl.answers,
-        filter: ReceiptFilter::Banner,
-        confirm: has_frames.then_some(confirm),
-        confirmed: 0,
-    };
-    let status = supervise(real, ssh, &mut child, answers, listener)?;
+    let status = supervise(real, ssh, &mut child, &answers, watched, listener);
+    answers.close();
+    let status = status?;
     // The end of a stream of an unknown format is known only now.
     lock(&tally).report();
     Ok(process::output(status, Vec::new(), Vec::new()))
 }
 
-/// Copies the answers until ssh has ended. SIGTERM ends it, and so does the listener.
+/// Copies the answers until ssh has ended. SIGTERM ends it, and so does the listener. `from_ssh` is only
+/// waited for.
 fn supervise(
     real: &RealSystem,
     ssh: &Call,
     child: &mut Child,
-    answers: ReturnPath,
+    answers: &ReturnPath,
+    from_ssh: OwnedFd,
     mut listener: Listener<'_>,
 ) -> Result<ExitStatus, CallError> {
     let exit = process::exit_fd(child);
-    let mut answers = Some(answers);
+    let mut from_ssh = Some(from_ssh);
     let mut kill_at = None;
     loop {
         // Before the answers, so that none is left behind.
         let status = process::exit_status(ssh, child)?;
-        answers.take_if(|answers| !answers.copy());
+        let confirmed = answers.copy();
         if let Some(status) = status {
             return Ok(status);
         }
-        // Once xl may have heard that the target is ready, it is too late to end the stream.
-        let given_up = answers.take_if(|answers| {
-            listener.follow(answers.confirmed) == Flow::Stop
-                && answers.filter != ReceiptFilter::Over
-        });
-        if (given_up.is_some() || real.stopping()) && kill_at.is_none() {
+        let is_given_up =
+            confirmed.is_some_and(|it| listener.follow(it) == Flow::Stop) && answers.give_up();
+        if confirmed.is_none() || is_given_up {
+            from_ssh = None;
+        }
+        if (is_given_up || real.stopping()) && kill_at.is_none() {
             let _ = rustix::process::kill_process(Pid::from_child(child), Signal::TERM);
             kill_at = Some(now() + real.timeouts.term);
         }
         if kill_at.is_some_and(|time| now() >= time) {
             let _ = child.kill();
         }
-        let from_ssh = answers.iter().map(|answers| answers.from.as_fd());
         let at_most = exit.as_ref().map_or(process::POLL, |_| real.timeouts.tick);
-        let bell = listener.bell().filter(|_| answers.is_some());
-        let fds = from_ssh.chain(exit.iter().map(AsFd::as_fd)).chain(bell);
+        let bell = listener.bell().filter(|_| from_ssh.is_some());
+        let fds = from_ssh.iter().chain(&exit).map(AsFd::as_fd).chain(bell);
         real.signals.wait_for(fds, at_most.min(listener.interval()));
-    }
-}
-
-/// The answers of the target, from ssh to xl.
-struct ReturnPath {
-    from: ChildStdout,
-    to: File,
-    filter: ReceiptFilter,
-    /// Takes the receipts to the [`Pump`]. `None`: no more will come.
-    confirm: Option<Sender<u64>>,
-    confirmed: u64,
-}
-
-impl ReturnPath {
-    /// Copies what is there. False: ssh or xl has closed its end.
-    fn copy(&mut self) -> bool {
-        let mut buffer = [0; 4096];
-        while is_readable(iter::once(self.from.as_fd()), Duration::ZERO) == Ok(true) {
-            let Some(bytes) = read_some(&mut self.from, &mut buffer) else {
-                return false;
-            };
-            let (answers, confirmed) = match &self.confirm {
-                Some(_) => self.filter.split(bytes),
-                None => (bytes.to_vec(), 0),
-            };
-            self.confirmed += confirmed;
-            if let Some(confirm) = &self.confirm {
-                let _ = confirm.send(confirmed);
-            }
-            if self.filter == ReceiptFilter::Over {
-                self.confirm = None;
-            }
-            if self.to.write_all(&answers).is_err() {
-                return false;
-            }
-        }
-        true
     }
 }
 
@@ -199,6 +165,7 @@ struct Pump {
     chooser: Chooser,
     bandwidth: Option<Bandwidth>,
     receipts: Receiver<u64>,
+    answers: ReturnPath,
     /// The bytes of the stream that the target has confirmed.
     confirmed: u64,
     recent: RecentReceipts,
@@ -262,7 +229,7 @@ impl Pump {
         let sent = lock(&self.tally).totals.memory;
         let mut has_waited = false;
         while sent.saturating_sub(self.confirmed) >= self.window(round)
-            && let Ok(bytes) = self.receipts.recv()
+            && let Some(bytes) = self.next_receipt()
         {
             self.confirm(bytes);
             has_waited = true;
@@ -270,6 +237,17 @@ impl Pump {
         Backlog {
             in_flight: sent.saturating_sub(self.confirmed),
             has_waited,
+        }
+    }
+
+    /// `None`: no more will come.
+    fn next_receipt(&self) -> Option<u64> {
+        loop {
+            match self.receipts.recv_timeout(RECEIPTS_ARE_LATE) {
+                Ok(bytes) => return Some(bytes),
+                Err(RecvTimeoutError::Timeout) => self.answers.copy()?,
+                Err(RecvTimeoutError::Disconnected) => return None,
+            };
         }
     }
 
@@ -310,15 +288,4 @@ impl Tally {
 
 fn lock(tally: &Mutex<Tally>) -> MutexGuard<'_, Tally> {
     tally.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// `None` at the end of the input.
-fn read_some<'a>(from: &mut impl Read, buffer: &'a mut [u8]) -> Option<&'a [u8]> {
-    loop {
-        match from.read(buffer) {
-            Ok(count @ 1..) => return Some(&buffer[..count]),
-            Err(why) if why.kind() == io::ErrorKind::Interrupted => {}
-            Ok(0) | Err(_) => return None,
-        }
-    }
 }

@@ -35,6 +35,8 @@ pub(crate) struct Rounds<'a> {
     size: u64,
     copied: u64,
     sent: u64,
+    /// How long the link has gone on in this round while the transport ran a program.
+    ahead: Millis,
 }
 
 impl<'a> Rounds<'a> {
@@ -66,6 +68,7 @@ impl<'a> Rounds<'a> {
             size: memory,
             copied: memory,
             sent: memory,
+            ahead: 0,
         };
         rounds.tell(CopyEvent::Batch {
             round: 1,
@@ -85,7 +88,7 @@ impl<'a> Rounds<'a> {
         self.count_writes();
         self.number += 1;
         self.size = (std::mem::take(&mut self.dirty) / PAGE).max(1) * PAGE;
-        self.copied = 0;
+        (self.copied, self.ahead) = (0, 0);
     }
 
     pub(crate) fn is_round_over(&self) -> bool {
@@ -104,7 +107,9 @@ impl<'a> Rounds<'a> {
             end: self.sent,
             is_last,
         });
-        self.lab.pass(bytes / LINK);
+        let done = self.ahead.min(bytes / LINK);
+        self.ahead -= done;
+        self.lab.pass(bytes / LINK - done);
         if let Some(real) = self.lab.real_programs() {
             real.send_round(self.lab, self.id, self.copied - bytes, bytes);
         }
@@ -112,9 +117,11 @@ impl<'a> Rounds<'a> {
         if is_last {
             self.tell(CopyEvent::RoundEnds { sent: self.sent });
         }
+        let before = self.lab.clock();
         while self.tell(CopyEvent::Tick) == Steering::Hold {
             self.lab.pass(10);
         }
+        self.ahead += self.lab.clock() - before;
         if let Some(watch) = self.watch {
             watch.sent(self.sent);
         }
