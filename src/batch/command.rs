@@ -35,7 +35,7 @@ pub(crate) fn run(
     setbacks: &mut Setbacks,
 ) -> CommandResult<BatchEnd> {
     let _lock = lock::take(context, request)?;
-    let mut run = Run::new(context, request, session::host_state(context)?);
+    let mut run = Run::new(context, request, first_look(context, request)?);
     run.given_up = setbacks.given_up();
     // However many errors there are in one line.
     let lines: BTreeSet<u32> = run
@@ -88,6 +88,15 @@ pub(crate) fn run(
     ran?;
     run.given_up = setbacks.given_up();
     run.finish(&recovery, progress)
+}
+
+/// At a shutdown the host goes down even if it cannot be looked at, and must get no domU then.
+fn first_look(context: Context<'_>, request: &BatchRequest<'_>) -> CommandResult<HostState> {
+    if !request.is_shutdown() || request.is_dry_run() {
+        return session::host_state(context);
+    }
+    let looked = patiently(context, || session::host_state(context));
+    looked.inspect_err(|_| shutdown_mark::mark(context.system, context.console))
 }
 
 impl Run<'_> {
