@@ -5,8 +5,9 @@
 
 use crate::cli::status::CheckArgs;
 use crate::core::advice::Advice;
+use crate::core::drbd::Role;
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::fleet::HostAnswer;
+use crate::core::fleet::{Dependent, HostAnswer, links};
 use crate::core::health::{self, Finding, HostFacts, Key, KeyState, Level, Wanted};
 use crate::core::inventory::{Inventory, Scope};
 use crate::core::message::Message;
@@ -18,7 +19,7 @@ use crate::core::status_file::{MigrationState, Moment};
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::details::Inquiries;
-use crate::host::observe::inspect::{HostState, Purpose};
+use crate::host::observe::inspect::{HostState, LookError, Purpose};
 use crate::host::observe::inventory;
 use crate::host::store::{config_copies, settings, status_file};
 use crate::migration::session;
@@ -89,6 +90,7 @@ pub(super) fn look(
         let mut dependents = fleet::dependents(context, &host_state, &[])?;
         dependents.retain(|dependent| dependent.keeps_host_up());
         found.extend(dependents.iter().map(Finding::of_dependent));
+        found.extend(foreseen_dependents(context, &host_state, &dependents)?);
     }
     if everything {
         let known = fleet::known_domus(context, &host_state);
@@ -97,6 +99,43 @@ pub(super) fn look(
     }
     found.extend(settings::findings(context.system));
     Ok((here.host, found, checked))
+}
+
+/// The domUs here that would still need this host after `migrate ALL`, because another one is missing.
+fn foreseen_dependents(
+    context: Context<'_>,
+    host_state: &HostState,
+    known: &[Dependent],
+) -> Result<Vec<Finding>, LookError> {
+    let mut planned = Vec::new();
+    for (name, domu) in host_state.owners(context.system) {
+        let Some(replica) = host_state.drbd.shown(&name) else {
+            continue;
+        };
+        if replica.role == Role::Primary && !replica.is_connected() {
+            let links = links(replica, host_state.drbd.file(&name));
+            let mut targets = host_state
+                .table
+                .entry(&domu)
+                .into_iter()
+                .flat_map(|it| &it.hosts);
+            let target = targets.find(|host| {
+                links
+                    .iter()
+                    .any(|it| it.leads_to(host) && it.is_up_to_date())
+            });
+            planned.extend(target.map(|host| (name.clone(), host.clone())));
+        }
+    }
+    if planned.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut foreseen = fleet::dependents(context, host_state, &planned)?;
+    foreseen.retain(|it| it.keeps_host_up() && known.iter().all(|other| other.name != it.name));
+    Ok(foreseen
+        .iter()
+        .map(Finding::of_foreseen_dependent)
+        .collect())
 }
 
 pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {

@@ -2,6 +2,7 @@
 
 use crate::core::fleet::{Dependent, Fleet};
 use crate::core::health::{Finding, HostFacts};
+use crate::msg;
 
 /// A domU that hangs is not ready.
 pub(super) fn hangs(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
@@ -22,6 +23,22 @@ impl Finding {
         let note = dependent.note();
         let advice = note.advice.into_iter().next();
         Finding::fault(&dependent.name, "dependent", note.what, advice)
+    }
+
+    /// The same for a domU that is still here.
+    pub(crate) fn of_foreseen_dependent(dependent: &Dependent) -> Finding {
+        let note = dependent.note();
+        let what = msg!(
+            "after migrate ALL, this host must stay up: {} {}",
+            dependent.name,
+            note.what
+        );
+        Finding::warning(
+            &dependent.name,
+            "dependent",
+            what,
+            note.advice.into_iter().next(),
+        )
     }
 
     /// The domU of `web -> dom0-beta` or `web <- dom0-beta`, if this finds it ready.
