@@ -126,7 +126,7 @@ fn finds_nothing_against(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
         return Err(decision);
     }
     let wrong_disk = shared::other_disk_elsewhere(facts)
-        .or_else(|| shared::disk_given_up_at_home(facts))
+        .or_else(|| shared::disk_replaced_elsewhere(facts))
         .or_else(|| local_disks::objection(facts));
     match wrong_disk {
         Some(evidence) => Err(Decision::Wait(evidence)),

@@ -388,30 +388,43 @@ pub(super) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence> {
     None
 }
 
-/// The config at its home no longer has a disk of the one here, as after a move to a resource of its own.
-/// That disk has been left behind with old data.
-pub(super) fn disk_given_up_at_home(facts: &StartFacts<'_>) -> Option<Evidence> {
-    if facts.residence == Residence::Here || facts.cause.is_cold_move() {
+/// The config at its home, or on the host that had it last, has another disk in the place of one here, as
+/// after a move to a resource of its own. One of the two has been left behind with old data.
+pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence> {
+    if facts.cause.is_cold_move() {
         return None;
     }
-    let home = facts.answers.seen.iter().find(|there| there.is_at_home())?;
-    if !home.disks.iter().any(DiskSeen::is_on_drbd) || home.disks.iter().any(DiskSeen::is_missing) {
+    let keeps_it = |there: &&DomuSnapshot| {
+        there.is_visited()
+            || there.takeover().is_some()
+            || facts.residence != Residence::Here && there.is_at_home()
+    };
+    let there = facts.answers.seen.iter().find(keeps_it)?;
+    let theirs = there.disks.iter().as_slice();
+    if theirs.iter().any(DiskSeen::is_missing) {
         return None;
     }
-    for (ours, _) in written_on_drbd(facts.disks) {
-        let DiskKind::Shared(stack) = ours.kind() else {
-            continue;
-        };
-        let is_it = |theirs: &DiskSeen| {
-            theirs.target == ours.target || theirs.stack.iter().any(|it| it.extent == stack.extent)
-        };
-        if !home.disks.iter().any(is_it) {
-            let what = msg!("its config on {} does not have {}", home.host, ours.target);
-            let sync = Advice::Fix(format!("xen-migrate check {} --sync", facts.domu));
-            return Some(Evidence::new(what, [sync.on(&home.host)]));
-        }
-    }
-    None
+    // Without such a disk, one has only been added here.
+    only_in(theirs, facts.disks).next()?;
+    let is_shared = |disk: &&DiskSeen| matches!(disk.kind(), DiskKind::Shared(_));
+    let ours = only_in(facts.disks, theirs).find(is_shared)?;
+    let what = msg!("its config on {} does not have {}", there.host, ours.target);
+    let advice = Advice::Do(msg!(
+        "Compare the two configs, and copy the right one to the other host."
+    ));
+    Some(Evidence::new(what, [advice]))
+}
+
+/// The written disks on DRBD among `disks` that `others` has under no name.
+fn only_in<'a>(disks: &'a [DiskSeen], others: &[DiskSeen]) -> impl Iterator<Item = &'a DiskSeen> {
+    let is_same = |one: &DiskSeen, other: &DiskSeen| {
+        let stacks = one.stack.as_ref().zip(other.stack.as_ref());
+        one.target == other.target
+            || one.resource.is_some() && one.resource == other.resource
+            || stacks.is_some_and(|(one, other)| one.extent == other.extent)
+    };
+    let written = written_on_drbd(disks).map(|(disk, _)| disk);
+    written.filter(move |disk| !others.iter().any(|other| is_same(disk, other)))
 }
 
 /// That host may know that a volume has grown, or has a snapshot. Writes here would bypass that.
