@@ -204,7 +204,10 @@ fn fencing_without_helper(inventory: &Inventory, health: &Health, found: &mut Ve
 fn linstor(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
     let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
     let used = health.resources.iter().chain(shared);
-    let mut names = unique(used.map(|seen| &seen.replica.resource));
+    let disks = health.ends.iter().flat_map(|end| &end.disks);
+    let stacks = disks.filter_map(|disk| disk.stack.as_ref());
+    let below = stacks.flat_map(|stack| &stack.resources);
+    let mut names = unique(used.map(|seen| &seen.replica.resource).chain(below));
     names.retain(|name| health.managed_by_linstor.contains(name));
     if !names.is_empty() {
         let names = join(names, " ");
