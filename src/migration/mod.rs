@@ -15,6 +15,7 @@ mod pause;
 pub(crate) mod progress;
 pub mod receive;
 pub(crate) mod recover;
+mod retired;
 pub(crate) mod reverse;
 pub(crate) mod route;
 mod search;

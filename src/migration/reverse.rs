@@ -6,8 +6,8 @@ use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::fleet::{DomuOnHost, third_primary, twice_warning};
+use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::fleet::{third_primary, twice_warning};
 use crate::core::history::Operation;
 use crate::core::migration::Migration;
 use crate::core::migration::Transfer;
@@ -27,6 +27,7 @@ use crate::host::store::maintenance;
 use crate::host::store::shutdown_mark;
 use crate::host::store::{domu_notes, status_file};
 use crate::migration::fetch::{self, FetchRequest};
+use crate::migration::retired;
 use crate::migration::search::{Depth, Found, PeerLook, find};
 use crate::migration::session::{self, Session};
 use crate::migration::verbosity;
@@ -48,7 +49,7 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
     };
     let (looked, early) = look_while_asking(&mut session, depth);
     let (host_state, mut here) = looked?;
-    if adopt(&mut session, &host_state, &here, how.dry_run)? {
+    if retired::adopt(&mut session, &host_state, &here, how.dry_run)? {
         return Ok(Exit::Done);
     }
     if let Some(exit) = at_home(context, &here)? {
@@ -337,42 +338,6 @@ fn hosts_to_ask(
         return Err(Failure::new(Exit::Unreachable, text).advise(setup));
     }
     Ok(hosts)
-}
-
-/// Makes this host the home of a visitor that its table lists, if the former home has been retired. That
-/// host cannot fetch the domU any more, and nothing else would end the visit.
-fn adopt(
-    session: &mut Session<'_>,
-    host_state: &HostState,
-    glance: &DomuSnapshot,
-    is_dry_run: bool,
-) -> CommandResult<bool> {
-    if !glance.is_visited() || glance.running().is_none() {
-        return Ok(false);
-    }
-    let here = session.look_in(host_state)?;
-    let on = DomuOnHost::of(&here);
-    let Some(former) = on.retired_home().filter(|_| on.lists_as_own()) else {
-        return Ok(false);
-    };
-    if is_dry_run {
-        let text = msg!(
-            "Dry run: no changes made. {} would become the home of {}.",
-            here.host,
-            here.domu
-        );
-        session.context.out(text);
-        return Ok(true);
-    }
-    let clear = Step::here(Action::ClearStatus);
-    session.execute(former, &[clear]).map_err(failed)?;
-    session.context.out(msg!(
-        "{} is now at home on {}, because {} no longer has its disks.",
-        here.domu,
-        here.host,
-        former
-    ));
-    Ok(true)
 }
 
 /// `Some` if the domU runs here already. Fails if it is here in another state.

@@ -253,6 +253,9 @@ impl<'a> Domu<'a> {
         if row.state.in_flight() {
             return Some(Problem::Interrupted(host, interruption(on, row)));
         }
+        if on.retired_peer().is_some() {
+            return Some(Problem::OutdatedEntry(row.clone()));
+        }
         if !row.open.is_empty() {
             let is_up = self.reach(&host) == Reach::Answered
                 || on.disks.iter().all(|disk| disk.replica.is_connected());
@@ -282,7 +285,9 @@ impl<'a> Domu<'a> {
                 }
             }
             MigrationState::Passed
-                if on.has_forwarded_for_retired_home() && self.rows().count() == 1 =>
+                if on.has_forwarded_for_retired_home()
+                    && self.reach(&host) == Reach::Answered
+                    && self.rows().count() == 1 =>
             {
                 Some(Problem::OutdatedEntry(row.clone()))
             }

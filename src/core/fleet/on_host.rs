@@ -202,15 +202,21 @@ impl<'a> DomuOnHost<'a> {
     pub(crate) fn retired_home(&self) -> Option<&'a HostName> {
         let row = self.row.filter(|row| !row.is_unfinished())?;
         let home = row.home_seen_from(self.host);
-        let is_retired = !home.same_host(self.host)
-            && !self
-                .listed
-                .into_iter()
-                .flatten()
-                .any(|it| it.same_host(home))
+        self.is_retired(home).then_some(home)
+    }
+
+    /// The host that a cleanup at home waits for, if drbd.conf no longer names it.
+    pub(crate) fn retired_peer(&self) -> Option<&'a HostName> {
+        let row = self.row.filter(|row| row.state == MigrationState::Here)?;
+        self.is_retired(&row.host).then_some(&row.host)
+    }
+
+    fn is_retired(&self, host: &HostName) -> bool {
+        let mut listed = self.listed.into_iter().flatten();
+        !host.same_host(self.host)
+            && !listed.any(|it| it.same_host(host))
             && !self.disks.is_empty()
-            && self.disks.iter().all(|disk| !disk.may_be_on(home));
-        is_retired.then_some(home)
+            && self.disks.iter().all(|disk| !disk.may_be_on(host))
     }
 
     /// This host has only forwarded the domU, for such a home.

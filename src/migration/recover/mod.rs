@@ -30,7 +30,7 @@ use crate::host::store::domu_lock;
 use crate::host::store::history::Recording;
 use crate::migration::search;
 use crate::migration::session::{self, Session, Settled};
-use crate::migration::{pause, reverse, verbosity};
+use crate::migration::{pause, retired, reverse, verbosity};
 use crate::msg;
 use crate::peer::{PeerFault, RemoteHost};
 use crate::start::takeover;
@@ -214,6 +214,9 @@ fn in_session(mut session: Session<'_>, domu: &DomuName, extent: Extent) -> Comm
             .advise(Advice::recover(domu)));
     };
     session.connect_peer(&peer);
+    if extent == Extent::Everything && retired::end_cleanup(&mut session, &here)? {
+        return in_session(session, domu, extent);
+    }
     let is_source = row.is_some_and(|row| row.state == MigrationState::Leaving);
     if !is_source && let Some(exit) = ask_peer(&mut session, &here, &peer, extent)? {
         return Ok(exit);
