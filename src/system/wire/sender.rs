@@ -134,6 +134,10 @@ fn supervise(
     loop {
         // Before the answers, so that none is left behind.
         let status = process::exit_status(ssh, child)?;
+        // If xl heard "ready" from an ssh that is about to end, it would not resume the guest.
+        if real.stopping() {
+            answers.give_up();
+        }
         let confirmed = answers.copy();
         if let Some(status) = status {
             return Ok(status);
