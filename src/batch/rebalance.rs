@@ -258,10 +258,20 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
 /// After the return of a host, "nothing to migrate" must not pass for "all is well". Returns an exit code
 /// for a domU that has ended away from its home, and so was not brought there.
 fn tell_if_down(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Option<Exit> {
-    let mut problems = domu.problems().into_iter();
-    let found = problems.find(|it| it.problem.is_only_a_stop())?;
-    session::tell_note(context, &domu.name, &found.note(us));
-    matches!(found.problem, Problem::StoppedAway(..)).then_some(Exit::Undecided)
+    let is_up = matches!(domu.location, Location::On(_, domain) if domain.state.executes());
+    let mut problems = domu.problems();
+    problems.retain(|it| !is_up || it.problem.is_hang());
+    let mut exit = None;
+    for found in problems {
+        session::tell_note(context, &domu.name, &found.note(us));
+        let is_away = domu.home().is_some_and(|home| !home.same_host(&found.host));
+        match found.problem {
+            Problem::StoppedAway(..) => exit = Some(Exit::Undecided),
+            Problem::Crashed(_) if is_away => exit = Some(Exit::Undecided),
+            _ => {}
+        }
+    }
+    exit
 }
 
 /// Its host and its home, if it runs on another host than its home and both answer.

@@ -33,8 +33,13 @@ fn take_back_elsewhere(context: Context<'_>, host: &HostName) -> Exit {
     let fleet = match fleet::ask_all(context, &[]) {
         Ok(fleet) => fleet,
         Err(why) => {
-            context.warn(msg!("Warning: {}", why.after_a_change()));
-            return Exit::Done;
+            let why = why.after_a_change();
+            context.err(msg!(
+                "{} may still count as dead on other hosts: {}",
+                host,
+                why
+            ));
+            return Exit::Partly;
         }
     };
     let is_third = |other: &HostName| {

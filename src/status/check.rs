@@ -101,7 +101,7 @@ pub(super) fn look(
     Ok((here.host, found, checked))
 }
 
-/// The domUs here that would still need this host after `migrate ALL`, because another one is missing.
+/// The domUs here that would still need this host after `migrate ALL`.
 fn foreseen_dependents(
     context: Context<'_>,
     host_state: &HostState,
@@ -112,7 +112,7 @@ fn foreseen_dependents(
         let Some(replica) = host_state.drbd.shown(&name) else {
             continue;
         };
-        if replica.role == Role::Primary && !replica.is_connected() {
+        if replica.role == Role::Primary {
             let links = links(replica, host_state.drbd.file(&name));
             let mut targets = host_state
                 .table
