@@ -400,7 +400,9 @@ impl DomuProblem {
                 "cleanup pending, dual-primary mode of {} is still enabled",
                 join(open, ", ")
             ),
-            Problem::PeerNotTold(host) => msg!("{} has not been told yet that it runs here", host),
+            Problem::PeerNotTold(host) => {
+                msg!("{} has not been told yet that it was started here", host)
+            }
             Problem::RunsHereButRecordedOn(host) => {
                 msg!("running here, but the state file says it is on {}", host)
             }
