@@ -74,8 +74,11 @@ impl Words {
             return;
         };
         if typed.contains(&"--not-dead") {
+            // It takes the word back on every host that it reaches.
+            let is_told =
+                |host: &str| host == ran.host || was_disturbed || fleet.ssh_path(&ran.host, host);
             self.promised
-                .retain(|word| word.said_on != ran.host || !typed.contains(&word.dead));
+                .retain(|word| !is_told(word.said_on) || !typed.contains(&word.dead));
             return;
         }
         for domu in &site.domus {
