@@ -8,8 +8,8 @@ use crate::core::wire::options::WireOptions;
 use crate::core::xen::Toolstack;
 use crate::host::act::cap::Throttle;
 use crate::migration::handover::HandoverGuard;
-use crate::system::System;
-use crate::xen;
+use crate::system::{Background, System};
+use crate::xen::{self, argv};
 
 pub struct Governor<'a> {
     system: &'a dyn System,
@@ -24,6 +24,8 @@ pub struct Governor<'a> {
     /// For a domU on a shared resource.
     guard: Option<HandoverGuard<'a>>,
     is_refused: bool,
+    /// The `xl list` that answers the controller's doubt.
+    listing: Option<Box<dyn Background + 'a>>,
 }
 
 impl<'a> Governor<'a> {
@@ -47,6 +49,7 @@ impl<'a> Governor<'a> {
                 .as_ref()
                 .map(|target| HandoverGuard::new(system, &cli.shared, target)),
             is_refused: false,
+            listing: None,
         }
     }
 
@@ -64,16 +67,13 @@ impl<'a> Governor<'a> {
         if self.is_refused {
             return Steering::Stop;
         }
-        let mut steering = self.controller.on_event(self.system.clock(), event);
-        if event == CopyEvent::Tick && self.controller.take_doubt() {
-            match self.is_suspended() {
-                Some(true) => {
-                    self.controller.guest_is_suspended();
-                    steering = Steering::Stop;
-                }
-                Some(false) => self.controller.guest_runs(),
-                None => {}
-            }
+        if event == CopyEvent::Tick {
+            self.answer_doubt();
+        }
+        let steering = self.controller.on_event(self.system.clock(), event);
+        // To wait for the answer would lengthen the round, and the guest would seem busier than it is.
+        if event == CopyEvent::Tick && self.listing.is_none() && self.controller.take_doubt() {
+            self.listing = Some(self.system.start(&argv::list(Toolstack::Xl)));
         }
         for note in self.controller.take_notes() {
             self.note(&note);
@@ -99,11 +99,17 @@ impl<'a> Governor<'a> {
         }
     }
 
-    /// `None`: `xl` does not tell.
-    fn is_suspended(&self) -> Option<bool> {
-        let domains = xen::domains(self.system, Toolstack::Xl).ok()?;
-        let domain = domains.iter().find(|it| Some(it.id) == self.domid)?;
-        Some(domain.state.is_suspended())
+    fn answer_doubt(&mut self) {
+        let Some(answer) = self.listing.as_mut().and_then(|it| it.answer()) else {
+            return;
+        };
+        self.listing = None;
+        let domains = xen::domains_told(Toolstack::Xl, answer).unwrap_or_default();
+        match domains.iter().find(|it| Some(it.id) == self.domid) {
+            Some(domain) if domain.state.is_suspended() => self.controller.guest_is_suspended(),
+            Some(_) => self.controller.guest_runs(),
+            None => {}
+        }
     }
 
     fn slow_to(&mut self, percent: u32) {

@@ -4,6 +4,7 @@
 //! All of it goes through the trait [`System`]. [`real`] is the machine itself; tests use a
 //! simulated one. Imports only `messages` and `core`.
 
+mod background;
 pub(crate) mod console;
 #[cfg(test)]
 pub(crate) mod fake;
@@ -68,6 +69,12 @@ pub trait System {
     fn run_beside(&self, call: &Call, work: &mut dyn FnMut()) -> Result<Output, CallError> {
         work();
         self.run(call)
+    }
+
+    /// Starts a program that changes nothing, and does not wait for it. It is killed when it breaks
+    /// its limit, or when its answer is no longer wanted.
+    fn start(&self, call: &Call) -> Box<dyn Background + '_> {
+        Box::new(Some(self.run(call)))
     }
 
     /// Runs a long program, and reports what it does while it runs.
@@ -262,6 +269,19 @@ pub struct Access {
     pub mode: u32,
     /// The owner is neither root nor the user of this process.
     pub foreign: bool,
+}
+
+/// A program of [`System::start`].
+pub trait Background {
+    /// `None` while it runs, and after the answer has been given.
+    fn answer(&mut self) -> Option<Result<Output, CallError>>;
+}
+
+/// One that has ended already.
+impl Background for Option<Result<Output, CallError>> {
+    fn answer(&mut self) -> Option<Result<Output, CallError>> {
+        self.take()
+    }
 }
 
 /// Holds a lock until it is dropped.

@@ -268,7 +268,7 @@ pub(crate) fn not_ended(call: &Call) -> CallError {
     }
 }
 
-fn too_much(call: &Call) -> CallError {
+pub(crate) fn too_much(call: &Call) -> CallError {
     CallError::TooMuch {
         call: call.to_string(),
         most: MOST_OUTPUT,

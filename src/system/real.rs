@@ -10,11 +10,12 @@ use crate::core::wire::frames::Packing;
 use crate::core::wire::options::WireOptions;
 use crate::messages::Language;
 use crate::system::StreamFollower;
+use crate::system::background::BackgroundProgram;
 use crate::system::signals::{Signals, is_readable};
 use crate::system::xenstore;
 use crate::system::{
-    Access, Call, CallError, Console, Flow, Holder, LockError, LockGuard, LockSignal, Output,
-    ProgramEvent, SleepEnd, StreamStage, System, To, WorkerEvent,
+    Access, Background, Call, CallError, Console, Flow, Holder, LockError, LockGuard, LockSignal,
+    Output, ProgramEvent, SleepEnd, StreamStage, System, To, WorkerEvent,
 };
 use crate::system::{
     files, lock, process, progress_bar, relay, service, wait, watch, wire, workers,
@@ -129,6 +130,10 @@ impl System for RealSystem {
 
     fn run_beside(&self, call: &Call, work: &mut dyn FnMut()) -> Result<Output, CallError> {
         process::run_beside(self, call, work)
+    }
+
+    fn start(&self, call: &Call) -> Box<dyn Background + '_> {
+        Box::new(BackgroundProgram::start(self, call))
     }
 
     fn watch(

@@ -76,6 +76,8 @@ pub(crate) struct Controller {
     live_round: usize,
     /// When [`Controller::take_doubt`] was last true.
     doubted: Duration,
+    /// The round that it was about, as long as that goes on.
+    doubted_round: Option<usize>,
     now: Duration,
     /// When the stream last moved.
     moved: Duration,
@@ -95,6 +97,7 @@ impl Controller {
             has_warned: false,
             live_round: 1,
             doubted: Duration::ZERO,
+            doubted_round: None,
             now: Duration::ZERO,
             moved: Duration::ZERO,
             notes: Vec::new(),
@@ -156,24 +159,32 @@ impl Controller {
     /// outlasts the limit may be the last copy. If the doubt gets no answer, it comes again later.
     pub(crate) fn take_doubt(&mut self) -> bool {
         let elapsed = self.rounds.all.last().map_or(0.0, |round| round.elapsed);
-        let has_doubt = matches!(self.phase, CopyPhase::Live | CopyPhase::Held(_))
+        let has_doubt = self.seems_live()
             && self.rounds.all.len() > self.live_round
             && self.is_too_long(Duration::from_secs_f64(elapsed))
             && self.is_too_long(self.now.saturating_sub(self.doubted));
         if has_doubt {
             self.doubted = self.now;
+            self.doubted_round = Some(self.rounds.all.len());
         }
         has_doubt
     }
 
-    /// One answer to [`Controller::take_doubt`].
+    /// One answer to [`Controller::take_doubt`]. If the round has ended meanwhile, the guest may
+    /// have been suspended only after it.
     pub(crate) fn guest_is_suspended(&mut self) {
-        self.cancel(CopyNote::TooLong);
+        if self.seems_live() && self.doubted_round == Some(self.rounds.all.len()) {
+            self.cancel(CopyNote::TooLong);
+        }
     }
 
     /// The other.
     pub(crate) fn guest_runs(&mut self) {
-        self.live_round = self.rounds.all.len();
+        self.live_round = self.doubted_round.unwrap_or(self.live_round);
+    }
+
+    fn seems_live(&self) -> bool {
+        matches!(self.phase, CopyPhase::Live | CopyPhase::Held(_))
     }
 
     pub(crate) fn take_notes(&mut self) -> Vec<CopyNote> {
@@ -266,6 +277,8 @@ impl Controller {
 
     fn end_round(&mut self) {
         self.moved = self.now;
+        // Even if this was the last copy, nothing is gained by cancelling it now.
+        (self.live_round, self.doubted_round) = (self.rounds.all.len(), None);
         if self.rounds.is_last_live(self.rounds.all.len()) {
             return self.gate();
         }

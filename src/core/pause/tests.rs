@@ -504,8 +504,13 @@ fn a_round_that_outlasts_the_limit_may_be_the_last_copy() {
     controller.on_event(at(12), batch(3, 3000 * PAGE, 6900 * PAGE));
     controller.on_event(at(14), CopyEvent::Tick);
     assert!(controller.take_doubt());
+    // An answer that comes late tells nothing of the next round.
+    controller.on_event(at(14), batch(4, 3000 * PAGE, 9900 * PAGE));
     controller.guest_is_suspended();
-    assert_eq!(controller.on_event(at(14), CopyEvent::Tick), Steering::Stop);
+    assert_eq!(controller.on_event(at(16), CopyEvent::Tick), Steering::On);
+    assert!(controller.take_doubt());
+    controller.guest_is_suspended();
+    assert_eq!(controller.on_event(at(16), CopyEvent::Tick), Steering::Stop);
 }
 
 #[test]

@@ -19,6 +19,28 @@ fn what_a_program_says_and_how_it_ends() {
     assert_eq!(output.stdout, "a\u{fffd}b");
 }
 
+/// The program ends only after its caller has gone on.
+#[test]
+fn one_in_the_background_answers_later_or_is_killed() {
+    let (root, real) = system();
+    let fifo = root.path().join("fifo").display().to_string();
+    assert!(real.run(&sh(&format!("mkfifo {fifo}"))).unwrap().ok());
+    let mut reader = real.start(&sh(&format!("cat {fifo}")));
+    assert!(reader.answer().is_none());
+    real.run(&sh(&format!("echo ping >{fifo}"))).unwrap();
+    let answer = until(&real, "it has ended", || reader.answer());
+    assert_eq!(answer.unwrap().stdout, "ping\n");
+
+    let mut late = real.start(&sh("exec sleep 1000").within(Duration::from_millis(50)));
+    let answer = until(&real, "its time is over", || late.answer());
+    assert!(matches!(answer, Err(CallError::TimedOut { .. })));
+
+    let unwanted = real.start(&sh(&format!("echo $$ >{fifo}; exec sleep 1000")));
+    let pid = real.run(&sh(&format!("cat {fifo}"))).unwrap().stdout;
+    drop(unwanted);
+    until(&real, "it is killed", || (!alive(&pid)).then_some(()));
+}
+
 /// The first two programs wait for each other, so they end only if they run at the same time.
 #[test]
 fn several_run_side_by_side_and_answer_in_their_order() {

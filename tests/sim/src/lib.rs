@@ -39,6 +39,7 @@ mod receivers;
 pub mod rename;
 pub mod script;
 pub mod system;
+mod watcher;
 
 #[cfg(test)]
 mod tests;

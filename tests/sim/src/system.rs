@@ -1,20 +1,20 @@
 //! Implements the trait [`System`] for a process on a simulated host.
 
+use crate::Lab;
 use crate::model::{Fleet, Lock, Millis, Pid, Quirk};
 use crate::programs::{self, Ctx, Printed, Relaying, Watching};
-use crate::{Killed, Lab};
-use std::cell::{Cell, RefCell};
+use crate::watcher::Watcher;
+use std::cell::RefCell;
 use std::io::{self, IsTerminal};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 use xen_drbd::core::message::Message;
 use xen_drbd::messages::Language;
 use xen_drbd::system::{
-    Access, Call, CallError, Console, ExitStatus, Flow, Holder, HolderState, Input, LockError,
-    LockGuard, LockSignal, Output, ProgramEvent, QuietAfter, SleepEnd, StreamStage, System, To,
-    WorkerEvent, limit_of_silence,
+    Access, Background, Call, CallError, Console, ExitStatus, Flow, Holder, HolderState, Input,
+    LockError, LockGuard, LockSignal, Output, ProgramEvent, SleepEnd, StreamStage, System, To,
+    WorkerEvent,
 };
 
 /// When simulated time begins: 2026-01-01 00:00:00 UTC.
@@ -22,6 +22,9 @@ const BEGINNING: u64 = 1_767_225_600;
 
 /// How long a call without a limit waits for a program that hangs.
 const FOR_EVER: Millis = 7_200_000;
+
+/// How long it takes to start a program.
+const START_TIME: Millis = 100;
 
 /// The system as seen by one process.
 pub struct SimSystem<'a> {
@@ -126,10 +129,21 @@ impl<'a> SimSystem<'a> {
         watched: bool,
         relay: Option<&dyn Relaying>,
     ) -> Result<Output, CallError> {
+        self.call_after(START_TIME, call, watcher, watched, relay)
+    }
+
+    fn call_after(
+        &self,
+        delay: Millis,
+        call: &Call,
+        watcher: &Watcher<'_>,
+        watched: bool,
+        relay: Option<&dyn Relaying>,
+    ) -> Result<Output, CallError> {
         let what = format!("run {call}");
         let number = self.lab.begin(&self.host, self.pid, &what);
         let began = self.lab.clock();
-        self.lab.pass(100);
+        self.lab.pass(delay);
         self.lab.exit_if_killed(&self.host, self.pid);
         let command = std::iter::once(&call.program)
             .chain(&call.args)
@@ -215,26 +229,7 @@ impl<'a> SimSystem<'a> {
         call: &Call,
         seen: &'w mut dyn FnMut(ProgramEvent<'_>) -> Flow,
     ) -> Watcher<'w> {
-        Watcher {
-            fleet: self.lab.shared(),
-            host: self.host.clone(),
-            pid: self.pid,
-            seen: RefCell::new(seen),
-            limit: call.limit,
-            quiet_limit: Cell::new(call.quiet_limit),
-            quiet_after: call.quiet_after,
-            turn_limit: call.turn_limit,
-            watches_xenstore: call.beside.as_ref().is_some_and(|beside| {
-                let failure = self
-                    .lab
-                    .with(|f| f.take_quirk(&self.host, &beside.to_string()));
-                beside.program == "xenstore-watch" && failure.is_none()
-            }),
-            sent_bytes: Cell::new(0),
-            began: self.lab.clock(),
-            last_event: Cell::new(self.lab.clock()),
-            stopped: Cell::new(false),
-        }
+        Watcher::new(self.lab, &self.host, self.pid, call, seen)
     }
 }
 
@@ -282,11 +277,34 @@ fn holder_of(lock: &Lock) -> Holder {
     holder
 }
 
+/// A program in the background has run already, but its answer takes the usual time.
+struct Delayed<'a> {
+    lab: &'a Lab,
+    due: Millis,
+    answer: Option<Result<Output, CallError>>,
+}
+
+impl Background for Delayed<'_> {
+    fn answer(&mut self) -> Option<Result<Output, CallError>> {
+        self.answer.take_if(|_| self.lab.clock() >= self.due)
+    }
+}
+
 impl System for SimSystem<'_> {
     fn run(&self, call: &Call) -> Result<Output, CallError> {
         let mut nobody = |_: ProgramEvent<'_>| Flow::On;
         let watcher = self.watcher(call, &mut nobody);
         self.call(call, &watcher, false, None)
+    }
+
+    fn start(&self, call: &Call) -> Box<dyn Background + '_> {
+        let mut nobody = |_: ProgramEvent<'_>| Flow::On;
+        let watcher = self.watcher(call, &mut nobody);
+        Box::new(Delayed {
+            lab: self.lab,
+            due: self.lab.clock() + START_TIME,
+            answer: Some(self.call_after(0, call, &watcher, false, None)),
+        })
     }
 
     /// Runs the calls one after the other, to be deterministic. The journal says how many would run
@@ -703,92 +721,5 @@ impl Drop for SimLock {
                 host.locks.remove(&self.name);
             }
         }
-    }
-}
-
-/// Passes the events of a running program to the code that watches it, and applies the limits.
-pub(crate) struct Watcher<'w> {
-    fleet: Rc<RefCell<Fleet>>,
-    host: String,
-    pid: Pid,
-    seen: RefCell<&'w mut dyn FnMut(ProgramEvent<'_>) -> Flow>,
-    limit: Option<Duration>,
-    quiet_limit: Cell<Option<Duration>>,
-    quiet_after: Option<QuietAfter>,
-    turn_limit: Option<Duration>,
-    watches_xenstore: bool,
-    sent_bytes: Cell<u64>,
-    began: Millis,
-    last_event: Cell<Millis>,
-    stopped: Cell<bool>,
-}
-
-impl Watcher<'_> {
-    fn report(&self, event: ProgramEvent<'_>) {
-        let alive = self.fleet.borrow().is_alive(&self.host, self.pid);
-        let Ok(mut seen) = self.seen.try_borrow_mut() else {
-            return;
-        };
-        if !alive || self.stopped.get() {
-            return;
-        }
-        // If the watching process is killed, its panic must not end processes of other hosts, which
-        // are further up on the stack.
-        match catch_unwind(AssertUnwindSafe(|| seen(event))) {
-            Ok(Flow::On) => {}
-            Ok(Flow::Stop) => self.stopped.set(true),
-            Err(payload) if payload.is::<Killed>() => {}
-            Err(other) => std::panic::resume_unwind(other),
-        }
-    }
-
-    fn clock(&self) -> Millis {
-        self.fleet.borrow().clock
-    }
-}
-
-impl Watching for Watcher<'_> {
-    fn line(&self, line: &str) {
-        self.last_event.set(self.clock());
-        if let Some(after) = self.quiet_after.filter(|it| line.contains(it.line)) {
-            self.quiet_limit.set(Some(after.limit));
-        }
-        self.report(ProgramEvent::Line(line));
-    }
-
-    fn sent(&self, bytes: u64) {
-        self.last_event.set(self.clock());
-        self.sent_bytes.set(bytes);
-        self.report(ProgramEvent::Sent(bytes));
-    }
-
-    fn tick(&self) {
-        self.report(ProgramEvent::Tick);
-        if !self.fleet.borrow().is_alive(&self.host, self.pid) {
-            return;
-        }
-        let now = self.clock();
-        let over = |limit: Option<Duration>, since: Millis| {
-            limit.is_some_and(|l| now - since >= l.as_millis() as Millis)
-        };
-        let quiet = limit_of_silence(
-            self.quiet_limit.get(),
-            self.turn_limit,
-            self.sent_bytes.get(),
-        );
-        if over(self.limit, self.began) || over(quiet, self.last_event.get()) {
-            self.stopped.set(true);
-        }
-    }
-
-    fn suspending(&self) {
-        if self.watches_xenstore {
-            self.report(ProgramEvent::LinesBeside(1));
-            self.report(ProgramEvent::LinesBeside(2));
-        }
-    }
-
-    fn is_stopped(&self) -> bool {
-        self.stopped.get()
     }
 }

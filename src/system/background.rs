@@ -1,0 +1,76 @@
+//! A program that runs while its caller goes on, see [`System::start`](crate::system::System::start).
+
+use crate::system::process;
+use crate::system::real::{RealSystem, now};
+use crate::system::running::Running;
+use crate::system::{Background, Call, CallError, Output};
+use rustix::process::Signal;
+use std::time::Instant;
+
+pub(crate) struct BackgroundProgram<'a> {
+    real: &'a RealSystem,
+    call: Call,
+    began: Instant,
+    /// `None`: its answer has been given.
+    program: Option<Result<Running, CallError>>,
+}
+
+impl<'a> BackgroundProgram<'a> {
+    pub(crate) fn start(real: &'a RealSystem, call: &Call) -> Self {
+        let command = process::command(real, call);
+        BackgroundProgram {
+            real,
+            call: call.clone(),
+            began: now(),
+            program: Some(command.and_then(|command| Running::start(real, call, command))),
+        }
+    }
+
+    fn broken_limit(&self, program: &Running) -> Option<CallError> {
+        if program.has_printed_too_much() {
+            return Some(process::too_much(&self.call));
+        }
+        let took = now().saturating_duration_since(self.began);
+        let limit = self.call.limit.filter(|limit| took >= *limit)?;
+        Some(CallError::TimedOut {
+            call: self.call.to_string(),
+            limit,
+            said: program.last_words(),
+        })
+    }
+}
+
+impl Background for BackgroundProgram<'_> {
+    fn answer(&mut self) -> Option<Result<Output, CallError>> {
+        let mut program = match self.program.take()? {
+            Ok(program) => program,
+            Err(why) => return Some(Err(why)),
+        };
+        program.read();
+        match program.status() {
+            Err(why) => return Some(Err(why)),
+            Ok(Some(status)) => {
+                program.read_rest(self.real);
+                if program.has_printed_too_much() {
+                    return Some(Err(process::too_much(&self.call)));
+                }
+                return Some(Ok(program.output(status)));
+            }
+            Ok(None) => {}
+        }
+        if let Some(why) = self.broken_limit(&program) {
+            program.send(Signal::KILL);
+            return Some(Err(why));
+        }
+        self.program = Some(Ok(program));
+        None
+    }
+}
+
+impl Drop for BackgroundProgram<'_> {
+    fn drop(&mut self) {
+        if let Some(Ok(program)) = &self.program {
+            program.send(Signal::KILL);
+        }
+    }
+}
