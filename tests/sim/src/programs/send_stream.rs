@@ -24,18 +24,25 @@ pub(crate) fn around<T>(
         lab.with(|f| f.start_process(host, &command, Stdin::Closed, None))
     });
     let system = SimSystem::new(lab, host, pid.unwrap_or(ctx.caller));
+    let begin = || Governor::new(&system, log, cli);
+    let governor = match pid {
+        Some(pid) => lab.catch_kill(pid, begin),
+        None => Some(begin()),
+    };
     let transport = Transport {
         lab,
         host,
         pid,
         xl: ctx.watch,
-        governor: RefCell::new(Governor::new(&system, log, cli)),
+        governor: RefCell::new(governor),
         has_ended: Cell::new(false),
     };
     let ended = ssh(&transport);
     if let Some(pid) = pid {
-        if transport.is_alive() {
-            lab.catch_kill(pid, || transport.governor.into_inner().finish());
+        if transport.is_alive()
+            && let Some(governor) = transport.governor.into_inner()
+        {
+            lab.catch_kill(pid, || governor.finish());
         }
         lab.with(|f| f.end_process(host, pid));
     }
@@ -48,7 +55,8 @@ struct Transport<'a> {
     pid: Option<Pid>,
     /// The watcher of xl.
     xl: Option<&'a dyn Watching>,
-    governor: RefCell<Governor<'a>>,
+    /// `None`: the process was killed as it began.
+    governor: RefCell<Option<Governor<'a>>>,
     has_ended: Cell<bool>,
 }
 
@@ -81,7 +89,10 @@ impl Watching for Transport<'_> {
     }
 
     fn copy(&self, event: CopyEvent) -> Steering {
-        let steer = || self.governor.borrow_mut().on_event(event);
+        let steer = || match self.governor.borrow_mut().as_mut() {
+            Some(governor) => governor.on_event(event),
+            None => Steering::Stop,
+        };
         let steering = match self.pid {
             Some(_) if self.is_stopped() => None,
             Some(pid) => self.lab.catch_kill(pid, steer),
