@@ -13,17 +13,17 @@ beats_go_on a
 say "--- a config for the whole device"
 on b 'sed "s/web/rescue/; s,/dev/guests/rescue,/dev/drbd0," /etc/xen/web.cfg >/etc/xen/rescue.cfg && xen-migrate start rescue'
 gives 3 "uses /dev/drbd0 on dom0-a"
+on a 'xl shutdown -w -a'
+gives 0
+until_on a '! xl list | grep -qE "^(web|mail) "' || fail "they do not shut down"
 # Without the volumes, only the label below DRBD shows that the resource is not that config's own.
-on b 'vgchange -an guests && xen-migrate failover web --reason test --dry-run'
+on b 'vgchange -an guests && xen-migrate start web'
 gives 3 "(/dev/guests/web) is not there"
 on b 'rm /etc/xen/rescue.cfg && vgchange -ay guests'
 gives 0
 shared_as_ever
 
 say "--- both Dom0s start both"
-on a 'xl shutdown -w -a'
-gives 0
-until_on a '! xl list | grep -qE "^(web|mail) "' || fail "they do not shut down"
 lives=2
 on_both 'mkdir -p /etc/xen/drbd-auto && cp /etc/xen/web.cfg /etc/xen/mail.cfg /etc/xen/drbd-auto/'
 on_both 'xen-drbd-auto start'
