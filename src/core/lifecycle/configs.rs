@@ -6,6 +6,7 @@ use crate::core::domu_config::settings::differences_in_words;
 use crate::core::message::Message;
 use crate::core::names::{ResourceName, join};
 use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
+use crate::core::storage::{DiskKind, only_in};
 use crate::core::xen::Toolstack;
 use crate::msg;
 
@@ -40,16 +41,41 @@ fn readable(host: &DomuSnapshot) -> Option<&ConfigSeen> {
 
 /// The DRBD disks of the domU on `source` that the config on `target` does not have. Started from
 /// that config it would run without them, or on their predecessors.
-pub(crate) fn missing_disks<'a>(
-    source: &'a DomuSnapshot,
-    target: &DomuSnapshot,
-) -> Vec<&'a ResourceName> {
+pub(crate) fn missing_disks(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<String> {
     let has = |name: &ResourceName| {
         let mut disks = target.disks.iter();
         disks.any(|disk| disk.resource.as_ref() == Some(name))
     };
     let used = source.disks.iter().filter_map(|d| d.resource.as_ref());
-    used.filter(|name| !has(name)).collect()
+    let mut missing: Vec<String> = used
+        .filter(|name| !has(name))
+        .map(ToString::to_string)
+        .collect();
+    for disk in only_in(
+        source.disks.iter().as_slice(),
+        target.disks.iter().as_slice(),
+    ) {
+        if matches!(disk.kind(), DiskKind::Shared(_)) {
+            missing.push(disk.target.clone());
+        }
+    }
+    missing
+}
+
+/// What to say of the config on `host`, which does not have these disks.
+pub(crate) fn lacks_disks(
+    host: &DomuSnapshot,
+    config: &ConfigSeen,
+    missing: &[String],
+) -> (Message, Advice) {
+    let seen = msg!("the config on {} lacks {}", host.host, join(missing, ", "));
+    let add = msg!(
+        "Give {} on {} the disks that {} is using.",
+        config.path,
+        host.host,
+        host.domu
+    );
+    (seen, Advice::Do(add))
 }
 
 /// What the running domU has and its config has not, so that it is lost at the next start.

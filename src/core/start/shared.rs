@@ -22,9 +22,7 @@ use crate::core::start::{
 };
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::shared::{SharedSplit, how_to_prepare, how_to_promote};
-use crate::core::storage::{
-    DiskKind, DiskUse, DiskUser, Exclusive, shared_resources_of, written_on_drbd,
-};
+use crate::core::storage::{DiskKind, DiskUse, DiskUser, Exclusive, only_in, shared_resources_of};
 use crate::msg;
 
 /// Why a disk is not there, as far as DRBD tells.
@@ -388,7 +386,7 @@ pub(super) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence> {
     None
 }
 
-/// The config at its home, or on the host that had it last, has another disk in the place of one here, as
+/// The config at its home, or on a host that keeps it, has another disk in the place of one here, as
 /// after a move to a resource of its own. One of the two has been left behind with old data.
 pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence> {
     if facts.cause.is_cold_move() {
@@ -401,9 +399,6 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence
     };
     let there = facts.answers.seen.iter().find(keeps_it)?;
     let theirs = there.disks.iter().as_slice();
-    if theirs.iter().any(DiskSeen::is_missing) {
-        return None;
-    }
     // Without such a disk, one has only been added here.
     only_in(theirs, facts.disks).next()?;
     let is_shared = |disk: &&DiskSeen| matches!(disk.kind(), DiskKind::Shared(_));
@@ -413,18 +408,6 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence
         "Compare the two configs, and copy the right one to the other host."
     ));
     Some(Evidence::new(what, [advice]))
-}
-
-/// The written disks on DRBD among `disks` that `others` has under no name.
-fn only_in<'a>(disks: &'a [DiskSeen], others: &[DiskSeen]) -> impl Iterator<Item = &'a DiskSeen> {
-    let is_same = |one: &DiskSeen, other: &DiskSeen| {
-        let stacks = one.stack.as_ref().zip(other.stack.as_ref());
-        one.target == other.target
-            || one.resource.is_some() && one.resource == other.resource
-            || stacks.is_some_and(|(one, other)| one.extent == other.extent)
-    };
-    let written = written_on_drbd(disks).map(|(disk, _)| disk);
-    written.filter(move |disk| !others.iter().any(|other| is_same(disk, other)))
 }
 
 /// That host may know that a volume has grown, or has a snapshot. Writes here would bypass that.

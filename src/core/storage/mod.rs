@@ -216,6 +216,26 @@ pub(crate) fn written_on_drbd(disks: &[DiskSeen]) -> impl Iterator<Item = (&Disk
     written.enumerate().map(|(at, disk)| (disk, at == 0))
 }
 
+/// The written disks among `disks` that `others` does not write to under any name. One that is not there
+/// may be on DRBD, and only its path is known.
+pub(crate) fn only_in<'a>(
+    disks: &'a [DiskSeen],
+    others: &[DiskSeen],
+) -> impl Iterator<Item = &'a DiskSeen> {
+    let is_same = |one: &DiskSeen, other: &DiskSeen| {
+        let stacks = one.stack.as_ref().zip(other.stack.as_ref());
+        one.target == other.target
+            || one.resource.is_some() && one.resource == other.resource
+            || stacks.is_some_and(|(one, other)| one.extent == other.extent)
+    };
+    disks.iter().filter(move |disk| {
+        let mut written = others.iter().filter(|other| other.is_written());
+        disk.is_written()
+            && (disk.is_on_drbd() || disk.is_missing())
+            && !written.any(|other| is_same(disk, other))
+    })
+}
+
 /// The resources of their own and the shared ones.
 pub(crate) fn all_resources_of(disks: &[DiskSeen]) -> Vec<&ResourceName> {
     let own = disks.iter().filter_map(|disk| disk.resource.as_ref());

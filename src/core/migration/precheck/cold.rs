@@ -11,7 +11,7 @@ use crate::core::lifecycle::permission;
 use crate::core::message::Message;
 use crate::core::migration::precheck::{self, Check, Checks, Objection, fix_that};
 use crate::core::migration::{Migration, Transfer, thirds};
-use crate::core::names::{ResourceName, join};
+use crate::core::names::ResourceName;
 use crate::core::snapshot::{BootSeen, DiskSeen, DomuSnapshot, resources_of};
 use crate::core::start::{PeerAnswers, Residence, StartCause, StartFacts, may_start};
 use crate::core::status_file::{MigrationState, StatusRow};
@@ -271,14 +271,7 @@ impl Checks<'_> {
             let missing = disks_missing_in_config(source, target, host);
             let obstacle = host.boot().and_then(|boot| boot.obstacle.as_ref());
             let (seen, advice) = if !missing.is_empty() {
-                let seen = msg!("the config on {} lacks {}", host.host, join(missing, ", "));
-                let add = msg!(
-                    "Give {} on {} the disks that {} is using.",
-                    config.path,
-                    host.host,
-                    host.domu
-                );
-                (seen, Advice::Do(add))
+                configs::lacks_disks(host, config, &missing)
             } else if let Some(why) = obstacle {
                 let seen = msg!(
                     "{} cannot be started on {}: {}",

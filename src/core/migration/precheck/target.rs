@@ -7,7 +7,6 @@ use crate::core::migration::Transfer;
 use crate::core::migration::precheck::{
     Check, Checks, does_not_end, fix_that, no_config, try_later,
 };
-use crate::core::names::join;
 use crate::core::snapshot::ConfigSeen;
 use crate::core::snapshot::{CopyName, DomuSnapshot, PROTOCOL, Promoter};
 use crate::core::status_file::{MigrationState, StatusRow};
@@ -191,17 +190,13 @@ impl Checks<'_> {
         let home = self.migration.home.as_ref();
         let comes_home =
             home.is_some_and(|home| home.same_host(to)) && (!is_home_unknown || there.is_at_home());
-        let seen = if !comes_home {
-            msg!("config of {} differs ({})", here.domu, how)
-        } else if missing.is_empty() {
-            return;
-        } else {
-            msg!("the config on {} lacks {}", to, join(missing, ", "))
-        };
-        self.object(
-            Check::Config,
-            seen,
-            configs::advice_for_difference(here, there),
-        );
+        if !comes_home {
+            let seen = msg!("config of {} differs ({})", here.domu, how);
+            let advice = configs::advice_for_difference(here, there);
+            self.object(Check::Config, seen, advice);
+        } else if let Some(config) = there.config.found().filter(|_| !missing.is_empty()) {
+            let (seen, advice) = configs::lacks_disks(there, config, &missing);
+            self.object(Check::Config, seen, advice);
+        }
     }
 }
