@@ -13,6 +13,19 @@ use crate::migration::migrate;
 use crate::msg;
 use crate::system::System;
 
+pub(crate) fn find<'a>(
+    system: &dyn System,
+    here: &'a HostState,
+    domu: &DomuName,
+) -> Option<Route<'a>> {
+    Route::of(
+        &here.host,
+        here.table.entry(domu),
+        here.status_file.row(domu),
+        &here.refuges(system, domu),
+    )
+}
+
 /// The hosts that the domU may migrate to by this command, and the options of `xl migrate`.
 pub(crate) fn of(
     system: &dyn System,
@@ -20,13 +33,7 @@ pub(crate) fn of(
     domu: &DomuName,
     args: &Migrate,
 ) -> Result<(Vec<HostName>, Checked), Objection> {
-    let route = Route::of(
-        &here.host,
-        here.table.entry(domu),
-        here.status_file.row(domu),
-        &here.refuges(system, domu),
-    );
-    let mut route = route.ok_or_else(|| no_entry(system, here, domu))?;
+    let mut route = find(system, here, domu).ok_or_else(|| no_entry(system, here, domu))?;
     let options = route
         .options(here.toolstack, args.how.transfer())
         .map_err(|bad| {

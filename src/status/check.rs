@@ -5,7 +5,7 @@
 
 use crate::cli::status::CheckArgs;
 use crate::core::advice::Advice;
-use crate::core::drbd::Role;
+use crate::core::drbd::{Replica, Role};
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{Dependent, HostAnswer, links};
 use crate::core::health::{self, Finding, HostFacts, Key, KeyState, Level, Wanted};
@@ -16,13 +16,13 @@ use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::protocol::scope_word;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, Moment};
-use crate::fleet::{self, FleetRequest, WithoutKey};
+use crate::fleet::{self, FleetRequest, LocalStatus, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::details::Inquiries;
 use crate::host::observe::inspect::{HostState, LookError, Purpose};
 use crate::host::observe::inventory;
 use crate::host::store::{config_copies, settings, status_file};
-use crate::migration::session;
+use crate::migration::{route, session};
 use crate::msg;
 use crate::peer::ssh;
 use crate::status::json;
@@ -90,42 +90,60 @@ pub(super) fn look(
         let mut dependents = fleet::dependents(context, &host_state, &[])?;
         dependents.retain(|dependent| dependent.keeps_host_up());
         found.extend(dependents.iter().map(Finding::of_dependent));
-        found.extend(foreseen_dependents(context, &host_state, &dependents)?);
+        found.extend(foreseen_dependents(
+            context,
+            &host_state,
+            &asked,
+            &dependents,
+        )?);
     }
     if everything {
         let known = fleet::known_domus(context, &host_state);
         let left_out = fleet::left_out(context.system, &host_state, &known);
         found.extend(left_out.iter().map(Finding::of_left_out));
+        found.extend(stray_replicas(context, host_state)?);
     }
     found.extend(settings::findings(context.system));
     Ok((here.host, found, checked))
+}
+
+/// The StandAlone resources of domUs that are not checked here, as on a pure standby.
+fn stray_replicas(context: Context<'_>, host_state: HostState) -> CommandResult<Vec<Finding>> {
+    if !host_state.drbd.replicas.iter().any(Replica::is_standalone) {
+        return Ok(Vec::new());
+    }
+    let strays = LocalStatus::of(context, host_state, &[])?.stray_replicas(context.system);
+    Ok(strays.into_iter().map(Finding::of_stray).collect())
 }
 
 /// The domUs here that would still need this host after `migrate ALL`.
 fn foreseen_dependents(
     context: Context<'_>,
     host_state: &HostState,
+    asked: &[HostAnswer],
     known: &[Dependent],
 ) -> Result<Vec<Finding>, LookError> {
+    let is_leaving = |host: &HostName| {
+        let mut inventories = asked.iter().filter_map(|it| it.answer.as_ref().ok());
+        inventories
+            .any(|it| it.host.same_host(host) && (it.may_go_down || it.maintenance.is_some()))
+    };
     let mut planned = Vec::new();
     for (name, domu) in host_state.owners(context.system) {
-        let Some(replica) = host_state.drbd.shown(&name) else {
+        let replica = host_state.drbd.shown(&name);
+        let Some(replica) = replica.filter(|it| it.role == Role::Primary) else {
             continue;
         };
-        if replica.role == Role::Primary {
-            let links = links(replica, host_state.drbd.file(&name));
-            let mut targets = host_state
-                .table
-                .entry(&domu)
-                .into_iter()
-                .flat_map(|it| &it.hosts);
-            let target = targets.find(|host| {
-                links
-                    .iter()
-                    .any(|it| it.leads_to(host) && it.is_up_to_date())
-            });
-            planned.extend(target.map(|host| (name.clone(), host.clone())));
-        }
+        let links = links(replica, host_state.drbd.file(&name));
+        let has_data = |host: &HostName| {
+            links
+                .iter()
+                .any(|it| it.leads_to(host) && it.is_up_to_date())
+        };
+        let route = route::find(context.system, host_state, &domu);
+        let targets = route.into_iter().flat_map(|route| route.hosts);
+        let target = targets.filter(has_data).min_by_key(is_leaving);
+        planned.extend(target.map(|host| (name.clone(), host)));
     }
     if planned.is_empty() {
         return Ok(Vec::new());

@@ -14,10 +14,12 @@ mod hotplug;
 pub(crate) mod settings;
 
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::file_error::Fault;
 use crate::core::fleet::HostAnswer;
 use crate::core::inventory::{Health, Inventory, LeftOutDomain};
 use crate::core::message::Message;
+use crate::core::migration::split_brain::Split;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::msg;
@@ -158,6 +160,10 @@ impl Finding {
     /// A domU may be meant to stay on its host, so this is no warning.
     pub(crate) fn of_left_out(domain: &LeftOutDomain) -> Finding {
         Finding::ok(&domain.name, LEFT_OUT, msg!("left out: {}", domain.why))
+    }
+
+    pub(crate) fn of_stray(split: Split) -> Finding {
+        Finding::warning("DRBD", "drbd", split.what, OwnCommand::RecoverAll.fix())
     }
 
     pub(crate) fn is_left_out(&self) -> bool {
