@@ -2,9 +2,9 @@
 //! What needs `recover` is recovered first.
 
 use crate::cli::xen_migrate::RebalanceArgs;
-use crate::core::advice::{Advice, Note};
+use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
-use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{Domu, Fleet, Location, Problem, Reach, is_resyncing};
 use crate::core::migration::{Migration, precheck};
 use crate::core::names::{DomuName, HostName, ResourceName};
@@ -15,13 +15,12 @@ use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
 use crate::host::observe::inspect::Purpose;
 use crate::lifecycle::marks;
+use crate::migration::remote::run_on;
 use crate::migration::reverse;
 use crate::migration::{recover, session, verbosity};
 use crate::msg;
-use crate::peer::{PeerError, RemoteHost};
-use crate::system::console::Redirected;
+use crate::peer::RemoteHost;
 use crate::system::{Console, SleepEnd, To};
-use std::cell::RefCell;
 use std::time::Duration;
 
 /// How long to wait for the resyncs.
@@ -66,7 +65,7 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
         if context.stopping() {
             return Ok(Exit::Failed);
         }
-        let exit = recover_on(context, us, &domu, &host).unwrap_or_else(|failure| {
+        let exit = recover::on_host(context, us, &domu, &host).unwrap_or_else(|failure| {
             context.err(msg!("{}: {}", domu, failure.text));
             failure.exit
         });
@@ -124,20 +123,6 @@ fn may_run_twice(problem: &Problem) -> bool {
 
 fn needs_a_person(problem: &Problem) -> bool {
     problem.is_running_twice() || matches!(problem, Problem::TwoHomes(..))
-}
-
-fn recover_on(
-    context: Context<'_>,
-    us: &HostName,
-    domu: &DomuName,
-    host: &HostName,
-) -> CommandResult {
-    if host.same_host(us) {
-        return recover::one(context, domu);
-    }
-    let peer = RemoteHost::new(context.system, us, host);
-    let request = |console: &dyn Console| peer.recover(console, domu);
-    run_on(context, host, Advice::recover(domu), request)
 }
 
 /// Looks at all hosts when no domU that is to migrate has a resync any more, or that takes too long.
@@ -345,35 +330,4 @@ fn bring_home(
     let peer = RemoteHost::new(context.system, us, home);
     let request = |console: &dyn Console| peer.reverse(console, domu);
     run_on(context, home, OwnCommand::Reverse(domu).fix(), request)
-}
-
-/// Has another host run a command, and prints what it says. `by_hand`: the same command, for a host
-/// that does not know the request.
-fn run_on(
-    context: Context<'_>,
-    host: &HostName,
-    by_hand: Advice,
-    request: impl Fn(&dyn Console) -> Result<i32, PeerError>,
-) -> CommandResult {
-    let said: RefCell<Vec<String>> = RefCell::default();
-    let say = |to, line: &str| match to {
-        To::Progress { .. } => context.console.say(to, line),
-        _ => said.borrow_mut().push(line.to_string()),
-    };
-    let console = Redirected::new(context.console, &say);
-    match request(&console) {
-        Ok(code) => {
-            let to = if code == 0 { To::Out } else { To::Err };
-            let said = said.borrow();
-            for line in said.iter() {
-                context.console.say(to, line);
-            }
-            Ok(Exit::of_code(code))
-        }
-        Err(error) if error.is_unknown_request() => {
-            let text = msg!("{} has an older xen-migrate.", host);
-            Err(Failure::new(Exit::Refused, text).advise(by_hand.on(host)))
-        }
-        Err(error) => Err(error.into()),
-    }
 }

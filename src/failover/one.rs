@@ -17,7 +17,8 @@ use crate::core::history::Operation;
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::{Message, ToMessage};
-use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::migration::cleanup;
+use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{StartCause, local_disks};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
@@ -316,6 +317,14 @@ fn record_as_guest(
             }
             MigrationState::Arriving | MigrationState::Leaving => {
                 start::save(session, row, Action::Arrived)?;
+            }
+            MigrationState::Here | MigrationState::Visiting
+                if row.is_unfinished() && has_host(&plan.dead, &row.host) =>
+            {
+                let now = Moment::from(session.context.system.now());
+                for step in cleanup::without_peer(before, row, now) {
+                    start::save(session, row, step.action)?;
+                }
             }
             _ => {}
         }

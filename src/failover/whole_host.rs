@@ -275,7 +275,17 @@ fn declare_with_reason(
         return Exit::Done;
     }
     let reason = Some(args.reason.trim());
-    declare(Context { reason, ..context }, us, declaration)
+    let mut exit = declare(Context { reason, ..context }, us, declaration);
+    for (domu, host) in &declaration.interrupted {
+        let recovered = recover::on_host(context, us, domu, host).unwrap_or_else(|failure| {
+            context.err(failure.text);
+            failure.exit
+        });
+        if recovered != Exit::Done {
+            exit = Exit::Failed;
+        }
+    }
+    exit
 }
 
 fn are_still_silent(context: Context<'_>, hosts: &[HostName]) -> bool {

@@ -15,6 +15,7 @@ mod pause;
 pub(crate) mod progress;
 pub mod receive;
 pub(crate) mod recover;
+pub(crate) mod remote;
 mod retired;
 pub(crate) mod reverse;
 pub(crate) mod route;

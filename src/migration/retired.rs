@@ -1,9 +1,8 @@
-//! Ends the entries of the state file that wait for a host which has been retired.
+//! Ends the visit of a domU whose home has been retired.
 
 use crate::core::action::{Action, Step};
 use crate::core::exit::{CommandResult, failed};
 use crate::core::fleet::DomuOnHost;
-use crate::core::migration::cleanup;
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::observe::inspect::HostState;
 use crate::migration::session::Session;
@@ -41,28 +40,6 @@ pub(super) fn adopt(
         here.domu,
         here.host,
         former
-    ));
-    Ok(true)
-}
-
-/// Ends a cleanup that waits for a retired peer. Returns false if there is none.
-pub(super) fn end_cleanup(session: &mut Session<'_>, here: &DomuSnapshot) -> CommandResult<bool> {
-    let Some(peer) = DomuOnHost::of(here).retired_peer() else {
-        return Ok(false);
-    };
-    if matches!(session.look_there(), Some(Ok(_))) {
-        return Ok(false);
-    }
-    let mut steps = Vec::new();
-    for name in cleanup::changed_options(here) {
-        steps.push(Step::here(Action::RestoreOptions(name)));
-    }
-    steps.push(Step::here(Action::ClearStatus));
-    session.execute(peer, &steps).map_err(failed)?;
-    session.context.out(msg!(
-        "{} no longer waits for {}, which does not have its disks any more.",
-        here.domu,
-        peer
     ));
     Ok(true)
 }

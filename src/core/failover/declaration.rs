@@ -19,6 +19,8 @@ pub(crate) struct Declaration {
     pub doubtful: Vec<ResourceName>,
     /// For the domUs that run or are stopped on purpose, and whose homes are dead.
     pub takeovers: Vec<TakeoverChange>,
+    /// Each running domU whose migration waits for a dead host, with the host that has it.
+    pub interrupted: Vec<(DomuName, HostName)>,
     /// Stopped domUs. Their disks must begin a data generation before the word can count for them.
     pub stopped: Vec<DomuName>,
     /// Those of them for which the word is new. They may have run there while DRBD was disconnected.
@@ -54,6 +56,11 @@ impl Declaration {
                 declaration.domus.push(domu.name.clone());
             }
             if let Some(runner) = domu.runner() {
+                let row = runner.row_to_end_alone();
+                if row.is_some_and(|row| row.is_unfinished() && has_host(&hosts, &row.host)) {
+                    let host = runner.host.clone();
+                    declaration.interrupted.push((domu.name.clone(), host));
+                }
                 let config = config_on(fleet, runner.host, &domu.name);
                 let is_in = |folder: &str| config.is_some_and(|it| it.path.starts_with(folder));
                 // Without a known home it is its host's own, unless a home has sent its config.

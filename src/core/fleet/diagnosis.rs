@@ -253,7 +253,7 @@ impl<'a> Domu<'a> {
         if row.state.in_flight() {
             return Some(Problem::Interrupted(host, interruption(on, row)));
         }
-        if on.retired_peer().is_some() {
+        if on.row_to_end_alone().is_some() && on.is_retired(&host) {
             return Some(Problem::OutdatedEntry(row.clone()));
         }
         if !row.open.is_empty() {

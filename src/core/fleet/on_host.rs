@@ -2,6 +2,7 @@
 
 use super::links::{DrbdLink, links};
 use crate::core::contact::Release;
+use crate::core::dead_host::DeadHost;
 use crate::core::drbd::{Configured, NO_DISK, Replica, Role, Suspension};
 use crate::core::lifecycle::notes::{StopMark, Takeover};
 use crate::core::lock_holder::Holder;
@@ -205,13 +206,33 @@ impl<'a> DomuOnHost<'a> {
         self.is_retired(home).then_some(home)
     }
 
-    /// The host that a cleanup at home waits for, if drbd.conf no longer names it.
-    pub(crate) fn retired_peer(&self) -> Option<&'a HostName> {
-        let row = self.row.filter(|row| row.state == MigrationState::Here)?;
-        self.is_retired(&row.host).then_some(&row.host)
+    /// What is left of a migration, if it takes no other host to tell that the domU belongs here.
+    pub(crate) fn row_to_end_alone(&self) -> Option<&'a StatusRow> {
+        let row = self.row?;
+        let is_here = match row.state {
+            MigrationState::Here => true,
+            MigrationState::Visiting => row.is_unfinished(),
+            MigrationState::Away | MigrationState::Passed => false,
+            MigrationState::Leaving | MigrationState::Returning | MigrationState::Arriving => {
+                self.running().is_some()
+            }
+        };
+        let has_stale_copy = self.copies.iter().any(|it| it.called != CopyName::Plain);
+        (is_here && !has_stale_copy).then_some(row)
     }
 
-    fn is_retired(&self, host: &HostName) -> bool {
+    /// These words call the host dead for every disk that it has.
+    pub(crate) fn is_called_dead(&self, host: &HostName, words: &[DeadHost]) -> bool {
+        let is_said = |disk: &DiskOnHost<'_>| {
+            let mut words = words.iter();
+            words.any(|word| word.host.same_host(host) && word.disks.contains_key(disk.name()))
+        };
+        let mut disks = self.disks.iter().filter(|it| it.may_be_on(host)).peekable();
+        disks.peek().is_some() && disks.all(is_said)
+    }
+
+    /// Neither the table nor drbd.conf names the host any more.
+    pub(crate) fn is_retired(&self, host: &HostName) -> bool {
         let mut listed = self.listed.into_iter().flatten();
         !host.same_host(self.host)
             && !listed.any(|it| it.same_host(host))

@@ -13,7 +13,7 @@ use crate::core::migration::split_brain::{
 };
 use crate::core::names::{ResourceName, unique};
 use crate::core::snapshot::{CopyName, CopySeen, DomuSnapshot, ReplicaSeen};
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::msg;
 
 /// Adds the steps that clean up, and what a person has to do before the commands of `found`: DRBD
@@ -48,6 +48,29 @@ pub(crate) fn clean_up(
     cleanup.report_shared();
     cleanup.settlement.commands.extend(commands);
     cleanup.settlement
+}
+
+/// The steps that end a migration for which the domU has stayed or arrived here, and whose other host
+/// will not answer.
+pub(crate) fn without_peer(here: &DomuSnapshot, row: &StatusRow, now: Moment) -> Vec<Step> {
+    let mut actions = Vec::new();
+    for name in changed_options(here) {
+        actions.push(Action::RestoreOptions(name));
+    }
+    let remaining = match row.state {
+        MigrationState::Leaving => Migration::of_row(row, now).row_when_stayed(&here.domu),
+        MigrationState::Visiting => Some(StatusRow {
+            open: Vec::new(),
+            ..row.clone()
+        }),
+        _ => None,
+    };
+    actions.push(match remaining {
+        Some(row) => Action::WriteStatus(row),
+        None if row.state.comes() => Action::Arrived,
+        None => Action::ClearStatus,
+    });
+    actions.into_iter().map(Step::here).collect()
 }
 
 struct Cleanup<'a> {

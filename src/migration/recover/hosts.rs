@@ -5,6 +5,7 @@ use crate::core::advice::Advice;
 use crate::core::drbd::Role;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::fleet::{EntryCorrection, Problem};
+use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::StatusRow;
 use crate::fleet::LocalStatus;
@@ -28,6 +29,21 @@ pub(super) fn look_at_replicas(context: Context<'_>, here: &DomuSnapshot) -> Vec
     if hosts.len() < 2 {
         return Vec::new();
     }
+    look_at(context, here, &hosts)
+}
+
+/// Those of them that are not the peer.
+pub(super) fn look_at_thirds(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    peer: &HostName,
+) -> Vec<DomuSnapshot> {
+    let mut hosts = here.hosts_with_all_disks();
+    hosts.retain(|host| !host.same_host(peer));
+    look_at(context, here, &hosts)
+}
+
+fn look_at(context: Context<'_>, here: &DomuSnapshot, hosts: &[HostName]) -> Vec<DomuSnapshot> {
     let domus = [(here.domu.clone(), here.resources().cloned().collect())];
     let requests: Vec<_> = hosts.iter().map(|host| (host, &domus[..])).collect();
     inventory::looks(context.system, &here.host, &requests)

@@ -4,6 +4,7 @@
 //! cannot be decided differently on both hosts at once.
 
 mod hosts;
+mod lost_peer;
 pub(crate) mod on_neither_host;
 mod reunion;
 mod third_replicas;
@@ -28,13 +29,15 @@ use crate::host::observe::inspect::HostState;
 use crate::host::store::caps;
 use crate::host::store::domu_lock;
 use crate::host::store::history::Recording;
+use crate::migration::recover::lost_peer::Loss;
+use crate::migration::remote::run_on;
 use crate::migration::search;
 use crate::migration::session::{self, Session, Settled};
-use crate::migration::{pause, retired, reverse, verbosity};
+use crate::migration::{pause, reverse, verbosity};
 use crate::msg;
 use crate::peer::{PeerFault, RemoteHost};
 use crate::start::takeover;
-use crate::system::{SleepEnd, To};
+use crate::system::{Console, SleepEnd, To};
 use std::time::Duration;
 
 /// How long to wait for an `xl` whose xen-migrate was killed.
@@ -163,6 +166,21 @@ pub(crate) fn one(context: Context<'_>, domu: &DomuName) -> CommandResult {
     recover(context, domu, Extent::Everything)
 }
 
+/// The same on this host or another.
+pub(crate) fn on_host(
+    context: Context<'_>,
+    us: &HostName,
+    domu: &DomuName,
+    host: &HostName,
+) -> CommandResult {
+    if host.same_host(us) {
+        return one(context, domu);
+    }
+    let peer = RemoteHost::new(context.system, us, host);
+    let request = |console: &dyn Console| peer.recover(console, domu);
+    run_on(context, host, Advice::recover(domu), request)
+}
+
 /// Ends an interrupted migration, unasked. DRBD may have been disconnected on purpose, so without
 /// such a migration it stays as it is.
 pub(crate) fn interrupted(context: Context<'_>, domu: &DomuName) -> CommandResult {
@@ -213,9 +231,10 @@ fn in_session(mut session: Session<'_>, domu: &DomuName, extent: Extent) -> Comm
             .advise(Advice::Do(add))
             .advise(Advice::recover(domu)));
     };
-    session.connect_peer(&peer);
-    if extent == Extent::Everything && retired::end_cleanup(&mut session, &here)? {
-        return in_session(session, domu, extent);
+    match lost_peer::end_migration(&mut session, &here, extent)? {
+        Some(Loss::Dead) => return Ok(Exit::Done),
+        Some(Loss::Retired) => return after_retirement(session, domu, extent),
+        None => session.connect_peer(&peer),
     }
     let is_source = row.is_some_and(|row| row.state == MigrationState::Leaving);
     if !is_source && let Some(exit) = ask_peer(&mut session, &here, &peer, extent)? {
@@ -225,7 +244,16 @@ fn in_session(mut session: Session<'_>, domu: &DomuName, extent: Extent) -> Comm
         Some(row) => Migration::of_row(row, now),
         None => Migration::to(&peer, now),
     };
-    Recording::begin(context, Operation::Recover, domu).end_with(settle(session, &here, migration))
+    Recording::begin(context, Operation::Recover, domu)
+        .end_with(settle(session, &here, migration, extent))
+}
+
+/// A visitor still names its retired home, which only `reverse` ends.
+fn after_retirement(mut session: Session<'_>, domu: &DomuName, extent: Extent) -> CommandResult {
+    if session.look_here()?.row.is_some() {
+        return Ok(Exit::Done);
+    }
+    in_session(session, domu, extent)
 }
 
 /// Looks at the peer, which may be the source. `None`: this host has to settle something.
@@ -395,6 +423,7 @@ fn settle(
     mut session: Session<'_>,
     here: &DomuSnapshot,
     mut migration: Migration,
+    extent: Extent,
 ) -> CommandResult {
     let (context, domu, us) = (session.context, &here.domu, &here.host);
     if let Some(row) = &here.row {
@@ -419,7 +448,13 @@ fn settle(
     if has_thirds && is_cleaned_up(&outcome) && third_replicas::connect(&mut session, &migration)? {
         outcome = session.settle(&migration, false)?;
     }
-    if !outcome.0.pending.is_empty() && is_cleaned_up(&outcome) && reunion::attempt(&mut session)? {
+    // A replacement of the peer knows nothing of the migration, so nothing is pending for it.
+    let is_apart = extent == Extent::Everything
+        && session.last_there.as_ref().is_some_and(|there| {
+            there.row.is_none() && !split_brain::apart(here, Some(there)).is_empty()
+        });
+    let is_left = is_apart || !outcome.0.pending.is_empty();
+    if is_left && is_cleaned_up(&outcome) && reunion::attempt(&mut session)? {
         outcome = session.settle(&migration, false)?;
     }
     if let Some(exit) = on_neither_host::close(&mut session, &migration, &mut outcome)? {

@@ -1,0 +1,78 @@
+//! Ends a migration without its other host, which counts as dead or has been retired.
+//!
+//! Otherwise the domU could neither migrate nor start at boot until that host is back. If it does come
+//! back, it has the options of drbd.conf after its boot, and recovers its own side.
+
+use super::{Extent, hosts};
+use crate::core::exit::{CommandResult, failed};
+use crate::core::fleet::DomuOnHost;
+use crate::core::migration::cleanup;
+use crate::core::names::HostName;
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::Moment;
+use crate::host::context::Context;
+use crate::host::observe::inspect;
+use crate::migration::session::Session;
+use crate::msg;
+
+/// Why the peer is not waited for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Loss {
+    Dead,
+    Retired,
+}
+
+/// `None`: nothing was done.
+pub(super) fn end_migration(
+    session: &mut Session<'_>,
+    here: &DomuSnapshot,
+    extent: Extent,
+) -> CommandResult<Option<Loss>> {
+    let (context, system) = (session.context, session.context.system);
+    let on = DomuOnHost::of(here);
+    let Some(row) = on.row_to_end_alone() else {
+        return Ok(None);
+    };
+    let peer = &row.host;
+    let loss = if extent == Extent::Everything && on.is_retired(peer) {
+        Loss::Retired
+    } else if row.is_unfinished() && counts_as_dead(context, here, peer) {
+        Loss::Dead
+    } else {
+        return Ok(None);
+    };
+    session.connect_peer(peer);
+    if matches!(session.look_there(), Some(Ok(_))) {
+        return Ok(None);
+    }
+    let steps = cleanup::without_peer(here, row, Moment::from(system.now()));
+    session.execute(peer, &steps).map_err(failed)?;
+    context.out(match loss {
+        Loss::Dead => msg!(
+            "{} no longer waits for {}, which counts as dead.",
+            here.domu,
+            peer
+        ),
+        Loss::Retired => msg!(
+            "{} no longer waits for {}, which does not have its disks any more.",
+            here.domu,
+            peer
+        ),
+    });
+    Ok(Some(loss))
+}
+
+/// The operator may have said so on a third host.
+fn counts_as_dead(context: Context<'_>, here: &DomuSnapshot, peer: &HostName) -> bool {
+    let (system, on) = (context.system, DomuOnHost::of(here));
+    if on.links().any(|it| it.leads_to(peer) && it.is_connected()) {
+        return false;
+    }
+    let mut words = inspect::drbd_state(system, &here.host).called_dead(system);
+    if !on.is_called_dead(peer, &words) {
+        for third in hosts::look_at_thirds(context, here, peer) {
+            words.extend(third.dead_hosts);
+        }
+    }
+    on.is_called_dead(peer, &words)
+}

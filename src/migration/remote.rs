@@ -1,0 +1,42 @@
+//! Commands that another host runs for this one.
+
+use crate::core::advice::Advice;
+use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::names::HostName;
+use crate::host::context::Context;
+use crate::msg;
+use crate::peer::PeerError;
+use crate::system::console::Redirected;
+use crate::system::{Console, To};
+use std::cell::RefCell;
+
+/// Has another host run a command, and prints what it says. `by_hand`: the same command, for a host
+/// that does not know the request.
+pub(crate) fn run_on(
+    context: Context<'_>,
+    host: &HostName,
+    by_hand: Advice,
+    request: impl Fn(&dyn Console) -> Result<i32, PeerError>,
+) -> CommandResult {
+    let said: RefCell<Vec<String>> = RefCell::default();
+    let say = |to, line: &str| match to {
+        To::Progress { .. } => context.console.say(to, line),
+        _ => said.borrow_mut().push(line.to_string()),
+    };
+    let console = Redirected::new(context.console, &say);
+    match request(&console) {
+        Ok(code) => {
+            let to = if code == 0 { To::Out } else { To::Err };
+            let said = said.borrow();
+            for line in said.iter() {
+                context.console.say(to, line);
+            }
+            Ok(Exit::of_code(code))
+        }
+        Err(error) if error.is_unknown_request() => {
+            let text = msg!("{} has an older xen-migrate.", host);
+            Err(Failure::new(Exit::Refused, text).advise(by_hand.on(host)))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
