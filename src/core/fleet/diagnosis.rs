@@ -103,7 +103,7 @@ impl<'a> Domu<'a> {
         found
     }
 
-    /// Each shared resource that is StandAlone on some host.
+    /// Each shared resource whose sides have gone separate ways.
     fn shared_splits(&self) -> Vec<DomuProblem> {
         let shared = self.disks().filter(|disk| disk.is_shared);
         let mut found = Vec::new();

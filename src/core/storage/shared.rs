@@ -4,7 +4,7 @@ use crate::core::advice::{Advice, Note};
 use crate::core::drbd::{Configured, Replica, Role};
 use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 use crate::msg;
 
@@ -54,7 +54,7 @@ pub(crate) fn how_to_prepare(
     }
 }
 
-/// A shared resource that is StandAlone.
+/// A shared resource that is StandAlone, or has guests on both sides of a lost link.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SharedSplit {
     pub resource: ResourceName,
@@ -67,10 +67,12 @@ pub struct SplitSide {
     /// The domUs that run there on the resource. `None`: that host has not told.
     pub guests: Option<Vec<DomuName>>,
     pub is_standalone: bool,
+    /// The hosts with a disk to which it is not connected.
+    apart_from: Vec<HostName>,
 }
 
 impl SharedSplit {
-    /// As these hosts show it; `None` unless one of them is StandAlone.
+    /// As these hosts show it.
     pub(crate) fn of(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<SharedSplit> {
         let mut split = SharedSplit::new(name);
         for end in ends {
@@ -102,7 +104,9 @@ impl SharedSplit {
         let apart = links
             .iter()
             .filter(|link| !link.is_connected() && !link.is_diskless);
-        for host in apart.filter_map(DrbdLink::host) {
+        let apart: Vec<HostName> = apart.filter_map(DrbdLink::host).cloned().collect();
+        side.apart_from.clone_from(&apart);
+        for host in &apart {
             self.side(host);
         }
     }
@@ -114,26 +118,49 @@ impl SharedSplit {
                 host: host.clone(),
                 guests: None,
                 is_standalone: false,
+                apart_from: Vec::new(),
             });
             self.sides.len() - 1
         });
         &mut self.sides[at]
     }
 
-    /// `None` unless a host is StandAlone.
+    /// `None` if the sides may well join again.
     pub(crate) fn finish(mut self) -> Option<SharedSplit> {
         self.sides.sort_by(|a, b| a.host.cmp(&b.host));
-        self.sides.iter().any(|it| it.is_standalone).then_some(self)
+        (self.is_standalone() || self.is_written_apart()).then_some(self)
+    }
+
+    fn is_standalone(&self) -> bool {
+        self.sides.iter().any(|it| it.is_standalone)
+    }
+
+    /// DRBD finds such a split brain only when the link is back.
+    fn is_written_apart(&self) -> bool {
+        let writers = || {
+            self.sides
+                .iter()
+                .filter(|it| it.guests.as_ref().is_some_and(|guests| !guests.is_empty()))
+        };
+        writers().any(|one| writers().any(|other| has_host(&one.apart_from, &other.host)))
     }
 
     /// It never advises to discard a side: guests that have ended since may have written there.
     pub(crate) fn note(&self) -> Note {
-        let sides = self.sides.iter().map(SplitSide::in_words);
-        let what = msg!(
-            "the shared resource {} is StandAlone, probably a split brain ({})",
-            self.resource,
-            Message::join(sides, "; ")
-        );
+        let sides = Message::join(self.sides.iter().map(SplitSide::in_words), "; ");
+        let what = if self.is_standalone() {
+            msg!(
+                "the shared resource {} is StandAlone, probably a split brain ({})",
+                self.resource,
+                sides
+            )
+        } else {
+            msg!(
+                "the shared resource {} is not connected, probably a split brain ({})",
+                self.resource,
+                sides
+            )
+        };
         let mut advice = vec![Advice::Do(msg!(
             "Discard neither side. See \"After a split brain\" in docs/shared-storage.md."
         ))];
