@@ -104,7 +104,7 @@ fn lost_at_start(facts: &HostFacts<'_>, whole: &Domu<'_>, here: &DomuSnapshot) -
         .find(|on| on.running().is_some())?
         .snapshot?;
     let (config, defined) = (here.config.found()?, facts.here.config(&here.domu)?);
-    let lost = configs::lost_at_start(running, config, &defined.resources)?;
+    let lost = configs::lost_at_start(running, here, &defined.resources)?;
     let what = msg!(
         "a restart or a failover would lose what it has now: {}",
         lost

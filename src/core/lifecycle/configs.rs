@@ -5,7 +5,7 @@ use crate::core::contact::Ability;
 use crate::core::domu_config::settings::differences_in_words;
 use crate::core::message::Message;
 use crate::core::names::{ResourceName, join};
-use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
+use crate::core::snapshot::{ConfigSeen, DiskSeen, DomuSnapshot};
 use crate::core::storage::{DiskKind, only_in};
 use crate::core::xen::Toolstack;
 use crate::msg;
@@ -39,6 +39,18 @@ fn readable(host: &DomuSnapshot) -> Option<&ConfigSeen> {
         .filter(|config| config.trouble.is_none())
 }
 
+/// The disks in a host's config. An older version shows them only while it has no domain.
+pub(crate) fn config_disks(host: &DomuSnapshot) -> Option<&[DiskSeen]> {
+    match host.boot() {
+        Some(boot) => Some(&boot.disks),
+        None => host
+            .disks
+            .known()
+            .filter(|_| host.copies.is_empty())
+            .map(Vec::as_slice),
+    }
+}
+
 /// The DRBD disks of the domU on `source` that the config on `target` does not have. Started from
 /// that config it would run without them, or on their predecessors.
 pub(crate) fn missing_disks(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<String> {
@@ -51,15 +63,20 @@ pub(crate) fn missing_disks(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec
         .filter(|name| !has(name))
         .map(ToString::to_string)
         .collect();
-    for disk in only_in(
-        source.disks.iter().as_slice(),
-        target.disks.iter().as_slice(),
-    ) {
-        if matches!(disk.kind(), DiskKind::Shared(_)) {
-            missing.push(disk.target.clone());
-        }
+    for disk in missing_shared_disks(source, target) {
+        missing.push(disk.target.clone());
     }
     missing
+}
+
+fn missing_shared_disks<'a>(source: &'a DomuSnapshot, target: &DomuSnapshot) -> Vec<&'a DiskSeen> {
+    let Some(configured) = config_disks(target) else {
+        return Vec::new();
+    };
+    let missing = only_in(source.disks.iter().as_slice(), configured);
+    missing
+        .filter(|disk| matches!(disk.kind(), DiskKind::Shared(_)))
+        .collect()
 }
 
 /// What to say of the config on `host`, which does not have these disks.
@@ -79,18 +96,21 @@ pub(crate) fn lacks_disks(
 }
 
 /// What the running domU has and its config has not, so that it is lost at the next start.
-/// `resources`: those of that config.
+/// `host` has that config, and `resources` are those of it.
 pub(crate) fn lost_at_start(
     running: &DomuSnapshot,
-    config: &ConfigSeen,
+    host: &DomuSnapshot,
     resources: &[ResourceName],
 ) -> Option<Message> {
-    let (copy, settings) = (running.running()?, config.settings.as_ref()?);
+    let (copy, settings) = (running.running()?, host.config.found()?.settings.as_ref()?);
     let mut lost = Vec::new();
     for disk in &running.disks {
         if let Some(name) = disk.resource.as_ref().filter(|r| !resources.contains(r)) {
             lost.push(msg!("disk {} ({})", disk.vdev, name));
         }
+    }
+    for disk in missing_shared_disks(running, host) {
+        lost.push(msg!("disk {} ({})", disk.vdev, disk.target));
     }
     let mut bridges: Vec<&String> = running.bridges_used.iter().collect();
     bridges.retain(|bridge| !settings.may_use_bridge(bridge));
@@ -280,18 +300,15 @@ mod tests {
     #[test]
     fn what_was_added_to_a_running_domu_is_lost_at_its_next_start() {
         let (mut here, _) = hosts(None);
-        let (config, resources) = (
-            here.config.found().unwrap().clone(),
-            ["r0".parse().unwrap()],
-        );
+        let resources = ["r0".parse().unwrap()];
         here.bridges_used.to_mut().clear();
         here.copies[0].domain.memory = 1024 + 16;
-        assert_eq!(lost_at_start(&here, &config, &resources), None);
+        assert_eq!(lost_at_start(&here, &here, &resources), None);
         here.disks.to_mut().push(disk(Some("r1")));
         here.bridges_used.to_mut().push("br1".to_string());
         here.copies[0].domain.memory = 2048;
         assert_eq!(
-            lost_at_start(&here, &config, &resources).unwrap().english(),
+            lost_at_start(&here, &here, &resources).unwrap().english(),
             "disk xvda (r1), a network card on br1, 2048 MiB instead of 1024"
         );
     }

@@ -398,6 +398,18 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence
             || facts.residence != Residence::Here && there.is_at_home()
     };
     let there = facts.answers.seen.iter().find(keeps_it)?;
+    if there.copies.is_empty()
+        && there.takeover().is_some()
+        && !shared_resources_of(facts.disks).is_empty()
+        && let Some(config) = there.config.found().filter(|it| it.trouble.is_some())
+    {
+        let what = msg!(
+            "{} has taken it over, and cannot read its config",
+            there.host
+        );
+        let advice = Advice::Do(msg!("Correct {} on {}.", config.path, there.host));
+        return Some(Evidence::new(what, [advice]));
+    }
     let theirs = there.disks.iter().as_slice();
     // Without such a disk, one has only been added here.
     only_in(theirs, facts.disks).next()?;

@@ -6,7 +6,7 @@ use crate::core::asked::Asked;
 use crate::core::contact::Ability;
 use crate::core::drbd::Role;
 use crate::core::fleet::DrbdLink;
-use crate::core::lifecycle::configs;
+use crate::core::lifecycle::configs::{self, config_disks};
 use crate::core::lifecycle::permission;
 use crate::core::message::Message;
 use crate::core::migration::precheck::{self, Check, Checks, Objection, fix_that};
@@ -179,18 +179,6 @@ fn config_owner<'a>(
         source
     } else {
         target
-    }
-}
-
-/// The disks in a host's config. An older version shows them only while it has no domain.
-fn config_disks(host: &DomuSnapshot) -> Option<&[DiskSeen]> {
-    match host.boot() {
-        Some(boot) => Some(&boot.disks),
-        None => host
-            .disks
-            .known()
-            .filter(|_| host.copies.is_empty())
-            .map(Vec::as_slice),
     }
 }
 

@@ -172,24 +172,24 @@ impl Checks<'_> {
     /// next start. The file at its home is the one that is meant, unless it lacks a disk.
     pub(super) fn differences(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &there.host);
+        let Some(how) = configs::difference(here, there) else {
+            return;
+        };
+        let is_home_unknown = here.takeover().is_some_and(|it| it.home.is_none());
+        let home = self.migration.home.as_ref();
+        let comes_home =
+            home.is_some_and(|home| home.same_host(to)) && (!is_home_unknown || there.is_at_home());
+        let has_copy = |end: &DomuSnapshot| end.config.found().is_some_and(ConfigSeen::is_copy);
         let is_harmless = match self.migration.transfer {
-            // A copy that xen-migrate has made may be old, and is only for an emergency.
-            Transfer::Live => [here, there]
-                .iter()
-                .any(|end| end.config.found().is_some_and(ConfigSeen::is_copy)),
+            // A copy that xen-migrate has made may be old, and is only for an emergency. But a domU that
+            // was started from one may have other disks than its home knows of.
+            Transfer::Live => has_copy(there) || has_copy(here) && !comes_home,
             Transfer::Cold => self.migration.copies_config(here, there),
         };
         if is_harmless {
             return;
         }
-        let Some(how) = configs::difference(here, there) else {
-            return;
-        };
         let missing = configs::missing_disks(here, there);
-        let is_home_unknown = here.takeover().is_some_and(|it| it.home.is_none());
-        let home = self.migration.home.as_ref();
-        let comes_home =
-            home.is_some_and(|home| home.same_host(to)) && (!is_home_unknown || there.is_at_home());
         if !comes_home {
             let seen = msg!("config of {} differs ({})", here.domu, how);
             let advice = configs::advice_for_difference(here, there);
