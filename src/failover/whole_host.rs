@@ -119,7 +119,10 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
         exit = start(context, args, dead, us, &ready, all);
         // A start may have been refused because the host has answered.
         if exit == Exit::Done || args.dry_run || are_still_silent(context, &declaration.hosts) {
-            declare_with_reason(context, args, us, &declaration);
+            let declared = declare_with_reason(context, args, us, &declaration);
+            if exit == Exit::Done {
+                exit = declared;
+            }
         }
         if exit == Exit::Done && ready.len() < all {
             exit = Exit::Partly;

@@ -4,6 +4,7 @@ use crate::core::domu_config::{BOOT_FOLDER, COPIES};
 use crate::core::fleet::{DiskOnHost, Domu, DrbdLink, Fleet, Orphans, TakeoverChange};
 use crate::core::inventory::{Config, Inventory};
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
+use crate::core::status_file::StatusRow;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Declaration {
@@ -56,11 +57,6 @@ impl Declaration {
                 declaration.domus.push(domu.name.clone());
             }
             if let Some(runner) = domu.runner() {
-                let row = runner.row_to_end_alone();
-                if row.is_some_and(|row| row.is_unfinished() && has_host(&hosts, &row.host)) {
-                    let host = runner.host.clone();
-                    declaration.interrupted.push((domu.name.clone(), host));
-                }
                 let config = config_on(fleet, runner.host, &domu.name);
                 let is_in = |folder: &str| config.is_some_and(|it| it.path.starts_with(folder));
                 // Without a known home it is its host's own, unless a home has sent its config.
@@ -71,6 +67,17 @@ impl Declaration {
                 let is_linked = runner
                     .links()
                     .any(|link| hosts.iter().any(|it| link.leads_to(it)));
+                // The entry of a visitor names the host that it came from, also after a failed migration.
+                let waits = |row: &StatusRow| {
+                    has_host(&hosts, &row.host) || is_linked && !row.state.in_flight()
+                };
+                if runner
+                    .row
+                    .is_some_and(|row| row.is_unfinished() && waits(row))
+                {
+                    let host = runner.host.clone();
+                    declaration.interrupted.push((domu.name.clone(), host));
+                }
                 if is_theirs {
                     declaration
                         .takeovers

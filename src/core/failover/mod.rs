@@ -130,8 +130,12 @@ fn returns_from(facts: &FailoverFacts<'_>) -> Result<Option<HostName>, FailoverR
     let must_stay = |home| {
         here.row_is(MigrationState::Visiting) && facts.domu.on(home).is_some_and(has_failed_disk)
     };
+    // Only this host can end its migration with a dead one, and until then the home starts nothing.
+    let is_interrupted = here
+        .row
+        .is_some_and(|row| row.state.in_flight() && !facts.fleet.has_answered(&row.host));
     match here.home() {
-        Some(home) if facts.fleet.has_answered(home) && !must_stay(home) => {
+        Some(home) if facts.fleet.has_answered(home) && !must_stay(home) && !is_interrupted => {
             Err(FailoverRefusal::HomeIsUp(home.clone()))
         }
         _ => Ok(None),

@@ -156,13 +156,14 @@ impl Domu<'_> {
         })
     }
 
+    /// While a host has an interrupted migration of it, no other may start it.
     fn orphan(&self) -> Orphan {
         let best = self
             .hosts
             .iter()
             .filter(|on| on.can_start())
             .map(|on| (on, on.disks.iter().find_map(old_data)))
-            .min_by_key(|(on, old)| (old.is_some(), !on.is_home()));
+            .min_by_key(|(on, old)| (old.is_some(), !on.in_flight(), !on.is_home()));
         Orphan {
             domu: self.name.clone(),
             start_on: best.as_ref().map(|(on, _)| on.host.clone()),
