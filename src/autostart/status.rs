@@ -414,6 +414,12 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
     };
     let found = by_name.or_else(|| domus.iter().find(|(file, _)| is_its_file(file)));
     let Some((file, known)) = found else {
+        let files = system.list(Path::new(FOLDER)).unwrap_or_default();
+        if diary.version > 0 && files.iter().any(|file| *file == format!("{domu}.cfg")) {
+            let text = msg!("{} has not been looked at since boot", domu);
+            let start = Advice::Fix("xen-drbd-auto start".to_string());
+            return Err(Failure::new(Exit::Usage, text).advise(start));
+        }
         let text = match diary.version {
             0 => msg!("not run since boot\n  Fix: xen-drbd-auto start"),
             _ => msg!("no config for {} in {}", domu, FOLDER),
