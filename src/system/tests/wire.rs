@@ -285,14 +285,14 @@ fn little_is_sent_before_the_first_receipt() {
     });
 }
 
-/// As while the follower waits for `xl list`.
+/// As while the follower waits for `xl`. Only then do the receipts come, enough for the whole stream.
 #[test]
 fn the_stream_goes_on_while_its_follower_is_busy() {
     let (root, real) = system();
     let ssh = script_in(
         root.path(),
         r"echo banner; until [ -e busy ]; do sleep 0.01; done
-          while [ $(head -c 256 | wc -c) -gt 0 ]; do printf '\6'; done",
+          head -c 256 /dev/zero | tr '\0' '\6'; exec cat 3>&1 >/dev/null",
     );
     let sent = example(32 << 20);
     let (written, is_written) = std::sync::mpsc::channel();
