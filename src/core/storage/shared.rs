@@ -142,7 +142,9 @@ impl SharedSplit {
                 .iter()
                 .filter(|it| it.guests.as_ref().is_some_and(|guests| !guests.is_empty()))
         };
-        writers().any(|one| writers().any(|other| has_host(&one.apart_from, &other.host)))
+        // Each must lack the other's disk: a host without one writes nothing by itself.
+        let lacks = |one: &SplitSide, other: &SplitSide| has_host(&one.apart_from, &other.host);
+        writers().any(|one| writers().any(|other| lacks(one, other) && lacks(other, one)))
     }
 
     /// It never advises to discard a side: guests that have ended since may have written there.
