@@ -9,6 +9,7 @@ use crate::core::dead_host::DeadHost;
 use crate::core::domu_config::settings::Settings;
 use crate::core::domu_config::{BOOT_FOLDER, COPIES};
 use crate::core::drbd::{Configured, DrbdVersion, Options, Replica, Role};
+use crate::core::lifecycle::configs;
 use crate::core::lifecycle::notes::DomuNotes;
 use crate::core::lock_holder::Holder;
 use crate::core::message::Message;
@@ -458,7 +459,11 @@ impl DomuSnapshot {
         let has_disks = disks.all(|name| there.replica(name).is_some())
             && shared.all(|seen| seen.configured.has_host(&there.host));
         let is_xl = [self.toolstack, there.toolstack] == [Toolstack::Xl; 2];
-        is_needed && is_xl && is_on_drbd && has_disks
+        is_needed
+            && is_xl
+            && is_on_drbd
+            && has_disks
+            && !configs::has_other_disks_in_copy(self, there)
     }
 
     /// The other hosts that have a copy of each of the disks, by drbd.conf.

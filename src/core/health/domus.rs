@@ -160,6 +160,18 @@ fn to_partners(
             let fix = Advice::Fix("xen-migrate check --sync".to_string());
             found.push(Finding::warning(&about, "config", what, fix));
         }
+        if configs::has_other_disks_in_copy(here, there) {
+            let what = msg!(
+                "{} has taken it over, with other disks in its config",
+                there.host
+            );
+            found.push(Finding::warning(
+                &about,
+                "config",
+                what,
+                configs::compare_them(),
+            ));
+        }
         for what in precheck::cautions(here, there) {
             found.push(Finding::warning(&about, "guest", what, None));
         }

@@ -124,6 +124,17 @@ pub(crate) fn lost_at_start(
     (!lost.is_empty()).then(|| Message::join(lost, ", "))
 }
 
+/// `there` has taken the domU over, and its copy of the config names a disk that the home's lacks. That copy
+/// may be all that tells where the newest data is, so it is not replaced.
+pub(crate) fn has_other_disks_in_copy(home: &DomuSnapshot, there: &DomuSnapshot) -> bool {
+    let (Some(ours), Some(theirs)) = (config_disks(home), config_disks(there)) else {
+        return false;
+    };
+    there.takeover().is_some()
+        && there.config.found().is_some_and(ConfigSeen::is_copy)
+        && only_in(theirs, ours).next().is_some()
+}
+
 /// What `check --sync` does about the config on a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ConfigUpdate {
@@ -139,6 +150,9 @@ pub(crate) enum ConfigUpdate {
 pub(crate) fn update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<ConfigUpdate> {
     if here.copies_config_to(there) {
         return Some(ConfigUpdate::Copy);
+    }
+    if has_other_disks_in_copy(here, there) {
+        return None;
     }
     if !here.is_at_home() || !there.contact().has(Ability::Lifecycle) {
         return None;
@@ -158,6 +172,13 @@ pub(crate) fn update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Config
 fn has_received(there: &DomuSnapshot, ours: &ConfigSeen) -> bool {
     let received = there.notes.as_ref().and_then(|notes| notes.config.as_ref());
     received.is_some_and(|received| received.digest == ours.digest)
+}
+
+/// If only the operator knows which disks are the right ones.
+pub(crate) fn compare_them() -> Advice {
+    Advice::Do(msg!(
+        "Compare the two configs, and copy the right one to the other host."
+    ))
 }
 
 /// The next step to make two files of the operator the same.

@@ -12,6 +12,7 @@ use crate::core::advice::Advice;
 use crate::core::contact::Ability;
 use crate::core::drbd::{Configured, Replica, Role};
 use crate::core::fleet::{DomuOnHost, DrbdLink, links};
+use crate::core::lifecycle::configs;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot};
@@ -416,10 +417,7 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence
     let is_shared = |disk: &&DiskSeen| matches!(disk.kind(), DiskKind::Shared(_));
     let ours = only_in(facts.disks, theirs).find(is_shared)?;
     let what = msg!("its config on {} does not have {}", there.host, ours.target);
-    let advice = Advice::Do(msg!(
-        "Compare the two configs, and copy the right one to the other host."
-    ));
-    Some(Evidence::new(what, [advice]))
+    Some(Evidence::new(what, [configs::compare_them()]))
 }
 
 /// That host may know that a volume has grown, or has a snapshot. Writes here would bypass that.
