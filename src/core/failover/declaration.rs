@@ -71,9 +71,14 @@ impl Declaration {
                 let waits = |row: &StatusRow| {
                     has_host(&hosts, &row.host) || is_linked && !row.state.in_flight()
                 };
-                if runner
-                    .row
-                    .is_some_and(|row| row.is_unfinished() && waits(row))
+                // The word is not for a disk that is StandAlone, so nothing could be ended.
+                let is_parted = runner
+                    .links()
+                    .any(|link| link.is_standalone() && hosts.iter().any(|it| link.leads_to(it)));
+                if !is_parted
+                    && runner
+                        .row
+                        .is_some_and(|row| row.is_unfinished() && waits(row))
                 {
                     let host = runner.host.clone();
                     declaration.interrupted.push((domu.name.clone(), host));
