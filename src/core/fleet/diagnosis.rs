@@ -416,7 +416,12 @@ impl<'a> Domu<'a> {
             }
         }
         if disk.replica.is_standalone() && !disk.is_shared {
-            problems.push(if is_pending {
+            let is_tiebreaker = disk.file.is_some_and(|it| it.is_diskless())
+                && !on.has_config
+                && on.copies.is_empty();
+            problems.push(if is_tiebreaker {
+                Problem::TiebreakerStandAlone(name.clone())
+            } else if is_pending {
                 Problem::StandAloneAfterMigration
             } else {
                 self.split_brain_suspect(on, disk)

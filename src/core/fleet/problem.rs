@@ -110,6 +110,8 @@ pub enum Problem {
     DualPrimaryLeftEnabled(ResourceName),
     StandAlone,
     StandAloneAfterMigration,
+    /// It has no data to lose, and its `recover` does not know the domU.
+    TiebreakerStandAlone(ResourceName),
     SharedSplit(SharedSplit),
     /// This other domU runs on its volume or image.
     SecondWriter(DomuName, HostName),
@@ -449,6 +451,7 @@ impl DomuProblem {
                 msg!("dual-primary mode of {} was left enabled", name)
             }
             Problem::StandAlone => msg!("DRBD is StandAlone, probably a split brain"),
+            Problem::TiebreakerStandAlone(name) => msg!("the tiebreaker of {} is StandAlone", name),
             Problem::StandAloneAfterMigration => {
                 msg!("DRBD is StandAlone after an interrupted migration")
             }
@@ -602,6 +605,9 @@ impl DomuProblem {
             )],
             Problem::PrimaryWithoutDomu(name, fix) | Problem::DualPrimary(name, fix) => {
                 self.against_primary(name, fix)
+            }
+            Problem::TiebreakerStandAlone(name) => {
+                vec![Advice::Fix(format!("drbdadm connect {name}"))]
             }
             Problem::DualPrimaryLeftEnabled(name) | Problem::NotAdjusted(name, _) => {
                 vec![Advice::Fix(format!("drbdadm adjust {name}"))]
