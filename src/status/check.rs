@@ -7,7 +7,7 @@ use crate::cli::status::CheckArgs;
 use crate::core::advice::Advice;
 use crate::core::drbd::{Replica, Role};
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::fleet::{Dependent, HostAnswer, links};
+use crate::core::fleet::{Dependent, DrbdLink, HostAnswer, links};
 use crate::core::health::{self, Finding, HostFacts, Key, KeyState, Level, Wanted};
 use crate::core::inventory::{Inventory, Scope};
 use crate::core::message::Message;
@@ -101,19 +101,34 @@ pub(super) fn look(
         let known = fleet::known_domus(context, &host_state);
         let left_out = fleet::left_out(context.system, &host_state, &known);
         found.extend(left_out.iter().map(Finding::of_left_out));
-        found.extend(stray_replicas(context, host_state)?);
+        found.extend(stray_replicas(context, host_state, &named)?);
     }
     found.extend(settings::findings(context.system));
     Ok((here.host, found, checked))
 }
 
 /// The StandAlone resources of domUs that are not checked here, as on a pure standby.
-fn stray_replicas(context: Context<'_>, host_state: HostState) -> CommandResult<Vec<Finding>> {
+fn stray_replicas(
+    context: Context<'_>,
+    host_state: HostState,
+    checked: &[DomuName],
+) -> CommandResult<Vec<Finding>> {
     if !host_state.drbd.replicas.iter().any(Replica::is_standalone) {
         return Ok(Vec::new());
     }
-    let strays = LocalStatus::of(context, host_state, &[])?.stray_replicas(context.system);
-    Ok(strays.into_iter().map(Finding::of_stray).collect())
+    let status = LocalStatus::of(context, host_state, &[])?;
+    let mut found = Vec::new();
+    for split in status.stray_replicas(context.system) {
+        found.push(Finding::of_stray("DRBD", split.what));
+    }
+    for domu in status.domus() {
+        let is_apart = domu.here().links().any(DrbdLink::is_standalone);
+        if is_apart && !checked.contains(&domu.name) {
+            let what = msg!("DRBD is StandAlone, probably a split brain");
+            found.push(Finding::of_stray(&domu.name, what));
+        }
+    }
+    Ok(found)
 }
 
 /// The domUs here that would still need this host after `migrate ALL`.

@@ -19,7 +19,6 @@ use crate::core::file_error::Fault;
 use crate::core::fleet::HostAnswer;
 use crate::core::inventory::{Health, Inventory, LeftOutDomain};
 use crate::core::message::Message;
-use crate::core::migration::split_brain::Split;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::msg;
@@ -162,8 +161,8 @@ impl Finding {
         Finding::ok(&domain.name, LEFT_OUT, msg!("left out: {}", domain.why))
     }
 
-    pub(crate) fn of_stray(split: Split) -> Finding {
-        Finding::warning("DRBD", "drbd", split.what, OwnCommand::RecoverAll.fix())
+    pub(crate) fn of_stray(about: impl fmt::Display, what: Message) -> Finding {
+        Finding::warning(about, "drbd", what, OwnCommand::RecoverAll.fix())
     }
 
     pub(crate) fn is_left_out(&self) -> bool {
