@@ -6,6 +6,7 @@ use crate::core::fleet::{Activity, DiskOnHost, DomuOnHost, DrbdLink};
 use crate::core::names::ResourceName;
 use crate::core::snapshot::CopyName;
 use crate::core::start::Permit;
+use crate::core::status_file::StatusRow;
 
 /// Refuses if another host has a copy of the domU, uses its disks, has an unfinished migration of
 /// it, or cannot tell.
@@ -30,7 +31,16 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
         {
             check_disk(here, there, disk)?;
         }
-        if let Some(row) = there.row.filter(|row| row.state.in_flight()) {
+        // That host ends its migration with a dead one by starting the domU, unless it cannot.
+        let is_abandoned = |row: &StatusRow| {
+            !facts.fleet.has_answered(&row.host)
+                && there.activity == Activity::Idle
+                && there.disks.iter().any(DiskOnHost::has_failed)
+        };
+        if let Some(row) = there
+            .row
+            .filter(|row| row.state.in_flight() && !is_abandoned(row))
+        {
             let host = there.host.clone();
             return Err(FailoverRefusal::InFlightElsewhere(
                 host,
