@@ -108,6 +108,17 @@ fn unsettled(
             }
             split_resources.push(split.resource.clone());
         }
+        // After a failover, two other hosts may still have a migration that only they can end.
+        if domu.runner().is_some_and(|on| *on.host == found.host) {
+            for on in domu.hosts.iter().filter(|on| *on.host != found.host) {
+                if on
+                    .row
+                    .is_some_and(|row| row.is_unfinished() && !row.host.same_host(&found.host))
+                {
+                    unsettled.push((domu.name.clone(), on.host.clone()));
+                }
+            }
+        }
         unsettled.push((domu.name.clone(), found.host.clone()));
     }
     unsettled
@@ -173,7 +184,7 @@ fn migrate_all(
     let mut visitors: Vec<Visitor> = Vec::new();
     for domu in fleet.domus() {
         // `recover` has said what is left to do.
-        let recovery = recovered.iter().find(|(name, _)| *name == domu.name);
+        let recovery = recovered.iter().rfind(|(name, _)| *name == domu.name);
         if let Some((_, exit)) = recovery.filter(|(_, exit)| *exit != Exit::Done) {
             let is_undecided = *exit == Exit::Undecided;
             exits.push(if is_undecided { *exit } else { Exit::Refused });

@@ -257,10 +257,11 @@ fn cancel_incoming(system: &dyn System, domu: &DomuName) -> Result<(), LookError
                 (row.state, row.host) = (MigrationState::Passed, host);
                 (row.since, row.never) = (now, false);
             }
-            (
-                MigrationState::Arriving | MigrationState::Visiting | MigrationState::Passed,
-                from,
-            ) => (row.state, row.home, row.from) = (MigrationState::Here, None, from),
+            // While its cleanup is pending, this host must not pass for the home.
+            (MigrationState::Passed, from) => (row.state, row.from) = (MigrationState::Here, from),
+            (MigrationState::Arriving | MigrationState::Visiting, from) => {
+                (row.state, row.home, row.from) = (MigrationState::Here, None, from);
+            }
             _ => return,
         }
         put(status_file, row);
