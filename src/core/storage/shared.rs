@@ -69,6 +69,8 @@ pub struct SplitSide {
     pub is_standalone: bool,
     /// The hosts with a disk to which it is not connected.
     apart_from: Vec<HostName>,
+    /// It is connected to another host that has one.
+    reaches_a_disk: bool,
 }
 
 impl SharedSplit {
@@ -100,6 +102,7 @@ impl SharedSplit {
     ) {
         let side = self.side(host);
         side.guests = guests.map(<[DomuName]>::to_vec);
+        side.reaches_a_disk = links.iter().any(|it| it.is_connected() && !it.is_diskless);
         side.is_standalone = links.iter().any(DrbdLink::is_standalone);
         let apart = links
             .iter()
@@ -119,6 +122,7 @@ impl SharedSplit {
                 guests: None,
                 is_standalone: false,
                 apart_from: Vec::new(),
+                reaches_a_disk: false,
             });
             self.sides.len() - 1
         });
@@ -142,9 +146,11 @@ impl SharedSplit {
                 .iter()
                 .filter(|it| it.guests.as_ref().is_some_and(|guests| !guests.is_empty()))
         };
-        // Each must lack the other's disk: a host without one writes nothing by itself.
+        // A host without a disk is in no such list. It writes only as long as it reaches one.
         let lacks = |one: &SplitSide, other: &SplitSide| has_host(&one.apart_from, &other.host);
-        writers().any(|one| writers().any(|other| lacks(one, other) && lacks(other, one)))
+        writers().any(|one| {
+            writers().any(|other| lacks(one, other) && (lacks(other, one) || one.reaches_a_disk))
+        })
     }
 
     /// It never advises to discard a side: guests that have ended since may have written there.
