@@ -13,6 +13,7 @@ use crate::core::lifecycle::notes::StopMark;
 use crate::core::lifecycle::request::{DEFAULT_TIMEOUT, LifecycleRequest};
 use crate::core::message::Message;
 use crate::core::migration::by_hand::go_on;
+use crate::core::migration::unfinished;
 use crate::core::names::DomuName;
 use crate::core::snapshot::CopyName;
 use crate::core::xen::ShutdownReason;
@@ -103,7 +104,13 @@ fn check(domu: &Domu<'_>) -> Result<(), Failure> {
     for on in &domu.hosts {
         refuse_if_busy(on)?;
         if let Some(row) = on.row.filter(|row| row.state.in_flight()) {
-            return Err(session::interrupted(row));
+            let us = domu.here().host;
+            if on.host == us || row.host.same_host(us) {
+                return Err(session::interrupted(row));
+            }
+            // This host knows nothing of a migration between two others.
+            let advice = Advice::recover(name).on(on.host);
+            return Err(refused(domu, unfinished(row), advice));
         }
         if let Some(copy) = on.copies.iter().find(|it| it.called != CopyName::Plain) {
             return Err(refused(domu, copy.domain.in_words(), Advice::recover(name)));

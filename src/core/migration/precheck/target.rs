@@ -137,7 +137,12 @@ impl Checks<'_> {
         }
         if let Some(row) = there.row.as_ref().filter(|row| row.state.in_flight()) {
             let seen = msg!("interrupted migration on {} ({})", to, row.in_words());
-            self.object(Check::Interrupted, seen, Advice::recover(domu));
+            // This host knows nothing of a migration between two others.
+            let advice = match row.host.same_host(&here.host) {
+                true => Advice::recover(domu),
+                false => Advice::recover(domu).on(to),
+            };
+            self.object(Check::Interrupted, seen, advice);
         }
         if let Some(holder) = &there.busy {
             let seen = msg!("{} is locked on {} by {}", domu, to, holder);
