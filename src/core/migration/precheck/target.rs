@@ -138,9 +138,10 @@ impl Checks<'_> {
         if let Some(row) = there.row.as_ref().filter(|row| row.state.in_flight()) {
             let seen = msg!("interrupted migration on {} ({})", to, row.in_words());
             // This host knows nothing of a migration between two others.
-            let advice = match row.host.same_host(&here.host) {
-                true => Advice::recover(domu),
-                false => Advice::recover(domu).on(to),
+            let advice = if row.host.same_host(&here.host) {
+                Advice::recover(domu)
+            } else {
+                Advice::recover(domu).on(to)
             };
             self.object(Check::Interrupted, seen, advice);
         }
