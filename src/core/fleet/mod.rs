@@ -35,6 +35,7 @@ mod location;
 mod on_host;
 mod orphans;
 mod problem;
+mod problem_advice;
 mod recovery;
 mod resync;
 mod severity;

@@ -1,0 +1,248 @@
+//! What to do about each problem of a domU.
+
+use super::problem::{DomuProblem, LinkFix, PeerName, PrimaryFix, Problem};
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
+use crate::core::drbd::Suspension;
+use crate::core::migration::by_hand::pause_all;
+use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::msg;
+
+impl DomuProblem {
+    /// As it is typed on `self.host`.
+    pub(super) fn advice(&self) -> Vec<Advice> {
+        let (domu, tool) = (&self.domu, self.toolstack);
+        let recover = OwnCommand::Recover(domu).fix();
+        let look = OwnCommand::Where(domu).see();
+        match &self.problem {
+            Problem::RunningTwice(copies) => {
+                pause_all(domu, copies.iter().map(|it| (&it.host, it.toolstack)))
+            }
+            Problem::SeenTwiceWhileMigrating(_) => vec![look],
+            Problem::ProbablyRunningTwice(peer) | Problem::MayRunTwice(peer) => {
+                let mut advice = self.pause_if_twice(peer);
+                advice.push(recover);
+                advice
+            }
+            Problem::TwoHomes(..) => vec![Advice::Do(msg!(
+                "Delete its line on the one that is not its home."
+            ))],
+            Problem::NotFound => vec![OwnCommand::Check.see()],
+            Problem::NotRunningHere => vec![look],
+            Problem::SharedSplit(split) => split.note().advice,
+            Problem::NotPromoted(name, host) => {
+                vec![Advice::Fix(format!("drbdadm primary {name}")).on(host)]
+            }
+            Problem::SecondWriter(..) => vec![Advice::Do(msg!(
+                "Destroy the one that is wrong, and check the file systems of the other."
+            ))],
+            Problem::ResyncSourceLost(_) => {
+                vec![Advice::Do(msg!("Bring back the source of its resync."))]
+            }
+            Problem::DiskMissing(note) => note.advice.clone(),
+            Problem::RunningButKeptOff => start_or_stop(domu, &self.host),
+            Problem::DamagedMark(_, teller) => start_or_stop(domu, teller),
+            Problem::MissedStop(teller) => vec![OwnCommand::Stop(domu).fix().on(teller)],
+            Problem::MissedStart { teller, is_running } => {
+                let start = OwnCommand::StartStopped(domu);
+                if *is_running {
+                    vec![start.fix().on(teller)]
+                } else {
+                    vec![start.when(msg!("it should run")).on(teller)]
+                }
+            }
+            Problem::Stopped => vec![OwnCommand::Start(domu).fix()],
+            Problem::StoppedWithOlderDisk {
+                resource,
+                outdated,
+                detached,
+            } => choose_older_disk(resource, outdated, detached.as_ref()),
+            Problem::StoppedAway(host, fix) => vec![fix.advice(host, domu)],
+            Problem::StoppedOrRebootingAway(host, fix) => vec![look, fix.advice(host, domu)],
+            Problem::StartedElsewhere => {
+                vec![OwnCommand::Reverse(domu).when(msg!("{} should run at home", domu))]
+            }
+            Problem::CleanupPending {
+                waits_for: Some(host),
+                ..
+            }
+            | Problem::PeerNotTold(host) => vec![recover.once(host)],
+            Problem::Crashed(id) => vec![Advice::If(
+                msg!("its memory need not be examined"),
+                format!("{tool} destroy {id}"),
+            )],
+            Problem::WithoutDisk(_) => vec![Advice::restart_with_disks(tool, domu)],
+            Problem::Paused => vec![Advice::If(
+                msg!("it was not paused on purpose"),
+                format!("{tool} unpause {domu}"),
+            )],
+            Problem::PausedAndCutOff => vec![look],
+            Problem::Frozen => vec![Advice::If(
+                msg!("it is not being saved or migrated by hand"),
+                format!("{tool} destroy {domu}"),
+            )],
+            Problem::Slowed => vec![recover],
+            Problem::Unwatched => vec![Advice::Do(msg!(
+                "Migrate it once, or shut it down and start it again."
+            ))],
+            Problem::WorkerSuspended(_, pid) => vec![Advice::Fix(format!("kill -CONT {pid}"))],
+            Problem::DrbdDown(name) => {
+                let up = format!("drbdadm up {name}");
+                let create = format!("drbdadm create-md {name} && {up}");
+                let create = Advice::If(msg!("the disk has been replaced"), create);
+                vec![Advice::Fix(up), create]
+            }
+            Problem::DiskUsedBy(_, user) => vec![Advice::If(
+                msg!("{} was renamed to {}", domu, user),
+                format!("{tool} rename {user} {domu}"),
+            )],
+            Problem::PrimaryWithoutDomu(name, fix) | Problem::DualPrimary(name, fix) => {
+                self.against_primary(name, fix)
+            }
+            Problem::TiebreakerStandAlone(name) => {
+                vec![Advice::Fix(format!("drbdadm connect {name}"))]
+            }
+            Problem::DualPrimaryLeftEnabled(name) | Problem::NotAdjusted(name, _) => {
+                vec![Advice::Fix(format!("drbdadm adjust {name}"))]
+            }
+            Problem::NotConnected { peer, fix, .. } => match fix {
+                LinkFix::Failover => vec![Advice::failover_if_dead(&peer.called, domu)],
+                LinkFix::RepairLink => vec![Advice::Do(msg!(
+                    "Both hosts are up: repair the link, start nothing."
+                ))],
+                LinkFix::Nothing => vec![],
+            },
+            Problem::LocalDiskFailed {
+                resource,
+                can_migrate,
+                ..
+            } => {
+                let mut advice = vec![attach_again(resource), Advice::replace_disk(resource)];
+                if *can_migrate {
+                    let migrate = format!("xen-migrate migrate {domu}");
+                    advice.push(Advice::If(
+                        msg!("it should run on a good disk meanwhile"),
+                        migrate,
+                    ));
+                }
+                advice
+            }
+            Problem::NoDiskLeft(name) => {
+                let restore = msg!("Else shut the domU down, and restore its disk from a backup.");
+                vec![attach_again(name), Advice::Do(restore)]
+            }
+            Problem::OnlyOlderDisk(name, _) => vec![
+                attach_again(name),
+                Advice::Do(msg!(
+                    "Else shut the domU down, and choose between that data and a backup."
+                )),
+            ],
+            Problem::OnlyDiskAway(name, peer) => vec![
+                Advice::Do(msg!(
+                    "Bring {} back: it may have the only good copy.",
+                    peer.called
+                )),
+                Advice::rescue_failed_disk(name, &self.host),
+            ],
+            Problem::NoQuorum(_, missing) if missing.is_empty() => vec![look],
+            Problem::NoQuorum(_, missing) => {
+                let hosts = join(missing.iter().map(|peer| &peer.called), ", ");
+                vec![
+                    Advice::Do(msg!("Restore the connection to {}.", hosts)),
+                    Advice::Do(msg!(
+                        "If that cannot be done, destroy the domU, and start it with a failover."
+                    )),
+                    look,
+                ]
+            }
+            Problem::Suspended(name, Suspension::User) => vec![Advice::If(
+                msg!("no snapshot is being taken"),
+                format!("drbdadm resume-io {name}"),
+            )],
+            // After a failed fencing, `resume-io` could let two hosts write.
+            Problem::Suspended(..) | Problem::ResyncStalled(..) => {
+                vec![Advice::See("dmesg | grep drbd".to_string())]
+            }
+            Problem::PeerDiskFailed {
+                resource: name,
+                peer,
+                ..
+            } => peer
+                .host
+                .iter()
+                .map(|host| Advice::replace_disk(name).on(host))
+                .collect(),
+            Problem::OutOfSync(note) => note.advice.clone(),
+            Problem::Behind(_) | Problem::Unseen(_) | Problem::UnreadableConfig { .. } => vec![],
+            Problem::SecondCopy(_)
+            | Problem::Interrupted(..)
+            | Problem::CleanupPending { .. }
+            | Problem::RunsHereButRecordedOn(_)
+            | Problem::BackHome { .. }
+            | Problem::OutdatedEntry(_)
+            | Problem::VisitorGone(_)
+            | Problem::LeftCopy(_)
+            | Problem::PausedAndMayRunElsewhere
+            | Problem::WorkerKilled
+            | Problem::StandAlone
+            | Problem::StandAloneAfterMigration => vec![recover],
+        }
+    }
+
+    fn against_primary(&self, name: &ResourceName, fix: &PrimaryFix) -> Vec<Advice> {
+        let demote = format!("drbdadm secondary {name}");
+        match fix {
+            PrimaryFix::Recover => vec![OwnCommand::Recover(&self.domu).fix()],
+            PrimaryFix::DemoteHere => vec![Advice::Fix(demote)],
+            PrimaryFix::LookAt(peer) => {
+                let mut advice = self.pause_if_twice(peer);
+                if let Some(host) = &peer.host {
+                    advice.push(Advice::If(msg!("it is running only here"), demote).on(host));
+                }
+                advice
+            }
+        }
+    }
+
+    /// The domU is on this host, and may be running on `peer` as well.
+    fn pause_if_twice(&self, peer: &PeerName) -> Vec<Advice> {
+        let pause = Advice::If(
+            msg!("it is running on both hosts"),
+            format!("{} pause {}", self.toolstack, self.domu),
+        );
+        let mut advice = vec![OwnCommand::Where(&self.domu).see(), pause.clone()];
+        if let Some(host) = &peer.host {
+            advice.push(pause.on(host));
+        }
+        advice
+    }
+}
+
+fn start_or_stop(domu: &DomuName, host: &HostName) -> Vec<Advice> {
+    let start = OwnCommand::StartStopped(domu).when(msg!("it should run"));
+    let stop = OwnCommand::Stop(domu).when(msg!("it should be off"));
+    vec![start.on(host), stop.on(host)]
+}
+
+/// DRBD compares the data of two disks only when they connect.
+fn choose_older_disk(
+    name: &ResourceName,
+    outdated: &[HostName],
+    detached: Option<&HostName>,
+) -> Vec<Advice> {
+    let attach =
+        format!("drbdadm disconnect {name}; drbdadm attach {name}; drbdadm connect {name}");
+    let attach = Advice::If(msg!("the disk is in order"), attach);
+    let mut advice = Vec::from_iter(detached.map(|host| attach.on(host)));
+    for host in outdated {
+        let accept = format!("drbdadm primary --force {name}; drbdadm secondary {name}");
+        let keep = msg!("{} has the best data that is left", host);
+        advice.push(Advice::If(keep, accept).on(host));
+    }
+    advice
+}
+
+fn attach_again(name: &ResourceName) -> Advice {
+    let attach = format!("drbdadm attach {name}");
+    Advice::If(msg!("the disk is in order"), attach)
+}
