@@ -36,6 +36,11 @@ pub(super) fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
             }),
         }
     }
+    if disk.reaches_no_disk() {
+        let with_disk = disk.links.iter().filter(|link| !link.is_diskless);
+        let peers = with_disk.map(PeerName::of).collect();
+        problems.push(Problem::NoDiskReached(name.clone(), peers));
+    }
     let is_unfinished = disk
         .replica
         .volumes

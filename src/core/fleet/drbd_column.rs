@@ -1,5 +1,6 @@
 //! The column DRBD of `status`, and the label `drbd` of the metrics.
 
+use super::links::disks_reached;
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::resync::is_resyncing;
@@ -86,16 +87,14 @@ impl<'a> Domu<'a> {
             let theirs = on.disk(disk.name()).filter(|it| it.is_primary());
             primaries.extend(theirs.map(|it| (on.host, it)));
         }
-        // A third host may be missing beside two Primaries that are connected.
-        let is_apart = |ours: &DiskOnHost<'_>, other: &HostName| {
-            let mut links = ours.links.iter();
-            !ours.replica.is_connected()
-                && !links.any(|link| link.is_connected() && link.leads_to(other))
-        };
-        primaries.iter().any(|(host, ours)| {
-            let mut others = primaries.iter().filter(|(other, _)| other != host);
-            others.any(|(other, _)| is_apart(ours, other))
-        })
+        for (host, ours) in &primaries {
+            for (other, theirs) in &primaries {
+                if host != other && is_written_apart(ours, other, theirs) {
+                    return true;
+                }
+            }
+        }
+        false
     }
 
     /// For a migration, not by drbd.conf.
@@ -117,6 +116,24 @@ impl DomuOnHost<'_> {
             .any(|it| it.writable && it.resource.as_ref() == Some(disk.name()));
         is_written && self.running().is_some() && disk.replica.role == Role::Secondary
     }
+}
+
+/// Whether the Primary on `other` writes to a disk that `ours` does not reach.
+fn is_written_apart(ours: &DiskOnHost<'_>, other: &HostName, theirs: &DiskOnHost<'_>) -> bool {
+    let misses = |host: &HostName| {
+        let mut links = ours.links.iter();
+        !links.any(|link| link.is_connected() && link.leads_to(host))
+    };
+    // A third host may be missing beside two Primaries that are connected.
+    if ours.replica.is_connected() || !misses(other) {
+        return false;
+    }
+    // A host without a disk writes only to those that it reaches.
+    let has_no_disk = |disk: &DiskOnHost<'_>| disk.file.is_some_and(Configured::is_diskless);
+    if has_no_disk(theirs) {
+        return disks_reached(&theirs.links).iter().any(misses);
+    }
+    !has_no_disk(ours)
 }
 
 fn of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {

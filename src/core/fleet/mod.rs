@@ -54,7 +54,7 @@ pub(crate) use drbd_column::DrbdHealth;
 pub use hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, Testimony};
 pub(crate) use hosts::{Reach, find_mistyped, hosts_to_follow};
 pub use links::links;
-pub(crate) use links::{DrbdLink, connected_to, is_connected_to_partner};
+pub(crate) use links::{DrbdLink, connected_to, disks_reached, is_connected_to_partner};
 pub use location::Domu;
 pub(crate) use location::Location;
 pub(crate) use on_host::{Activity, DiskOnHost, DomuOnHost, is_left_over};

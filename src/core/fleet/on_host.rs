@@ -3,7 +3,7 @@
 use super::links::{DrbdLink, links};
 use crate::core::contact::Release;
 use crate::core::dead_host::DeadHost;
-use crate::core::drbd::{Configured, NO_DISK, Replica, Role, Suspension};
+use crate::core::drbd::{Configured, Disk, NO_DISK, Replica, Role, Suspension};
 use crate::core::lifecycle::notes::{StopMark, Takeover};
 use crate::core::lock_holder::Holder;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
@@ -358,6 +358,19 @@ impl<'a> DiskOnHost<'a> {
         let clients: Vec<u32> = without_disk.map(|it| it.number).collect();
         let mut volumes = self.replica.volumes.iter();
         volumes.any(|volume| volume.disk.is_lost() && !clients.contains(&volume.number))
+    }
+
+    /// A volume has no disk here on purpose, and no connected host has a good one for it.
+    pub(super) fn reaches_no_disk(&self) -> bool {
+        let connected = self.links.iter().filter(|link| link.is_connected());
+        let peers = connected.filter_map(|link| link.peer);
+        let theirs = peers.flat_map(|peer| &peer.volumes);
+        let good: Vec<u32> = theirs
+            .filter(|volume| volume.disk == Disk::UpToDate)
+            .map(|volume| volume.number)
+            .collect();
+        let mut volumes = self.file.iter().flat_map(|file| &file.volumes);
+        volumes.any(|volume| volume.disk == NO_DISK && !good.contains(&volume.number))
     }
 
     /// What is written here waits or fails, because too few hosts are connected.

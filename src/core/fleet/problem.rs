@@ -133,6 +133,8 @@ pub enum Problem {
     ResyncSourceLost(ResourceName),
     /// The disk here has failed, and this peer, which has another, is not connected.
     OnlyDiskAway(ResourceName, PeerName),
+    /// This host has no disk on purpose, and reaches no good one. These peers have a disk.
+    NoDiskReached(ResourceName, Vec<PeerName>),
     /// The local disk has failed, and that of this peer lacks the last writes.
     OnlyOlderDisk(ResourceName, PeerName),
     PeerDiskFailed {
@@ -290,7 +292,10 @@ impl Problem {
     pub(crate) fn is_hang(&self) -> bool {
         matches!(
             self,
-            Problem::NoQuorum(..) | Problem::Suspended(..) | Problem::ResyncStalled(..)
+            Problem::NoQuorum(..)
+                | Problem::Suspended(..)
+                | Problem::NoDiskReached(..)
+                | Problem::ResyncStalled(..)
         )
     }
 
@@ -467,6 +472,10 @@ impl DomuProblem {
             Problem::NoDiskLeft(name) => {
                 msg!("no disk of {} is left, neither here nor connected", name)
             }
+            Problem::NoDiskReached(name, _) => msg!(
+                "cannot read or write: {} has no disk on this host, and reaches no good one",
+                name
+            ),
             Problem::OnlyOlderDisk(name, peer) => msg!(
                 "local disk of {} failed, and {} has only older data",
                 name,

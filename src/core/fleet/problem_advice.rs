@@ -131,6 +131,13 @@ impl DomuProblem {
                 let restore = msg!("Else shut the domU down, and restore its disk from a backup.");
                 vec![attach_again(name), Advice::Do(restore)]
             }
+            Problem::NoDiskReached(_, peers) => {
+                let hosts = join(peers.iter().map(|peer| &peer.called), ", ");
+                vec![Advice::Do(msg!(
+                    "Bring back a disk or its link: {}. The domU may then need a restart.",
+                    hosts
+                ))]
+            }
             Problem::OnlyOlderDisk(name, _) => vec![
                 attach_again(name),
                 Advice::Do(msg!(

@@ -46,6 +46,7 @@ impl Problem {
             | Problem::SecondWriter(..)
             | Problem::WithoutDisk(_)
             | Problem::NoDiskLeft(_)
+            | Problem::NoDiskReached(..)
             | Problem::ResyncSourceLost(_)
             | Problem::OnlyDiskAway(..)
             | Problem::OnlyOlderDisk(..)

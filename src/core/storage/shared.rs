@@ -2,7 +2,7 @@
 
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::{Configured, Replica, Role};
-use crate::core::fleet::{DrbdLink, links};
+use crate::core::fleet::{DrbdLink, disks_reached, links};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
@@ -69,8 +69,8 @@ pub struct SplitSide {
     pub is_standalone: bool,
     /// The hosts with a disk to which it is not connected.
     apart_from: Vec<HostName>,
-    /// It is connected to another host that has one.
-    reaches_a_disk: bool,
+    /// Those to which it is.
+    connected_to: Vec<HostName>,
 }
 
 impl SharedSplit {
@@ -102,7 +102,7 @@ impl SharedSplit {
     ) {
         let side = self.side(host);
         side.guests = guests.map(<[DomuName]>::to_vec);
-        side.reaches_a_disk = links.iter().any(|it| it.is_connected() && !it.is_diskless);
+        side.connected_to = disks_reached(links);
         side.is_standalone = links.iter().any(DrbdLink::is_standalone);
         let apart = links
             .iter()
@@ -122,7 +122,7 @@ impl SharedSplit {
                 guests: None,
                 is_standalone: false,
                 apart_from: Vec::new(),
-                reaches_a_disk: false,
+                connected_to: Vec::new(),
             });
             self.sides.len() - 1
         });
@@ -146,10 +146,8 @@ impl SharedSplit {
                 .iter()
                 .filter(|it| it.guests.as_ref().is_some_and(|guests| !guests.is_empty()))
         };
-        // A host without a disk is in no such list. It writes only as long as it reaches one.
-        let lacks = |one: &SplitSide, other: &SplitSide| has_host(&one.apart_from, &other.host);
         writers().any(|one| {
-            writers().any(|other| lacks(one, other) && (lacks(other, one) || one.reaches_a_disk))
+            writers().any(|other| has_host(&one.apart_from, &other.host) && other.misses(one))
         })
     }
 
@@ -182,6 +180,12 @@ impl SharedSplit {
 }
 
 impl SplitSide {
+    /// It is not connected to a disk to which `writer` writes: its own, or that of a third host.
+    fn misses(&self, writer: &SplitSide) -> bool {
+        let mut disks = writer.connected_to.iter().chain([&writer.host]);
+        disks.any(|host| has_host(&self.apart_from, host))
+    }
+
     fn in_words(&self) -> Message {
         match self.guests.as_deref() {
             None => msg!("{}: not known", self.host),

@@ -311,7 +311,7 @@ pub(super) fn condition(
     let v = r.volumes.iter().find(|v| !is_well(&v.disk))?;
     let advice = match v.disk {
         Disk::Diskless if seen.configured.is_diskless() => Advice::Do(msg!(
-            "{} has no disk on purpose. Stop the domU, and start it on the other host.",
+            "{} has no disk on purpose. While DRBD is connected to all hosts, stop the domU and start it on the other host.",
             host
         )),
         Disk::Diskless | Disk::Failed => Advice::replace_disk(name).on(host),
