@@ -5,11 +5,11 @@ use crate::cli::xen_migrate::RebalanceArgs;
 use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::fleet::{Domu, Fleet, Location, Problem, Reach, is_resyncing};
+use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location, Problem, Reach, is_resyncing};
 use crate::core::migration::{Migration, precheck};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::Moment;
+use crate::core::status_file::{MigrationState, Moment};
 use crate::fleet::{self, KnownNames};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
@@ -108,20 +108,35 @@ fn unsettled(
             }
             split_resources.push(split.resource.clone());
         }
-        // After a failover, two other hosts may still have a migration that only they can end.
-        if domu.runner().is_some_and(|on| *on.host == found.host) {
-            for on in domu.hosts.iter().filter(|on| *on.host != found.host) {
-                if on
-                    .row
-                    .is_some_and(|row| row.is_unfinished() && !row.host.same_host(&found.host))
-                {
-                    unsettled.push((domu.name.clone(), on.host.clone()));
-                }
-            }
+        for host in hosts_to_recover_on(&domu, &found.host) {
+            unsettled.push((domu.name.clone(), host.clone()));
         }
-        unsettled.push((domu.name.clone(), found.host.clone()));
     }
     unsettled
+}
+
+/// `recover` ends only the migrations of its own host, and after a failover two other hosts may still have one.
+fn hosts_to_recover_on<'a>(domu: &'a Domu<'_>, first: &'a HostName) -> Vec<&'a HostName> {
+    let mut hosts = Vec::new();
+    let Some(runner) = domu.runner() else {
+        return vec![first];
+    };
+    let is_between_others = |on: &DomuOnHost<'_>| {
+        on.host != first
+            && on
+                .row
+                .is_some_and(|row| row.is_unfinished() && !row.host.same_host(first))
+    };
+    for on in domu.hosts.iter().filter(|on| is_between_others(on)) {
+        hosts.push(on.host);
+    }
+    hosts.push(first);
+    // It tells the others where the domU is, once their own migration is over.
+    if domu.hosts.len() > 2 && runner.row_is(MigrationState::Here) && !hosts.contains(&runner.host)
+    {
+        hosts.push(runner.host);
+    }
+    hosts
 }
 
 /// The warning must not wait behind a question.
