@@ -331,11 +331,10 @@ pub(crate) fn of_two(
     if let Some(end) = ends.iter().find(|end| has_failed_disk(end, name)) {
         // The other side must not be discarded: it may be the only one that can be read.
         commands.insert(0, Advice::rescue_failed_disk(name, &end.host));
-        let stop = msg!(
-            "If it is StandAlone again, stop the domU on {}, then connect DRBD on both hosts.",
-            end.host
-        );
-        commands.push(Advice::Do(stop));
+        commands.push(stop_and_connect(&end.host));
+    } else if let Some(end) = with.iter().find(|end| has_no_disk(end, name)) {
+        // The guest's data is on the other hosts, so none of them is to be discarded for it.
+        commands.push(stop_and_connect(&end.host));
     } else if let Some((end, why)) = loser {
         commands.push(Advice::Do(why));
         let discard = |_: &DomuSnapshot, command| {
@@ -410,6 +409,18 @@ pub(crate) fn of_two(
 fn has_failed_disk(end: &DomuSnapshot, name: &ResourceName) -> bool {
     let on = DomuOnHost::of(end);
     on.disk(name).is_some_and(DiskOnHost::has_failed)
+}
+
+fn has_no_disk(end: &DomuSnapshot, name: &ResourceName) -> bool {
+    end.replica(name)
+        .is_some_and(|seen| seen.configured.is_diskless())
+}
+
+fn stop_and_connect(host: &HostName) -> Advice {
+    Advice::Do(msg!(
+        "If it is StandAlone again, stop the domU on {}, then connect DRBD on both hosts.",
+        host
+    ))
 }
 
 fn spare_other_domus(name: &ResourceName) -> Advice {
