@@ -146,9 +146,7 @@ impl SharedSplit {
                 .iter()
                 .filter(|it| it.guests.as_ref().is_some_and(|guests| !guests.is_empty()))
         };
-        writers().any(|one| {
-            writers().any(|other| has_host(&one.apart_from, &other.host) && other.misses(one))
-        })
+        writers().any(|one| writers().any(|other| one.misses(other) && other.misses(one)))
     }
 
     /// It never advises to discard a side: guests that have ended since may have written there.
@@ -183,7 +181,8 @@ impl SplitSide {
     /// It is not connected to a disk to which `writer` writes: its own, or that of a third host.
     fn misses(&self, writer: &SplitSide) -> bool {
         let mut disks = writer.connected_to.iter().chain([&writer.host]);
-        disks.any(|host| has_host(&self.apart_from, host))
+        !has_host(&self.connected_to, &writer.host)
+            && disks.any(|host| has_host(&self.apart_from, host))
     }
 
     fn in_words(&self) -> Message {
