@@ -67,6 +67,10 @@ pub struct DomuSnapshot {
     /// The toolstack has not told the disks of some domU.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unread_disks: bool,
+    /// For a host that is about to start it: the resources with two Primaries that have blocks out of
+    /// sync. Without the domU's config, this host cannot tell which of them matter.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differing_replicas: Vec<ReplicaSeen>,
     pub generation: Option<DrbdVersion>,
     #[serde(default)]
     pub config: Asked<Option<ConfigSeen>>,

@@ -125,6 +125,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         guests_apart: Default::default(),
         disk_users: Vec::new(),
         has_unread_disks: false,
+        differing_replicas: Vec::new(),
         generation: Some(DrbdVersion::V84),
         config: Asked::Yes(Some(ConfigSeen {
             path: "/etc/xen/web.cfg".into(),

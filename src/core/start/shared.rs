@@ -10,7 +10,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::contact::Ability;
-use crate::core::drbd::{Configured, Replica, Role};
+use crate::core::drbd::{Configured, Peer, Replica, Role};
 use crate::core::fleet::{DomuOnHost, DrbdLink, links};
 use crate::core::lifecycle::configs;
 use crate::core::message::Message;
@@ -80,7 +80,7 @@ fn proof_by_peers(
     {
         return Ok(Proof::HeldOff);
     }
-    // A host without a disk cannot write while it is cut off from all disks.
+    // A host without a disk writes only to other hosts: see `check_no_writes_missed`.
     let has_no_data = |link: &DrbdLink<'_>| link.is_connected() || link.is_diskless;
     check_not_split(replica, &links)?;
     if facts.cause.is_failover() {
@@ -232,6 +232,7 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Evidence> {
         }
         if facts.cause != StartCause::ColdRollback {
             check_links(facts, there)?;
+            check_no_writes_missed(facts, there)?;
         }
         check_users(facts, there)?;
         check_volumes(facts, there)?;
@@ -285,9 +286,7 @@ fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
             continue;
         };
         let ours = links(replica, facts.file(name));
-        let is_third = |host: &HostName| ours.iter().any(|link| link.leads_to(host));
-        let has_lost_us =
-            |link: &DrbdLink<'_>| !link.is_connected() && !link.hosts.iter().any(is_third);
+        let has_lost_us = |link: &DrbdLink<'_>| !link.is_connected() && leads_back(link, &ours);
         let seems_connected =
             |link: &DrbdLink<'_>| link.is_connected() && link.may_lead_to(&there.host);
         if ours.iter().any(seems_connected) && seen.links().iter().any(has_lost_us) {
@@ -297,6 +296,55 @@ fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
         }
     }
     Ok(())
+}
+
+/// A Primary that has lost only this host goes on writing to that one, and the disk here stays UpToDate.
+fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
+    let out_of_sync = |link: &DrbdLink<'_>| -> u64 {
+        let volumes = link.peer.into_iter().flat_map(Peer::differing_volumes);
+        volumes.map(|(_, kib)| kib).sum()
+    };
+    let shared = shared_resources_of(facts.disks);
+    for seen in there
+        .shared_replicas
+        .iter()
+        .chain(&there.differing_replicas)
+    {
+        let name = &seen.replica.resource;
+        let Some(replica) = facts.replica(name).filter(|_| shared.contains(&name)) else {
+            continue;
+        };
+        let ours = links(replica, facts.file(name));
+        let Some(absent) = ours.iter().find(|link| !link.is_connected()) else {
+            continue;
+        };
+        let theirs = seen.links();
+        let to_there = ours.iter().find(|link| link.leads_only_to(&there.host));
+        let to_here = theirs.iter().find(|link| leads_back(link, &ours));
+        // An online verify marks the same blocks on both hosts.
+        if let (Some(to_there), Some(to_here)) = (to_there, to_here)
+            && out_of_sync(to_here) > out_of_sync(to_there)
+        {
+            let what = msg!(
+                "DRBD {} on {} has writes that this host lacks",
+                name,
+                there.host
+            );
+            let advice = Advice::Do(msg!(
+                "Start it on {}, or restore the link to {}.",
+                there.host,
+                absent.called()
+            ));
+            return Err(Evidence::new(what, [advice]));
+        }
+    }
+    Ok(())
+}
+
+/// This link of another host leads to no third host, so it leads here.
+fn leads_back(link: &DrbdLink<'_>, ours: &[DrbdLink<'_>]) -> bool {
+    let is_third = |host: &HostName| ours.iter().any(|link| link.leads_to(host));
+    !link.hosts.iter().any(is_third)
 }
 
 /// That host may run the domU under another name, or the guest from whose config this one was copied.

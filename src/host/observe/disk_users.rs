@@ -18,8 +18,9 @@ use std::collections::HashSet;
 const XENSTORE: &str = "Xenstore";
 
 impl HostState {
-    /// Fills in [`DomuSnapshot::disk_users`]. They only matter to a host that is Primary too, or may be.
+    /// Fills in what a start on a shared resource asks for. The users only matter to a host that is Primary too, or may be.
     pub(crate) fn add_disk_users(&self, system: &dyn System, seen: &mut DomuSnapshot) {
+        seen.differing_replicas = self.differing_replicas();
         let is_dual = |it: &Replica| {
             let is_apart = !it.is_connected() && self.allows_two_primaries(&it.resource);
             it.role == Role::Primary && (it.peer_is_primary() || is_apart)

@@ -242,6 +242,7 @@ impl HostState {
             guests_apart: BTreeMap::new(),
             disk_users: Vec::new(),
             has_unread_disks: false,
+            differing_replicas: Vec::new(),
             generation: self.drbd.generation,
             config: Asked::No,
             shared: Asked::No,

@@ -92,6 +92,18 @@ impl HostState {
             .collect()
     }
 
+    pub(super) fn differing_replicas(&self) -> Vec<ReplicaSeen> {
+        let mut found = Vec::new();
+        for replica in &self.drbd.replicas {
+            let mut peers = replica.peers.iter();
+            let differs = peers.any(|peer| peer.differing_volumes().next().is_some());
+            if differs && self.allows_two_primaries(&replica.resource) {
+                found.extend(self.drbd.replica_without_options(&replica.resource));
+            }
+        }
+        found
+    }
+
     /// For each wanted resource that is not connected: the domUs that run on top of it here.
     pub(crate) fn guests_apart(
         &self,
