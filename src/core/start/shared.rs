@@ -315,9 +315,10 @@ fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Resul
             continue;
         };
         let ours = links(replica, facts.file(name));
-        let Some(absent) = ours.iter().find(|link| !link.is_connected()) else {
+        // It takes a third host. The writes may still be missing when that one is back.
+        if ours.len() < 2 {
             continue;
-        };
+        }
         let theirs = seen.links();
         let to_there = ours.iter().find(|link| link.leads_only_to(&there.host));
         let to_here = theirs.iter().find(|link| leads_back(link, &ours));
@@ -331,9 +332,8 @@ fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Resul
                 there.host
             );
             let advice = Advice::Do(msg!(
-                "Start it on {}, or restore the link to {}.",
-                there.host,
-                absent.called()
+                "Start it on {}, with a copy of its config. To repair the disk here, see \"After an online verify\" in docs/shared-storage.md.",
+                there.host
             ));
             return Err(Evidence::new(what, [advice]));
         }
