@@ -47,11 +47,27 @@ pub(crate) fn read_part(path: &Path, offset: u64, length: usize) -> io::Result<V
     if !kind.is_file() && !kind.is_block_device() {
         return Err(refused("not a disk, not read"));
     }
-    let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
+    let mut flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
+    // DRBD and the guests write past the page cache, which keeps what was read before.
+    flags.set(OFlags::DIRECT, kind.is_block_device());
     let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
-    let mut bytes = vec![0; length];
-    file.read_exact_at(&mut bytes, offset)?;
-    Ok(bytes)
+    read_in_blocks(&file, offset, length)
+}
+
+/// `O_DIRECT` takes only whole blocks, into memory that is aligned like them.
+fn read_in_blocks(file: &File, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+    const BLOCK: usize = 4096;
+    let skipped = offset % BLOCK as u64;
+    let wanted = skipped as usize..skipped as usize + length;
+    let size = wanted.end.next_multiple_of(BLOCK);
+    let mut memory = vec![0; size + BLOCK];
+    let start = memory.as_ptr().align_offset(BLOCK);
+    let blocks = &mut memory[start..start + size];
+    let count = file.read_at(blocks, offset - skipped)?;
+    match blocks[..count].get(wanted) {
+        Some(bytes) => Ok(bytes.to_vec()),
+        None => Err(io::ErrorKind::UnexpectedEof.into()),
+    }
 }
 
 /// The result is as seen from within `root`.

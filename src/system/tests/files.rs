@@ -239,3 +239,16 @@ fn a_descriptor_of_a_process_is_read_only_if_it_is_a_plain_file() {
     assert!(read(reader.as_raw_fd()).is_err());
     assert_eq!(std::io::read_to_string(reader).unwrap(), "for another\n");
 }
+
+#[test]
+fn a_part_of_a_disk_is_read_across_blocks_and_not_past_its_end() {
+    let (root, real) = system();
+    let disk: Vec<u8> = (0..9000).map(|at| (at % 251) as u8).collect();
+    fs::write(root.path().join("disk"), &disk).unwrap();
+    let read = |offset: u64, length: usize| real.read_part(Path::new("/disk"), offset, length);
+    assert_eq!(read(512, 8).unwrap(), disk[512..520]);
+    assert_eq!(read(4090, 10).unwrap(), disk[4090..4100]);
+    assert_eq!(read(8990, 10).unwrap(), disk[8990..]);
+    assert_eq!(read(8991, 10).unwrap_err().kind(), ErrorKind::UnexpectedEof);
+    assert!(read(u64::MAX, 8).is_err());
+}
