@@ -321,7 +321,7 @@ fn looks(
     }
     // A start asks about one domU.
     if let [only] = &mut snapshots[..] {
-        all.add_disk_users(context.system, only);
+        all.add_facts_for_start(context.system, only);
     }
     Ok(snapshots)
 }

@@ -359,6 +359,12 @@ impl Replica {
         format!("{name} {role}/{peer_roles} {connections} {disks}/{peer_disks}{copying}")
     }
 
+    /// Some peer has [`Peer::differing_volumes`].
+    pub(crate) fn differs_from_a_peer(&self) -> bool {
+        let mut peers = self.peers.iter();
+        peers.any(|peer| peer.differing_volumes().next().is_some())
+    }
+
     pub(crate) fn peer_is_primary(&self) -> bool {
         self.peers.iter().any(|p| p.role == Role::Primary)
     }

@@ -416,9 +416,7 @@ impl<'a> Domu<'a> {
             }
         }
         if disk.replica.is_standalone() && !disk.is_shared {
-            let is_tiebreaker = disk.file.is_some_and(|it| it.is_diskless())
-                && !on.has_config
-                && on.copies.is_empty();
+            let is_tiebreaker = disk.is_diskless() && !on.has_config && on.copies.is_empty();
             problems.push(if is_tiebreaker {
                 Problem::TiebreakerStandAlone(name.clone())
             } else if is_pending {

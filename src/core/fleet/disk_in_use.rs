@@ -71,8 +71,7 @@ pub(super) fn not_promoted(on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>) -> Option
         return None;
     }
     // It was demoted for the repair after a verify.
-    let mut peers = disk.replica.peers.iter();
-    if peers.any(|peer| peer.differing_volumes().next().is_some()) {
+    if disk.replica.differs_from_a_peer() {
         return None;
     }
     let mut targets = on.listed.into_iter().flatten().chain(on.home());

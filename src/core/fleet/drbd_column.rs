@@ -1,11 +1,10 @@
 //! The column DRBD of `status`, and the label `drbd` of the metrics.
 
-use super::links::disks_reached;
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::resync::is_resyncing;
-use crate::core::drbd::{Configured, Disk, Role};
-use crate::core::names::HostName;
+use super::write_reach::WriteReach;
+use crate::core::drbd::{Disk, Role};
 use crate::core::table_cell::{Color, TableCell};
 use crate::msg;
 
@@ -85,16 +84,11 @@ impl<'a> Domu<'a> {
         let mut primaries = Vec::new();
         for on in &self.hosts {
             let theirs = on.disk(disk.name()).filter(|it| it.is_primary());
-            primaries.extend(theirs.map(|it| (on.host, it)));
+            primaries.extend(theirs.map(|it| WriteReach::of(on.host, &it.links)));
         }
-        for (host, ours) in &primaries {
-            for (other, theirs) in &primaries {
-                if host != other && is_written_apart(ours, other, theirs) {
-                    return true;
-                }
-            }
-        }
-        false
+        primaries
+            .iter()
+            .any(|one| primaries.iter().any(|other| one.is_apart_from(other)))
     }
 
     /// For a migration, not by drbd.conf.
@@ -118,27 +112,9 @@ impl DomuOnHost<'_> {
     }
 }
 
-/// Whether the Primary on `other` writes to a disk that `ours` does not reach.
-fn is_written_apart(ours: &DiskOnHost<'_>, other: &HostName, theirs: &DiskOnHost<'_>) -> bool {
-    let misses = |host: &HostName| {
-        let mut links = ours.links.iter();
-        !links.any(|link| link.is_connected() && link.leads_to(host))
-    };
-    // A third host may be missing beside two Primaries that are connected.
-    if ours.replica.is_connected() || !misses(other) {
-        return false;
-    }
-    // A host without a disk writes only to those that it reaches.
-    let has_no_disk = |disk: &DiskOnHost<'_>| disk.file.is_some_and(Configured::is_diskless);
-    if has_no_disk(theirs) {
-        return disks_reached(&theirs.links).iter().any(misses);
-    }
-    !has_no_disk(ours)
-}
-
 fn of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
     let replica = disk.replica;
-    let is_current = replica.is_up_to_date() || disk.file.is_some_and(Configured::is_diskless);
+    let is_current = replica.is_up_to_date() || disk.is_diskless();
     // Else the domU may be writing on the host that is not connected.
     let has_writer = disk.is_primary() || replica.peer_is_primary();
     let theirs: Vec<&Disk> = replica

@@ -63,14 +63,6 @@ pub(crate) fn is_connected_to_partner(
         .any(|link| link.is_to_partner(partner) && link.is_connected())
 }
 
-/// The other hosts whose disks get what is written here.
-pub(crate) fn disks_reached(links: &[DrbdLink<'_>]) -> Vec<HostName> {
-    let reached = links
-        .iter()
-        .filter(|link| link.is_connected() && !link.is_diskless);
-    reached.filter_map(DrbdLink::host).cloned().collect()
-}
-
 fn all_links<'a>(
     replicas: &'a [Replica],
     files: &[Configured],

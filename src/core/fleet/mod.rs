@@ -42,6 +42,7 @@ mod severity;
 mod state_column;
 mod takeover;
 mod trail;
+mod write_reach;
 
 #[cfg(test)]
 pub(crate) mod testing;
@@ -54,7 +55,7 @@ pub(crate) use drbd_column::DrbdHealth;
 pub use hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, Testimony};
 pub(crate) use hosts::{Reach, find_mistyped, hosts_to_follow};
 pub use links::links;
-pub(crate) use links::{DrbdLink, connected_to, disks_reached, is_connected_to_partner};
+pub(crate) use links::{DrbdLink, connected_to, is_connected_to_partner};
 pub use location::Domu;
 pub(crate) use location::Location;
 pub(crate) use on_host::{Activity, DiskOnHost, DomuOnHost, is_left_over};
@@ -68,3 +69,4 @@ pub(crate) use severity::Severity;
 pub(crate) use state_column::DomuState;
 pub(crate) use takeover::TakeoverChange;
 pub(crate) use trail::{Leads, Trail, third_primary};
+pub(crate) use write_reach::WriteReach;

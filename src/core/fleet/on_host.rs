@@ -352,6 +352,11 @@ impl<'a> DiskOnHost<'a> {
     }
 
     /// With `disk none` in drbd.conf (DRBD 9), a host has no disk on purpose.
+    pub(crate) fn is_diskless(&self) -> bool {
+        self.file.is_some_and(Configured::is_diskless)
+    }
+
+    /// A volume that should have a disk here has lost it.
     pub(crate) fn has_failed(&self) -> bool {
         let volumes = self.file.iter().flat_map(|file| &file.volumes);
         let without_disk = volumes.filter(|it| it.disk == NO_DISK);

@@ -412,8 +412,8 @@ fn has_failed_disk(end: &DomuSnapshot, name: &ResourceName) -> bool {
 }
 
 fn has_no_disk(end: &DomuSnapshot, name: &ResourceName) -> bool {
-    end.replica(name)
-        .is_some_and(|seen| seen.configured.is_diskless())
+    let on = DomuOnHost::of(end);
+    on.disk(name).is_some_and(DiskOnHost::is_diskless)
 }
 
 fn stop_and_connect(host: &HostName) -> Advice {

@@ -305,11 +305,7 @@ fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Resul
         volumes.map(|(_, kib)| kib).sum()
     };
     let shared = shared_resources_of(facts.disks);
-    for seen in there
-        .shared_replicas
-        .iter()
-        .chain(&there.differing_replicas)
-    {
+    for seen in &there.differing_replicas {
         let name = &seen.replica.resource;
         let Some(replica) = facts.replica(name).filter(|_| shared.contains(&name)) else {
             continue;

@@ -2,9 +2,9 @@
 
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::{Configured, Replica, Role};
-use crate::core::fleet::{DrbdLink, disks_reached, links};
+use crate::core::fleet::{DrbdLink, WriteReach, links};
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 use crate::msg;
 
@@ -67,10 +67,8 @@ pub struct SplitSide {
     /// The domUs that run there on the resource. `None`: that host has not told.
     pub guests: Option<Vec<DomuName>>,
     pub is_standalone: bool,
-    /// The hosts with a disk to which it is not connected.
-    apart_from: Vec<HostName>,
-    /// Those to which it is.
-    connected_to: Vec<HostName>,
+    /// `None`: that host has not told.
+    reach: Option<WriteReach>,
 }
 
 impl SharedSplit {
@@ -102,14 +100,12 @@ impl SharedSplit {
     ) {
         let side = self.side(host);
         side.guests = guests.map(<[DomuName]>::to_vec);
-        side.connected_to = disks_reached(links);
+        side.reach = Some(WriteReach::of(host, links));
         side.is_standalone = links.iter().any(DrbdLink::is_standalone);
         let apart = links
             .iter()
             .filter(|link| !link.is_connected() && !link.is_diskless);
-        let apart: Vec<HostName> = apart.filter_map(DrbdLink::host).cloned().collect();
-        side.apart_from.clone_from(&apart);
-        for host in &apart {
+        for host in apart.filter_map(DrbdLink::host) {
             self.side(host);
         }
     }
@@ -121,8 +117,7 @@ impl SharedSplit {
                 host: host.clone(),
                 guests: None,
                 is_standalone: false,
-                apart_from: Vec::new(),
-                connected_to: Vec::new(),
+                reach: None,
             });
             self.sides.len() - 1
         });
@@ -145,8 +140,9 @@ impl SharedSplit {
             self.sides
                 .iter()
                 .filter(|it| it.guests.as_ref().is_some_and(|guests| !guests.is_empty()))
+                .filter_map(|it| it.reach.as_ref())
         };
-        writers().any(|one| writers().any(|other| one.misses(other) && other.misses(one)))
+        writers().any(|one| writers().any(|other| one.is_apart_from(other)))
     }
 
     /// It never advises to discard a side: guests that have ended since may have written there.
@@ -178,13 +174,6 @@ impl SharedSplit {
 }
 
 impl SplitSide {
-    /// It is not connected to a disk to which `writer` writes: its own, or that of a third host.
-    fn misses(&self, writer: &SplitSide) -> bool {
-        let mut disks = writer.connected_to.iter().chain([&writer.host]);
-        !has_host(&self.connected_to, &writer.host)
-            && disks.any(|host| has_host(&self.apart_from, host))
-    }
-
     fn in_words(&self) -> Message {
         match self.guests.as_deref() {
             None => msg!("{}: not known", self.host),

@@ -19,7 +19,7 @@ const XENSTORE: &str = "Xenstore";
 
 impl HostState {
     /// Fills in what a start on a shared resource asks for. The users only matter to a host that is Primary too, or may be.
-    pub(crate) fn add_disk_users(&self, system: &dyn System, seen: &mut DomuSnapshot) {
+    pub(crate) fn add_facts_for_start(&self, system: &dyn System, seen: &mut DomuSnapshot) {
         seen.differing_replicas = self.differing_replicas();
         let is_dual = |it: &Replica| {
             let is_apart = !it.is_connected() && self.allows_two_primaries(&it.resource);

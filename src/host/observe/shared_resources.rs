@@ -95,9 +95,7 @@ impl HostState {
     pub(super) fn differing_replicas(&self) -> Vec<ReplicaSeen> {
         let mut found = Vec::new();
         for replica in &self.drbd.replicas {
-            let mut peers = replica.peers.iter();
-            let differs = peers.any(|peer| peer.differing_volumes().next().is_some());
-            if differs && self.allows_two_primaries(&replica.resource) {
+            if replica.differs_from_a_peer() && self.allows_two_primaries(&replica.resource) {
                 found.extend(self.drbd.replica_without_options(&replica.resource));
             }
         }

@@ -1,0 +1,49 @@
+//! Which disks of a resource get the writes of a host.
+
+use super::links::DrbdLink;
+use crate::core::names::{HostName, has_host};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct WriteReach {
+    host: HostName,
+    /// The other hosts with a disk to which it is connected.
+    reached: Vec<HostName>,
+    /// Those to which it is not.
+    missed: Vec<HostName>,
+    /// It misses a disk for which drbd.conf names no host.
+    misses_unnamed: bool,
+}
+
+impl WriteReach {
+    pub(crate) fn of(host: &HostName, links: &[DrbdLink<'_>]) -> WriteReach {
+        let mut reach = WriteReach {
+            host: host.clone(),
+            reached: Vec::new(),
+            missed: Vec::new(),
+            misses_unnamed: false,
+        };
+        for link in links.iter().filter(|link| !link.is_diskless) {
+            if link.is_connected() {
+                reach.reached.extend(link.host().cloned());
+            } else {
+                reach.missed.extend(link.hosts.iter().cloned());
+                reach.misses_unnamed |= link.hosts.is_empty();
+            }
+        }
+        reach
+    }
+
+    /// If both hosts write, each has data that the other lacks.
+    pub(crate) fn is_apart_from(&self, other: &WriteReach) -> bool {
+        self.host != other.host && self.misses(other) && other.misses(self)
+    }
+
+    /// It is not connected to a disk to which `writer` writes: its own, or that of a third host.
+    fn misses(&self, writer: &WriteReach) -> bool {
+        if has_host(&self.reached, &writer.host) {
+            return false;
+        }
+        let mut disks = writer.reached.iter().chain([&writer.host]);
+        self.misses_unnamed || disks.any(|host| has_host(&self.missed, host))
+    }
+}
