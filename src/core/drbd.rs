@@ -557,6 +557,11 @@ pub struct ConfiguredPeer {
 }
 
 impl ConfiguredPeer {
+    /// Its section is neither `floating` nor for several hosts.
+    pub(crate) fn is_one_host(&self) -> bool {
+        self.hosts.len() == 1
+    }
+
     /// This is the kernel's connection to it. DRBD 8 has only one.
     pub fn is(&self, peer: &Peer) -> bool {
         !peer.is_named() || self.name.as_ref() == Some(&peer.name)

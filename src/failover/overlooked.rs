@@ -48,10 +48,27 @@ pub(super) fn tell(
             }
         }
     }
+    may_be_down |= tell_unplaced(context, dead, known);
     warn_of_unused(context, fleet, dead);
     warn_of_unnamed_volumes(context, &fleet.here, dead);
     warn_of_hangs(context, &fleet.here.host, known);
     may_be_down
+}
+
+/// A lost peer without a name may be the dead host, or one that still runs the domU. Returns whether
+/// there is such a domU.
+fn tell_unplaced(context: Context<'_>, dead: &[HostName], domus: &[Domu<'_>]) -> bool {
+    let mut is_any = false;
+    for domu in domus.iter().filter(|it| it.may_be_orphan_of(dead)) {
+        let text = msg!(
+            "{} may be down, and is not started: drbd.conf does not name the other host of its disk",
+            domu.name
+        );
+        let advice = Advice::failover_if_dead(msg!("that host"), &domu.name);
+        context.console.advise(To::Err, &text, &[advice], 2);
+        is_any = true;
+    }
+    is_any
 }
 
 /// Returns whether a host that should have told of its domUs has not.

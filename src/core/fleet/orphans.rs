@@ -139,6 +139,19 @@ impl Domu<'_> {
                 .any(|link| link.leads_to(dead) && !link.is_connected())
     }
 
+    /// It would be among the [`Orphans`] if the lost peer of a `floating` resource were a dead host.
+    pub(crate) fn may_be_orphan_of(&self, dead: &[HostName]) -> bool {
+        let has_lost_unnamed = |disk: &DiskOnHost<'_>| {
+            let mut links = disk.links.iter();
+            disk.file.is_some() && links.any(|link| link.hosts.is_empty() && !link.is_connected())
+        };
+        let with_config = self.hosts.iter().filter(|on| on.has_config);
+        with_config.flat_map(|on| &on.disks).any(has_lost_unnamed)
+            && !dead.iter().any(|host| self.depends_on(host))
+            && !self.is_alive_without(dead)
+            && !self.mark().is_some_and(|mark| mark.off)
+    }
+
     /// Another host has a copy that runs or can go on, or is Primary.
     fn is_alive_without(&self, dead: &[HostName]) -> bool {
         if self.is_rebooting() {

@@ -7,6 +7,7 @@ use crate::core::inventory::{AfterSplitBrain, Health, Inventory};
 use crate::core::message::Message;
 use crate::core::names::{join, unique};
 use crate::core::snapshot::ReplicaSeen;
+use crate::core::storage::shared::unnamed_hosts;
 use crate::msg;
 
 pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
@@ -17,6 +18,7 @@ pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         fencing_without_helper(inventory, health, found);
         split_brain(inventory, health, found);
         linstor(inventory, health, found);
+        unnamed_sharers(inventory, health, found);
         // Options that differ during a migration are reported with the domU.
         let changed = |r: &ReplicaSeen| r.replica.is_up() && r.is_changed();
         if found[before..].iter().all(|f| f.level == Level::Ok)
@@ -219,6 +221,15 @@ fn linstor(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
             "Do not change the resource, its snapshots or its nodes in LINSTOR while a domU migrates or starts."
         ));
         found.push(Finding::warning(&inventory.host, "linstor", what, advice));
+    }
+}
+
+fn unnamed_sharers(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
+    let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
+    for file in unique(shared.map(|seen| &seen.configured)) {
+        if let Some((what, advice)) = unnamed_hosts(file) {
+            found.push(Finding::fault(&inventory.host, "drbd", what, advice));
+        }
     }
 }
 

@@ -22,7 +22,7 @@ use crate::core::start::{
     Decision, Evidence, LeftAlone, Residence, StartCause, StartFacts, absent,
 };
 use crate::core::status_file::{MigrationState, StatusRow};
-use crate::core::storage::shared::{SharedSplit, how_to_prepare, how_to_promote};
+use crate::core::storage::shared::{SharedSplit, how_to_prepare, how_to_promote, unnamed_hosts};
 use crate::core::storage::{DiskKind, DiskUse, DiskUser, Exclusive, only_in, shared_resources_of};
 use crate::msg;
 
@@ -491,6 +491,13 @@ fn check_volumes(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evi
 
 fn no_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Evidence {
     let host = link.called();
+    let shared = shared_resources_of(facts.disks).into_iter();
+    let mut files = shared.filter_map(|name| facts.file(name));
+    if link.host().is_none()
+        && let Some((what, advice)) = files.find_map(unnamed_hosts)
+    {
+        return Evidence::new(what, [advice]);
+    }
     // Only a host that has a key knows of silent hosts.
     if facts.answers.were_asked && facts.answers.silent.is_empty() && facts.answers.seen.is_empty()
     {

@@ -1,7 +1,7 @@
 //! The state of a shared resource: whether a domU may cross it, and what to say of a split brain.
 
 use crate::core::advice::{Advice, Note};
-use crate::core::drbd::{Configured, Replica, Role};
+use crate::core::drbd::{Configured, ConfiguredPeer, Replica, Role};
 use crate::core::fleet::{DrbdLink, WriteReach, links};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
@@ -28,6 +28,19 @@ pub(crate) fn check_handover(seen: &ReplicaSeen, other: &HostName) -> Result<(),
         replica.resource,
         replica.in_words()
     ))
+}
+
+/// A start needs the answer of every host of the resource, so drbd.conf has to tell which they are.
+pub(crate) fn unnamed_hosts(file: &Configured) -> Option<(Message, Advice)> {
+    if file.peers.iter().all(ConfiguredPeer::is_one_host) {
+        return None;
+    }
+    let what = msg!(
+        "drbd.conf does not tell which hosts share {}, so they cannot be asked before a start",
+        file.resource
+    );
+    let advice = msg!("Give each host an \"on HOST\" section of its own, instead of \"floating\".");
+    Some((what, Advice::Do(advice)))
 }
 
 /// Without its peer, a promotion may begin a split brain.

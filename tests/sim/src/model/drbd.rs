@@ -57,6 +57,9 @@ pub struct Conf {
     /// DRBD 9: `on-no-quorum io-error` instead of `suspend-io`.
     #[serde(default)]
     pub fails_without_quorum: bool,
+    /// DRBD 8: `floating ADDRESS { … }` instead of `on HOST { … }`.
+    #[serde(default)]
+    pub is_floating: bool,
     /// `after-sb-0pri`, `-1pri` and `-2pri`, if the file sets them.
     #[serde(default)]
     pub after_sb: [Option<String>; 3],
@@ -79,6 +82,7 @@ impl Default for Conf {
             auto_promote: true,
             quorum: false,
             fails_without_quorum: false,
+            is_floating: false,
             after_sb: [None, None, None],
             protocol: None,
             towards: BTreeMap::new(),

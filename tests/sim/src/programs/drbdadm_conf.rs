@@ -248,7 +248,11 @@ fn xml_host(
         resource.port,
         f.host(host).address
     );
-    let mut out = format!("    <host name=\"{host}\">\n");
+    let mut out = if resource.on[host].configured.is_floating {
+        "    <host floating=\"1\">\n".to_string()
+    } else {
+        format!("    <host name=\"{host}\">\n")
+    };
     for volume in &resource.volumes {
         // `disk none` is an empty element.
         let disk = if resource.on[host].client {

@@ -15,6 +15,7 @@ pub(super) fn apply(lab: &Lab, words: &[&str]) -> Result<bool, String> {
         ["on-no-quorum", resource, "io-error"] => {
             lab.configure(resource, |conf| conf.fails_without_quorum = true);
         }
+        ["floating", resource] => lab.configure(resource, |conf| conf.is_floating = true),
         ["corrupt", resource, host, kib] => {
             let kib = kib.parse().map_err(|_| "KiB are expected")?;
             lab.with(|fleet| replica(fleet, host, resource).map(|replica| replica.corrupt = kib))?;
