@@ -399,6 +399,12 @@ impl Configured {
         self.peer_on(host).is_some()
     }
 
+    /// The file has addresses, and no host names.
+    pub(crate) fn is_floating(&self) -> bool {
+        let is_unnamed = |peer: &ConfiguredPeer| peer.name.is_none() && peer.hosts.is_empty();
+        self.peers.iter().any(is_unnamed)
+    }
+
     /// The section of the file that names this host.
     pub(crate) fn peer_on(&self, host: &HostName) -> Option<&ConfiguredPeer> {
         self.peers.iter().find(|peer| {

@@ -94,9 +94,10 @@ fn tell_unseen(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -> bool {
     is_any
 }
 
+/// A `floating` resource may be shared with any host.
 fn shared_with<'a>(host: &'a Inventory, dead: &[HostName]) -> Vec<&'a ResourceName> {
     let files = host.configured.iter();
-    let files = files.filter(|file| dead.iter().any(|it| file.has_host(it)));
+    let files = files.filter(|file| file.is_floating() || dead.iter().any(|it| file.has_host(it)));
     files.map(|file| &file.resource).collect()
 }
 

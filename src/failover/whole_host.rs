@@ -49,8 +49,12 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
     let us = &fleet.here.host;
     let cluster = ClusterDomus::started_after_fencing(context.system);
     let left_out = Orphans::of(&fleet.named(&args.except), &all_dead);
+    let may_be_orphan = |domu: &DomuName| fleet.domu(domu).may_be_orphan_of(&all_dead);
+    let has_left_out = !left_out.is_empty() || args.except.iter().any(may_be_orphan);
     fleet::check_except(context, &args.except, KnownNames::InFleet(&fleet), |domu| {
-        left_out.names().any(|name| name == domu) || left_out.has_as_stopped(domu)
+        left_out.names().any(|name| name == domu)
+            || left_out.has_as_stopped(domu)
+            || may_be_orphan(domu)
     })?;
     let mut domus = fleet.domus();
     domus.retain(|domu| !args.except.contains(&domu.name));
@@ -83,7 +87,7 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
         Exit::Done
     };
     if orphans.is_empty() && clustered.is_empty() {
-        let text = if left_out.is_empty() && orphans.kept_off.is_empty() && !is_overlooked {
+        let text = if !has_left_out && orphans.kept_off.is_empty() && !is_overlooked {
             msg!(
                 "Nothing to start: no domU of {} is down.",
                 join(&all_dead, ", ")

@@ -1,8 +1,9 @@
 //! Which domUs a dead host leaves behind, and where each can start.
 
+use super::links::DrbdLink;
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost, has_left, has_never_run};
-use crate::core::drbd::Disk;
+use crate::core::drbd::{Configured, Disk};
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, has_host};
@@ -142,8 +143,8 @@ impl Domu<'_> {
     /// It would be among the [`Orphans`] if the lost peer of a `floating` resource were a dead host.
     pub(crate) fn may_be_orphan_of(&self, dead: &[HostName]) -> bool {
         let has_lost_unnamed = |disk: &DiskOnHost<'_>| {
-            let mut links = disk.links.iter();
-            disk.file.is_some() && links.any(|link| link.hosts.is_empty() && !link.is_connected())
+            disk.file.is_some_and(Configured::is_floating)
+                && !disk.links.iter().all(DrbdLink::is_connected)
         };
         let with_config = self.hosts.iter().filter(|on| on.has_config);
         with_config.flat_map(|on| &on.disks).any(has_lost_unnamed)
