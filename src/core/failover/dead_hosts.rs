@@ -1,6 +1,7 @@
 //! Which hosts must be dead for a failover, and whether anything shows that one is not.
 
 use super::{FailoverFacts, FailoverRefusal};
+use crate::core::drbd::Configured;
 use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink, Fleet, NoAnswerKind};
 use crate::core::inventory::Reachability;
 use crate::core::message::Message;
@@ -108,8 +109,10 @@ impl<'a> DeadHosts<'a> {
         Ok(())
     }
 
-    /// Of several lost connections, each must lead to a host with a name.
+    /// Of several lost connections, each must lead to a host with a name. For a single one of a
+    /// `floating` resource, some host must have been found silent.
     fn check_all_could_be_asked(&self) -> Result<(), FailoverRefusal> {
+        let is_none_silent = self.hosts.is_empty() && self.facts.fleet.missing().next().is_none();
         for disk in &self.forced {
             let lost: Vec<_> = disk
                 .links
@@ -121,6 +124,9 @@ impl<'a> DeadHosts<'a> {
             {
                 let name = disk.name().clone();
                 return Err(FailoverRefusal::NamelessPeer(name, link.called()));
+            }
+            if is_none_silent && disk.file.is_some_and(Configured::is_floating) {
+                return Err(FailoverRefusal::NobodyAsked(disk.name().clone()));
             }
         }
         Ok(())

@@ -61,6 +61,8 @@ pub enum FailoverRefusal {
         silent: Vec<HostName>,
     },
     NamelessPeer(ResourceName, String),
+    /// The resource is `floating`, and nothing else here names its other host.
+    NobodyAsked(ResourceName),
     Reached {
         host: HostName,
         witness: HostName,
@@ -184,6 +186,10 @@ impl FailoverRefusal {
                 name,
                 peer
             ),
+            Self::NobodyAsked(name) => msg!(
+                "drbd.conf does not name the other host of {}, so it was not asked",
+                name
+            ),
             Self::Reached { host, witness, how } => reached(host, witness, how),
         }
     }
@@ -247,6 +253,7 @@ impl FailoverRefusal {
                 };
                 vec![again(domu, named_dead, silent, condition)]
             }
+            Self::NobodyAsked(_) => vec![Advice::Do(msg!("Name it with --dead HOST."))],
             Self::Reached { host, witness, .. } => if_reached(host, witness),
             Self::WitnessUnsure { witness, dead, .. } => {
                 let condition = msg!("{} is switched off", join(dead, ", "));
