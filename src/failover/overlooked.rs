@@ -2,6 +2,7 @@
 
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::drbd::{Replica, Role};
 use crate::core::fleet::{Domu, Fleet};
 use crate::core::inventory::Inventory;
@@ -64,7 +65,12 @@ fn tell_unplaced(context: Context<'_>, dead: &[HostName], domus: &[Domu<'_>]) ->
             "{} may be down, and is not started: drbd.conf does not name the other host of its disk",
             domu.name
         );
-        let advice = Advice::failover_if_dead(msg!("that host"), &domu.name);
+        let failover = OwnCommand::Failover {
+            domu: &domu.name,
+            dead,
+            reason: None,
+        };
+        let advice = failover.when(msg!("that is {}", join(dead, ", ")));
         context.console.advise(To::Err, &text, &[advice], 2);
         is_any = true;
     }

@@ -33,14 +33,10 @@ impl<'a> DeadHosts<'a> {
                 }
             }
         }
-        let was_called = |host: &HostName| {
-            let kind = fleet.no_answer(host).map(|no_answer| no_answer.kind);
-            kind == Some(NoAnswerKind::NoReaction)
-        };
         let mut hosts = facts.named_dead.to_vec();
         match (facts.last_host(), &silent[..]) {
-            (Some(last), _) if was_called(last) => add_host(&mut hosts, last),
-            (_, [only]) if hosts.is_empty() && was_called(only) => hosts.push(only.clone()),
+            (Some(last), _) if was_called(fleet, last) => add_host(&mut hosts, last),
+            (_, [only]) if hosts.is_empty() && was_called(fleet, only) => hosts.push(only.clone()),
             _ => {}
         }
         DeadHosts {
@@ -110,9 +106,12 @@ impl<'a> DeadHosts<'a> {
     }
 
     /// Of several lost connections, each must lead to a host with a name. For a single one of a
-    /// `floating` resource, some host must have been found silent.
+    /// `floating` resource, the operator must mean a host that exists.
     fn check_all_could_be_asked(&self) -> Result<(), FailoverRefusal> {
-        let is_none_silent = self.hosts.is_empty() && self.facts.fleet.missing().next().is_none();
+        let fleet = self.facts.fleet;
+        let known = fleet.here.known_hosts();
+        let exists = |host: &HostName| was_called(fleet, host) || has_host(&known, host);
+        let is_any_meant = self.hosts.iter().any(exists);
         for disk in &self.forced {
             let lost: Vec<_> = disk
                 .links
@@ -125,7 +124,7 @@ impl<'a> DeadHosts<'a> {
                 let name = disk.name().clone();
                 return Err(FailoverRefusal::NamelessPeer(name, link.called()));
             }
-            if is_none_silent && disk.file.is_some_and(Configured::is_floating) {
+            if !is_any_meant && disk.file.is_some_and(Configured::is_floating) {
                 return Err(FailoverRefusal::NobodyAsked(disk.name().clone()));
             }
         }
@@ -170,6 +169,12 @@ impl<'a> DeadHosts<'a> {
         }
         Ok(warnings)
     }
+}
+
+/// It has an address and a network here, and did not react.
+fn was_called(fleet: &Fleet, host: &HostName) -> bool {
+    let kind = fleet.no_answer(host).map(|no_answer| no_answer.kind);
+    kind == Some(NoAnswerKind::NoReaction)
 }
 
 /// The hosts that are up and cannot tell whether these are dead, each with a warning.

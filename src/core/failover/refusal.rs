@@ -253,7 +253,7 @@ impl FailoverRefusal {
                 };
                 vec![again(domu, named_dead, silent, condition)]
             }
-            Self::NobodyAsked(_) => vec![Advice::Do(msg!("Name it with --dead HOST."))],
+            Self::NobodyAsked(_) => vec![Advice::Do(msg!("Name it with --dead HOST, by a name that ssh can resolve."))],
             Self::Reached { host, witness, .. } => if_reached(host, witness),
             Self::WitnessUnsure { witness, dead, .. } => {
                 let condition = msg!("{} is switched off", join(dead, ", "));
