@@ -110,7 +110,12 @@ impl<'a> DeadHosts<'a> {
     fn check_all_could_be_asked(&self) -> Result<(), FailoverRefusal> {
         let fleet = self.facts.fleet;
         let known = fleet.here.known_hosts();
-        let exists = |host: &HostName| was_called(fleet, host) || has_host(&known, host);
+        let exists = |host: &HostName| {
+            let kind = fleet.no_answer(host).map(|no_answer| no_answer.kind);
+            was_called(fleet, host)
+                || kind == Some(NoAnswerKind::NoNetwork)
+                || has_host(&known, host)
+        };
         let is_any_meant = self.hosts.iter().any(exists);
         for disk in &self.forced {
             let lost: Vec<_> = disk
