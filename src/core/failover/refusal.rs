@@ -253,7 +253,9 @@ impl FailoverRefusal {
                 };
                 vec![again(domu, named_dead, silent, condition)]
             }
-            Self::NobodyAsked(_) => vec![Advice::Do(msg!("Name it with --dead HOST, by a name that ssh can resolve."))],
+            Self::NobodyAsked(_) => vec![Advice::Do(msg!(
+                "Name it with --dead HOST, by a name that ssh can resolve."
+            ))],
             Self::Reached { host, witness, .. } => if_reached(host, witness),
             Self::WitnessUnsure { witness, dead, .. } => {
                 let condition = msg!("{} is switched off", join(dead, ", "));
