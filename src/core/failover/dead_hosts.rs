@@ -112,9 +112,11 @@ impl<'a> DeadHosts<'a> {
         let known = fleet.here.known_hosts();
         let exists = |host: &HostName| {
             let kind = fleet.no_answer(host).map(|no_answer| no_answer.kind);
-            was_called(fleet, host)
-                || kind == Some(NoAnswerKind::NoNetwork)
-                || has_host(&known, host)
+            let has_address = matches!(
+                kind,
+                Some(NoAnswerKind::NoReaction | NoAnswerKind::NoNetwork)
+            );
+            has_address || has_host(&known, host)
         };
         let is_any_meant = self.hosts.iter().any(exists);
         for disk in &self.forced {

@@ -86,9 +86,7 @@ impl<'a> Domu<'a> {
             let theirs = on.disk(disk.name()).filter(|it| it.is_primary());
             primaries.extend(theirs.map(|it| WriteReach::of(on.host, &it.links)));
         }
-        primaries
-            .iter()
-            .any(|one| primaries.iter().any(|other| one.is_apart_from(other)))
+        WriteReach::any_apart(&primaries)
     }
 
     /// For a migration, not by drbd.conf.

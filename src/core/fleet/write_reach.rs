@@ -33,8 +33,14 @@ impl WriteReach {
         reach
     }
 
-    /// If both hosts write, each has data that the other lacks.
-    pub(crate) fn is_apart_from(&self, other: &WriteReach) -> bool {
+    /// Two of these writers each have data that the other lacks.
+    pub(crate) fn any_apart(writers: &[WriteReach]) -> bool {
+        writers
+            .iter()
+            .any(|one| writers.iter().any(|other| one.is_apart_from(other)))
+    }
+
+    fn is_apart_from(&self, other: &WriteReach) -> bool {
         self.host != other.host && self.misses(other) && other.misses(self)
     }
 

@@ -149,13 +149,13 @@ impl SharedSplit {
 
     /// DRBD finds such a split brain only when the link is back.
     fn is_written_apart(&self) -> bool {
-        let writers = || {
-            self.sides
-                .iter()
-                .filter(|it| it.guests.as_ref().is_some_and(|guests| !guests.is_empty()))
-                .filter_map(|it| it.reach.as_ref())
-        };
-        writers().any(|one| writers().any(|other| one.is_apart_from(other)))
+        let writers: Vec<WriteReach> = self
+            .sides
+            .iter()
+            .filter(|it| it.guests.as_ref().is_some_and(|guests| !guests.is_empty()))
+            .filter_map(|it| it.reach.clone())
+            .collect();
+        WriteReach::any_apart(&writers)
     }
 
     /// It never advises to discard a side: guests that have ended since may have written there.
