@@ -8,6 +8,7 @@ use crate::core::snapshot::DomuSnapshot;
 pub enum Release {
     V0_1,
     V0_2,
+    V0_3,
     /// This one, or a later one.
     Current,
 }
@@ -60,6 +61,8 @@ impl Release {
             Release::V0_1
         } else if version.starts_with("0.2.") {
             Release::V0_2
+        } else if version.starts_with("0.3.") {
+            Release::V0_3
         } else {
             Release::Current
         }
@@ -77,7 +80,7 @@ impl Release {
             | Ability::TaggedLines
             | Ability::MigrationWithoutThirds
             | Ability::MaxPause
-            | Ability::SharedDisks => Release::Current,
+            | Ability::SharedDisks => Release::V0_3,
         };
         self >= since
     }
@@ -115,6 +118,8 @@ mod tests {
         assert!(!Release::of("0.1.0").has(Ability::ColdMove));
         assert!(Release::of("0.2.0").has(Ability::ColdMove));
         assert!(!Release::of("0.2.0").has(Ability::TaggedLines));
+        assert!(Release::of("0.3.0").has(Ability::TaggedLines));
+        assert!(Release::of("0.3.0") < Release::Current);
         for version in [env!("CARGO_PKG_VERSION"), "0.10.0", "0.21.0", "1.0.0"] {
             assert_eq!(Release::of(version), Release::Current);
         }
