@@ -344,7 +344,7 @@ fn check_config<'a>(
         Err(why) => Decision::Fault(why.into()),
         Ok(planned) => match conflicts::cluster_resource(system, &planned.domu) {
             Some(id) => Decision::Fault(msg!(
-                "Pacemaker runs it (resource {})\n  Fix: mv {}/{} /etc/xen/",
+                "Pacemaker runs it (resource {})\n  Fix: mv -i {}/{} /etc/xen/",
                 id,
                 autostart_files::FOLDER,
                 file

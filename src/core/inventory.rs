@@ -14,6 +14,7 @@ use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::{Moment, StatusRow};
 use crate::core::storage::DiskUser;
 use crate::core::xen::{Domain, Toolstack};
+use crate::core::xendomains::XendomainsSeen;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -233,6 +234,9 @@ pub struct Health {
     /// At boot DRBD waits for its peers without limit, and nothing else starts.
     #[serde(default)]
     pub waits_at_boot: bool,
+    /// `None`: the host has a release before 0.4.0.
+    #[serde(default)]
+    pub xendomains: Option<XendomainsSeen>,
     /// Bridges that are down or have no network card.
     #[serde(default)]
     pub idle_bridges: Vec<String>,
@@ -252,6 +256,11 @@ pub struct AfterSplitBrain {
 }
 
 impl Config {
+    /// The paths of all files that define the domU.
+    pub(crate) fn files(&self) -> impl Iterator<Item = &String> {
+        std::iter::once(&self.path).chain(&self.also)
+    }
+
     pub(crate) fn is_for_boot(&self) -> bool {
         self.path.starts_with(BOOT_FOLDER)
     }

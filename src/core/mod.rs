@@ -56,3 +56,4 @@ pub mod storage;
 pub(crate) mod table_cell;
 pub mod wire;
 pub mod xen;
+pub mod xendomains;

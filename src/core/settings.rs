@@ -161,6 +161,18 @@ impl Assignment<'_> {
     }
 }
 
+/// The value of the last `NAME=value` in the settings of a shell script. Variables in it are not
+/// expanded.
+pub(crate) fn shell_value<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+    // Unlike our own files, a shell allows no blank before the `=`.
+    let start = format!("{name}=");
+    let lines = text.lines().filter(|line| line.contains(&start));
+    let last = lines
+        .filter_map(Assignment::of)
+        .rfind(|it| it.name == name)?;
+    Some(last.value.trim_matches(['"', '\'']))
+}
+
 fn is_separator(c: char) -> bool {
     c.is_whitespace() || c == '=' || c == ':'
 }
@@ -199,6 +211,22 @@ mod tests {
     fn read(file: SettingsFile, text: &str) -> (HostSettings, Vec<String>) {
         let (settings, faults) = file.parse(&plain_text::read(text.as_bytes()));
         (settings, faults.iter().map(Fault::to_string).collect())
+    }
+
+    #[test]
+    fn the_last_assignment_of_a_shell_script_counts() {
+        for (text, value) in [
+            ("# SAVE=/no", None),
+            ("SAVE_TOO=/no\nNO_SAVE=/no", None),
+            (" SAVE='/srv' ", Some("/srv")),
+            ("SAVE=\"/srv\" # for now", Some("/srv")),
+            ("export SAVE=/srv;", Some("/srv")),
+            ("SAVE=/srv\nSAVE=", Some("")),
+            ("SAVE=/srv\nSAVE=\"\"  # off", Some("")),
+            ("SAVE=/srv\nSAVE = \"\"\nexport SAVE", Some("/srv")),
+        ] {
+            assert_eq!(shell_value(text, "SAVE"), value, "{text}");
+        }
     }
 
     #[test]

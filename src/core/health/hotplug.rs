@@ -1,10 +1,11 @@
-//! What attaches `drbd:` disks on a host, and what xendomains starts there.
+//! What attaches `drbd:` disks on a host, and what xendomains does there.
 
 use crate::core::health::{Finding, HostFacts};
 use crate::core::inventory::{Config, Health, Inventory};
 use crate::core::message::Message;
 use crate::core::names::{ResourceName, join};
 use crate::core::snapshot::{DomuSnapshot, Promoter};
+use crate::core::xendomains::{SAVE, XendomainsSeen, clear_setting};
 use crate::msg;
 
 const REPLACE: &str = "xen-drbd replace-block-drbd";
@@ -80,8 +81,16 @@ pub(super) fn xendomains(
     found: &mut Vec<Finding>,
 ) {
     let host = &inventory.host;
-    for config in inventory.configs.iter().filter(|c| !c.resources.is_empty()) {
-        let Some(command) = move_out_of_auto(config) else {
+    let by_configs = XendomainsSeen::by_configs(&inventory.configs);
+    let seen = health.xendomains.as_ref().unwrap_or(&by_configs);
+    if let Some(file) = &seen.saving_set_in {
+        let what = msg!("xendomains saves domUs at shutdown; restoring one can ruin its disks");
+        let fix = clear_setting(SAVE, file);
+        found.push(Finding::warning(host, "xendomains", what, fix));
+    }
+    let is_on_drbd = |config: &&Config| config.all_resources().next().is_some();
+    for config in inventory.configs.iter().filter(is_on_drbd) {
+        let Some(fix) = seen.starts.get(&config.domu) else {
             continue;
         };
         let domu = &config.domu;
@@ -95,17 +104,7 @@ pub(super) fn xendomains(
                 domu
             )
         };
-        let fix = facts.fix(host, command);
+        let fix = fix.advice().on(host).read_on(&facts.here.host);
         found.push(Finding::warning(host, "auto", what, fix));
     }
-}
-
-/// `None` if the config is not in `/etc/xen/auto`.
-fn move_out_of_auto(config: &Config) -> Option<String> {
-    let files = || std::iter::once(&config.path).chain(&config.also);
-    let auto = files().find(|file| file.starts_with("/etc/xen/auto/"))?;
-    if files().any(|file| file.starts_with("/etc/xen/drbd-auto/")) {
-        return Some(format!("rm {auto}"));
-    }
-    Some(format!("mv {auto} /etc/xen/drbd-auto/"))
 }

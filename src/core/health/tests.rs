@@ -35,6 +35,7 @@ fn health_of(end: DomuSnapshot) -> Health {
         full: false,
         drbd_disabled: false,
         waits_at_boot: false,
+        xendomains: None,
         idle_bridges: vec![],
         other_names: vec![],
         ends: vec![end],

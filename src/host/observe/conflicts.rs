@@ -10,13 +10,11 @@ use crate::core::names::DomuName;
 use crate::host::observe::cib::{self, PacemakerResource};
 use crate::host::observe::cluster_status;
 use crate::host::observe::config_search::stem;
+use crate::host::observe::xendomains::{Xendomains, file_name};
 use crate::host::store::autostart_files;
 use crate::msg;
-use crate::system::System;
+use crate::system::{System, quoted};
 use std::path::Path;
-
-/// The settings of xendomains.
-const XENDOMAINS: [&str; 2] = ["/etc/default/xendomains", "/etc/sysconfig/xendomains"];
 
 /// Has a link for each service that systemd starts at boot.
 const ENABLED: &str = "/etc/systemd/system/multi-user.target.wants";
@@ -27,10 +25,9 @@ const LIBVIRT_RUNNING: &str = "/run/libvirt/libxl";
 /// What these services do on this host.
 #[derive(Debug, Default)]
 pub(crate) struct Foreign {
-    /// The configs that xendomains starts: path, name and bytes.
-    auto: Vec<(String, String, Vec<u8>)>,
-    /// The memory images from which xendomains restores domUs: path and name.
-    saved: Vec<(String, String)>,
+    xendomains: Xendomains,
+    /// The text of each config that xendomains starts.
+    auto_texts: Vec<Vec<u8>>,
     /// The domUs that Pacemaker runs, with any agent.
     resources: Vec<PacemakerResource>,
     /// Notes that concern all domUs.
@@ -39,28 +36,13 @@ pub(crate) struct Foreign {
 
 impl Foreign {
     pub(crate) fn look(system: &dyn System) -> Foreign {
-        let mut foreign = Foreign::default();
-        let settings: String = XENDOMAINS
-            .iter()
-            .filter_map(|path| text(system, path))
-            .collect();
-        let of =
-            |key: &str, usual: &str| setting(&settings, key).unwrap_or_else(|| usual.to_string());
-        let files = |folder: String| {
-            let names = if folder.is_empty() {
-                vec![]
-            } else {
-                system.list(Path::new(&folder)).unwrap_or_default()
-            };
-            let path = move |name| (format!("{}/{name}", folder.trim_end_matches('/')), name);
-            names.into_iter().map(path)
+        let mut foreign = Foreign {
+            xendomains: Xendomains::look(system),
+            ..Foreign::default()
         };
-        for (path, name) in files(of("XENDOMAINS_AUTO", "/etc/xen/auto")) {
-            let bytes = system.read(Path::new(&path)).unwrap_or_default();
-            foreign.auto.push((path, name, bytes));
-        }
-        if of("XENDOMAINS_RESTORE", "true") != "false" {
-            foreign.saved = files(of("XENDOMAINS_SAVE", "/var/lib/xen/save")).collect();
+        for path in &foreign.xendomains.configs {
+            let bytes = system.read(Path::new(path)).unwrap_or_default();
+            foreign.auto_texts.push(bytes);
         }
         match cib::read(system) {
             Ok(resources) => foreign.resources = resources,
@@ -97,16 +79,18 @@ impl Foreign {
                 || Some(word) == domu
         };
         let mut notes = Vec::new();
-        for (path, name, there) in &self.auto {
-            if is(name) || bytes.as_ref().is_some_and(|bytes| bytes == there) {
+        for (auto, there) in self.xendomains.configs.iter().zip(&self.auto_texts) {
+            if is(file_name(auto)) || bytes.as_ref().is_some_and(|bytes| bytes == there) {
                 let what = msg!("xendomains starts it as well, without checking DRBD");
-                notes.push(fix(what, &format!("rm {path}")));
+                let boot = bytes.is_some().then_some(path.as_str());
+                let advice = self.xendomains.fix(system, auto, boot).advice();
+                notes.push(Note::new(what, Some(advice)));
             }
         }
-        let saved = self.saved.iter();
-        for (path, _) in saved.filter(|(_, name)| Some(name.as_str()) == domu) {
+        let saved = self.xendomains.images.iter();
+        for path in saved.filter(|path| Some(file_name(path)) == domu) {
             let what = msg!("xendomains restores it from {}, older than its disks", path);
-            notes.push(fix(what, &format!("mv {path} /root/")));
+            notes.push(fix(what, &format!("mv -i {} /root/", quoted(path))));
         }
         for PacemakerResource { id, agent, words } in &self.resources {
             if words.iter().any(|word| is(word)) {
@@ -274,17 +258,6 @@ fn text(system: &dyn System, path: &str) -> Option<String> {
     Some(String::from_utf8_lossy(&bytes).into_owned() + "\n")
 }
 
-/// The value of the last `KEY=value` in a shell script. Variables in it are not expanded.
-fn setting(text: &str, key: &str) -> Option<String> {
-    let value = |line: &str| {
-        line.trim()
-            .strip_prefix(key)?
-            .strip_prefix('=')
-            .map(|v| v.trim_matches(['"', '\'']).to_string())
-    };
-    text.lines().filter_map(value).next_back()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -338,16 +311,5 @@ mod tests {
         );
         assert_eq!(notes("db", "db"), "[]", "it is not managed");
         assert_eq!(notes("other.cfg", "other"), "[]");
-    }
-
-    #[test]
-    fn a_shells_settings_are_read_where_they_are_plain() {
-        let text = "# XENDOMAINS_SAVE=/no\nXENDOMAINS_SAVE=\"/srv/save\"\n XENDOMAINS_AUTO='/srv/auto' \nXENDOMAINS_SAVE=\n";
-        assert_eq!(setting(text, "XENDOMAINS_SAVE").as_deref(), Some(""));
-        assert_eq!(
-            setting(text, "XENDOMAINS_AUTO").as_deref(),
-            Some("/srv/auto")
-        );
-        assert_eq!(setting(text, "XENDOMAINS_RESTORE"), None);
     }
 }

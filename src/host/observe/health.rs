@@ -7,6 +7,7 @@ use crate::drbd;
 use crate::host::context::Context;
 use crate::host::observe::details;
 use crate::host::observe::inspect::{HostState, LookError, Purpose};
+use crate::host::observe::xendomains::Xendomains;
 use crate::host::observe::{conflicts, hotplug_script};
 use crate::host::store::autostart_files;
 use crate::peer::{PeerError, RemoteHost, ssh};
@@ -57,6 +58,7 @@ pub(super) fn look(
         drbd_disabled: conflicts::starts_at_boot(system, &conflicts::BRINGS_UP_DRBD) == Some(false),
         waits_at_boot: conflicts::starts_at_boot(system, &["drbd.service"]) == Some(true)
             && drbd.files.waits_at_boot,
+        xendomains: Some(Xendomains::look(system).seen(system, configs)),
         idle_bridges: idle_bridges(system, &host_state.interfaces),
         other_names,
         xen: host_state.info(system)?.xen.clone(),

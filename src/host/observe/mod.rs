@@ -21,3 +21,4 @@ pub(crate) mod inventory;
 pub(crate) mod reachability;
 mod shared_resources;
 mod takeovers;
+mod xendomains;

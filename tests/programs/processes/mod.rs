@@ -16,6 +16,7 @@ use xen_drbd::core::drbd::{DrbdVersion, Fencing, Role};
 use xen_drbd::core::xen::Toolstack;
 
 mod service;
+mod xendomains;
 
 const A: &str = "dom0-alpha";
 const B: &str = "dom0-beta";

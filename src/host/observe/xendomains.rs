@@ -1,0 +1,168 @@
+//! What Xen's own service `xendomains` saves, restores and starts on this host, and how to stop that.
+
+use crate::core::domu_config::BOOT_FOLDER;
+use crate::core::inventory::Config;
+use crate::core::settings::shell_value;
+use crate::core::xendomains::{AUTO, AutoFix, SAVE, USUAL_AUTO_FOLDER, XendomainsSeen};
+use crate::host::observe::config_search::is_named_after;
+use crate::system::{System, quoted};
+use std::path::Path;
+
+const SETTINGS_FILES: [&str; 2] = ["/etc/default/xendomains", "/etc/sysconfig/xendomains"];
+
+/// The settings of xendomains, and the files that it acts on at boot.
+#[derive(Debug, Default)]
+pub(super) struct Xendomains {
+    /// The paths of the configs that it starts.
+    pub configs: Vec<String>,
+    /// The paths of the memory images that it restores.
+    pub images: Vec<String>,
+    save: Option<Setting>,
+    auto: Option<Setting>,
+}
+
+/// A value, and the file that sets it.
+#[derive(Debug)]
+struct Setting {
+    file: &'static str,
+    value: String,
+}
+
+impl Xendomains {
+    pub(super) fn look(system: &dyn System) -> Xendomains {
+        let (save, auto) = (setting(system, SAVE), setting(system, AUTO));
+        // Debian's script restores with any value that is not empty, even with `false`.
+        let restores = setting(system, "XENDOMAINS_RESTORE").is_none_or(|it| !it.value.is_empty());
+        let images = if restores {
+            files_in(system, save.as_ref(), "/var/lib/xen/save")
+        } else {
+            Vec::new()
+        };
+        Xendomains {
+            configs: files_in(system, auto.as_ref(), USUAL_AUTO_FOLDER),
+            images,
+            save,
+            auto,
+        }
+    }
+
+    /// What `check` needs to know about the domUs of these configs.
+    pub(super) fn seen(&self, system: &dyn System, configs: &[Config]) -> XendomainsSeen {
+        let save = self.save.as_ref().filter(|it| !it.value.is_empty());
+        let mut seen = XendomainsSeen {
+            saving_set_in: save.map(|it| it.file.to_string()),
+            ..XendomainsSeen::default()
+        };
+        for path in &self.configs {
+            let target = resolved(system, Path::new(path));
+            let is_in = |config: &&Config| config.files().any(|it| it == path || *it == target);
+            let by_name = || configs.iter().find(|it| is_named_after(path, &it.domu));
+            if let Some(config) = configs.iter().find(is_in).or_else(by_name) {
+                let boot = config.is_for_boot().then_some(config.path.as_str());
+                let fix = self.fix(system, path, boot);
+                seen.starts.insert(config.domu.clone(), fix);
+            }
+        }
+        seen
+    }
+
+    /// How to keep xendomains from starting the config `path`. `boot` is the domU's config in
+    /// drbd-auto.
+    pub(super) fn fix(&self, system: &dyn System, path: &str, boot: Option<&str>) -> AutoFix {
+        let auto = ConfigFile::at(system, path);
+        let is_its_folder = |folder: &str| resolved(system, Path::new(folder)) == auto.folder;
+        if is_its_folder(BOOT_FOLDER) || is_its_folder("/etc/xen") {
+            let file = self.auto.as_ref().map_or(SETTINGS_FILES[0], |it| it.file);
+            return AutoFix::ClearSetting(file.to_string());
+        }
+        let boot = boot.map(|path| ConfigFile::at(system, path));
+        AutoFix::Command(command_to_take_out(&auto, boot.as_ref()))
+    }
+}
+
+/// A config, or a symbolic link to one.
+struct ConfigFile<'a> {
+    path: &'a str,
+    /// The folder that it is in, without symbolic links.
+    folder: String,
+    /// The file that has the text.
+    target: String,
+}
+
+impl<'a> ConfigFile<'a> {
+    fn at(system: &dyn System, path: &'a str) -> ConfigFile<'a> {
+        let folder = resolved(system, Path::new(path).parent().unwrap_or(Path::new("/")));
+        let target = resolved(system, &Path::new(&folder).join(file_name(path)));
+        ConfigFile {
+            path,
+            folder,
+            target,
+        }
+    }
+
+    fn is_link(&self) -> bool {
+        Path::new(&self.folder).join(file_name(self.path)) != Path::new(&self.target)
+    }
+}
+
+/// The command that takes a config out of the folder of xendomains, and leaves a working one in
+/// drbd-auto. It deletes and replaces only links.
+fn command_to_take_out(auto: &ConfigFile<'_>, boot: Option<&ConfigFile<'_>>) -> String {
+    let (path, target) = (quoted(auto.path), quoted(&auto.target));
+    // It may get there by way of `auto`.
+    let link_to_same = boot.filter(|boot| boot.is_link() && boot.target == auto.target);
+    if let Some(link) = link_to_same {
+        let link = quoted(link.path);
+        return if auto.is_link() {
+            format!("ln -sf {target} {link} && rm {path}")
+        } else {
+            format!("mv {path} {link}")
+        };
+    }
+    match boot {
+        Some(_) if auto.is_link() => format!("rm {path}"),
+        Some(_) => format!("mv -i {path} /root/"),
+        // A relative link would not survive a move. Its name tells the order of the boot.
+        None if auto.is_link() => {
+            let link = quoted(&format!("{BOOT_FOLDER}/{}", file_name(auto.path)));
+            format!("ln -s {target} {link} && rm {path}")
+        }
+        None => format!("mv -i {path} {BOOT_FOLDER}/"),
+    }
+}
+
+fn setting(system: &dyn System, name: &str) -> Option<Setting> {
+    let mut found = Vec::new();
+    for file in SETTINGS_FILES {
+        let bytes = system.read(Path::new(file)).unwrap_or_default();
+        if let Some(value) = shell_value(&String::from_utf8_lossy(&bytes), name) {
+            let value = value.to_string();
+            found.push(Setting { file, value });
+        }
+    }
+    // The script reads only one of the files, so an empty value in the other proves nothing.
+    found.into_iter().min_by_key(|it| it.value.is_empty())
+}
+
+/// The paths in the folder that a setting names.
+fn files_in(system: &dyn System, setting: Option<&Setting>, usual: &str) -> Vec<String> {
+    let folder = setting.map_or(usual, |it| &it.value).trim_end_matches('/');
+    if folder.is_empty() {
+        return Vec::new();
+    }
+    let names = system.list(Path::new(folder)).unwrap_or_default();
+    names
+        .iter()
+        .map(|name| format!("{folder}/{name}"))
+        .collect()
+}
+
+pub(super) fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+fn resolved(system: &dyn System, path: &Path) -> String {
+    system
+        .resolve(path)
+        .unwrap_or_else(|_| path.display().to_string())
+}
