@@ -320,6 +320,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         problems: vec![],
         configured: vec![],
         peers: vec![],
+        drbd_addresses: vec![],
         maintenance: None,
         dead_hosts: vec![],
         guests_apart: Default::default(),

@@ -17,6 +17,7 @@ use crate::core::xen::{Domain, Toolstack};
 use crate::core::xendomains::XendomainsSeen;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 /// What is asked for.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -81,6 +82,9 @@ pub struct Inventory {
     /// The other hosts of the table, the state file and drbd.conf, whichever domUs were asked for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub peers: Vec<HostName>,
+    /// The addresses of other hosts in drbd.conf. They are not sent: elsewhere they may mean other machines.
+    #[serde(skip)]
+    pub drbd_addresses: Vec<(HostName, IpAddr)>,
     /// `in maintenance until …`: no domU is migrated to this host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<String>,

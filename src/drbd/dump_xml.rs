@@ -29,10 +29,11 @@ use crate::core::drbd::{
     Configured, ConfiguredPeer, ConfiguredVolume, Fencing, LeftOut, NO_DISK, Options, Protocol,
 };
 use crate::core::inventory::AfterSplitBrain;
-use crate::core::names::ResourceName;
+use crate::core::names::{HostName, ResourceName, unique};
 use crate::drbd::show::{strength, weakest};
 use roxmltree::{Document, Node};
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 /// The parts of drbd.conf that concern this host.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -50,6 +51,8 @@ pub struct Configuration {
     pub managed_by_linstor: Vec<ResourceName>,
     /// Every host in drbd.conf.
     pub hosts: Vec<String>,
+    /// The addresses at which DRBD here calls other hosts.
+    pub addresses: Vec<(HostName, IpAddr)>,
     /// At boot `drbd.service` waits for a peer without limit: the default (drbd.conf(5),
     /// `wfc-timeout`).
     pub waits_at_boot: bool,
@@ -95,6 +98,7 @@ pub(crate) fn configuration(text: &str, host: &str) -> Result<Configuration, Str
                 if file.is_some_and(|file| file.starts_with("/var/lib/linstor.d/")) {
                     found.managed_by_linstor.push(configured.resource.clone());
                 }
+                found.addresses.extend(ours.peer_addresses());
                 found.resources.push(configured);
             }
             Ok(())
@@ -107,6 +111,7 @@ pub(crate) fn configuration(text: &str, host: &str) -> Result<Configuration, Str
             });
         }
     }
+    found.addresses = unique(found.addresses);
     Ok(found)
 }
 
@@ -247,6 +252,26 @@ impl<'a, 'i> OurResource<'a, 'i> {
             .or_else(|| self.resource.attribute("protocol"))
             .or_else(|| self.common?.attribute("protocol"))?;
         Some(Protocol::from(word.to_ascii_uppercase())).filter(|protocol| *protocol != Protocol::C)
+    }
+
+    /// The addresses of the other hosts. That of a `floating` section, or of one with several
+    /// names, is left out, because it moves between hosts.
+    fn peer_addresses(&self) -> Vec<(HostName, IpAddr)> {
+        let ends = self
+            .our_connections
+            .iter()
+            .flat_map(|it| within(*it, "host"));
+        let mut found = Vec::new();
+        for section in elements(self.resource, "host").chain(ends) {
+            if let [name] = names_of(section)[..]
+                && !self.names.contains(&name)
+                && let Some(address) = elements(section, "address").find_map(|it| it.text())
+                && let (Ok(host), Ok(address)) = (name.parse(), address.trim().parse())
+            {
+                found.push((host, address));
+            }
+        }
+        found
     }
 
     fn is_promoted_at_boot(&self) -> bool {

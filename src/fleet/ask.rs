@@ -18,6 +18,7 @@ use crate::host::observe::inventory::{self, AT_ONCE};
 use crate::host::observe::reachability::pass_on_sign_of_life;
 use crate::host::store::dead_hosts;
 use crate::msg;
+use crate::peer::other_addresses::Knocks;
 use crate::peer::ssh::{self, Trouble};
 use crate::peer::{PeerError, PeerFault, RemoteHost, printable, retry};
 use crate::system::System;
@@ -193,7 +194,7 @@ pub(crate) fn follow(
     let limit = hosts.len() + MOST_FOLLOWED;
     let mut answers: Vec<HostAnswer> = Vec::new();
     while answers.len() < hosts.len() {
-        let round = ask_round(system, us, &hosts[answers.len()..], &request.scopes);
+        let round = ask_round(system, here, &hosts[answers.len()..], &request.scopes);
         answers.extend(round);
         let inventories: Vec<&Inventory> = answers.iter().flat_map(|it| &it.answer).collect();
         for host in inventories.iter().flat_map(|inventory| next(inventory)) {
@@ -210,21 +211,22 @@ pub(crate) fn follow(
 
 fn ask_round(
     system: &dyn System,
-    us: &HostName,
+    here: &Inventory,
     hosts: &[HostName],
     scopes: &[Scope],
 ) -> Vec<HostAnswer> {
     let peers: Vec<RemoteHost<'_>> = hosts
         .iter()
-        .map(|host| RemoteHost::new(system, us, host))
+        .map(|host| RemoteHost::new(system, &here.host, host))
         .collect();
     let calls: Vec<_> = peers
         .iter()
         .flat_map(|peer| scopes.iter().map(|scope| peer.survey_call(scope)))
         .collect();
+    let knocks = knock(system, here, hosts);
     let mut outputs = retry::run_all(system, &calls, AT_ONCE).into_iter();
     let mut answers = Vec::new();
-    for peer in &peers {
+    for (peer, knocks) in peers.iter().zip(knocks) {
         let parts = outputs
             .by_ref()
             .take(scopes.len())
@@ -232,11 +234,38 @@ fn ask_round(
         if let Some(answer) = parts.reduce(|all, more| Ok(all?.joined_with(more?))) {
             answers.push(HostAnswer {
                 host: peer.host.clone(),
-                answer: answer.map_err(no_answer),
+                answer: answer.map_err(|error| after_knocks(system, no_answer(error), knocks)),
             });
         }
     }
     answers
+}
+
+/// For each host, tries its other addresses if a failover here could take it for dead.
+fn knock<'a>(system: &'a dyn System, here: &Inventory, hosts: &[HostName]) -> Vec<Knocks<'a>> {
+    let unconnected = here.unconnected_among(hosts);
+    let start = |host| {
+        if unconnected.contains(host) {
+            Knocks::start(system, host, &here.drbd_addresses)
+        } else {
+            Knocks::default()
+        }
+    };
+    hosts.iter().map(start).collect()
+}
+
+/// A host is silent only if it is so at all of its addresses.
+fn after_knocks(system: &dyn System, no_answer: NoAnswer, knocks: Knocks<'_>) -> NoAnswer {
+    if no_answer.is_silence()
+        && let Some(address) = knocks.responding_address(system)
+    {
+        return NoAnswer {
+            kind: NoAnswerKind::Responded,
+            said: format!("{}, but it responds at {address}", no_answer.said),
+            advice: no_answer.advice,
+        };
+    }
+    no_answer
 }
 
 /// Asks each host that has answered whether it can reach the `silent` ones.

@@ -6,6 +6,7 @@
 
 mod follow;
 pub(crate) mod lines;
+pub(crate) mod other_addresses;
 mod release;
 pub(crate) mod retry;
 pub(crate) mod ssh;

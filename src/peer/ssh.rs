@@ -169,11 +169,12 @@ fn quoted(path: String) -> String {
     }
 }
 
-/// How ssh reaches a peer according to [`CONFIG`].
+/// How ssh reaches a peer according to a config file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct SshRoute {
     /// `HostName`: the name or address that ssh connects to.
     pub host: Option<String>,
+    port: Option<u16>,
     /// `BindAddress`: the address that ssh connects from.
     pub bind: Option<String>,
     /// Through another host or a program, whose address the peer sees.
@@ -182,19 +183,31 @@ pub(crate) struct SshRoute {
 
 /// `None`: there is no [`CONFIG`], or ssh has no option `-G` (OpenSSH before 6.8).
 pub(crate) fn route(system: &dyn System, peer: &HostName) -> Option<SshRoute> {
-    if !has_config(system) {
-        return None;
-    }
+    route_in(system, CONFIG, peer)
+}
+
+/// How ssh reaches a peer with this config file, if there is one.
+pub(super) fn route_in(system: &dyn System, config: &str, peer: &HostName) -> Option<SshRoute> {
+    system.read(Path::new(config)).ok()?;
     let output = system
         .run(&Call::new(
             "ssh",
-            ["-F", &system.real_path(CONFIG), "-G", "--", peer.as_str()],
+            ["-F", &system.real_path(config), "-G", "--", peer.as_str()],
         ))
         .ok()?;
     output.ok().then(|| SshRoute::of(&output.stdout))
 }
 
 impl SshRoute {
+    pub(super) fn port(&self) -> u16 {
+        self.port.unwrap_or(22)
+    }
+
+    /// Whether ssh connects straight to the address, from the one that the kernel chooses.
+    pub(super) fn is_plain(&self) -> bool {
+        !self.relayed && self.bind.is_none()
+    }
+
     fn of(shown: &str) -> SshRoute {
         let value = |name: &str| {
             let line = shown
@@ -207,6 +220,7 @@ impl SshRoute {
         let relayed = value("proxyjump").is_some() || value("proxycommand").is_some();
         SshRoute {
             host: value("hostname"),
+            port: value("port").and_then(|port| port.parse().ok()),
             bind: value("bindaddress"),
             relayed,
         }
@@ -368,6 +382,18 @@ impl Trouble {
     }
 }
 
+/// Whether ssh says that nothing came back, or that this host could send nothing.
+pub(super) fn has_reached_nobody(stderr: &str) -> bool {
+    match Trouble::of(stderr) {
+        // An address that no request uses may be of a family or a network that is off here.
+        Some(Trouble::NoSession) => {
+            let is_reply = stderr.contains("Connection refused") || stderr.contains("reset by");
+            stderr.contains("ssh: connect to host ") && !is_reply
+        }
+        trouble => trouble.is_some_and(Trouble::is_silence),
+    }
+}
+
 /// Whether a login may have failed only because one of the hosts was busy.
 pub(crate) fn may_be_overload(stderr: &str) -> bool {
     Trouble::of(stderr) == Some(Trouble::TurnedAway) || stderr.contains(" timed out")
@@ -412,6 +438,7 @@ mod tests {
         let shown = "host dom0-beta\nuser root\nhostname 192.0.2.7\nport 2222\nbindaddress 192.0.2.1\nproxycommand none\n";
         let route = SshRoute {
             host: Some("192.0.2.7".into()),
+            port: Some(2222),
             bind: Some("192.0.2.1".into()),
             relayed: false,
         };

@@ -5,7 +5,7 @@
 
 use crate::core::drbd::{Configured, ConfiguredPeer, Connection, Disk, Peer, Replica, Role};
 use crate::core::inventory::Inventory;
-use crate::core::names::{HostName, ResourceName, add_host};
+use crate::core::names::{HostName, ResourceName, add_host, has_host};
 use std::collections::HashMap;
 
 /// Another host of a resource, as one host sees it.
@@ -87,6 +87,20 @@ impl Inventory {
 
     pub(crate) fn connected_to(&self, host: &HostName) -> Option<&ResourceName> {
         connected_to(&self.replicas, &self.configured, host)
+    }
+
+    /// Those of `hosts` that may have one of the disks here, and that DRBD does not show to be up.
+    pub(crate) fn unconnected_among(&self, hosts: &[HostName]) -> Vec<HostName> {
+        let (connected, lost): (Vec<_>, Vec<_>) = self.links().partition(DrbdLink::is_connected);
+        let with_disks = self.hosts_of_disks();
+        let mut found = hosts.to_vec();
+        found.retain(|host| {
+            has_host(&with_disks, host) || lost.iter().any(|it| it.may_lead_to(host))
+        });
+        for up in connected.iter().filter_map(DrbdLink::host) {
+            found.retain(|host| !host.same_host(up));
+        }
+        found
     }
 
     /// The other hosts of its resources.

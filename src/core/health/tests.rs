@@ -76,6 +76,7 @@ fn survey(end: DomuSnapshot) -> Inventory {
         problems: vec![],
         configured: vec![],
         peers: vec![],
+        drbd_addresses: vec![],
         maintenance: None,
         dead_hosts: vec![],
         guests_apart: Default::default(),

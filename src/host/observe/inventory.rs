@@ -116,6 +116,7 @@ pub(crate) fn survey_of(
         problems: vec![],
         peers,
         unshown: unshown(&drbd.files.resources, &drbd.replicas),
+        drbd_addresses: drbd.files.addresses,
         configured: drbd.files.resources,
         protocol: PROTOCOL,
         version: env!("CARGO_PKG_VERSION").to_string(),

@@ -7,6 +7,7 @@ use crate::core::names::HostName;
 use crate::host::observe::inspect;
 use crate::host::observe::inventory;
 use crate::host::store::dead_hosts;
+use crate::peer::other_addresses::Knocks;
 use crate::peer::ssh::Trouble;
 use crate::peer::{PeerError, PeerFault, Pong, RemoteHost};
 use crate::system::System;
@@ -24,11 +25,18 @@ pub(crate) fn heard(
         .map(|host| RemoteHost::new(system, us, host))
         .collect();
     let calls: Vec<_> = peers.iter().map(RemoteHost::ping_call).collect();
+    let connection = |host: &HostName| connected_to(&drbd.replicas, &drbd.files.resources, host);
+    let knock = |host: &HostName| match connection(host) {
+        Some(_) => Knocks::default(),
+        None => Knocks::start(system, host, &drbd.files.addresses),
+    };
+    let knocks: Vec<_> = hosts.iter().map(knock).collect();
     let answers = system.run_all(&calls, inventory::AT_ONCE);
-    let hear = |(peer, answer): (&RemoteHost<'_>, _)| {
-        let hearing = match connected_to(&drbd.replicas, &drbd.files.resources, &peer.host) {
+    let mut heard = Vec::new();
+    for ((peer, answer), knocks) in peers.iter().zip(answers).zip(knocks) {
+        let hearing = match connection(&peer.host) {
             Some(name) => Reachability::Alive(format!("{name} is connected to it")),
-            None => by_ssh(&peer.host, peer.pinged(answer)),
+            None => by_ssh(system, &peer.host, peer.pinged(answer), knocks),
         };
         let hearing = if hearing == Reachability::Silent && !drbd.unseen.is_empty() {
             Reachability::Unknown(drbd.unseen.join("; "))
@@ -38,9 +46,9 @@ pub(crate) fn heard(
         if matches!(hearing, Reachability::Alive(_)) {
             dead_hosts::note_alive(system, &peer.host, "it responds");
         }
-        (peer.host.clone(), hearing)
-    };
-    peers.iter().zip(answers).map(hear).collect()
+        heard.push((peer.host.clone(), hearing));
+    }
+    heard
 }
 
 /// Tells `holder` that a host which counts as dead there has responded. Starts here go by that word, too.
@@ -55,7 +63,17 @@ pub(crate) fn pass_on_sign_of_life(
         .is_ok()
 }
 
-fn by_ssh(host: &HostName, answer: Result<Pong, PeerError>) -> Reachability {
+fn by_ssh(
+    system: &dyn System,
+    host: &HostName,
+    answer: Result<Pong, PeerError>,
+    knocks: Knocks<'_>,
+) -> Reachability {
+    if answer.as_ref().is_err_and(PeerError::is_silence)
+        && let Some(address) = knocks.responding_address(system)
+    {
+        return Reachability::Alive(format!("it responds at {address}"));
+    }
     match answer {
         Ok(pong) if pong.host.same_host(host) => Reachability::Alive("it answers".to_string()),
         Ok(pong) => Reachability::Unknown(format!("it answers that it is {}", pong.host)),

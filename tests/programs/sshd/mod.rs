@@ -17,3 +17,4 @@ mod hostile;
 mod moves;
 mod ping;
 mod setup;
+mod two_networks;

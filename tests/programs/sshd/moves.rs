@@ -24,9 +24,9 @@ const HALF: Stage = Stage::Memory(50);
 const STARTED: Stage = Stage::Unpaused;
 
 /// Two hosts that have authorized each other's keys, with the domU `web` on the first.
-struct Pair {
+pub struct Pair {
     fleet: Fleet,
-    folder: Folder,
+    pub folder: Folder,
 }
 
 /// The lab's hosts without its keys, because ssh is real here.
@@ -53,7 +53,7 @@ fn lab() -> Lab {
 }
 
 impl Pair {
-    fn new() -> Pair {
+    pub fn new() -> Pair {
         let fleet = Fleet::pair();
         fleet.exchange_keys();
         let programs = Programs {
@@ -72,16 +72,16 @@ impl Pair {
         Pair { fleet, folder }
     }
 
-    fn alpha(&self) -> &Dom0 {
+    pub fn alpha(&self) -> &Dom0 {
         self.fleet.alpha()
     }
 
-    fn beta(&self) -> &Dom0 {
+    pub fn beta(&self) -> &Dom0 {
         self.fleet.beta()
     }
 
     /// `NAME STATE` of each domain on a host.
-    fn domains(&self, dom0: &str) -> Vec<String> {
+    pub fn domains(&self, dom0: &str) -> Vec<String> {
         let domains = self.folder.with(|lab| lab.domains(dom0)).unwrap();
         domains
             .iter()

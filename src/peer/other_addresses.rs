@@ -1,0 +1,255 @@
+//! Tries a host at the addresses that requests to it do not use.
+//!
+//! Requests take one route, often the cable that DRBD uses. When that fails, the host looks dead
+//! although it runs its domUs. So ssh also knocks at every other address that is known of it. It
+//! never logs in there: any response shows that the host is up.
+
+use crate::core::names::{HostName, unique};
+use crate::peer::ssh::{self, SshRoute};
+use crate::system::{Background, Call, CallError, ExitStatus, Output, System};
+use std::net::IpAddr;
+use std::time::Duration;
+
+/// The configs of root's own ssh.
+const ROOT_CONFIGS: [&str; 2] = ["/root/.ssh/config", "/etc/ssh/ssh_config"];
+
+/// The name server may have died with the host. A name that takes longer is left to ssh.
+const LOOKUP_TIME: Duration = Duration::from_secs(1);
+
+/// With no host key known, ssh ends before the login.
+const KNOCK: &str = "-F none -T -o BatchMode=yes -o ConnectTimeout=10 -o ConnectionAttempts=1 \
+    -o StrictHostKeyChecking=yes -o UserKnownHostsFile=/dev/null -o GlobalKnownHostsFile=/dev/null";
+
+/// Attempts to connect to a host, which go on while a request to it does. Dropping them ends them.
+#[derive(Default)]
+pub(crate) struct Knocks<'a> {
+    running: Vec<(Endpoint, Box<dyn Background + 'a>)>,
+}
+
+/// A place where a host's sshd may listen.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Endpoint {
+    /// An address, or a name that could not be resolved in time.
+    target: String,
+    port: u16,
+}
+
+impl<'a> Knocks<'a> {
+    /// `in_drbd_conf` has the names and addresses of all hosts.
+    pub(crate) fn start(
+        system: &'a dyn System,
+        host: &HostName,
+        in_drbd_conf: &[(HostName, IpAddr)],
+    ) -> Knocks<'a> {
+        let mut running = Vec::new();
+        for endpoint in other_endpoints(system, host, in_drbd_conf) {
+            let knock = system.start(&endpoint.knock());
+            running.push((endpoint, knock));
+        }
+        Knocks { running }
+    }
+
+    /// Waits for the first address that responds. `None`: all are silent.
+    pub(crate) fn responding_address(mut self, system: &dyn System) -> Option<String> {
+        while !self.running.is_empty() {
+            system.sleep_uninterrupted(Duration::from_millis(10));
+            for (endpoint, mut knock) in std::mem::take(&mut self.running) {
+                match knock.answer() {
+                    None => self.running.push((endpoint, knock)),
+                    Some(result) if endpoint.is_silent(&result) => {}
+                    Some(_) => return Some(endpoint.target),
+                }
+            }
+        }
+        None
+    }
+}
+
+impl Endpoint {
+    fn knock(&self) -> Call {
+        let port = self.port.to_string();
+        let words = KNOCK.split(' ').chain(["-p", &port, "--", &self.target]);
+        // ssh's own limit does not cover the resolver.
+        let seconds = if is_address(&self.target) { 30 } else { 10 };
+        Call::new("ssh", words).within(Duration::from_secs(seconds))
+    }
+
+    /// Whether a knock has shown that nothing comes back. A result that is not understood has not.
+    fn is_silent(&self, result: &Result<Output, CallError>) -> bool {
+        match result {
+            Ok(output) => ssh::has_reached_nobody(&output.stderr),
+            Err(CallError::TimedOut { .. }) => !is_address(&self.target),
+            Err(_) => false,
+        }
+    }
+}
+
+/// Each known address of the host with each of its ports, except what a request tries anyway.
+fn other_endpoints(
+    system: &dyn System,
+    host: &HostName,
+    in_drbd_conf: &[(HostName, IpAddr)],
+) -> Vec<Endpoint> {
+    let usual = ssh::route(system, host).unwrap_or_default();
+    let usual_name = usual.host.clone().unwrap_or_else(|| host.to_string());
+    let mut routes = vec![usual.clone(), SshRoute::default()];
+    for config in ROOT_CONFIGS {
+        routes.extend(ssh::route_in(system, config, host));
+    }
+    // Behind a jump host, an address may mean another machine than it does here.
+    routes.retain(|route| !route.relayed);
+    let ports = unique(routes.iter().map(SshRoute::port));
+
+    let mut names = vec![host.to_string()];
+    names.extend(routes.into_iter().filter_map(|route| route.host));
+    for (name, address) in in_drbd_conf {
+        if name.same_host(host) {
+            names.extend([name.to_string(), address.to_string()]);
+        }
+    }
+
+    let mut targets = Vec::new();
+    let mut tried_by_request = None;
+    for name in unique(names) {
+        let addresses = addresses_of(system, &name);
+        // Of several addresses, ssh reports only how the last one has failed.
+        if name == usual_name
+            && usual.is_plain()
+            && let [only] = &addresses[..]
+        {
+            tried_by_request = Some(Endpoint {
+                target: only.clone(),
+                port: usual.port(),
+            });
+        }
+        targets.extend(addresses);
+    }
+
+    let mut endpoints = Vec::new();
+    for target in unique(targets) {
+        for &port in &ports {
+            let endpoint = Endpoint {
+                target: target.clone(),
+                port,
+            };
+            if tried_by_request.as_ref() != Some(&endpoint) && !is_our_own(system, &target) {
+                endpoints.push(endpoint);
+            }
+        }
+    }
+    endpoints
+}
+
+/// The addresses of a name, or the name itself if the resolver does not tell.
+fn addresses_of(system: &dyn System, name: &str) -> Vec<String> {
+    const NO_SUCH_NAME: ExitStatus = ExitStatus::Exit(2);
+    if is_address(name) {
+        return vec![name.to_string()];
+    }
+    match system.run(&Call::new("getent", ["ahosts", name]).within(LOOKUP_TIME)) {
+        Ok(output) if output.ok() || output.ended == NO_SUCH_NAME => {
+            let lines = output.stdout.lines();
+            let addresses = lines.filter_map(|line| line.split_whitespace().next());
+            unique(addresses.map(String::from))
+        }
+        _ => vec![name.to_string()],
+    }
+}
+
+/// Whether this host would respond itself, as at the end of a tunnel or at an address that it has
+/// taken over.
+fn is_our_own(system: &dyn System, target: &str) -> bool {
+    let call = Call::new("ip", ["-o", "route", "get", target]);
+    is_address(target)
+        && system
+            .run(&call)
+            .is_ok_and(|route| route.stdout.starts_with("local "))
+}
+
+fn is_address(target: &str) -> bool {
+    target.parse::<IpAddr>().is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::fake::FakeSystem;
+
+    const LOOKUP: &str = "getent ahosts alpha";
+
+    fn endpoint(target: &str) -> Endpoint {
+        Endpoint {
+            target: target.to_string(),
+            port: 22,
+        }
+    }
+
+    fn of_alpha(system: &FakeSystem, in_drbd_conf: &[(HostName, IpAddr)]) -> Vec<Endpoint> {
+        other_endpoints(system, &"alpha".parse().unwrap(), in_drbd_conf)
+    }
+
+    fn with_config(system: FakeSystem, path: &str, shown: &str) -> FakeSystem {
+        let call = format!("ssh -F {path} -G -- alpha");
+        system.file(path, "").answers(&call, 0, shown, "")
+    }
+
+    #[test]
+    fn a_host_with_one_address_is_not_called_twice() {
+        let system =
+            FakeSystem::new().answers(LOOKUP, 0, "192.0.2.1 STREAM a\n192.0.2.1 RAW\n", "");
+        let in_drbd_conf = [("alpha", "192.0.2.1"), ("gamma", "192.0.2.3")]
+            .map(|(host, address)| (host.parse().unwrap(), address.parse().unwrap()));
+        assert_eq!(of_alpha(&system, &in_drbd_conf), []);
+    }
+
+    #[test]
+    fn an_address_behind_a_jump_host_is_left_alone() {
+        let system = FakeSystem::new().answers(LOOKUP, 2, "", "");
+        let system = with_config(
+            system,
+            ROOT_CONFIGS[0],
+            "hostname 192.0.2.9\nproxyjump gate\n",
+        );
+        assert_eq!(of_alpha(&system, &[]), []);
+    }
+
+    #[test]
+    fn a_name_server_that_hangs_is_no_sign_of_life() {
+        let knock = endpoint("alpha").knock().to_string();
+        let system = FakeSystem::new().hangs(LOOKUP).hangs(&knock);
+        let system = with_config(system, ssh::CONFIG, "hostname 192.0.2.1\nport 22\n");
+        let knocks = Knocks::start(&system, &"alpha".parse().unwrap(), &[]);
+        assert!(
+            system.asked().contains(&knock),
+            "before anybody waits for it"
+        );
+        assert_eq!(knocks.responding_address(&system), None);
+    }
+
+    #[test]
+    fn only_a_connection_that_reaches_nobody_is_silence() {
+        for (said, is_silent) in [
+            (
+                "ssh: connect to host h port 22: Connection timed out\r\n",
+                true,
+            ),
+            (
+                "ssh: connect to host h port 22: Cannot assign requested address\r\n",
+                true,
+            ),
+            (
+                "ssh: Could not resolve hostname h: Name or service not known\r\n",
+                true,
+            ),
+            (
+                "ssh: connect to host h port 22: Connection refused\r\n",
+                false,
+            ),
+            ("Connection timed out during banner exchange\r\n", false),
+            ("Host key verification failed.\r\n", false),
+            ("", false),
+        ] {
+            assert_eq!(ssh::has_reached_nobody(said), is_silent, "{said}");
+        }
+    }
+}
