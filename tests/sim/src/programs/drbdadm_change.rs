@@ -474,22 +474,17 @@ fn connect(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, target: &Target
             .and_then(|r| r.peers.get(&peer))
             .is_some_and(|l| l.state == Connection::StandAlone);
         if !stand_alone {
-            if !v9 {
-                let extra = if discard { " --discard-my-data" } else { "" };
-                printed = Printed::fail(
-                    10,
-                    format!(
-                        "{name}: Failure: (102) Local address(port) already in use.\n{}",
-                        terminated(
-                            arguments.generation,
-                            "connect",
-                            &format!("{operand}{extra}"),
-                            10
-                        )
-                    ),
-                );
-            }
-            continue;
+            let (why, operand) = if v9 {
+                let node = f.replica(&peer, name).map_or(0, |r| r.node_id);
+                let why = "(125) Device has a net-config (use disconnect first)";
+                (why, format!("{name} {node}"))
+            } else {
+                ("(102) Local address(port) already in use.", operand)
+            };
+            let extra = if discard { " --discard-my-data" } else { "" };
+            let ended = terminated(arguments.generation, "connect", &(operand + extra), 10);
+            // drbdadm does not go on to the other peers.
+            return Printed::fail(10, format!("{name}: Failure: {why}\n{ended}"));
         }
         // 8.4 makes a new connection with the options of the config file; 9 keeps the options in
         // force.
