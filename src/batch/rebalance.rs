@@ -1,5 +1,5 @@
 //! `xen-migrate rebalance`: migrates every domU to its home, from whichever host it is run on.
-//! What needs `recover` is recovered first.
+//! What needs `recover` is recovered first, unless that would connect a disconnected standby.
 
 use crate::cli::xen_migrate::RebalanceArgs;
 use crate::core::advice::Note;
@@ -93,6 +93,7 @@ fn unsettled(
         let problems = domu.problems();
         if args.except.contains(&domu.name)
             || cluster.refusal(&domu.name).is_some()
+            || domu.disconnected_standby().is_some()
             || problems.iter().any(|it| needs_a_person(&it.problem))
             || problems.iter().any(|it| may_run_twice(&it.problem))
         {
@@ -252,7 +253,23 @@ fn migrate_all(
 /// Prints the problems for which `reverse` would refuse the domU, and returns their exit codes.
 fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> {
     let mut exits = Vec::new();
-    for found in domu.problems() {
+    let mut problems = domu.problems();
+    if let Some((standby, resource)) = domu.disconnected_standby() {
+        let what = msg!(
+            "the standby of {} on {} is left disconnected",
+            resource,
+            standby
+        );
+        let recover = OwnCommand::Recover(&domu.name).when(msg!("you do not keep it as a backup"));
+        let found = problems.iter().find(|it| it.problem.is_for_recover());
+        let recover = recover.on(found.map_or(standby, |it| &it.host)).read_on(us);
+        session::tell_note(context, &domu.name, &Note::new(what, [recover]));
+        problems.retain(|it| it.problem != Problem::StandAlone);
+        if away_from_home(domu).is_some() {
+            exits.push(Exit::Refused);
+        }
+    }
+    for found in problems {
         let problem = &found.problem;
         if needs_a_person(problem) {
             exits.push(Exit::Undecided);
@@ -271,6 +288,8 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
 fn tell_if_down(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Option<Exit> {
     let is_up = matches!(domu.location, Location::On(_, domain) if domain.state.executes());
     let mut problems = domu.problems();
+    // That was told with the standby.
+    problems.retain(|it| it.problem != Problem::StandAlone);
     problems.retain(|it| !is_up || it.problem.is_hang());
     let mut exit = None;
     for found in problems {

@@ -49,7 +49,7 @@ pub enum Action {
     HoldOff(ResourceName),
     /// Restore the options of drbd.conf, and call the third hosts again.
     RestoreOptions(ResourceName),
-    /// Leave StandAlone, with the options of drbd.conf.
+    /// Leave StandAlone towards each peer, with the options of drbd.conf.
     Connect(ResourceName),
     /// Leave StandAlone towards this host only.
     ConnectTo(ResourceName, HostName),

@@ -3,7 +3,9 @@
 //! Each enum keeps a word that this version does not know in `Other`, so that the output of a newer
 //! DRBD can be read. An unknown word never counts as permission.
 
+pub(crate) mod connect;
 mod options;
+pub(crate) mod policies;
 #[cfg(test)]
 pub(crate) mod testing;
 pub(crate) mod verify;
@@ -11,6 +13,7 @@ pub(crate) mod verify;
 pub(crate) use options::OptionChange;
 
 use crate::core::advice::Advice;
+use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, join};
 use crate::msg;
@@ -365,6 +368,21 @@ impl Replica {
         peers.any(|peer| peer.differing_volumes().next().is_some())
     }
 
+    /// How much was written here without that peer, in KiB. DRBD marks it in the bitmap of the
+    /// disk, which must be attached.
+    pub(crate) fn written_without(&self, peer: &Peer) -> Option<u64> {
+        let mut written = None;
+        for volume in &self.volumes {
+            let theirs = peer.volumes.iter().find(|it| it.number == volume.number)?;
+            let has_bitmap = matches!(
+                volume.disk,
+                Disk::UpToDate | Disk::Consistent | Disk::Outdated | Disk::Inconsistent
+            );
+            *written.get_or_insert(0) += theirs.unsent.filter(|_| has_bitmap)?;
+        }
+        written
+    }
+
     pub(crate) fn peer_is_primary(&self) -> bool {
         self.peers.iter().any(|p| p.role == Role::Primary)
     }
@@ -433,6 +451,16 @@ impl Configured {
         self.volumes.iter().any(|volume| volume.disk == NO_DISK)
     }
 
+    /// This host has `disk none` for every volume.
+    fn has_no_disk_at_all(&self) -> bool {
+        self.volumes.iter().all(|volume| volume.disk == NO_DISK)
+    }
+
+    /// The `after-sb` policies of each connection.
+    fn policies(&self) -> impl Iterator<Item = &SplitBrainPolicies> {
+        self.peers.iter().map(|peer| &peer.policies)
+    }
+
     /// The options of the file for the DRBD 9 connection of this name.
     pub(crate) fn options_of(&self, connection: &str) -> Option<&Options> {
         let peer = self
@@ -453,6 +481,16 @@ impl Configured {
             self.resource,
             host.map_or(connection, String::as_str)
         )
+    }
+
+    /// What drbdadm calls the connection to a peer. On DRBD 9 it has to name the peer: given only
+    /// the resource, `drbdadm connect` stops at the first one that is not StandAlone.
+    pub(crate) fn operand_towards(&self, peer: &Peer) -> String {
+        if peer.is_named() && !self.is_floating() {
+            self.operand_for(&peer.name)
+        } else {
+            self.resource.to_string()
+        }
     }
 
     /// The peers of the file that the kernel does not show. One without a name, in the file
@@ -491,7 +529,10 @@ impl Configured {
             let what = msg!("DRBD {} reports something unknown: {}", name, line);
             return Some((what, None));
         }
-        let adjust = Some(Advice::Fix(format!("drbdadm adjust {name}")));
+        let adjust = || {
+            let fix = Advice::Fix(format!("drbdadm adjust {name}"));
+            Some(connect::checked(fix, Some(self), Some(replica)))
+        };
         let (unknown, apart): (Vec<_>, Vec<_>) = self
             .unshown_peers(replica)
             .into_iter()
@@ -500,7 +541,7 @@ impl Configured {
         let volumes = self.unshown_volumes(replica);
         if !unknown.is_empty() {
             let what = msg!("DRBD {} does not know {} yet", name, called(unknown));
-            Some((what, adjust))
+            Some((what, adjust()))
         } else if !apart.is_empty() {
             let peers = called(apart);
             let what = msg!("drbd.conf does not connect {} to {}", name, peers);
@@ -508,7 +549,7 @@ impl Configured {
         } else if !volumes.is_empty() {
             let numbers = join(volumes.iter().map(|v| v.number), ", ");
             let what = msg!("DRBD {} has no volume {} yet", name, numbers);
-            Some((what, adjust))
+            Some((what, adjust()))
         } else {
             None
         }
@@ -560,6 +601,9 @@ pub struct ConfiguredPeer {
     /// It has `disk none` for every volume.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub diskless: bool,
+    /// The `after-sb` policies of the connection to it.
+    #[serde(default, skip_serializing_if = "SplitBrainPolicies::is_default")]
+    pub policies: SplitBrainPolicies,
 }
 
 impl ConfiguredPeer {

@@ -8,6 +8,7 @@ use crate::core::asked::Asked;
 use crate::core::dead_host::DeadHost;
 use crate::core::domu_config::settings::Settings;
 use crate::core::domu_config::{BOOT_FOLDER, COPIES};
+use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{Configured, DrbdVersion, Options, Replica, Role};
 use crate::core::lifecycle::configs;
 use crate::core::lifecycle::notes::DomuNotes;
@@ -250,6 +251,9 @@ pub struct ReplicaSeen {
     /// hosts.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub connections: BTreeMap<String, Options>,
+    /// The `after-sb` policies in force, of each connection that has any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub policies: Vec<SplitBrainPolicies>,
     pub configured: Configured,
 }
 

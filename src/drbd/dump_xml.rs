@@ -25,6 +25,7 @@
 //! no `connection`.
 
 use crate::core::domu_config::is_drbd_device;
+use crate::core::drbd::policies::{AFTER_SB, SplitBrainPolicies};
 use crate::core::drbd::{
     Configured, ConfiguredPeer, ConfiguredVolume, Fencing, LeftOut, NO_DISK, Options, Protocol,
 };
@@ -274,6 +275,10 @@ impl<'a, 'i> OurResource<'a, 'i> {
         found
     }
 
+    fn policies_of(&self, connections: &[Node<'a, 'i>]) -> SplitBrainPolicies {
+        SplitBrainPolicies::read(|option| self.option(connections, "net", option))
+    }
+
     fn is_promoted_at_boot(&self) -> bool {
         self.option(&[], "startup", "become-primary-on")
             .unwrap_or_default()
@@ -292,6 +297,7 @@ impl<'a, 'i> OurResource<'a, 'i> {
                 return ConfiguredPeer {
                     connected: true,
                     protocol: self.protocol_of(None),
+                    policies: self.policies_of(self.net_places()),
                     diskless: is_diskless(section),
                     ..ConfiguredPeer::default()
                 };
@@ -313,6 +319,7 @@ impl<'a, 'i> OurResource<'a, 'i> {
                     .map(|connection| self.options_of(connection, volumes))
                     .filter(|options| options != whole),
                 protocol: self.protocol_of(connection),
+                policies: self.policies_of(connection.as_slice()),
                 diskless: is_diskless(section),
             }
         };
@@ -342,8 +349,7 @@ impl<'a, 'i> OurResource<'a, 'i> {
                 policy: policy.to_string(),
             })
         };
-        let options = ["after-sb-0pri", "after-sb-1pri", "after-sb-2pri"];
-        options.into_iter().filter_map(policy).collect()
+        AFTER_SB.into_iter().filter_map(policy).collect()
     }
 
     /// An option of the first of these places that has it, else of the resource, else of `common`.

@@ -28,6 +28,8 @@ pub(crate) use crate::drbd::dump_xml::Configuration;
 pub(crate) use crate::drbd::events2::Events2State;
 pub use crate::drbd::show::Shown;
 
+use crate::core::drbd::connect::ConnectPermit;
+use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{Configured, DrbdVersion, OptionChange, Options, Peer, Replica};
 use crate::core::names::ResourceName;
 use crate::drbd::argv::{CHANGE, QUERY, ROLE};
@@ -160,13 +162,15 @@ pub fn shown(answer: Result<Output, CallError>) -> Shown {
         .unwrap_or_default()
 }
 
-/// `allow-two-primaries` and `fencing` as the kernel has them now.
+/// The options of a resource as the kernel has them now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunningOptions {
     /// Of the resource as a whole.
     pub options: Options,
     /// Of each connection, if drbd.conf names several other hosts.
     pub connections: BTreeMap<String, Options>,
+    /// The `after-sb` policies of each connection that has any.
+    pub policies: Vec<SplitBrainPolicies>,
 }
 
 /// `None`: the resource is not up, or the answer was not understood. `shown`: the options of all
@@ -189,6 +193,7 @@ pub(crate) fn running_options(
         return Some(RunningOptions {
             options: show::of_minors(&texts.collect::<Option<Vec<_>>>()?, by_file)?,
             connections: BTreeMap::new(),
+            policies: Vec::new(),
         });
     }
     let text = answer(system, &query(&["show", name])).ok()?;
@@ -206,6 +211,7 @@ fn options_in(shown: &Shown, configured: &Configured) -> Option<RunningOptions> 
     Some(RunningOptions {
         options: shown.resource(name, configured.options.two_primaries)?,
         connections,
+        policies: shown.policies(name),
     })
 }
 
@@ -299,14 +305,6 @@ pub(crate) fn change_options(
     Ok(())
 }
 
-/// Connects to the peers.
-///
-/// 8.4 fails with [`Why::AddressInUse`] when it is connected or connecting already. 8.x applies the
-/// net options of drbd.conf again, 9 does not.
-pub fn connect(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdCommandError> {
-    act(system, &["connect", resource.as_str()], CHANGE)
-}
-
 /// One connection of a resource.
 pub(crate) struct PeerConnection<'a> {
     pub file: &'a Configured,
@@ -314,13 +312,28 @@ pub(crate) struct PeerConnection<'a> {
 }
 
 impl PeerConnection<'_> {
-    pub(crate) fn connect(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
-        act(system, &["connect", &self.target()], CHANGE)
+    /// Leaves StandAlone. 8.x applies the net options of drbd.conf again, 9 does not.
+    pub(crate) fn connect(
+        &self,
+        system: &dyn System,
+        _permit: ConnectPermit,
+    ) -> Result<(), DrbdCommandError> {
+        match act(system, &["connect", &self.target()], CHANGE) {
+            // 8.4 is connecting already.
+            Err(error) if error.why == Why::AddressInUse => Ok(()),
+            ended => ended,
+        }
     }
 
     /// 8.4 fails when it is StandAlone already.
     pub(crate) fn disconnect(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
-        act(system, &["disconnect", &self.target()], CHANGE)
+        // Even with `floating` sections, this must not end the other connections.
+        let target = if self.peer.is_named() {
+            self.file.operand_for(&self.peer.name)
+        } else {
+            self.target()
+        };
+        act(system, &["disconnect", &target], CHANGE)
     }
 
     /// If DRBD finds a split brain, it overwrites what was written here. It must be StandAlone.
@@ -328,6 +341,7 @@ impl PeerConnection<'_> {
         &self,
         system: &dyn System,
         generation: DrbdVersion,
+        _permit: ConnectPermit,
     ) -> Result<(), DrbdCommandError> {
         let words: &[&str] = match generation {
             DrbdVersion::V83 => &["--", "--discard-my-data", "connect"],
@@ -337,11 +351,7 @@ impl PeerConnection<'_> {
     }
 
     fn target(&self) -> String {
-        if self.peer.is_named() {
-            self.file.operand_for(&self.peer.name)
-        } else {
-            self.file.resource.to_string()
-        }
+        self.file.operand_towards(self.peer)
     }
 }
 

@@ -12,6 +12,7 @@
 //! * 8.3 (`drbdsetup MINOR show`): the sections without a `resource`. An option that is on has no
 //!   value, and `_is_default` may follow a value (user/v83/drbdsetup.c, `show_scmd`, `show_bit`).
 
+use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{Fencing, Options};
 use std::collections::BTreeMap;
 
@@ -58,6 +59,18 @@ impl Shown {
             .map(named_options)
             .collect::<Option<_>>()
             .unwrap_or_default()
+    }
+
+    /// DRBD 9: the `after-sb` policies of each connection that has any. DRBD 8 takes those of
+    /// drbd.conf whenever it is told to connect.
+    pub(crate) fn policies(&self, resource: &str) -> Vec<SplitBrainPolicies> {
+        self.section(resource)
+            .into_iter()
+            .flat_map(|resource| resource.inner("connection"))
+            .flat_map(|connection| connection.inner("net"))
+            .map(|net| SplitBrainPolicies::read(|option| net.value(option)))
+            .filter(|policies| !policies.is_default())
+            .collect()
     }
 
     pub fn has(&self, resource: &str) -> bool {
@@ -138,9 +151,12 @@ impl Section {
             .filter(move |s| s.words.first().is_some_and(|word| word == name))
     }
 
+    fn value(&self, option: &'static str) -> Option<&str> {
+        self.inner(option).next()?.words.get(1).map(String::as_str)
+    }
+
     fn fencing(&self) -> Option<Fencing> {
-        let word = self.inner("fencing").next()?.words.get(1)?;
-        Some(Fencing::from(word.as_str()))
+        self.value("fencing").map(Fencing::from)
     }
 
     /// Anything but `no` counts as allowed.
@@ -231,6 +247,15 @@ mod tests {
     fn of_minors(texts: &[&str]) -> InForce {
         let texts: Vec<String> = texts.iter().map(|text| text.to_string()).collect();
         in_force(|by_file| super::of_minors(&texts, by_file))
+    }
+
+    #[test]
+    fn the_policies_in_force_are_read() {
+        let text = "resource r0 { connection { net { } } \
+                    connection { net { after-sb-1pri discard-secondary; } } }";
+        let policies = Shown::of(text).unwrap().policies("r0");
+        assert_eq!(policies.len(), 1);
+        assert_eq!(policies[0].get("after-sb-1pri"), "discard-secondary");
     }
 
     #[test]

@@ -1,7 +1,9 @@
 //! Runs the queries and commands against a [`FakeSystem`] with recorded output.
 
 use super::*;
+use crate::core::drbd::connect::{Intent, LinkEnd, may_connect};
 use crate::core::drbd::{Connection, Fencing, Role};
+use crate::core::drbd::{UNNAMED, testing as fixtures};
 use crate::drbd::testing::recorded;
 use crate::system::fake::FakeSystem;
 
@@ -272,6 +274,7 @@ fn the_commands_say_what_they_should() {
         ("drbdadm -- --overwrite-data-of-peer primary r0", ROLE),
         ("drbdadm secondary r0", ROLE),
         ("drbdadm connect r0", CHANGE),
+        ("drbdadm connect r0:beta", CHANGE),
     ];
     let answered = |system: FakeSystem, (argv, _): &(&str, _)| system.answers(argv, 0, "", "");
     let system = commands.iter().fold(FakeSystem::new(), answered);
@@ -280,7 +283,15 @@ fn the_commands_say_what_they_should() {
         promote_by_force(&system, generation, &r0()).unwrap();
     }
     demote(&system, &r0()).unwrap();
-    connect(&system, &r0()).unwrap();
+    let file = &fixtures::configured("r0", &["beta"]);
+    let end = LinkEnd::unseen(&r0(), "beta".to_string());
+    for name in [UNNAMED, "beta"] {
+        let peer = &fixtures::healthy("r0", name).peers[0];
+        let permit = may_connect(&end, &end, Intent::Join).unwrap();
+        PeerConnection { file, peer }
+            .connect(&system, permit)
+            .unwrap();
+    }
     let calls = system.calls();
     let calls = calls.iter().map(|call| (call.to_string(), call.limit));
     let wanted = commands.map(|(argv, limit)| (argv.to_string(), Some(limit)));

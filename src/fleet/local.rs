@@ -127,7 +127,12 @@ impl LocalStatus {
             if may_be_shared || self.host_state.is_below_a_guest(system, name) {
                 let guests = self.host_state.guests_apart(system, |it| it == name);
                 let mut split = SharedSplit::new(name);
-                split.add(host, &seen.links(), guests.get(name).map(Vec::as_slice));
+                split.add(
+                    host,
+                    &seen.replica,
+                    Some(&seen.configured),
+                    guests.get(name).map(Vec::as_slice),
+                );
                 found.extend(split.finish().map(Split::from));
             } else {
                 found.extend(split_brain::stray(&seen, host));

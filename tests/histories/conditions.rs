@@ -59,6 +59,7 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         | "a start was interrupted"
         | "HOST stays up"
         | "this host stays up"
+        | "you do not keep it as a backup"
         | "no snapshot is being taken"
         | "nothing uses it" => true,
         "you can log in to HOST another way, look there"
@@ -92,9 +93,9 @@ fn of_domu(fleet: &Fleet, pattern: &str, host: &str, domu: &Domu) -> Option<bool
             .hosts
             .iter()
             .any(|on| truth::is_standalone(fleet, domu, on)),
-        "the changes of HOST can be discarded" | "HOST has the discarded changes, too" => {
-            truth::are_split(fleet, domu, host, keeper)
-        }
+        "the changes of HOST can be discarded"
+        | "the changes of this host can be discarded"
+        | "HOST has the discarded changes, too" => truth::are_split(fleet, domu, host, keeper),
         "HOST has the data to keep"
         | "HOST has the best data that is left"
         | "HOST has the disk to keep" => host == keeper,

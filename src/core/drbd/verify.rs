@@ -1,6 +1,7 @@
 //! What an online verify has found, and how to repair it.
 
 use crate::core::advice::Advice;
+use crate::core::drbd::connect::{self, Intent, LinkEnd, may_connect};
 use crate::core::drbd::{Peer, Role};
 use crate::core::fleet::DrbdLink;
 use crate::core::message::Message;
@@ -36,7 +37,13 @@ pub(crate) fn differences(
         format!("drbdadm invalidate-remote --reset-bitmap=no {operand}")
     } else if seen.replica.role == Role::Primary {
         // DRBD 8 copies the marked blocks from the Primary when it connects again.
-        format!("drbdadm disconnect {name} && drbdadm connect {name}")
+        let theirs = LinkEnd::behind(name, &DrbdLink::of(peer, Some(&seen.configured)));
+        let ours = LinkEnd::seen(host, seen, Some(peer));
+        if let Err(refusal) = may_connect(&theirs, &ours, Intent::GiveUpChanges) {
+            return Some((what, refusal.remove_policies()));
+        }
+        let connect = connect::command(&seen.configured, peer);
+        format!("drbdadm disconnect {name} && {connect}")
     } else {
         let start = msg!("Start the domU on the host whose disk is sound, then check again.");
         return Some((what, Advice::Do(start)));

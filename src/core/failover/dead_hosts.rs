@@ -1,7 +1,9 @@
 //! Which hosts must be dead for a failover, and whether anything shows that one is not.
 
 use super::{FailoverFacts, FailoverRefusal};
+use crate::core::advice::Advice;
 use crate::core::drbd::Configured;
+use crate::core::drbd::connect;
 use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink, Fleet, NoAnswerKind};
 use crate::core::inventory::Reachability;
 use crate::core::message::Message;
@@ -85,7 +87,11 @@ impl<'a> DeadHosts<'a> {
                     resource: name,
                     is_standalone: theirs.is_standalone() || disk.replica.is_standalone(),
                 },
-                _ => FailoverRefusal::DownElsewhere(host, name),
+                _ => {
+                    let up = Advice::Fix(format!("drbdadm up {name}"));
+                    let up = connect::checked(up, disk.file, None);
+                    FailoverRefusal::DownElsewhere(host, name, Box::new(up))
+                }
             });
         }
         Ok(())

@@ -42,7 +42,7 @@ pub enum FailoverRefusal {
     BusyElsewhere(HostName),
     CannotSee(HostName, String),
     HomeIsUp(HostName),
-    DownElsewhere(HostName, ResourceName),
+    DownElsewhere(HostName, ResourceName, Box<Advice>),
     OnlyCutOff {
         host: HostName,
         resource: ResourceName,
@@ -153,7 +153,7 @@ impl FailoverRefusal {
                 msg!("{} is up, but cannot see everything there: {}", host, what)
             }
             Self::HomeIsUp(home) => msg!("its home {} is up", home),
-            Self::DownElsewhere(host, name) => msg!(
+            Self::DownElsewhere(host, name, _) => msg!(
                 "{} is up; {} is down there, and its data may be newer",
                 host,
                 name
@@ -227,18 +227,18 @@ impl FailoverRefusal {
             Self::HomeIsUp(home) => {
                 vec![again(domu, named_dead, &[], msg!("its host is dead")).on(home)]
             }
-            Self::DownElsewhere(host, name) => vec![
-                Advice::Fix(format!("drbdadm up {name}")).on(host),
+            Self::DownElsewhere(host, _, up) => vec![
+                up.clone().on(host),
                 again(domu, named_dead, &[], msg!("{} is switched off", host)),
             ],
             Self::CannotSee(host, _) => vec![
                 Advice::Do(msg!("Fix that on {}, or switch that host off.", host)),
                 again(domu, named_dead, &[], msg!("{} is switched off", host)),
             ],
-            Self::OnlyCutOff { resource, .. } => vec![Advice::Do(msg!(
-                "Restore the link, then on both hosts: drbdadm adjust {}",
-                resource
-            ))],
+            Self::OnlyCutOff { .. } => vec![
+                Advice::Do(msg!("Restore the network link between the hosts.")),
+                recover.when(msg!("that is resolved")),
+            ],
             Self::BusyElsewhere(_) => vec![Advice::Do(msg!("Try again later."))],
             Self::StillConnected(host, _) => vec![advice::just_died(host.as_str())],
             Self::Responds(host, no_answer) => vec![

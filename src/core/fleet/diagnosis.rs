@@ -11,7 +11,9 @@ use super::problem::{
     StartFix,
 };
 use crate::core::advice::Note;
+use crate::core::drbd::connect;
 use crate::core::drbd::{Disk, verify};
+use crate::core::fleet::problem_advice::attach_and_compare;
 use crate::core::lock_holder::HolderState;
 use crate::core::names::{DomuName, HostName, unique};
 use crate::core::snapshot::{CopyName, DomuSnapshot};
@@ -111,7 +113,7 @@ impl<'a> Domu<'a> {
             let mut split = SharedSplit::new(name);
             for on in &self.hosts {
                 if let Some(disk) = on.disk(name) {
-                    split.add(on.host, &disk.links, disk.guests);
+                    split.add(on.host, disk.replica, disk.file, disk.guests);
                 }
             }
             let problem = split.finish().map(Problem::SharedSplit);
@@ -174,7 +176,12 @@ impl<'a> Domu<'a> {
     }
 
     pub(crate) fn seen_on(&self, on: &DomuOnHost<'_>, problem: Problem) -> DomuProblem {
+        let connect_refusal = problem.resource_to_connect().and_then(|name| {
+            let disk = on.disk(name)?;
+            connect::may_adjust(disk.file?, Some(disk.replica)).err()
+        });
         DomuProblem {
+            connect_refusal,
             domu: self.name.clone(),
             host: on.host.clone(),
             toolstack: on.toolstack,
@@ -418,7 +425,9 @@ impl<'a> Domu<'a> {
         if disk.replica.is_standalone() && !disk.is_shared {
             let is_tiebreaker = disk.is_diskless() && !on.has_config && on.copies.is_empty();
             problems.push(if is_tiebreaker {
-                Problem::TiebreakerStandAlone(name.clone())
+                let standalone = disk.links.iter().filter(|link| link.is_standalone());
+                let command = connect::commands(name, disk.file, standalone);
+                Problem::TiebreakerStandAlone(name.clone(), command)
             } else if is_pending {
                 Problem::StandAloneAfterMigration
             } else {
@@ -594,15 +603,13 @@ impl<'a> Domu<'a> {
         }
         let (name, _) = *found.first()?;
         found.retain(|(other, _)| *other == name);
-        let is_detached = |on: &&DomuOnHost<'a>| on.disk(name).is_some_and(DiskOnHost::has_failed);
         Some(Problem::StoppedWithOlderDisk {
             resource: name.clone(),
             outdated: found.into_iter().map(|(_, host)| host.clone()).collect(),
-            detached: self
+            attach: self
                 .hosts
                 .iter()
-                .find(is_detached)
-                .map(|on| on.host.clone()),
+                .find_map(|on| attach_and_compare(on, name)),
         })
     }
 

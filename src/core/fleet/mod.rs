@@ -16,6 +16,7 @@
 //! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
 //! | how urgent it is | [`Severity`] | `severity.rs` |
 //! | with which host `recover` works | [`Domu::recovery_peer`] | `recovery.rs` |
+//! | which standby was disconnected | [`Domu::disconnected_standby`] | `standby.rs` |
 //! | whom to ask for a domU that has left | [`Trail`] | `trail.rs` |
 //! | who needs this host to stay up | [`Dependent`] | `dependents.rs` |
 //! | what a dead host leaves behind | [`Orphans`] | `orphans.rs` |
@@ -39,6 +40,7 @@ mod problem_advice;
 mod recovery;
 mod resync;
 mod severity;
+mod standby;
 mod state_column;
 mod takeover;
 mod trail;

@@ -3,6 +3,7 @@
 use super::links::DrbdLink;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
+use crate::core::drbd::connect::ConnectRefusal;
 use crate::core::drbd::{Connection, Suspension};
 use crate::core::lock_holder::Holder;
 use crate::core::message::Message;
@@ -19,6 +20,8 @@ pub struct DomuProblem {
     pub host: HostName,
     pub toolstack: Toolstack,
     pub problem: Problem,
+    /// Why the usual advice, which connects DRBD, must not be followed.
+    pub(super) connect_refusal: Option<ConnectRefusal>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,8 +42,8 @@ pub enum Problem {
     StoppedWithOlderDisk {
         resource: ResourceName,
         outdated: Vec<HostName>,
-        /// Its disk may have them.
-        detached: Option<HostName>,
+        /// How to bring back a detached disk that may have them.
+        attach: Option<Advice>,
     },
     /// It has not shut down after `stop`, or was created by hand since.
     RunningButKeptOff,
@@ -110,7 +113,8 @@ pub enum Problem {
     StandAlone,
     StandAloneAfterMigration,
     /// It has no data to lose, and its `recover` does not know the domU.
-    TiebreakerStandAlone(ResourceName),
+    /// With the command that connects it.
+    TiebreakerStandAlone(ResourceName, String),
     SharedSplit(SharedSplit),
     /// This other domU runs on its volume or image.
     SecondWriter(DomuName, HostName),
@@ -455,7 +459,9 @@ impl DomuProblem {
                 msg!("dual-primary mode of {} was left enabled", name)
             }
             Problem::StandAlone => msg!("DRBD is StandAlone, probably a split brain"),
-            Problem::TiebreakerStandAlone(name) => msg!("the tiebreaker of {} is StandAlone", name),
+            Problem::TiebreakerStandAlone(name, _) => {
+                msg!("the tiebreaker of {} is StandAlone", name)
+            }
             Problem::StandAloneAfterMigration => {
                 msg!("DRBD is StandAlone after an interrupted migration")
             }

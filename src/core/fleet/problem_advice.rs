@@ -4,13 +4,32 @@ use super::problem::{DomuProblem, LinkFix, PeerName, PrimaryFix, Problem};
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::drbd::Suspension;
+use crate::core::drbd::connect;
+use crate::core::fleet::DomuOnHost;
 use crate::core::migration::by_hand::pause_all;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
 
+impl Problem {
+    /// The resource that the advice for this problem connects.
+    pub(super) fn resource_to_connect(&self) -> Option<&ResourceName> {
+        match self {
+            Problem::DrbdDown(name)
+            | Problem::TiebreakerStandAlone(name, _)
+            | Problem::DualPrimaryLeftEnabled(name)
+            | Problem::NotAdjusted(name, _) => Some(name),
+            _ => None,
+        }
+    }
+}
+
 impl DomuProblem {
     /// As it is typed on `self.host`.
     pub(super) fn advice(&self) -> Vec<Advice> {
+        connect::unless_refused(self.usual_advice(), self.connect_refusal.as_ref())
+    }
+
+    fn usual_advice(&self) -> Vec<Advice> {
         let (domu, tool) = (&self.domu, self.toolstack);
         let recover = OwnCommand::Recover(domu).fix();
         let look = OwnCommand::Where(domu).see();
@@ -55,8 +74,8 @@ impl DomuProblem {
             Problem::StoppedWithOlderDisk {
                 resource,
                 outdated,
-                detached,
-            } => choose_older_disk(resource, outdated, detached.as_ref()),
+                attach,
+            } => choose_older_disk(resource, outdated, attach.clone()),
             Problem::StoppedAway(host, fix) => vec![fix.advice(host, domu)],
             Problem::StoppedOrRebootingAway(host, fix) => vec![look, fix.advice(host, domu)],
             Problem::StartedElsewhere => {
@@ -99,8 +118,8 @@ impl DomuProblem {
             Problem::PrimaryWithoutDomu(name, fix) | Problem::DualPrimary(name, fix) => {
                 self.against_primary(name, fix)
             }
-            Problem::TiebreakerStandAlone(name) => {
-                vec![Advice::Fix(format!("drbdadm connect {name}"))]
+            Problem::TiebreakerStandAlone(_, command) => {
+                vec![Advice::Fix(command.clone())]
             }
             Problem::DualPrimaryLeftEnabled(name) | Problem::NotAdjusted(name, _) => {
                 vec![Advice::Fix(format!("drbdadm adjust {name}"))]
@@ -231,16 +250,23 @@ fn start_or_stop(domu: &DomuName, host: &HostName) -> Vec<Advice> {
     vec![start.on(host), stop.on(host)]
 }
 
-/// DRBD compares the data of two disks only when they connect.
+/// How to bring back the disk of a host, if it is detached. DRBD compares the data of two disks only
+/// when they connect.
+pub(super) fn attach_and_compare(on: &DomuOnHost<'_>, name: &ResourceName) -> Option<Advice> {
+    let disk = on.disk(name).filter(|disk| disk.has_failed())?;
+    let all = connect::commands(name, disk.file, &disk.links);
+    let command = format!("drbdadm disconnect {name}; drbdadm attach {name}; {all}");
+    let attach = Advice::If(msg!("the disk is in order"), command);
+    // As little is known of that disk as if the resource were down.
+    Some(connect::checked(attach, disk.file, None).on(on.host))
+}
+
 fn choose_older_disk(
     name: &ResourceName,
     outdated: &[HostName],
-    detached: Option<&HostName>,
+    attach: Option<Advice>,
 ) -> Vec<Advice> {
-    let attach =
-        format!("drbdadm disconnect {name}; drbdadm attach {name}; drbdadm connect {name}");
-    let attach = Advice::If(msg!("the disk is in order"), attach);
-    let mut advice = Vec::from_iter(detached.map(|host| attach.on(host)));
+    let mut advice = Vec::from_iter(attach);
     for host in outdated {
         let accept = format!("drbdadm primary --force {name}; drbdadm secondary {name}");
         let keep = msg!("{} has the best data that is left", host);

@@ -1,6 +1,8 @@
 //! DRBD's options: in drbd.conf, in force, and for a split brain.
 
 use crate::core::advice::Advice;
+use crate::core::drbd::connect;
+use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{Configured, ConfiguredPeer, DrbdVersion, Role, verify};
 use crate::core::health::{Finding, HostFacts, Level};
 use crate::core::inventory::{AfterSplitBrain, Health, Inventory};
@@ -96,7 +98,7 @@ fn in_force(
     let quiet = |seen: &&ReplicaSeen| seen.replica.is_up() && !at_work(seen) && !recorded(seen);
     let open = |r: &&ReplicaSeen| quiet(r) && r.is_open();
     let other = |r: &&ReplicaSeen| quiet(r) && !open(r) && r.options.is_some() && r.is_changed();
-    let adjust = |names: &str| facts.fix(host, format!("drbdadm adjust {names}"));
+    let adjust = |names: &str| checked(health, facts.fix(host, format!("drbdadm adjust {names}")));
     if let Some(names) = those(&health.resources, open) {
         let what = msg!("dual-primary mode of {} was left enabled", names);
         found.push(Finding::warning(host, "window", what, adjust(&names)));
@@ -111,7 +113,7 @@ fn in_force(
         found.push(Finding::warning(host, "window", what, show));
     }
     if let Some(names) = those(&health.resources, |r| !r.replica.is_up()) {
-        let up = facts.fix(host, format!("drbdadm up {names}"));
+        let up = checked(health, facts.fix(host, format!("drbdadm up {names}")));
         found.push(Finding::fault(
             host,
             "drbd",
@@ -121,13 +123,29 @@ fn in_force(
     }
 }
 
+/// Returns advice that may connect any resource on any host, or what has to come first.
+fn checked(health: &Health, advice: Advice) -> Advice {
+    let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
+    for seen in health.resources.iter().chain(shared) {
+        // The end that is StandAlone may be on the other host.
+        if !seen.replica.is_connected()
+            && let Err(refusal) = connect::may_adjust(&seen.configured, None)
+                .and(connect::may_adjust(&seen.configured, Some(&seen.replica)))
+        {
+            return refusal.instead_of(advice);
+        }
+    }
+    advice
+}
+
 /// The same advice for both hosts.
-fn in_drbd_conf(what: Message) -> Advice {
-    Advice::Do(msg!(
+fn in_drbd_conf(health: &Health, what: Message) -> Advice {
+    let advice = Advice::Do(msg!(
         "{} in drbd.conf on both hosts, then run: {}",
         what,
         "drbdadm adjust all"
-    ))
+    ));
+    checked(health, advice)
 }
 
 fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
@@ -152,7 +170,7 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
             "DRBD promotes {} at boot, so xen-drbd-auto starts no domU on it",
             names
         );
-        let advice = in_drbd_conf(msg!("Remove become-primary-on"));
+        let advice = in_drbd_conf(health, msg!("Remove become-primary-on"));
         found.push(Finding::warning(host, "boot", what, advice));
     }
     if let Some(names) = those(&own, two) {
@@ -163,7 +181,7 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
         } else {
             msg!("Remove become-primary-on and allow-two-primaries")
         };
-        let advice = in_drbd_conf(advice);
+        let advice = in_drbd_conf(health, advice);
         found.push(Finding::warning(host, "two-primaries", what, advice));
     }
     if let Some(names) = those(&own, |r| can_split(&r.configured)) {
@@ -173,10 +191,10 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
             _ => "disk",
         };
         // drbdadm rejects a second section of the same name.
-        let advice = in_drbd_conf(msg!(
-            "Add fencing resource-only; to the {} section",
-            section
-        ));
+        let advice = in_drbd_conf(
+            health,
+            msg!("Add fencing resource-only; to the {} section", section),
+        );
         found.push(Finding::warning(host, "fencing", what, advice));
     }
 }
@@ -254,17 +272,6 @@ fn can_split(file: &Configured) -> bool {
     !file.peers.iter().all(is_fenced)
 }
 
-/// The policy never discards written data (drbd.conf(5), `after-sb-0pri`, `after-sb-1pri`,
-/// `after-sb-2pri`). `consensus` and `violently-as0p` follow `zero`, the `after-sb-0pri` of the
-/// resource.
-fn is_harmless(set: &AfterSplitBrain, zero: &str) -> bool {
-    match set.policy.as_str() {
-        "discard-zero-changes" => true,
-        "consensus" | "violently-as0p" => matches!(zero, "disconnect" | "discard-zero-changes"),
-        _ => false,
-    }
-}
-
 fn split_brain(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
     let all = &health.after_split_brain;
     let ours = |s: &&AfterSplitBrain| {
@@ -274,21 +281,23 @@ fn split_brain(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>)
     };
     for set in all.iter().filter(ours) {
         let (name, option, policy) = (&set.resource, &set.option, &set.policy);
-        let is_zero = |s: &&AfterSplitBrain| s.resource == *name && s.option == "after-sb-0pri";
-        let zero = all.iter().find(is_zero);
-        found.push(
-            if is_harmless(set, zero.map_or("disconnect", |s| &s.policy)) {
-                Finding::ok(
-                    &inventory.host,
-                    "after-sb",
-                    msg!("{}: {} {}", name, option, policy),
-                )
-            } else {
-                let what = msg!("{} of {} can discard data", policy, name);
-                let advice = in_drbd_conf(msg!("Set {} disconnect;", option));
-                Finding::warning(&inventory.host, "after-sb", what, advice)
-            },
-        );
+        let policies = SplitBrainPolicies::read(|option| {
+            let set = all
+                .iter()
+                .find(|s| s.resource == *name && s.option == option)?;
+            Some(set.policy.as_str())
+        });
+        found.push(if !policies.can_discard_changes(option) {
+            Finding::ok(
+                &inventory.host,
+                "after-sb",
+                msg!("{}: {} {}", name, option, policy),
+            )
+        } else {
+            let what = msg!("{} of {} can discard data", policy, name);
+            let advice = in_drbd_conf(health, msg!("Set {} disconnect;", option));
+            Finding::warning(&inventory.host, "after-sb", what, advice)
+        });
     }
 }
 
@@ -313,7 +322,7 @@ fn differences(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
                     "after-sb options of {} differ, DRBD will not reconnect",
                     name
                 );
-                let advice = in_drbd_conf(msg!("Set the same after-sb options"));
+                let advice = in_drbd_conf(health, msg!("Set the same after-sb options"));
                 found.push(Finding::fault(&inventory.host, "after-sb", what, advice));
             }
         }

@@ -2,6 +2,7 @@
 //! may lack its last writes.
 
 use crate::core::advice::Advice;
+use crate::core::drbd::connect::{Intent, LinkEnd, may_connect};
 use crate::core::migration::split_brain;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::snapshot::{CopyName, CopySeen, DomuSnapshot, ReplicaSeen};
@@ -60,25 +61,56 @@ pub(super) fn choose_disk(
 ) -> Vec<Advice> {
     let (domu, tool, id) = (&here.domu, there.toolstack, copy_id(there));
     let recover = format!("xen-migrate recover {domu}");
-    let connect = lost.iter().map(|name| format!("drbdadm connect {name}; "));
-    let connect = join(connect, "");
-    let keeper = Some(there.host.as_str());
-    let discard = lost.iter().filter_map(|name| here.replica(name));
-    let discard = discard.flat_map(|seen| split_brain::discarding(here.generation, seen, keeper));
-    let discard = join(discard, "; ");
+    let pause = Advice::Fix(format!("{tool} pause {domu}")).on(&there.host);
+    for name in lost {
+        let source = LinkEnd::of(here, name, &there.host);
+        let target = LinkEnd::of(there, name, &here.host);
+        for (loser, keeper) in [(&source, &target), (&target, &source)] {
+            if let Err(refusal) = may_connect(loser, keeper, Intent::GiveUpChanges) {
+                return vec![pause, refusal.remove_policies(), Advice::Then(recover)];
+            }
+        }
+    }
+    let connect = |end: &DomuSnapshot, to: &DomuSnapshot| {
+        let replicas = lost
+            .iter()
+            .filter_map(|name| end.replica(name).or(here.replica(name)));
+        join(
+            replicas.map(|seen| split_brain::connecting(seen, to.host.as_str())),
+            "; ",
+        )
+    };
+    let discard = |end: &DomuSnapshot, keeper: &DomuSnapshot| {
+        let replicas = lost
+            .iter()
+            .filter_map(|name| end.replica(name).or(here.replica(name)));
+        let keeper = keeper.host.as_str();
+        join(
+            replicas.flat_map(|seen| split_brain::discarding(end.generation, seen, keeper)),
+            "; ",
+        )
+    };
     let create = here.create_command();
-    let unpause = format!("{connect}{tool} unpause {domu}; {recover}");
+    let unpause = format!("{}; {tool} unpause {domu}; {recover}", connect(there, here));
     let keep = |end: &DomuSnapshot, on: &DomuSnapshot, command: String| {
         Advice::If(msg!("{} has the disk to keep", end.host), command).on(&on.host)
     };
     vec![
-        Advice::Fix(format!("{tool} pause {domu}")).on(&there.host),
+        pause,
         Advice::Do(msg!(
             "Then decide which disk to keep; what only the other one has is lost."
         )),
-        keep(here, there, format!("{tool} destroy {id}; {discard}")),
-        keep(here, here, format!("{connect}{create}; {recover}")),
-        keep(there, here, discard),
+        keep(
+            here,
+            there,
+            format!("{tool} destroy {id}; {}", discard(there, here)),
+        ),
+        keep(
+            here,
+            here,
+            format!("{}; {create}; {recover}", connect(here, there)),
+        ),
+        keep(there, here, discard(here, there)),
         keep(there, there, unpause),
     ]
 }

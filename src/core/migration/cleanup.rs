@@ -3,6 +3,7 @@
 
 use crate::core::action::{Action, Side, Step};
 use crate::core::advice::Advice;
+use crate::core::drbd::connect::{self, Intent, LinkEnd, may_connect};
 use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::fleet::third_primary;
 use crate::core::message::Message;
@@ -307,7 +308,10 @@ impl Cleanup<'_> {
             }
             // If the peer's state file does not have the migration any more, the domU may have been
             // started there since, so its disk is not connected without a person.
-            if was_connected || self.is_forgotten() {
+            let is_for_a_person = was_connected || self.is_forgotten();
+            if is_for_a_person || !self.may_connect(name, there) {
+                // A later `recover` may find other roles, with which DRBD overwrites nothing.
+                self.settlement.waits |= !is_for_a_person;
                 let migration = Some(self.migration);
                 let split =
                     split_brain::of_two(seen, self.here, Some(there), migration, &mut vec![]);
@@ -328,6 +332,21 @@ impl Cleanup<'_> {
         }
     }
 
+    /// Whether the two hosts may connect, in the roles that they have after the steps so far.
+    fn may_connect(&self, name: &ResourceName, there: &DomuSnapshot) -> bool {
+        let after_steps = |place: Side, end: LinkEnd| {
+            let action = Action::Demote(name.clone());
+            if self.settlement.steps.contains(&Step { place, action }) {
+                end.demoted()
+            } else {
+                end
+            }
+        };
+        let ours = after_steps(Side::Here, LinkEnd::of(self.here, name, &there.host));
+        let theirs = after_steps(Side::There, LinkEnd::of(there, name, &self.here.host));
+        may_connect(&ours, &theirs, Intent::Join).is_ok()
+    }
+
     fn report_disconnected(&mut self, there: &DomuSnapshot) {
         for name in &self.migration.opened {
             // The link is down, or the resource is down on one of the hosts.
@@ -337,7 +356,10 @@ impl Cleanup<'_> {
                     |end: &&&DomuSnapshot| !end.replica(name).is_some_and(|r| r.replica.is_up());
                 let up = format!("drbdadm up {name}");
                 let advice = match [self.here, there].iter().find(is_down) {
-                    Some(end) => Advice::Fix(up).on(&end.host),
+                    Some(end) => {
+                        let file = self.here.replica(name).map(|seen| &seen.configured);
+                        connect::checked(Advice::Fix(up), file, None).on(&end.host)
+                    }
                     None => Advice::Do(msg!("Restore the network link between the hosts.")),
                 };
                 self.settlement.commands.push(advice);

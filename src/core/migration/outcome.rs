@@ -18,6 +18,7 @@ use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::drbd::Role;
+use crate::core::drbd::connect::{Intent, LinkEnd, may_connect};
 use crate::core::failover;
 use crate::core::fleet::third_primary;
 use crate::core::message::Message;
@@ -569,7 +570,10 @@ fn may_lack_writes<'a>(
     // If both hosts have changes, DRBD refuses.
     let will_be_connected = |name: &ResourceName| {
         let mut rows = here.row.iter().chain(&there.row);
+        let source = LinkEnd::of(here, name, &there.host).demoted();
+        let target = LinkEnd::of(there, name, &here.host);
         !migration.reconnected.contains(name)
+            && may_connect(&source, &target, Intent::Join).is_ok()
             && rows.any(|row| row.open.contains(name))
             && split_brain::is_either_standalone(name, here, there)
     };

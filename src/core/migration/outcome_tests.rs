@@ -620,8 +620,7 @@ fn the_state_file_does_not_wait_for_a_third_replica() {
     assert_eq!((s.pending.len(), s.waits), (1, false), "{s:?}");
     assert_eq!(
         s.commands[0],
-        Advice::Fix("drbdadm adjust r0; drbdadm connect r0".to_string())
-            .on(&"dom0-c".parse().unwrap())
+        Advice::Fix("drbdadm adjust r0".to_string()).on(&"dom0-c".parse().unwrap())
     );
     let (fixes, last) = s.commands.split_at(s.commands.len() - 1);
     assert!(

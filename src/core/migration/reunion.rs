@@ -4,7 +4,8 @@
 //! The only proof is DRBD's bitmap for the other host: empty, on an attached disk, and after the
 //! demotion. A crash marks blocks that were not written, so it leaves the choice to a person.
 
-use crate::core::drbd::{Disk, Peer, Role};
+use crate::core::drbd::connect::{Intent, LinkEnd, may_connect};
+use crate::core::drbd::{Disk, Peer};
 use crate::core::migration::split_brain::is_either_standalone;
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
@@ -26,8 +27,8 @@ pub(crate) fn find(ends: &[DomuSnapshot]) -> Vec<Reunion> {
     let mut found = Vec::new();
     for (n, one) in ends.iter().enumerate() {
         for other in &ends[n + 1..] {
-            let mut apart: Vec<&ResourceName> = ends[0].resources().collect();
-            apart.retain(|name| is_either_standalone(name, one, other));
+            let mut apart: Vec<&ReplicaSeen> = ends[0].replicas.iter().collect();
+            apart.retain(|seen| is_either_standalone(&seen.replica.resource, one, other));
             let all = of_all(&apart, one, other).or_else(|| of_all(&apart, other, one));
             found.extend(all.unwrap_or_default());
         }
@@ -36,21 +37,29 @@ pub(crate) fn find(ends: &[DomuSnapshot]) -> Vec<Reunion> {
 }
 
 fn of_all(
-    names: &[&ResourceName],
+    replicas: &[&ReplicaSeen],
     keeper: &DomuSnapshot,
     taker: &DomuSnapshot,
 ) -> Option<Vec<Reunion>> {
-    names.iter().map(|name| of(name, keeper, taker)).collect()
+    replicas
+        .iter()
+        .map(|seen| of(seen, keeper, taker))
+        .collect()
 }
 
-fn of(name: &ResourceName, keeper: &DomuSnapshot, taker: &DomuSnapshot) -> Option<Reunion> {
+/// The reunion for one resource, which this host shows as `ours`.
+fn of(ours: &ReplicaSeen, keeper: &DomuSnapshot, taker: &DomuSnapshot) -> Option<Reunion> {
+    let name = &ours.replica.resource;
     let (kept, taken) = (keeper.replica(name)?, taker.replica(name)?);
     kept.peer_towards(&taker.host)?;
     // A third host that is Primary may write to the taker at any moment.
     let is_on_other_side = taken.replica.peer_is_primary() && !kept.replica.peer_is_primary();
+    let taking = LinkEnd::of(taker, name, &keeper.host).with_policies_of(ours);
+    let keeping = LinkEnd::of(keeper, name, &taker.host);
     let is_possible = keeper.unseen.is_empty()
         && can_keep(kept)
         && has_nothing_to_lose(taker, taken, &keeper.host)
+        && may_connect(&taking, &keeping, Intent::TakeData).is_ok()
         && !is_on_other_side
         // DRBD does not connect while one of them has the options of a migration.
         && !kept.is_open()
@@ -78,13 +87,8 @@ pub(crate) fn has_nothing_to_lose(
     seen: &ReplicaSeen,
     keeper: &HostName,
 ) -> bool {
-    end.copies.is_empty() && end.unseen.is_empty() && is_unchanged(seen, keeper)
-}
-
-pub(crate) fn is_unchanged(seen: &ReplicaSeen, keeper: &HostName) -> bool {
-    seen.replica.role == Role::Secondary
-        && seen.replica.strange.is_none()
-        && seen.written_without(keeper) == Some(0)
+    let disk = LinkEnd::seen(&end.host, seen, seen.peer_towards(keeper));
+    end.copies.is_empty() && end.unseen.is_empty() && !disk.may_have_changes()
 }
 
 impl ReplicaSeen {
@@ -96,27 +100,16 @@ impl ReplicaSeen {
         }
     }
 
-    /// How much was written here without that host, in KiB. DRBD marks it in the bitmap of the
-    /// disk, which must be attached.
+    /// How much was written here without that host, in KiB.
     pub(crate) fn written_without(&self, host: &HostName) -> Option<u64> {
-        let peer = self.peer_towards(host)?;
-        let mut written = None;
-        for volume in &self.replica.volumes {
-            let theirs = peer.volumes.iter().find(|it| it.number == volume.number)?;
-            let has_bitmap = matches!(
-                volume.disk,
-                Disk::UpToDate | Disk::Consistent | Disk::Outdated | Disk::Inconsistent
-            );
-            *written.get_or_insert(0) += theirs.unsent.filter(|_| has_bitmap)?;
-        }
-        written
+        self.replica.written_without(self.peer_towards(host)?)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::Connection;
+    use crate::core::drbd::{Connection, Role};
     use crate::core::migration::testing::pair;
 
     /// The domU runs on dom0-a, and dom0-b has written nothing.

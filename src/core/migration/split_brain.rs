@@ -6,6 +6,7 @@
 //! commands that discard data, unless the third host shows changes of its own.
 
 use crate::core::advice::Advice;
+use crate::core::drbd::connect::{self, Intent, LinkEnd, may_connect, unless_refused};
 use crate::core::drbd::{Configured, Connection, DrbdVersion, Peer, Role};
 use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink, is_left_over};
 use crate::core::message::Message;
@@ -156,12 +157,31 @@ fn apart_from<'a>(
         .iter()
         .map(|peer| DrbdLink::of(peer, Some(&seen.configured)).called())
         .collect();
-    let adjust = format!("drbdadm adjust {name}; drbdadm connect {name}");
-    let mut commands = Vec::new();
-    for host in names.iter().map(String::as_str).chain([host.as_str()]) {
-        commands.push(on(host, Advice::Fix(adjust.clone())));
+    let adjust = Advice::Fix(format!("drbdadm adjust {name}"));
+    let mut commands: Vec<Advice> = names
+        .iter()
+        .map(|third| on(third, adjust.clone()))
+        .collect();
+    if seen.is_changed() {
+        commands.push(adjust.on(host));
+    } else {
+        for peer in &peers {
+            commands.push(Advice::Fix(connect::command(&seen.configured, peer)).on(host));
+        }
     }
-    commands.extend(if_standalone_again(seen, host, &peers, &names));
+    // On a third host, `adjust` connects to every other one, and none of them was looked at.
+    let anyone = LinkEnd::unseen(name, &names[0]).with_policies_of(seen);
+    let refusal = peers.iter().find_map(|peer| {
+        let ours = LinkEnd::seen(host, seen, Some(peer));
+        let third = LinkEnd::behind(name, &DrbdLink::of(peer, Some(&seen.configured)));
+        may_connect(&anyone, &third, Intent::Join)
+            .and(may_connect(&ours, &third, Intent::Join))
+            .err()
+    });
+    commands = unless_refused(commands, refusal.as_ref());
+    if may_connect(&anyone, &anyone, Intent::GiveUpChanges).is_ok() {
+        commands.extend(if_standalone_again(seen, host, &peers, &names, &anyone));
+    }
     Some(Split {
         resource: name.clone(),
         what: msg!(
@@ -182,6 +202,7 @@ fn if_standalone_again(
     host: &HostName,
     peers: &[&Peer],
     names: &[String],
+    anyone: &LinkEnd,
 ) -> Vec<Advice> {
     let name = &seen.replica.resource;
     let is_alone = !seen.links().iter().any(DrbdLink::is_connected);
@@ -194,9 +215,12 @@ fn if_standalone_again(
     // DRBD compares two disks only when they connect. So this one may have other data than a host
     // that it is connected to, if that has resynced from both sides of a split brain.
     if !is_primary && seen.replica.peer_is_primary() {
-        let again = format!("drbdadm disconnect {name}; drbdadm connect {name}");
+        let all = connect::commands(name, Some(&seen.configured), &seen.links());
+        let again = format!("drbdadm disconnect {name}; {all}");
         let again = Advice::If(msg!("that does not help"), again);
-        commands.push(on(host.as_str(), again));
+        if may_connect(anyone, anyone, Intent::Join).is_ok() {
+            commands.push(on(host.as_str(), again));
+        }
     }
     let mut volumes = peers.iter().flat_map(|peer| &peer.volumes);
     if !is_alone || !volumes.any(|volume| volume.unsent.is_some_and(|kib| kib > 0)) {
@@ -209,7 +233,7 @@ fn if_standalone_again(
             Advice::If(can_go, discarding_on_standby(seen, keeper)),
         )
     };
-    let connect_on = |host: &str| on(host, Advice::Then(format!("drbdadm connect {name}")));
+    let connect_on = |host: &str, to: &str| on(host, Advice::Then(connecting(seen, to)));
     commands.push(Advice::Do(msg!(
         "If it is StandAlone again, decide whose changes to discard for good."
     )));
@@ -218,7 +242,7 @@ fn if_standalone_again(
     with_disks.retain(|link| !link.is_diskless);
     if !is_primary && let Some(keeper) = with_disks.iter().find(|link| link.is_standalone()) {
         commands.push(discard_on(host.as_str(), &keeper.called()));
-        commands.extend(names.iter().map(|other| connect_on(other)));
+        commands.extend(names.iter().map(|other| connect_on(other, host.as_str())));
         // This host cannot see whether one of the others is Primary.
         commands.push(Advice::Do(msg!(
             "To keep the data of {} instead, first shut the domU down wherever it runs.",
@@ -227,7 +251,7 @@ fn if_standalone_again(
     }
     for link in with_disks {
         commands.push(discard_on(&link.called(), host.as_str()));
-        commands.push(connect_on(host.as_str()));
+        commands.push(connect_on(host.as_str(), &link.called()));
     }
     commands
 }
@@ -270,7 +294,9 @@ pub(crate) fn of_two(
     let (name, domu) = (&seen.replica.resource, &here.domu);
     // It was connected, and is StandAlone again.
     let is_certain = migration.is_some_and(|it| it.reconnected.contains(name));
-    let what = match there {
+    let [ours, theirs] = link_ends(seen, here, there);
+    let refusal = may_connect(&ours, &theirs, Intent::Join).err();
+    let mut what = match there {
         Some(_) if is_certain => msg!("{} is a split brain", name),
         Some(_) => msg!("{} is disconnected, perhaps by a split brain", name),
         None if here.running().is_none() => {
@@ -282,7 +308,9 @@ pub(crate) fn of_two(
             domu
         ),
     };
-    let ends: Vec<&DomuSnapshot> = [Some(here), there].into_iter().flatten().collect();
+    if let Some(refusal) = refusal.as_ref().filter(|_| !is_certain) {
+        what = Message::join([what, refusal.what()], "; ");
+    }
     let has_copy = |end: &DomuSnapshot| {
         let copy = end.copy(CopyName::Plain).map(|copy| &copy.domain.state);
         copy.is_some_and(|state| state.shutdown.is_none() && !state.dying)
@@ -312,21 +340,7 @@ pub(crate) fn of_two(
     });
     let mut commands = vec![];
     if !is_certain {
-        // DRBD does not connect if only one of the hosts still has the options of a migration.
-        for end in &ends {
-            if end.replica(name).is_some_and(ReplicaSeen::is_open) {
-                commands.push(Advice::Fix(format!("drbdadm adjust {name}")).on(&end.host));
-            }
-        }
-        // `drbdadm connect` fails on a host that is already Connecting.
-        let is_alone = |seen: &ReplicaSeen| seen.replica.is_standalone() && !seen.is_open();
-        let alone = ends
-            .iter()
-            .filter(|end| end.replica(name).is_some_and(is_alone));
-        commands.extend(alone.map(|end| {
-            let connect = format!("drbdadm connect {name}");
-            Advice::Fix(connect).on(&end.host)
-        }));
+        commands = unless_refused(connect_both(name, &ends), refusal.as_ref());
     }
     if let Some(end) = ends.iter().find(|end| has_failed_disk(end, name)) {
         // The other side must not be discarded: it may be the only one that can be read.
@@ -406,6 +420,57 @@ pub(crate) fn of_two(
     }
 }
 
+/// The two ends of the connection from `end`, which shows `seen`, to the other host.
+fn link_ends(seen: &ReplicaSeen, end: &DomuSnapshot, other: Option<&DomuSnapshot>) -> [LinkEnd; 2] {
+    let name = &seen.replica.resource;
+    match other {
+        Some(other) => [
+            LinkEnd::of(end, name, &other.host),
+            LinkEnd::of(other, name, &end.host),
+        ],
+        None => [
+            LinkEnd::seen(&end.host, seen, seen.replica.peers.first()),
+            LinkEnd::unseen(name, name_of_other(seen, None)),
+        ],
+    }
+}
+
+/// The name of the other host. One that could not be looked at is the only peer.
+fn name_of_other(seen: &ReplicaSeen, other: Option<&DomuSnapshot>) -> String {
+    match other {
+        Some(other) => other.host.to_string(),
+        None => seen
+            .links()
+            .first()
+            .map(DrbdLink::called)
+            .unwrap_or_default(),
+    }
+}
+
+/// The commands that connect the two hosts, as far as they could be looked at.
+fn connect_both(name: &ResourceName, ends: &[&DomuSnapshot]) -> Vec<Advice> {
+    let (mut adjusts, mut connects) = (Vec::new(), Vec::new());
+    for end in ends {
+        let Some(seen) = end.replica(name) else {
+            continue;
+        };
+        let other = ends.iter().copied().find(|other| other.host != end.host);
+        if seen.is_open() {
+            // DRBD does not connect if only one of the hosts still has the options of a migration.
+            let mut adjust = Advice::Fix(format!("drbdadm adjust {name}"));
+            if other.is_some_and(|other| !seen.standalone_thirds(&other.host).is_empty()) {
+                adjust = connect::checked(adjust, Some(&seen.configured), Some(&seen.replica));
+            }
+            adjusts.push(adjust.on(&end.host));
+        } else if other.is_none_or(|other| is_standalone(seen, &other.host)) {
+            // `drbdadm connect` fails on a host that is already Connecting.
+            let connect = connecting(seen, &name_of_other(seen, other));
+            connects.push(Advice::Fix(connect).on(&end.host));
+        }
+    }
+    [adjusts, connects].concat()
+}
+
 fn has_failed_disk(end: &DomuSnapshot, name: &ResourceName) -> bool {
     let on = DomuOnHost::of(end);
     on.disk(name).is_some_and(DiskOnHost::has_failed)
@@ -438,17 +503,21 @@ fn below_guests(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<Split> {
 }
 
 /// A third replica may have the data of the host whose changes are discarded. `seen`: on that host.
-fn discard_on_thirds(seen: &ReplicaSeen, keeper: &HostName) -> Vec<Advice> {
+fn discard_on_thirds(seen: &ReplicaSeen, keeper: &HostName, kept: &LinkEnd) -> Vec<Advice> {
     let to_keeper = seen.links_towards(keeper);
     let mut commands = Vec::new();
     for link in seen.links() {
         if link.is_named() && !link.is_diskless && !to_keeper.contains(&link) {
+            let loser = LinkEnd::behind(&seen.replica.resource, &link).with_policies_of(seen);
+            if let Err(refusal) = may_connect(&loser, kept, Intent::GiveUpChanges) {
+                return vec![refusal.remove_policies()];
+            }
             let third = link.called();
             let condition = msg!("{} has the discarded changes, too", third);
             let discard = discarding_on_standby(seen, keeper.as_str());
             commands.push(on(&third, Advice::If(condition, discard)));
             // It has gone StandAlone when it met the third.
-            let connect = Advice::Then(format!("drbdadm connect {}", seen.replica.resource));
+            let connect = Advice::Then(connecting(seen, &third));
             commands.push(connect.on(keeper));
         }
     }
@@ -536,7 +605,6 @@ fn discard_on(
     let mut commands = Vec::new();
     let harmless = msg!("An error of \"disconnect\" does not matter.");
     commands.push(Advice::Do(harmless));
-    let connect = format!("drbdadm connect {name}");
     for (n, end) in ends.iter().enumerate() {
         let Some(seen) = end.replica(name) else {
             continue;
@@ -544,23 +612,28 @@ fn discard_on(
         if n > 0 {
             commands.push(Advice::Do(msg!("Or the other way round:")));
         }
+        let other = both.iter().copied().find(|other| other.host != end.host);
+        let [loser, kept] = link_ends(seen, end, other);
+        if let Err(refusal) = may_connect(&loser, &kept, Intent::GiveUpChanges) {
+            return vec![refusal.remove_policies(), recover(&end.domu)];
+        }
         let copies = end.copies.iter().filter(|_| !destroyed.contains(&end.host));
         let destroy = copies.map(|copy| format!("{} destroy {}", end.toolstack, copy.domain.name));
-        let other = both.iter().find(|other| other.host != end.host);
-        let keeper = other.map(|other| other.host.as_str());
-        let mut all = destroy.chain(discarding(end.generation, seen, keeper));
+        let keeper = name_of_other(seen, other);
+        let connect = connecting(seen, end.host.as_str());
+        let mut all = destroy.chain(discarding(end.generation, seen, &keeper));
         let first = all.next().map(|command| first(end, command));
         let all = first.into_iter().chain(all.map(Advice::Then));
         commands.extend(all.map(|advice| advice.on(&end.host)));
         destroyed.push(end.host.clone());
         commands.push(match other {
             Some(DomuSnapshot { host, .. }) => {
-                Advice::If(msg!("{} is StandAlone", host), connect.clone()).on(host)
+                Advice::If(msg!("{} is StandAlone", host), connect).on(host)
             }
             None => Advice::Do(msg!("On the other host, if it is StandAlone: {}", connect)),
         });
         if let Some(keeper) = other {
-            commands.extend(discard_on_thirds(seen, &keeper.host));
+            commands.extend(discard_on_thirds(seen, &keeper.host, &kept));
         }
     }
     commands
@@ -575,18 +648,40 @@ fn discard_on(
 pub(super) fn discarding(
     generation: Option<DrbdVersion>,
     seen: &ReplicaSeen,
-    keeper: Option<&str>,
-) -> [String; 3] {
+    keeper: &str,
+) -> Vec<String> {
     let name = &seen.replica.resource;
-    let connect = match (generation, keeper) {
-        (Some(DrbdVersion::V83), _) => format!("drbdadm -- --discard-my-data connect {name}"),
-        (_, Some(keeper)) if has_third_disk(seen) => {
-            format!("drbdadm connect --discard-my-data {name}:{keeper}")
-        }
-        _ => format!("drbdadm connect --discard-my-data {name}"),
+    let discard = match generation {
+        Some(DrbdVersion::V83) => format!("drbdadm -- --discard-my-data connect {name}"),
+        _ => format!(
+            "drbdadm connect --discard-my-data {}",
+            operand(seen, keeper)
+        ),
     };
-    let secondary = format!("drbdadm secondary {name}");
-    [format!("drbdadm disconnect {name}"), secondary, connect]
+    let mut commands = vec![
+        format!("drbdadm disconnect {name}"),
+        format!("drbdadm secondary {name}"),
+        discard,
+    ];
+    for tiebreaker in seen.links().iter().filter(|link| link.is_diskless) {
+        commands.push(connecting(seen, &tiebreaker.called()));
+    }
+    commands
+}
+
+/// The command that connects any host of this resource to `host`.
+pub(super) fn connecting(seen: &ReplicaSeen, host: &str) -> String {
+    format!("drbdadm connect {}", operand(seen, host))
+}
+
+/// What drbdadm calls the connection to `host`, on any other host of this resource.
+fn operand(seen: &ReplicaSeen, host: &str) -> String {
+    let name = &seen.replica.resource;
+    if seen.replica.peers.iter().any(Peer::is_named) && !seen.configured.is_floating() {
+        format!("{name}:{host}")
+    } else {
+        name.to_string()
+    }
 }
 
 fn has_third_disk(seen: &ReplicaSeen) -> bool {
@@ -596,8 +691,8 @@ fn has_third_disk(seen: &ReplicaSeen) -> bool {
 
 /// The command that discards the changes of a Secondary, if there are three replicas.
 fn discarding_on_standby(seen: &ReplicaSeen, keeper: &str) -> String {
-    let [disconnect, _, discard] = discarding(Some(DrbdVersion::V9), seen, Some(keeper));
-    format!("{disconnect}; {discard}")
+    let (name, keeper) = (&seen.replica.resource, operand(seen, keeper));
+    format!("drbdadm disconnect {name}; drbdadm connect --discard-my-data {keeper}")
 }
 
 #[cfg(test)]

@@ -167,10 +167,9 @@ fn a_standalone_third_replica_is_no_split_brain_of_the_two() {
         let said = apart(&here, far);
         assert_eq!(said.len(), 1, "{said:?}");
         assert!(
-            said[0].commands.contains(&on(
-                "dom0-c",
-                Advice::Fix("drbdadm adjust r0; drbdadm connect r0".to_string())
-            )),
+            said[0]
+                .commands
+                .contains(&on("dom0-c", Advice::Fix("drbdadm adjust r0".to_string()))),
             "{said:?}"
         );
         assert!(

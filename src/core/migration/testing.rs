@@ -86,6 +86,7 @@ pub(crate) fn replica(role: Role, peer_role: Role) -> ReplicaSeen {
         replica,
         options: Some(Options::default()),
         connections: Default::default(),
+        policies: Vec::new(),
         configured: configured("r0", &[]),
     }
 }

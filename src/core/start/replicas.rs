@@ -1,6 +1,7 @@
 //! Whether one DRBD resource allows a start: all its volumes and peers must be safe.
 
 use crate::core::advice::Advice;
+use crate::core::drbd::connect;
 use crate::core::drbd::{
     Configured, Connection, Disk, Peer, PeerVolume, Replica, Replication, Role,
 };
@@ -19,6 +20,7 @@ pub(super) type StartObjection = (Message, Option<Advice>);
 pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof, StartObjection> {
     let Some(replica) = facts.replica(name) else {
         let up = Advice::Fix(format!("drbdadm up {name}"));
+        let up = connect::checked(up, facts.file(name), None);
         return Err((msg!("DRBD {} is down", name), Some(up)));
     };
     match replica.role {
@@ -195,7 +197,8 @@ pub(super) fn objection_to_peer(
             // Two ends with different `allow-two-primaries` flags refuse to connect. `drbdadm
             // adjust` sets the flag of drbd.conf and connects. If it is a split brain, DRBD reports
             // that then.
-            let command = if file.options.two_primaries {
+            let may_adjust = connect::may_adjust(file, facts.replica(name)).is_ok();
+            let command = if file.options.two_primaries && may_adjust {
                 format!("drbdadm adjust {name}")
             } else {
                 format!("xen-migrate recover {domu}")

@@ -10,6 +10,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::contact::Ability;
+use crate::core::drbd::connect;
 use crate::core::drbd::{Configured, Peer, Replica, Role};
 use crate::core::fleet::{DomuOnHost, DrbdLink, links};
 use crate::core::lifecycle::configs;
@@ -42,6 +43,7 @@ pub(super) fn missing_disk(facts: &StartFacts<'_>) -> Option<Evidence> {
 pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof, StartObjection> {
     let (Some(replica), Some(file)) = (facts.replica(name), facts.file(name)) else {
         let up = Advice::Fix(format!("drbdadm up {name}"));
+        let up = connect::checked(up, facts.file(name), None);
         return Err((msg!("DRBD {} is down", name), Some(up)));
     };
     if let Some(unshown) = file.unshown(replica) {

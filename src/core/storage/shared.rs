@@ -1,6 +1,7 @@
 //! The state of a shared resource: whether a domU may cross it, and what to say of a split brain.
 
 use crate::core::advice::{Advice, Note};
+use crate::core::drbd::connect;
 use crate::core::drbd::{Configured, ConfiguredPeer, Replica, Role};
 use crate::core::fleet::{DrbdLink, WriteReach, links};
 use crate::core::message::Message;
@@ -61,7 +62,10 @@ pub(crate) fn how_to_prepare(
 ) -> Option<Advice> {
     let condition = msg!("it is on DRBD {}", name);
     match replica.filter(|it| it.is_up()) {
-        None => Some(Advice::If(condition, format!("drbdadm up {name}"))),
+        None => {
+            let up = Advice::If(condition, format!("drbdadm up {name}"));
+            Some(connect::checked(up, file, None))
+        }
         Some(replica) if replica.role == Role::Primary => None,
         Some(replica) => Some(how_to_promote(replica, file).when(condition)),
     }
@@ -79,7 +83,8 @@ pub struct SplitSide {
     pub host: HostName,
     /// The domUs that run there on the resource. `None`: that host has not told.
     pub guests: Option<Vec<DomuName>>,
-    pub is_standalone: bool,
+    /// How to connect it, if it is StandAlone.
+    reconnect: Option<Advice>,
     /// `None`: that host has not told.
     reach: Option<WriteReach>,
 }
@@ -91,7 +96,7 @@ impl SharedSplit {
         for end in ends {
             if let Some(seen) = end.shared_replica(name).or(end.replica(name)) {
                 let guests = end.guests_apart.get(name).map(Vec::as_slice);
-                split.add(&end.host, &seen.links(), guests);
+                split.add(&end.host, &seen.replica, Some(&seen.configured), guests);
             }
         }
         split.finish()
@@ -108,13 +113,20 @@ impl SharedSplit {
     pub(crate) fn add(
         &mut self,
         host: &HostName,
-        links: &[DrbdLink<'_>],
+        replica: &Replica,
+        file: Option<&Configured>,
         guests: Option<&[DomuName]>,
     ) {
+        let links = &links(replica, file);
         let side = self.side(host);
         side.guests = guests.map(<[DomuName]>::to_vec);
         side.reach = Some(WriteReach::of(host, links));
-        side.is_standalone = links.iter().any(DrbdLink::is_standalone);
+        if replica.is_standalone() {
+            let standalone = links.iter().filter(|link| link.is_standalone());
+            let command = connect::commands(&replica.resource, file, standalone);
+            let by_hand = Advice::If(msg!("it was only disconnected by hand"), command);
+            side.reconnect = Some(connect::checked(by_hand, file, Some(replica)).on(host));
+        }
         let apart = links
             .iter()
             .filter(|link| !link.is_connected() && !link.is_diskless);
@@ -129,7 +141,7 @@ impl SharedSplit {
             self.sides.push(SplitSide {
                 host: host.clone(),
                 guests: None,
-                is_standalone: false,
+                reconnect: None,
                 reach: None,
             });
             self.sides.len() - 1
@@ -144,7 +156,7 @@ impl SharedSplit {
     }
 
     fn is_standalone(&self) -> bool {
-        self.sides.iter().any(|it| it.is_standalone)
+        self.sides.iter().any(|it| it.reconnect.is_some())
     }
 
     /// DRBD finds such a split brain only when the link is back.
@@ -177,11 +189,8 @@ impl SharedSplit {
         let mut advice = vec![Advice::Do(msg!(
             "Discard neither side. See \"After a split brain\" in docs/shared-storage.md."
         ))];
-        for side in self.sides.iter().filter(|side| side.is_standalone) {
-            let connect = format!("drbdadm connect {}", self.resource);
-            let by_hand = msg!("it was only disconnected by hand");
-            advice.push(Advice::If(by_hand, connect).on(&side.host));
-        }
+        advice.extend(self.sides.iter().filter_map(|side| side.reconnect.clone()));
+        advice.dedup();
         Note::new(what, advice)
     }
 }

@@ -3,7 +3,7 @@
 //! Every action can be repeated: if it is done already, it succeeds.
 
 use crate::core::action::Action;
-use crate::core::drbd::{Connection, DrbdVersion, Role};
+use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::ReplicaSeen;
@@ -67,9 +67,13 @@ pub(crate) fn act(system: &dyn System, cause: &Cause, action: &Action) -> Result
                 }
             })?;
         }
-        Action::Connect(resource) => connect(system, resource)?,
-        Action::ConnectTo(resource, host) => connections::connect_to(system, resource, host)?,
-        Action::TakeDataOf(resource, host) => connections::take_data_of(system, resource, host)?,
+        Action::Connect(resource) => connections::connect_all(system, cause, resource)?,
+        Action::ConnectTo(resource, host) => {
+            connections::connect_to(system, cause, resource, host)?
+        }
+        Action::TakeDataOf(resource, host) => {
+            connections::take_data_of(system, cause, resource, host)?
+        }
         Action::EndReceiving => end_receiving(system, domu)?,
         Action::Promote(resource) => promote(system, resource)?,
         Action::Demote(resource) => demote(system, resource)?,
@@ -327,18 +331,6 @@ fn change_options(
             _ => not_yet(format!("setting the options of {resource} had no effect")),
         }
     })
-}
-
-fn connect(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
-    let (_, seen) = replica(system, None, resource, false).map_err(|(why, _)| why)?;
-    let mut peers = seen.replica.peers.iter();
-    if !peers.any(|p| p.connection == Connection::StandAlone) {
-        return Ok(());
-    }
-    match drbd::connect(system, resource) {
-        Err(error) if error.why == Why::AddressInUse => Ok(()),
-        ended => Ok(ended?),
-    }
 }
 
 pub(crate) fn end_receiving(system: &dyn System, domu: &DomuName) -> Result<(), Message> {

@@ -1,13 +1,15 @@
 //! Connects and disconnects single peers of a DRBD resource.
 
+use crate::core::drbd::connect::{ConnectPermit, Intent, LinkEnd, may_connect};
 use crate::core::drbd::{Connection, DrbdVersion, Peer};
+use crate::core::fleet::DrbdLink;
 use crate::core::message::Message;
-use crate::core::migration::{reunion, thirds};
+use crate::core::migration::thirds;
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::ReplicaSeen;
+use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 use crate::drbd::PeerConnection;
 use crate::host::act::actions::{self, Cause};
-use crate::host::observe::hostname;
+use crate::host::observe::{hostname, inventory};
 use crate::host::store::status_file;
 use crate::msg;
 use crate::system::System;
@@ -54,36 +56,74 @@ pub(super) fn call_thirds(
     if has_one_peer(cause, resource) {
         return Ok(());
     }
-    let file = status_file::read(system, &hostname::host(system)?)?;
-    let Some(row) = file
-        .row(&cause.domu)
-        .filter(|row| row.open.contains(resource))
-    else {
+    let Some(partner) = partner_in_migration(system, cause, resource)? else {
         return Ok(());
     };
     let (_, seen) = look(system, resource)?;
-    for peer in seen.standalone_thirds(&row.host) {
-        connection(&seen, peer).connect(system)?;
+    for peer in seen.standalone_thirds(&partner) {
+        connect(system, cause, &seen, peer)?;
     }
     Ok(())
 }
 
+/// The other host of the unfinished migration that has changed the resource.
+fn partner_in_migration(
+    system: &dyn System,
+    cause: &Cause,
+    resource: &ResourceName,
+) -> Result<Option<HostName>, Message> {
+    let file = status_file::read(system, &hostname::host(system)?)?;
+    let row = file
+        .row(&cause.domu)
+        .filter(|row| row.open.contains(resource));
+    Ok(row.map(|row| row.host.clone()))
+}
+
+/// Connects each peer that is StandAlone. One that fails does not keep the others apart.
+pub(super) fn connect_all(
+    system: &dyn System,
+    cause: &Cause,
+    resource: &ResourceName,
+) -> Result<(), Message> {
+    let (_, seen) = look(system, resource)?;
+    let mut ended = Ok(());
+    for peer in &seen.replica.peers {
+        ended = ended.and(connect(system, cause, &seen, peer));
+    }
+    ended
+}
+
 pub(super) fn connect_to(
     system: &dyn System,
+    cause: &Cause,
     resource: &ResourceName,
     host: &HostName,
 ) -> Result<(), Message> {
     let (_, seen) = look(system, resource)?;
-    let peer = peer_on(&seen, host)?;
-    if peer.connection == Connection::StandAlone {
-        connection(&seen, peer).connect(system)?;
+    connect(system, cause, &seen, peer_on(&seen, host)?)
+}
+
+fn connect(
+    system: &dyn System,
+    cause: &Cause,
+    seen: &ReplicaSeen,
+    peer: &Peer,
+) -> Result<(), Message> {
+    if peer.connection != Connection::StandAlone {
+        return Ok(());
     }
-    Ok(())
+    let intent = match partner_in_migration(system, cause, &seen.replica.resource)? {
+        Some(partner) if seen.standalone_thirds(&partner).contains(&peer) => Intent::CallAgain,
+        _ => Intent::Join,
+    };
+    let permit = permit(system, cause, seen, peer, intent)?;
+    Ok(connection(seen, peer).connect(system, permit)?)
 }
 
 /// Looks once more that nothing was written here. A promotion after that takes the option back.
 pub(super) fn take_data_of(
     system: &dyn System,
+    cause: &Cause,
     resource: &ResourceName,
     host: &HostName,
 ) -> Result<(), Message> {
@@ -92,14 +132,60 @@ pub(super) fn take_data_of(
     if peer.connection == Connection::Connected {
         return Ok(());
     }
-    if !reunion::is_unchanged(&seen, host) {
-        return Err(msg!("{} has changes here that {} lacks", resource, host));
-    }
+    let permit = permit(system, cause, &seen, peer, Intent::TakeData)?;
     let connection = connection(&seen, peer);
     if peer.connection != Connection::StandAlone {
         connection.disconnect(system)?;
     }
-    Ok(connection.connect_and_discard(system, generation)?)
+    Ok(connection.connect_and_discard(system, generation, permit)?)
+}
+
+/// Decides a connect at the last moment, whoever has asked for it: an older peer checks nothing.
+/// The other host is asked only if its state can matter.
+pub(super) fn permit(
+    system: &dyn System,
+    cause: &Cause,
+    seen: &ReplicaSeen,
+    peer: &Peer,
+    intent: Intent,
+) -> Result<ConnectPermit, Message> {
+    let (us, name) = (hostname::host(system)?, &seen.replica.resource);
+    let mut ours = LinkEnd::seen(&us, seen, Some(peer));
+    // DRBD 9 keeps its policies while it is StandAlone, whatever drbd.conf says by now.
+    if peer.is_named() {
+        let (_, in_force) =
+            actions::replica(system, cause.drbd.clone(), name, true).map_err(|(why, _)| why)?;
+        if in_force.options.is_none() {
+            return Err(msg!("cannot read the DRBD options of {}", name));
+        }
+        ours = ours.with_policies_of(&in_force);
+    }
+    let link = DrbdLink::of(peer, Some(&seen.configured));
+    let mut theirs = LinkEnd::behind(name, &link);
+    let may_lack_quorum =
+        seen.configured.quorum && !link.is_diskless && intent != Intent::CallAgain;
+    if may_lack_quorum || may_connect(&ours, &theirs, Intent::Join).is_err() {
+        let only_peer = (seen.replica.peers.len() == 1).then_some(&cause.peer);
+        if let Some(host) = link.host().or(only_peer)
+            && let Some(there) = ask(system, cause, &us, host, name)
+        {
+            theirs = LinkEnd::of(&there, name, &us);
+        }
+    }
+    may_connect(&ours, &theirs, intent).map_err(|refusal| refusal.what())
+}
+
+/// What another host shows of the resource, if it answers.
+fn ask(
+    system: &dyn System,
+    cause: &Cause,
+    us: &HostName,
+    host: &HostName,
+    resource: &ResourceName,
+) -> Option<DomuSnapshot> {
+    let wanted = [(cause.domu.clone(), vec![resource.clone()])];
+    let mut answers = inventory::looks(system, us, &[(host, &wanted[..])]);
+    answers.pop()?.ok()?.pop().filter(|there| there.host != *us)
 }
 
 fn connection<'a>(seen: &'a ReplicaSeen, peer: &'a Peer) -> PeerConnection<'a> {

@@ -124,6 +124,7 @@ impl DrbdState {
         Some(ReplicaSeen {
             options: Some(running.options),
             connections: running.connections,
+            policies: running.policies,
             ..seen
         })
     }
@@ -136,6 +137,7 @@ impl DrbdState {
             replica: shown.unwrap_or_else(|| Replica::unseen(name)),
             options: None,
             connections: BTreeMap::new(),
+            policies: Vec::new(),
         })
     }
 

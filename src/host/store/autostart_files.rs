@@ -254,7 +254,7 @@ pub(crate) fn diary_to_continue(system: &dyn System, console: &dyn Console) -> D
             Ok(()) => format!("kept as {aside}"),
             Err(why) => format!("not kept as {aside}: {why}"),
         };
-        let text = format!("{damage}\n  {kept}\n  If a start was interrupted: drbdadm adjust all");
+        let text = format!("{damage}\n  {kept}\n  If a start was interrupted: xen-migrate check");
         console.say(To::Err, &text);
         system.log(&text);
         Diary::default()

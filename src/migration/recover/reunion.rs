@@ -1,7 +1,7 @@
 //! Brings replicas together again if one of them provably has no changes.
 //!
-//! They are first connected as they are. Only if DRBD then finds a split brain is the unchanged one
-//! told to discard its data, so that option is never left waiting behind a broken link.
+//! They are first connected as they are. Only if both have connected, and DRBD has parted them again,
+//! is the unchanged one told to discard its data: DRBD 9 keeps that order until the next handshake.
 
 use crate::core::action::{Action, Step};
 use crate::core::exit::CommandResult;
@@ -27,14 +27,12 @@ pub(super) fn attempt(session: &mut Session<'_>) -> CommandResult<bool> {
         let connect = Action::ConnectTo(it.resource.clone(), it.keeper.clone());
         act(session, &it.taker, connect)
     });
-    let mut ends = connect_keepers(session, &apart)?;
+    apart.retain(|it| connect_keeper(session, it));
+    let mut ends = look_after_handshake(session)?;
     let mut split = reunion::find(&ends);
-    split.retain(|it| {
-        let take = Action::TakeDataOf(it.resource.clone(), it.keeper.clone());
-        apart.contains(it) && act(session, &it.taker, take)
-    });
+    split.retain(|it| apart.contains(it) && resolve(session, it));
     if !split.is_empty() {
-        ends = connect_keepers(session, &split)?;
+        ends = look_after_handshake(session)?;
     }
     for it in apart.iter().filter(|it| has_worked(it, &ends)) {
         session.context.out(in_words(it, split.contains(it)));
@@ -42,15 +40,18 @@ pub(super) fn attempt(session: &mut Session<'_>) -> CommandResult<bool> {
     Ok(true)
 }
 
-/// Returns what the hosts show afterwards.
-fn connect_keepers(
-    session: &mut Session<'_>,
-    reunions: &[Reunion],
-) -> CommandResult<Vec<DomuSnapshot>> {
-    for it in reunions {
-        let connect = Action::ConnectTo(it.resource.clone(), it.taker.clone());
-        act(session, &it.keeper, connect);
-    }
+/// Ends a split brain, and returns whether both hosts have done their part.
+fn resolve(session: &Session<'_>, reunion: &Reunion) -> bool {
+    let take = Action::TakeDataOf(reunion.resource.clone(), reunion.keeper.clone());
+    act(session, &reunion.taker, take) && connect_keeper(session, reunion)
+}
+
+fn connect_keeper(session: &Session<'_>, reunion: &Reunion) -> bool {
+    let connect = Action::ConnectTo(reunion.resource.clone(), reunion.taker.clone());
+    act(session, &reunion.keeper, connect)
+}
+
+fn look_after_handshake(session: &mut Session<'_>) -> CommandResult<Vec<DomuSnapshot>> {
     session.context.system.sleep_uninterrupted(HANDSHAKE);
     look(session)
 }

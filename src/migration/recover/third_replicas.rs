@@ -4,8 +4,11 @@
 //! of drbd.conf again, and DRBD refuses that connection on both sides.
 
 use crate::core::action::{Action, Step};
+use crate::core::drbd::connect::{Intent, LinkEnd, may_connect};
 use crate::core::exit::CommandResult;
 use crate::core::migration::Migration;
+use crate::core::names::ResourceName;
+use crate::core::snapshot::DomuSnapshot;
 use crate::migration::session::Session;
 use crate::msg;
 use crate::peer::RemoteHost;
@@ -52,7 +55,11 @@ pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> Comma
             Action::Connect(resource.clone()),
         ];
         let third = RemoteHost::new(context.system, &session.us, &host);
-        if third.act(&session.domu, &actions).is_ok() {
+        // It may have an older release, which connects whatever comes of it.
+        let seen = third.look(&session.domu, std::slice::from_ref(resource));
+        if seen.is_ok_and(|seen| may_join(&seen, resource, [&here, &there]))
+            && third.act(&session.domu, &actions).is_ok()
+        {
             context.step(msg!("  {}: {}", host, actions[1].message()));
             has_connected = true;
             // The hosts of the migration may be StandAlone towards it. A failure shows in the outcome.
@@ -65,4 +72,14 @@ pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> Comma
         context.system.sleep_uninterrupted(HANDSHAKE);
     }
     Ok(has_connected)
+}
+
+fn may_join(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot; 2]) -> bool {
+    ends.iter().all(|end| {
+        let mut ours = LinkEnd::of(end, name, &third.host);
+        if let Some(here) = ends[0].replica(name) {
+            ours = ours.with_policies_of(here);
+        }
+        may_connect(&ours, &LinkEnd::of(third, name, &end.host), Intent::Join).is_ok()
+    })
 }

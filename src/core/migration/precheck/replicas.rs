@@ -2,6 +2,7 @@
 //! DRBD can allow two Primaries. The source may have no disk: its guest then uses that of the target.
 
 use crate::core::advice::Advice;
+use crate::core::drbd::connect;
 use crate::core::drbd::verify;
 use crate::core::drbd::{
     Connection, Disk, DrbdVersion, Peer, PeerVolume, Replica, Role, Suspension,
@@ -114,7 +115,7 @@ impl Checks<'_> {
                 name,
                 name
             ));
-            self.object(Check::DualPrimary, what, advice);
+            self.object(Check::DualPrimary, what, adjust_both(seen, advice));
         }
     }
 
@@ -207,7 +208,13 @@ fn protocol(seen: &ReplicaSeen, to: &HostName) -> Option<DiskProblem> {
         "Change it to protocol C in drbd.conf on both hosts, remove on-congestion if it is set, then run drbdadm adjust {}.",
         name
     );
-    Some((what, Advice::Do(advice)))
+    Some((what, adjust_both(seen, Advice::Do(advice))))
+}
+
+/// Checks advice to adjust a resource on both hosts. Without a connection, either may be StandAlone.
+fn adjust_both(seen: &ReplicaSeen, advice: Advice) -> Advice {
+    let connected = Some(&seen.replica).filter(|replica| replica.is_connected());
+    connect::checked(advice, Some(&seen.configured), connected)
 }
 
 /// On the target the guest would read other data than it does here.
@@ -252,7 +259,10 @@ pub(super) fn condition(
 ) -> Option<DiskProblem> {
     let r = &seen.replica;
     let (name, host) = (&r.resource, &end.host);
-    let fix = |command: &str| Advice::Fix(format!("drbdadm {command} {name}")).on(host);
+    let fix = |command: &str| {
+        let fix = Advice::Fix(format!("drbdadm {command} {name}"));
+        connect::checked(fix, Some(&seen.configured), Some(r)).on(host)
+    };
     if !r.is_up() {
         return Some((msg!("{} is down on {}", name, host), fix("up")));
     }

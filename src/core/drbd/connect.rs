@@ -1,0 +1,337 @@
+//! Whether two replicas may be connected. [`may_connect`] decides every connect and every discard,
+//! whether this program does it or advises it.
+//!
+//! A connect can destroy data. If DRBD finds a split brain, it overwrites the side without a quorum,
+//! else the side that an `after-sb` policy chooses, and only then the side that was told to discard
+//! its data (`drbd_receiver.c`, `drbd_sync_handshake`). Only that handshake tells whether there is a
+//! split brain, so the decision assumes one. It also assumes that the other end is already waiting.
+
+use crate::core::advice::Advice;
+use crate::core::drbd::policies::{AFTER_SB, SplitBrainPolicies};
+use crate::core::drbd::{Configured, Peer, Replica, Role};
+use crate::core::fleet::{DrbdLink, links};
+use crate::core::message::{Message, ToMessage};
+use crate::core::names::{HostName, ResourceName};
+use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
+use crate::msg;
+
+/// What the first of two ends is connected for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Intent {
+    /// Both ends keep their changes.
+    Join,
+    /// It calls an absent host again, as it did until a migration stopped that.
+    CallAgain,
+    /// It discards its data unasked, so it must have no changes.
+    TakeData,
+    /// A person gives up its changes, and first disconnects it from all peers.
+    GiveUpChanges,
+}
+
+/// One end of a connection, as far as it decides which side DRBD overwrites.
+#[derive(Debug, Clone)]
+pub(crate) struct LinkEnd {
+    resource: ResourceName,
+    host: Message,
+    role: Role,
+    /// What it has written without the other end, in KiB. `None`: unknown.
+    written: Option<u64>,
+    /// It has no disk on purpose.
+    is_diskless: bool,
+    /// `None`: unknown, or the resource needs none.
+    has_quorum: Option<bool>,
+    /// It is connected to another disk that is UpToDate.
+    has_second_copy: bool,
+    /// Those of all its connections. DRBD connects only ends that agree on them, so it is enough
+    /// that one end tells.
+    policies: Vec<SplitBrainPolicies>,
+}
+
+/// The proof that [`may_connect`] has agreed.
+#[derive(Debug)]
+pub(crate) struct ConnectPermit(());
+
+/// Whose changes a connect could overwrite, and why.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ConnectRefusal {
+    resource: ResourceName,
+    loser: Message,
+    danger: Danger,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Danger {
+    /// The option with its value.
+    Policy(String),
+    NoQuorum,
+    Discard,
+}
+
+/// Permits `ours` to connect to `theirs`, unless DRBD could overwrite changes that nobody has given up.
+pub(crate) fn may_connect(
+    ours: &LinkEnd,
+    theirs: &LinkEnd,
+    intent: Intent,
+) -> Result<ConnectPermit, ConnectRefusal> {
+    if intent == Intent::TakeData && ours.may_have_changes() {
+        return Err(ours.refusal(Danger::Discard));
+    }
+    let is_as_before = intent == Intent::CallAgain && theirs.role == Role::Unknown;
+    if ours.is_diskless || theirs.is_diskless || is_as_before {
+        return Ok(ConnectPermit(()));
+    }
+    if intent == Intent::GiveUpChanges {
+        // Without its peers it has no quorum that could win.
+        check_policies(theirs, &ours.clone().demoted())?;
+    } else {
+        check_policies(ours, theirs)?;
+        check_policies(theirs, ours)?;
+        check_quorum(ours, theirs)?;
+        check_quorum(theirs, ours)?;
+    }
+    Ok(ConnectPermit(()))
+}
+
+fn check_policies(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusal> {
+    if !loser.may_have_changes() {
+        return Ok(());
+    }
+    for policies in loser.policies.iter().chain(&winner.policies) {
+        for loser_role in loser.possible_roles() {
+            for winner_role in winner.possible_roles() {
+                let roles = [loser_role, winner_role].into_iter();
+                let option = AFTER_SB[roles.filter(|role| **role == Role::Primary).count()];
+                let policy = policies.get(option);
+                let is_spared = match policy {
+                    "discard-secondary" | "consensus" => *loser_role == Role::Primary,
+                    "discard-least-changes" => !winner.may_have_changes(),
+                    _ => false,
+                };
+                if policies.can_discard_changes(option) && !is_spared {
+                    return Err(loser.refusal(Danger::Policy(format!("{option} {policy}"))));
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+fn check_quorum(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusal> {
+    // DRBD does not overwrite a Primary.
+    let can_lose =
+        loser.has_quorum == Some(false) && loser.role != Role::Primary && loser.may_have_changes();
+    // Several disks that have only waited are what a crash of the Primary leaves behind.
+    let has_only_waited = winner.has_second_copy && !winner.may_have_changes();
+    if can_lose && winner.has_quorum != Some(false) && !has_only_waited {
+        return Err(loser.refusal(Danger::NoQuorum));
+    }
+    Ok(())
+}
+
+/// Decides `drbdadm adjust` and `drbdadm up`, which connect to every peer that is not called yet,
+/// with the policies of drbd.conf. `replica`: `None` if the resource is down.
+pub(crate) fn may_adjust(
+    file: &Configured,
+    replica: Option<&Replica>,
+) -> Result<(), ConnectRefusal> {
+    let down = Replica::unseen(&file.resource);
+    let replica = replica.unwrap_or(&down);
+    for link in links(replica, Some(file)) {
+        if link.is_standalone() || link.peer.is_none() && link.is_wanted {
+            let ours = LinkEnd::by_file(msg!("this host"), file, replica, link.peer);
+            may_connect(&ours, &LinkEnd::behind(&file.resource, &link), Intent::Join)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns advice that connects a resource if [`may_adjust`] permits it, and else what replaces it.
+pub(crate) fn checked(
+    advice: Advice,
+    file: Option<&Configured>,
+    replica: Option<&Replica>,
+) -> Advice {
+    match file.map(|file| may_adjust(file, replica)) {
+        Some(Err(refusal)) => refusal.instead_of(advice),
+        _ => advice,
+    }
+}
+
+/// Returns commands that connect, or what replaces them after a refusal.
+pub(crate) fn unless_refused(
+    mut commands: Vec<Advice>,
+    refusal: Option<&ConnectRefusal>,
+) -> Vec<Advice> {
+    if let Some(refusal) = refusal {
+        commands = commands
+            .into_iter()
+            .map(|it| refusal.instead_of(it))
+            .collect();
+        commands.dedup();
+    }
+    commands
+}
+
+/// The command that connects one peer.
+pub(crate) fn command(file: &Configured, peer: &Peer) -> String {
+    format!("drbdadm connect {}", file.operand_towards(peer))
+}
+
+/// The commands that connect these links, as one line.
+pub(crate) fn commands<'a>(
+    name: &ResourceName,
+    file: Option<&Configured>,
+    links: impl IntoIterator<Item = &'a DrbdLink<'a>>,
+) -> String {
+    let mut commands = Vec::new();
+    for peer in links.into_iter().filter_map(|link| link.peer) {
+        commands.push(match file {
+            Some(file) => command(file, peer),
+            None if peer.is_named() => format!("drbdadm connect {name}:{}", peer.name),
+            None => format!("drbdadm connect {name}"),
+        });
+    }
+    commands.dedup();
+    commands.join("; ")
+}
+
+impl LinkEnd {
+    /// The end on the host of this snapshot, of its connection to another host.
+    pub(crate) fn of(end: &DomuSnapshot, name: &ResourceName, towards: &HostName) -> LinkEnd {
+        match end.any_replica(name) {
+            Some(seen) => LinkEnd::seen(&end.host, seen, seen.peer_towards(towards)),
+            None => LinkEnd::unseen(name, &end.host),
+        }
+    }
+
+    /// The end on `host`, which shows `seen`, of its connection to `peer`.
+    pub(crate) fn seen(host: &HostName, seen: &ReplicaSeen, peer: Option<&Peer>) -> LinkEnd {
+        LinkEnd::by_file(host.to_message(), &seen.configured, &seen.replica, peer)
+            .with_policies_of(seen)
+    }
+
+    /// The far end of a link, on a host that was not looked at.
+    pub(crate) fn behind(name: &ResourceName, link: &DrbdLink<'_>) -> LinkEnd {
+        LinkEnd {
+            is_diskless: link.is_diskless,
+            ..LinkEnd::unseen(name, link.called())
+        }
+    }
+
+    /// An end of which nothing is known.
+    pub(crate) fn unseen(name: &ResourceName, host: impl ToMessage) -> LinkEnd {
+        LinkEnd {
+            resource: name.clone(),
+            host: host.to_message(),
+            role: Role::Unknown,
+            written: None,
+            is_diskless: false,
+            has_quorum: None,
+            has_second_copy: false,
+            policies: Vec::new(),
+        }
+    }
+
+    fn by_file(
+        host: Message,
+        file: &Configured,
+        replica: &Replica,
+        peer: Option<&Peer>,
+    ) -> LinkEnd {
+        LinkEnd {
+            resource: replica.resource.clone(),
+            host,
+            role: replica.role.clone(),
+            written: peer
+                .filter(|_| replica.strange.is_none())
+                .and_then(|peer| replica.written_without(peer)),
+            is_diskless: file.has_no_disk_at_all(),
+            has_quorum: (file.quorum && replica.is_up()).then(|| !file.lacks_quorum(replica)),
+            has_second_copy: links(replica, Some(file))
+                .iter()
+                .any(DrbdLink::is_up_to_date),
+            policies: file.policies().cloned().collect(),
+        }
+    }
+
+    /// Adds the policies that a replica has in drbd.conf or in force. Hosts with a release before
+    /// 0.4.0 do not tell theirs.
+    pub(crate) fn with_policies_of(mut self, seen: &ReplicaSeen) -> LinkEnd {
+        let all = seen.configured.policies().chain(&seen.policies);
+        self.policies.extend(all.cloned());
+        self
+    }
+
+    /// The end as it will be after a demotion.
+    pub(crate) fn demoted(self) -> LinkEnd {
+        LinkEnd {
+            role: Role::Secondary,
+            ..self
+        }
+    }
+
+    /// Whether it may have data that the other end lacks. A Primary can write at any moment.
+    pub(crate) fn may_have_changes(&self) -> bool {
+        self.role != Role::Secondary || self.written != Some(0)
+    }
+
+    fn possible_roles(&self) -> &[Role] {
+        match self.role {
+            Role::Primary | Role::Secondary => std::slice::from_ref(&self.role),
+            _ => &[Role::Primary, Role::Secondary],
+        }
+    }
+
+    fn refusal(&self, danger: Danger) -> ConnectRefusal {
+        ConnectRefusal {
+            resource: self.resource.clone(),
+            loser: self.host.clone(),
+            danger,
+        }
+    }
+}
+
+impl ConnectRefusal {
+    pub(crate) fn what(&self) -> Message {
+        let why = match &self.danger {
+            Danger::Policy(policy) => Message::plain(policy.clone()),
+            Danger::NoQuorum => msg!("it has no quorum"),
+            Danger::Discard => Message::plain("--discard-my-data"),
+        };
+        msg!(
+            "connecting {} could overwrite the changes of {} ({})",
+            self.resource,
+            self.loser,
+            why
+        )
+    }
+
+    /// The advice that leaves a split brain to a person again.
+    pub(crate) fn remove_policies(&self) -> Advice {
+        Advice::Do(msg!(
+            "The after-sb options of {} can discard data. Remove them from drbd.conf on every host, then run there: {}",
+            self.resource,
+            format!("drbdadm adjust {}", self.resource)
+        ))
+    }
+
+    /// What to advise in place of the refused command.
+    pub(crate) fn instead_of(&self, refused: Advice) -> Advice {
+        if matches!(self.danger, Danger::Policy(_)) {
+            return self.remove_policies();
+        }
+        let condition = msg!("the changes of {} can be discarded", self.loser);
+        match refused {
+            Advice::On(host, advice) => self.instead_of(*advice).on(&host),
+            Advice::Do(sentence) => Advice::Do(msg!("If {}: {}", condition, sentence)),
+            Advice::Fix(command)
+            | Advice::See(command)
+            | Advice::If(_, command)
+            | Advice::Then(command) => Advice::If(condition, command),
+        }
+    }
+}
+
+#[cfg(test)]
+#[path = "connect_tests.rs"]
+mod tests;

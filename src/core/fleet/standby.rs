@@ -1,0 +1,48 @@
+//! Standbys that may have been disconnected on purpose, to keep their older data.
+//!
+//! DRBD does not record who has ended a connection. So every StandAlone link counts that no
+//! migration and no failover accounts for.
+
+use crate::core::fleet::{Domu, DomuOnHost};
+use crate::core::names::{HostName, ResourceName};
+use crate::core::status_file::MigrationState;
+
+impl<'a> Domu<'a> {
+    /// A disconnected standby that `recover` would bring up to date, with its resource.
+    pub(crate) fn disconnected_standby(&self) -> Option<(&'a HostName, &ResourceName)> {
+        let mut found = Vec::new();
+        for standby in self.hosts.iter().filter(|on| on.copies.is_empty()) {
+            for disk in standby.own_disks().filter(|disk| !disk.is_primary()) {
+                let name = disk.name();
+                let mut others = self.hosts.iter().filter(|on| on.host != standby.host);
+                if others.any(|other| is_kept_apart(standby, other, name)) {
+                    found.push((standby, name, disk.replica.peer_is_primary()));
+                }
+            }
+        }
+        // Of the two ends of a link, the one that still gets the writes is not the backup.
+        found.sort_by_key(|(on, _, gets_writes)| (*gets_writes, on.is_home()));
+        found.first().map(|(on, name, _)| (on.host, *name))
+    }
+}
+
+fn is_kept_apart(standby: &DomuOnHost<'_>, other: &DomuOnHost<'_>, name: &ResourceName) -> bool {
+    let (Some(ours), Some(theirs)) = (standby.disk(name), other.disk(name)) else {
+        return false;
+    };
+    let out = ours.links.iter().find(|it| it.may_lead_to(other.host));
+    let back = theirs.links.iter().find(|it| it.may_lead_to(standby.host));
+    let written = out.and_then(|link| ours.replica.written_without(link.peer?));
+    out.into_iter().chain(back).any(|link| link.is_standalone())
+        && written == Some(0)
+        && !theirs.is_diskless()
+        && !accounts_for_link(standby, other.host)
+        && !accounts_for_link(other, standby.host)
+}
+
+/// Whether the state file has a migration, which may disconnect any host, or a failover from `peer`.
+fn accounts_for_link(on: &DomuOnHost<'_>, peer: &HostName) -> bool {
+    on.row.is_some_and(|row| {
+        row.is_unfinished() || row.state == MigrationState::Here && row.host.same_host(peer)
+    })
+}
