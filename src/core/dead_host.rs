@@ -47,6 +47,12 @@ const ROLE_BIT: u64 = 1;
 const JUST_CREATED: u64 = 4;
 
 impl BitmapUuids {
+    /// Whether a volume is back at the generation that it had left behind.
+    pub(crate) fn is_current_in(&self, volumes: &[VolumeUuids]) -> bool {
+        let mut pairs = self.0.iter().zip(volumes);
+        pairs.any(|(old, volume)| *old == volume.current & !ROLE_BIT)
+    }
+
     /// `None` unless every volume is ahead of the peer. DRBD 9 sets the bitmap UUID to the current
     /// one for a peer that gets the same data by way of another host.
     pub fn of(volumes: &[VolumeUuids]) -> Option<BitmapUuids> {

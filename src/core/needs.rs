@@ -40,6 +40,9 @@ pub struct Needs {
     pub pci: Vec<String>,
     pub usb: bool,
     pub vnuma: bool,
+    /// The writable disks that qemu caches, and does not flush at a suspend. `None`: it is not told.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cached_disks: Option<Vec<String>>,
     /// Only after an inquiry.
     pub cpuid: Option<Cpuid>,
 }

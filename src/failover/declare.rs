@@ -1,5 +1,6 @@
 //! Saves the operator's word that hosts are dead.
 
+use super::abandoned;
 use super::facts::LocalLook;
 use crate::core::advice::Advice;
 use crate::core::autostart::diary::Diary;
@@ -67,6 +68,7 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
             disks,
             domus: declaration.domus.clone(),
         };
+        abandoned::note(context, &dead, &declaration.owners);
         if let Err(why) = dead_hosts::add(system, dead) {
             context.warn(msg!("Warning: {}", why));
             exit = Exit::Failed;

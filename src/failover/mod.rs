@@ -3,6 +3,7 @@
 //!
 //! [`crate::core::failover`] decides whether it may.
 
+mod abandoned;
 mod declare;
 mod facts;
 mod one;

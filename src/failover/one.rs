@@ -1,5 +1,6 @@
 //! The failover of one domU: the checks, the question, the start, and the state files afterwards.
 
+use super::abandoned;
 use super::declare::declare;
 use super::facts::{self, LocalLook};
 use super::start::{self, StartResult};
@@ -18,9 +19,9 @@ use crate::core::lifecycle::notes::StopMark;
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migration::cleanup;
-use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::core::names::{DomuName, HostName, ResourceName, has_host, join, unique};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::start::{StartCause, local_disks};
+use crate::core::start::{DiskDoubt, StartCause, local_disks};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::fleet;
 use crate::host::context::Context;
@@ -30,7 +31,7 @@ use crate::host::store::{config_copies, domu_lock, domu_notes, history};
 use crate::migration::session::{self, Session};
 use crate::msg;
 use crate::peer::RemoteHost;
-use crate::start::{single, takeover};
+use crate::start::{doubts, single, takeover};
 use crate::system::console::Redirected;
 use crate::system::{SleepEnd, To};
 use std::time::Duration;
@@ -99,6 +100,12 @@ fn attempt(
         check_confirmed(&plan, confirmed).map_err(|refusal| refusal.failure(domu, &args.dead))?;
     }
 
+    let whole = fleet.domu(domu);
+    let others: Vec<_> = whole.hosts[1..]
+        .iter()
+        .filter_map(|on| on.snapshot)
+        .collect();
+    let old_data = doubts::old_data(system, &local.host_state, &planned, &others);
     if pass == Pass::First {
         for warning in &plan.warnings {
             console.tell(To::Warning, warning);
@@ -107,6 +114,9 @@ fn attempt(
             console.tell(To::Warning, &warning);
         }
         // `failover ALL` runs this with `--quiet`.
+        for doubt in unique(plan.permit.doubts().iter().chain(&old_data)) {
+            console.tell(To::Err, &doubt.warning());
+        }
         if let Some(origin) = config_copies::origin(context, domu, &planned.path) {
             console.tell(To::Err, &origin);
         }
@@ -153,8 +163,10 @@ fn attempt(
         return Err(failure.advise(Advice::recover(domu)));
     };
     recording.end(Exit::Done);
+    if old_data.iter().any(DiskDoubt::is_old_data) {
+        abandoned::accept(context, &us, domu, &others);
+    }
     if !cause.is_for_cluster() {
-        let whole = fleet.domu(domu);
         // A home that answers may have lost its disk.
         let home = whole.home().filter(|_| !plan.by_force.is_empty());
         let lost: Vec<HostName> = plan.dead.iter().chain(home).cloned().collect();
@@ -168,6 +180,11 @@ fn attempt(
             hosts: plan.dead.clone(),
             disks: plan.by_force.clone(),
             domus: vec![domu.clone()],
+            owners: plan
+                .by_force
+                .iter()
+                .map(|name| (name.clone(), domu.clone()))
+                .collect(),
             ..Declaration::default()
         };
         declare(context, &us, &declaration);

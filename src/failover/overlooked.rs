@@ -223,7 +223,9 @@ pub(super) fn tell_broken_configs(context: Context<'_>, args: &FailoverArgs) -> 
         let see = Advice::Do(msg!(
             "See \"When a host is dead\" in docs/shared-storage.md."
         ));
-        context.console.advise(To::Err, &text, &[see], 2);
+        let mut advice = here.how_to_prepare_for(context.system, domu);
+        advice.push(see);
+        context.console.advise(To::Err, &text, &advice, 2);
         is_any |= marks.get(domu).is_none_or(|mark| !mark.off);
     }
     is_any

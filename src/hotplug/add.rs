@@ -18,6 +18,7 @@ use crate::hotplug::resource::LockedResource;
 use crate::hotplug::{promote, reservation};
 use crate::msg;
 use crate::start::dead_hosts::find_alive;
+use crate::start::doubts;
 use crate::start::facts;
 use crate::system::System;
 use crate::xen;
@@ -141,16 +142,22 @@ impl<'a> NewDisk<'a> {
             (row, busy) = (None, None);
         }
         let diary = autostart_files::try_diary(system);
+        let (replica, file) = (&self.resource.replica, &self.resource.file);
+        let old_data = match occasion {
+            Occasion::Start => doubts::old_data_of(system, &domu, replica, file, &[]),
+            _ => None,
+        };
         Ok(hotplug::attach(&AttachFacts {
             domu: &domu,
             occasion,
-            replica: &self.resource.replica,
-            file: &self.resource.file,
+            replica,
+            file,
             row: row.as_ref(),
             is_shared: self.is_shared(),
             trust_quorum: diary.is_ok_and(|diary| diary.trust_quorum),
             dead_peers,
             busy,
+            doubts: old_data.as_slice(),
             errors: &errors,
         }))
     }

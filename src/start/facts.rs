@@ -11,6 +11,7 @@ use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::{domu_lock, domu_notes};
+use crate::start::doubts;
 use crate::system::{Holder, System};
 
 /// A domU that is to be started from this config.
@@ -40,7 +41,18 @@ impl<'a> WantedStart<'a> {
         busy: Option<Holder>,
         answers: &PeerAnswers,
     ) -> Result<Permit, Decision> {
-        self.with_facts(system, host_state, diary, busy, answers, start::may_start)
+        self.with_facts(system, host_state, diary, busy, answers, |facts| {
+            // LVM is slow, so it is asked only when nothing else keeps the domU off this host.
+            if !matches!(start::decide(facts), Decision::Claim(_)) {
+                return start::may_start(facts);
+            }
+            let mut doubts = doubts::stale_mappings(system, host_state, facts.disks);
+            doubts.extend_from_slice(facts.doubts);
+            start::may_start(&StartFacts {
+                doubts: &doubts,
+                ..facts.clone()
+            })
+        })
     }
 
     fn with_facts<T>(
@@ -50,7 +62,7 @@ impl<'a> WantedStart<'a> {
         diary: &Diary,
         busy: Option<Holder>,
         answers: &PeerAnswers,
-        decide: fn(&StartFacts<'_>) -> T,
+        decide: impl FnOnce(&StartFacts<'_>) -> T,
     ) -> T {
         let domu = &self.planned.domu;
         let drbd = &host_state.drbd;
@@ -66,6 +78,11 @@ impl<'a> WantedStart<'a> {
         } else {
             host_state.present_and_coming_users(system)
         };
+        let mut doubts = Vec::new();
+        if copies.is_empty() {
+            let others = Vec::from_iter(&answers.seen);
+            doubts = doubts::old_data(system, host_state, self.planned, &others);
+        }
         decide(&StartFacts {
             cause: self.cause,
             domu,
@@ -79,6 +96,7 @@ impl<'a> WantedStart<'a> {
             configured: &host_state.drbd.files.resources,
             trust_quorum: self.trust_quorum,
             dead_peers: &dead_peers,
+            doubts: &doubts,
             local_users: &local_users,
             busy,
             unseen: &host_state.drbd.unseen,

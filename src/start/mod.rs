@@ -3,6 +3,7 @@
 pub(crate) mod claim;
 pub(crate) mod create;
 pub(crate) mod dead_hosts;
+pub(crate) mod doubts;
 pub(crate) mod facts;
 pub(crate) mod lock;
 pub(crate) mod peers;

@@ -13,6 +13,8 @@ pub(crate) struct Declaration {
     pub disks: Vec<ResourceName>,
     /// Those that have these disks.
     pub domus: Vec<DomuName>,
+    /// Each of these disks with its domU.
+    pub owners: Vec<(ResourceName, DomuName)>,
     /// The running domUs that may be those of a dead host, and that no host would start at boot.
     pub not_at_boot: Vec<DomuName>,
     /// The disks of the domUs that are down, and whose data here may be old. Only a failover of such
@@ -53,6 +55,8 @@ impl Declaration {
             if is_down && !is_sound {
                 declaration.doubtful.extend(disks);
             } else {
+                let owned = disks.clone().map(|name| (name, domu.name.clone()));
+                declaration.owners.extend(owned);
                 declaration.disks.extend(disks);
                 declaration.domus.push(domu.name.clone());
             }

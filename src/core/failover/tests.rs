@@ -29,6 +29,7 @@ fn local_for(fleet: &Fleet, cause: StartCause, ours: &[ResourceName]) -> LocalFa
             configured: &fleet.here.configured,
             trust_quorum: false,
             dead_peers: &[],
+            doubts: &[],
             local_users: &[],
             busy: None,
             unseen: &[],

@@ -1,7 +1,8 @@
 //! What a host keeps of a domU beside the state file, whose words are fixed.
 
+use crate::core::dead_host::BitmapUuids;
 use crate::core::message::Message;
-use crate::core::names::HostName;
+use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::Moment;
 use crate::msg;
@@ -16,6 +17,28 @@ pub struct DomuNotes {
     pub config: Option<ReceivedConfig>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub takeover: Option<Takeover>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub abandoned: Vec<AbandonedData>,
+}
+
+/// The data generation that a host had of a disk when it was called dead.
+///
+/// If the survivor's disk is replaced before that host returns, DRBD forgets that there was a newer one,
+/// and calls the old data UpToDate on both.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AbandonedData {
+    pub resource: ResourceName,
+    pub host: HostName,
+    pub uuids: BitmapUuids,
+}
+
+impl DomuNotes {
+    /// Replaces what was noted of that disk on that host.
+    pub(crate) fn abandon(&mut self, old: AbandonedData) {
+        self.abandoned
+            .retain(|it| it.resource != old.resource || !it.host.same_host(&old.host));
+        self.abandoned.push(old);
+    }
 }
 
 /// This host keeps the domU in place of its home.
@@ -105,6 +128,10 @@ pub(crate) fn newest<'a>(marks: impl IntoIterator<Item = &'a StopMark>) -> Optio
 impl DomuSnapshot {
     pub fn mark(&self) -> Option<&StopMark> {
         self.notes.as_ref()?.mark.as_ref()
+    }
+
+    pub(crate) fn abandoned_data(&self) -> &[AbandonedData] {
+        self.notes.as_ref().map_or(&[], |notes| &notes.abandoned)
     }
 
     pub(crate) fn takeover(&self) -> Option<&Takeover> {

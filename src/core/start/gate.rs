@@ -12,7 +12,8 @@ use crate::core::snapshot::{DiskSeen, DomuSnapshot, Promoter, resources_of};
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::replicas::{self, demote};
 use crate::core::start::{
-    Decision, Evidence, LeftAlone, Residence, StartCause, absent, elsewhere, local_disks, shared,
+    Decision, DiskDoubt, Evidence, LeftAlone, Residence, StartCause, absent, doubts, elsewhere,
+    local_disks, shared,
 };
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::{self, shared_resources_of};
@@ -45,6 +46,8 @@ pub struct StartFacts<'a> {
     pub dead_peers: &'a [DeadPeer],
     /// The guests of this host, if the domU is on a shared resource.
     pub local_users: &'a [storage::DiskUser],
+    /// What speaks against its disks, whatever DRBD says of them.
+    pub doubts: &'a [DiskDoubt],
     /// Another process that holds the domU's lock or receives the domU.
     pub busy: Option<Holder>,
     /// What this host could not read, and why.
@@ -74,6 +77,7 @@ pub struct Permit {
     proofs: Vec<(ResourceName, Proof)>,
     shared: Vec<(ResourceName, Proof)>,
     dead_peers: Vec<DeadPeer>,
+    doubts: Vec<DiskDoubt>,
     evidence: Message,
 }
 
@@ -95,6 +99,11 @@ impl Permit {
     /// What [`Proof::CalledDead`] rests on.
     pub(crate) fn dead_peers(&self) -> &[DeadPeer] {
         &self.dead_peers
+    }
+
+    /// The doubts in spite of which the domU starts.
+    pub(crate) fn doubts(&self) -> &[DiskDoubt] {
+        &self.doubts
     }
 
     pub(crate) fn evidence(&self) -> &Message {
@@ -125,7 +134,8 @@ fn finds_nothing_against(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     if let Some(decision) = elsewhere::objection(facts) {
         return Err(decision);
     }
-    let wrong_disk = shared::other_disk_elsewhere(facts)
+    let wrong_disk = doubts::objection(facts)
+        .or_else(|| shared::other_disk_elsewhere(facts))
         .or_else(|| shared::disk_replaced_elsewhere(facts))
         .or_else(|| local_disks::objection(facts));
     match wrong_disk {
@@ -240,6 +250,7 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
         proofs,
         shared,
         dead_peers,
+        doubts: facts.doubts.to_vec(),
         evidence: Message::join(evidence, "; "),
     })
 }

@@ -112,6 +112,7 @@ fn decided(situation: &Situation) -> Decision {
         mark: situation.mark.clone(),
         answers: &situation.answers,
         dead_peers: &[],
+        doubts: &[],
         local_users: &[],
         busy: situation.busy.clone(),
         unseen: &situation.unseen,

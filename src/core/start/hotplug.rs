@@ -15,7 +15,7 @@ use crate::core::message::{Message, ToMessage};
 use crate::core::names::DomuName;
 use crate::core::snapshot::{DiskSeen, Promoter};
 use crate::core::start::claim::Proof;
-use crate::core::start::{Decision, StartFacts};
+use crate::core::start::{Decision, DiskDoubt, StartFacts};
 use crate::core::start::{PeerAnswers, Residence, StartCause, may_start};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::ShutdownReason;
@@ -50,6 +50,7 @@ pub struct AttachFacts<'a> {
     pub is_shared: bool,
     pub trust_quorum: bool,
     pub dead_peers: &'a [DeadPeer],
+    pub doubts: &'a [DiskDoubt],
     /// The process that holds the domU's lock.
     pub busy: Option<Holder>,
     /// What could not be read. It stops only a new start.
@@ -118,6 +119,7 @@ fn start(facts: &AttachFacts<'_>) -> Attach {
         configured: slice::from_ref(facts.file),
         trust_quorum: facts.trust_quorum,
         dead_peers: facts.dead_peers,
+        doubts: facts.doubts,
         local_users: &[],
         busy: facts.busy.clone(),
         unseen: facts.errors,

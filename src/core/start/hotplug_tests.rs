@@ -17,6 +17,7 @@ fn decided(occasion: Occasion, here: Role, there: Role) -> &'static str {
         trust_quorum: false,
         dead_peers: &[],
         busy: None,
+        doubts: &[],
         errors: &[],
     };
     match attach(&facts) {

@@ -9,6 +9,7 @@ mod absent;
 mod cause;
 pub mod claim;
 mod decision;
+mod doubts;
 mod elsewhere;
 mod evidence;
 mod gate;
@@ -19,6 +20,7 @@ pub mod shared;
 
 pub use cause::StartCause;
 pub use decision::{Decision, LeftAlone};
+pub use doubts::DiskDoubt;
 pub use evidence::Evidence;
 pub use gate::{PeerAnswers, Permit, StartFacts, decide, may_start};
 pub use local_disks::Residence;

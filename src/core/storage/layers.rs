@@ -8,7 +8,7 @@ use crate::core::names::{ResourceName, join, unique};
 const CLUSTER_FILE_SYSTEMS: [&str; 2] = ["ocfs2", "gfs2"];
 
 /// The uuid of a logical volume is this, 32 letters for its group, and 32 for itself.
-const LVM: &str = "LVM-";
+pub(super) const LVM: &str = "LVM-";
 
 /// The uuids of LVM, kpartx, LUKS and multipath begin so. Any other device could be a cache or a snapshot
 /// that was made with `dmsetup`, or have a key that only this host knows.
@@ -33,6 +33,7 @@ pub(crate) enum LayerKind {
     /// By device-mapper.
     Mapped {
         uuid: String,
+        name: String,
     },
     Partition {
         number: u32,
@@ -66,7 +67,7 @@ impl Layer {
 
     pub(crate) fn lvm_uuid(&self) -> Option<&str> {
         match &self.kind {
-            LayerKind::Mapped { uuid } if uuid.starts_with(LVM) => Some(uuid),
+            LayerKind::Mapped { uuid, .. } if uuid.starts_with(LVM) => Some(uuid),
             _ => None,
         }
     }
@@ -130,7 +131,9 @@ impl Layer {
                 let is_shared = CLUSTER_FILE_SYSTEMS.contains(&name.as_str());
                 (!is_shared).then_some(Exclusive::FileSystem { name })
             }
-            LayerKind::Mapped { uuid } if !KNOWN_MAPPINGS.iter().any(|it| uuid.starts_with(it)) => {
+            LayerKind::Mapped { uuid, .. }
+                if !KNOWN_MAPPINGS.iter().any(|it| uuid.starts_with(it)) =>
+            {
                 let name = "device-mapper".to_string();
                 Some(Exclusive::Device { name })
             }
@@ -181,10 +184,10 @@ impl LayerKind {
     fn name(&self) -> String {
         match self {
             // kpartx appends the uuid of the device below, or else its number on this host.
-            LayerKind::Mapped { uuid } if uuid.starts_with("part") => {
+            LayerKind::Mapped { uuid, .. } if uuid.starts_with("part") => {
                 uuid.split('-').next().unwrap_or_default().to_string()
             }
-            LayerKind::Mapped { uuid } => uuid.clone(),
+            LayerKind::Mapped { uuid, .. } => uuid.clone(),
             LayerKind::Partition { number } => format!("part{number}"),
             LayerKind::Loop => "loop".to_string(),
             LayerKind::File { file_system, path } => format!("{file_system} {path:?}"),
@@ -222,7 +225,8 @@ mod tests {
 
     fn mapped(uuid: &str, lower: &[Layer]) -> Layer {
         let uuid = uuid.to_string();
-        layer(LayerKind::Mapped { uuid }, lower)
+        let name = String::new();
+        layer(LayerKind::Mapped { uuid, name }, lower)
     }
 
     fn volume(name: &str, lower: &[Layer]) -> Layer {

@@ -7,10 +7,13 @@
 
 mod extent;
 mod layers;
+mod mapping;
 pub(crate) mod shared;
 
 pub use extent::{DiskExtent, DiskUse, DiskUser};
 pub(crate) use layers::{Layer, LayerKind};
+pub use mapping::MappingFault;
+pub(crate) use mapping::{LogicalVolume, VolumeArea};
 
 use crate::core::advice::Advice;
 use crate::core::message::Message;
@@ -77,6 +80,8 @@ pub struct DiskAtPath {
     /// It is a file that another machine serves.
     pub is_on_network: bool,
     pub lvm_uuid: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mapping_fault: Option<MappingFault>,
 }
 
 impl DiskAtPath {
@@ -87,6 +92,10 @@ impl DiskAtPath {
 }
 
 impl Stack {
+    pub(crate) fn has_logical_volume(&self) -> bool {
+        self.identity.contains(layers::LVM)
+    }
+
     /// The uuid of a logical volume, or else the kind of the top layer.
     pub(crate) fn top(&self) -> &str {
         self.identity.split(' ').next().unwrap_or_default()
@@ -160,9 +169,8 @@ impl DiskSeen {
 
     /// Its path, if that may be a logical volume and is one word to a shell.
     fn volume_path(&self) -> Option<&str> {
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._+-".contains(c);
         let path = self.target.as_str();
-        (path.starts_with("/dev/") && path.chars().all(is_plain)).then_some(path)
+        (path.starts_with("/dev/") && mapping::is_one_word(path)).then_some(path)
     }
 
     /// What makes the disk appear on a host whose resource is Primary.

@@ -2,7 +2,7 @@
 
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::connect;
-use crate::core::drbd::{Configured, ConfiguredPeer, Replica, Role};
+use crate::core::drbd::{Configured, ConfiguredPeer, Disk, Replica, Role};
 use crate::core::fleet::{DrbdLink, WriteReach, links};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
@@ -48,26 +48,69 @@ pub(crate) fn unnamed_hosts(file: &Configured) -> Option<(Message, Advice)> {
 pub(crate) fn how_to_promote(replica: &Replica, file: Option<&Configured>) -> Advice {
     let command = format!("drbdadm primary {}", replica.resource);
     let links = links(replica, file);
-    match links.iter().find(|link| !link.is_connected()) {
-        Some(link) => Advice::If(msg!("{} is dead", link.called()), command),
-        None => Advice::Fix(command),
+    let Some(absent) = links.iter().find(|link| !link.is_connected()) else {
+        return Advice::Fix(command);
+    };
+    if old_data_warning(replica).is_none() {
+        return Advice::If(msg!("{} is dead", absent.called()), command);
+    }
+    let condition = msg!(
+        "{} is dead, and its last writes may be lost",
+        absent.called()
+    );
+    Advice::If(
+        condition,
+        format!("drbdadm primary --force {}", replica.resource),
+    )
+}
+
+/// The warning for a resource that only `--force` promotes. That makes the disk UpToDate, so no later
+/// start could warn of its data.
+fn old_data_warning(replica: &Replica) -> Option<Message> {
+    let has = |state: Disk| replica.volumes.iter().any(|volume| volume.disk == state);
+    let has_good_peer = links(replica, None)
+        .iter()
+        .any(|link| link.is_connected() && link.is_up_to_date());
+    if has_good_peer
+        || replica
+            .volumes
+            .iter()
+            .any(|volume| volume.disk.is_unusable())
+    {
+        None
+    } else if has(Disk::Outdated) {
+        Some(msg!(
+            "WARNING: DRBD {} is Outdated here: every domU on it would start on old data.",
+            replica.resource
+        ))
+    } else if has(Disk::Consistent) {
+        Some(msg!(
+            "WARNING: DRBD {} is only Consistent here: another host may have newer data.",
+            replica.resource
+        ))
+    } else {
+        None
     }
 }
 
-/// For a resource on which a missing disk may be. `None`: it is ready.
+/// What makes a resource ready on which a missing disk may be. Empty if it is ready.
 pub(crate) fn how_to_prepare(
     name: &ResourceName,
     replica: Option<&Replica>,
     file: Option<&Configured>,
-) -> Option<Advice> {
+) -> Vec<Advice> {
     let condition = msg!("it is on DRBD {}", name);
     match replica.filter(|it| it.is_up()) {
         None => {
             let up = Advice::If(condition, format!("drbdadm up {name}"));
-            Some(connect::checked(up, file, None))
+            vec![connect::checked(up, file, None)]
         }
-        Some(replica) if replica.role == Role::Primary => None,
-        Some(replica) => Some(how_to_promote(replica, file).when(condition)),
+        Some(replica) if replica.role == Role::Primary => Vec::new(),
+        Some(replica) => {
+            let mut advice = Vec::from_iter(old_data_warning(replica).map(Advice::Do));
+            advice.push(how_to_promote(replica, file).when(condition));
+            advice
+        }
     }
 }
 

@@ -177,7 +177,10 @@ fn device(system: &dyn System, name: &str, depth: usize) -> Layer {
         (LayerKind::Loop, Vec::from_iter(image))
     } else {
         let kind = match attribute(system, name, "dm/uuid") {
-            Some(uuid) => LayerKind::Mapped { uuid },
+            Some(uuid) => LayerKind::Mapped {
+                uuid,
+                name: attribute(system, name, "dm/name").unwrap_or_default(),
+            },
             None => LayerKind::Other(name.to_string()),
         };
         let slaves = system.list(Path::new(&format!("{BLOCK}/{name}/slaves")));
@@ -347,7 +350,7 @@ mod tests {
     fn in_words(layer: &Layer) -> String {
         let own = match &layer.kind {
             LayerKind::Drbd { minor } => format!("drbd {minor}"),
-            LayerKind::Mapped { uuid } => uuid.clone(),
+            LayerKind::Mapped { uuid, .. } => uuid.clone(),
             LayerKind::Partition { number } => format!("partition {number}"),
             LayerKind::Loop => "loop".to_string(),
             LayerKind::File { file_system, path } => format!("{file_system} {path}"),

@@ -9,6 +9,7 @@ use crate::core::protocol::hex;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::DiskAtPath;
 use crate::core::xen::Toolstack;
+use crate::host::observe::lvm::MappingCheck;
 use crate::host::observe::{block_layers, hostname, inspect};
 use crate::peer::{RemoteHost, ssh};
 use crate::system::{Call, CallError, System};
@@ -112,6 +113,7 @@ fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
         let us = hostname::host(system).ok()?;
         Some(inspect::drbd_state(system, &us)).filter(|drbd| drbd.unseen.is_empty())
     });
+    let mut mappings = MappingCheck::new(system);
     for path in &inquiry.disks {
         let mut disk = DiskAtPath::default();
         let found = block_layers::below(system, path);
@@ -124,6 +126,12 @@ fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
                 let Some(drbd) = &*drbd else { continue };
                 disk.exists = true;
                 disk.stack = top.stack(&drbd.files.resources);
+                if let Some(stack) = &disk.stack
+                    && stack.exclusive.is_none()
+                    && !drbd.is_suspended(stack)
+                {
+                    disk.mapping_fault = mappings.fault(&top);
+                }
                 for name in disk.stack.iter().flat_map(|stack| &stack.resources) {
                     if details
                         .replicas

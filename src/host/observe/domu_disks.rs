@@ -175,7 +175,7 @@ impl HostState {
         })
     }
 
-    pub(super) fn below(&self, system: &dyn System, path: &str) -> io::Result<Layer> {
+    pub(crate) fn below(&self, system: &dyn System, path: &str) -> io::Result<Layer> {
         let replicas = self.drbd.replicas.iter();
         let suspended = replicas.filter(|replica| !replica.suspended.is_empty());
         let files = suspended.filter_map(|replica| self.drbd.file(&replica.resource));

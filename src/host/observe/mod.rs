@@ -18,6 +18,7 @@ pub(crate) mod hostname;
 pub(crate) mod hotplug_script;
 pub(crate) mod inspect;
 pub(crate) mod inventory;
+pub(crate) mod lvm;
 pub(crate) mod reachability;
 mod shared_resources;
 mod takeovers;

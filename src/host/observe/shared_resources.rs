@@ -1,16 +1,26 @@
 //! The resources with two Primaries on which domUs have their volumes or images.
 
+use crate::core::advice::Advice;
 use crate::core::drbd::{Replica, Role};
 use crate::core::inventory::{Config, domu_of};
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
-use crate::core::storage::DiskKind;
+use crate::core::storage::shared::how_to_prepare;
+use crate::core::storage::{DiskKind, Stack};
 use crate::core::xen::Domain;
 use crate::host::observe::block_layers;
-use crate::host::observe::inspect::HostState;
+use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::system::System;
 use crate::xen;
 use std::collections::{BTreeMap, BTreeSet};
+
+impl DrbdState {
+    /// Whether DRBD holds back all requests to a resource below this disk.
+    pub(crate) fn is_suspended(&self, stack: &Stack) -> bool {
+        let mut replicas = stack.resources.iter().filter_map(|name| self.shown(name));
+        replicas.any(|replica| !replica.suspended.is_empty())
+    }
+}
 
 impl HostState {
     pub(super) fn may_share_a_resource(&self) -> bool {
@@ -69,6 +79,20 @@ impl HostState {
             config.shared.contains(name) || resources_below(&config.one_host_disk).contains(&name)
         };
         self.all_configs(system).iter().any(lies_on_it) || !self.guests_on(system, name).is_empty()
+    }
+
+    /// What makes the resources ready on which a missing disk of this domU may be.
+    pub(crate) fn how_to_prepare_for(&self, system: &dyn System, domu: &DomuName) -> Vec<Advice> {
+        let config = self.all_configs(system).iter().find(|it| it.domu == *domu);
+        let mut advice = Vec::new();
+        for name in resources_below(config.and_then(|it| it.missing_disk.as_ref())) {
+            advice.extend(how_to_prepare(
+                name,
+                self.drbd.shown(name),
+                self.drbd.file(name),
+            ));
+        }
+        advice
     }
 
     /// By the configs here.

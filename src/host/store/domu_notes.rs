@@ -71,9 +71,14 @@ pub(crate) fn take_over(
     })
 }
 
+/// Forgets a failover, because the domU runs on another host now.
 /// If this fails, the domU is only looked at once more at boot.
 pub(crate) fn end_takeover(system: &dyn System, domu: &DomuName) {
-    if let Err(why) = update(system, domu, |notes| notes.takeover = None) {
+    let ended = update(system, domu, |notes| {
+        notes.takeover = None;
+        notes.abandoned.clear();
+    });
+    if let Err(why) = ended {
         system.log(&why.english());
     }
 }

@@ -40,6 +40,7 @@ pub(super) fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) ->
         pci: items(&config["pcidevs"]).map(pci_address).collect(),
         usb: items(&config["usbdevs"]).next().is_some(),
         vnuma: items(&build["vnuma_nodes"]).next().is_some(),
+        cached_disks: Some(cached_disks(config, kind, disks)),
         cpuid: None,
     }
 }
@@ -53,6 +54,33 @@ pub(crate) fn disk_files(disks: &[DomainDisk]) -> Vec<String> {
         .filter(|disk| disk.drbd_use().is_ok_and(|used| !used.is_drbd()))
         .map(|disk| disk.target.clone())
         .collect()
+}
+
+/// The paths of the writable disks in qemu's cache. libxl stops qemu at a suspend only for an HVM guest.
+fn cached_disks(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) -> Vec<String> {
+    if kind == Some("hvm") {
+        return Vec::new();
+    }
+    items(&config["disks"])
+        .zip(disks)
+        .filter(|(stored, disk)| disk.writable && !disk.cdrom && is_cached_by_qemu(stored))
+        .map(|(_, disk)| disk.target.clone())
+        .collect()
+}
+
+/// Unless the config names a backend, blkback gets a raw disk and qemu any other
+/// (`libxl__device_disk_set_backend`). `direct-io-safe` bypasses the page cache, but qemu still keeps the
+/// tables of an image.
+fn is_cached_by_qemu(disk: &Value) -> bool {
+    let is_raw = matches!(
+        disk["format"].as_str(),
+        None | Some("raw" | "empty" | "unknown")
+    );
+    match disk["backend"].as_str() {
+        Some("qdisk") => !is_raw || disk["direct_io_safe"] != true,
+        None | Some("unknown") => !is_raw,
+        Some(_) => false,
+    }
 }
 
 /// In MiB, as `libxl__domain_need_memory_calculate` has it. Defaults are not stored.

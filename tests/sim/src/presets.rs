@@ -2,7 +2,7 @@
 
 use crate::Lab;
 use crate::hotplug::{OUR_SCRIPT, SCRIPT_PATH};
-use crate::model::stacked::{Form, SECTORS, Stacked};
+use crate::model::stacked::{Form, Layout, SECTORS, Stacked};
 use crate::model::{Conf, Host, PeerLink, Replica, Resource, Version, VolumeConf};
 use crate::programs::{Ctx, run};
 use xen_drbd::core::drbd::DrbdVersion;
@@ -114,11 +114,15 @@ impl Lab {
                 self.put(host, &format!("/sbin/fsck.{file_system}"), "");
             }
         }
+        let layout = Layout {
+            sectors: SECTORS,
+            first_extent: 0,
+        };
         let stacked = Stacked {
             path: path.to_string(),
             form,
-            sectors: SECTORS,
-            active: hosts.iter().map(|it| (it.to_string(), SECTORS)).collect(),
+            layout,
+            active: hosts.iter().map(|it| (it.to_string(), layout)).collect(),
         };
         self.with(|f| {
             let resource = f.resource_mut(resource).expect("a resource");

@@ -155,6 +155,7 @@ pub(super) fn as_it_will_boot(
     }
     // These matter only for a memory stream.
     booted.needs.vnuma = false;
+    booted.needs.cached_disks = Some(Vec::new());
     if let Some(offers) = &mut booted.offers {
         offers.details.root_ssh = None;
     }
@@ -383,6 +384,7 @@ impl Checks<'_> {
             configured: &configured,
             trust_quorum: false,
             dead_peers: &[],
+            doubts: &[],
             local_users: &host.disk_users,
             busy: None,
             unseen: &host.unseen,

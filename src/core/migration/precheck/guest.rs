@@ -46,6 +46,27 @@ impl Checks<'_> {
             let remove = msg!("Remove vnuma from the config of {}, and restart it.", domu);
             self.object(Check::Devices, seen, Advice::Do(remove));
         }
+        self.cached_disks();
+    }
+
+    /// The source's qemu writes its cache only when the guest already runs on the target.
+    fn cached_disks(&mut self) {
+        let here = self.here;
+        if here.running().is_none() {
+            return;
+        }
+        // A source of an older version does not tell. The config on the target does.
+        let of_config = || self.there?.boot()?.needs.cached_disks.as_ref();
+        let cached = here.needs.cached_disks.as_ref().or_else(of_config);
+        for path in cached.into_iter().flatten() {
+            let seen = msg!(
+                "qemu caches {}, so a live migration of a PV or PVH domU can corrupt it",
+                path
+            );
+            let advice = msg!("For live migrations, give it a raw disk without backendtype=qdisk.");
+            let objection = Objection::new(Check::Disks, seen, Advice::Do(advice));
+            self.found.push(objection.certain());
+        }
     }
 
     pub(super) fn fits(&mut self, there: &DomuSnapshot) {

@@ -113,6 +113,21 @@ impl<'a> Checks<'a> {
         let Some(found) = self.disk_there(disk) else {
             return self.cannot_compare(disk);
         };
+        if let Some(fault) = &found.mapping_fault {
+            let what = msg!("{}: {}", to, fault.in_words(path));
+            let check = if fault.is_certain() {
+                Check::Files
+            } else {
+                Check::Disks
+            };
+            let mut objection = Objection::new(check, what, fault.advice().on(to));
+            // The start on the target would be refused.
+            objection.is_certain = self.migration.transfer == Transfer::Cold;
+            self.found.push(objection);
+            if fault.is_certain() {
+                return;
+            }
+        }
         let (what, advice) = match &found.stack {
             _ if !found.exists => (
                 msg!("{} has no {}", to, path),

@@ -100,8 +100,11 @@ pub fn parse_disk(text: &str) -> Result<DomDisk, String> {
             Some(("vdev", vdev)) => disk.vdev = vdev.to_string(),
             Some(("access", access)) => disk.writable = !matches!(access, "r" | "ro"),
             Some(("devtype", kind)) => disk.cdrom = kind == "cdrom",
-            Some(("format" | "backendtype" | "backend", _)) => {}
+            Some(("format", format)) => disk.format = Some(format.to_string()),
+            Some(("backendtype", backend)) => disk.backend = Some(backend.to_string()),
+            Some(("backend", _)) => {}
             Some(_) => return Err(format!("unknown parameter in {text:?}")),
+            None if part == "direct-io-safe" => disk.direct_io_safe = true,
             None if part == "cdrom" => disk.cdrom = true,
             None => positional.push(part),
         }
@@ -113,6 +116,10 @@ pub fn parse_disk(text: &str) -> Result<DomDisk, String> {
             .iter()
             .find_map(|p| target.strip_prefix(p))
         {
+            target = rest;
+        }
+        if let Some((format @ ("qcow2" | "qcow" | "vhd"), rest)) = target.split_once(':') {
+            disk.format = Some(format.to_string());
             target = rest;
         }
         match target.strip_prefix("drbd:") {
@@ -127,7 +134,10 @@ pub fn parse_disk(text: &str) -> Result<DomDisk, String> {
         .peek()
         .is_some_and(|f| matches!(*f, "raw" | "qcow2" | "vhd" | "qcow" | ""))
     {
-        positional.next();
+        disk.format = positional
+            .next()
+            .filter(|it| !it.is_empty())
+            .map(String::from);
     }
     if let Some(vdev) = positional.next() {
         disk.cdrom |= vdev.ends_with(":cdrom");

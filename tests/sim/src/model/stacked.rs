@@ -2,7 +2,7 @@
 //!
 //! As recorded on real hosts (`tests/recorded/lab/layouts.md`): a volume is there only where it has been
 //! activated, which needs a Primary and does not happen by itself. It then holds the device open. Each
-//! host gives it a number of its own, and keeps the size that it had at the activation.
+//! host gives it a number of its own, and keeps the size and place that it had at the activation.
 
 use crate::model::{Fleet, Resource};
 use serde::{Deserialize, Serialize};
@@ -18,9 +18,16 @@ const BLOCK: &str = "/sys/class/block";
 pub struct Stacked {
     pub path: String,
     pub form: Form,
+    pub layout: Layout,
+    /// The hosts on which it is active or mounted, each with the layout that it knows.
+    pub active: BTreeMap<String, Layout>,
+}
+
+/// The size of a volume, and where it lies on its resource.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct Layout {
     pub sectors: u64,
-    /// The hosts on which it is active or mounted, each with the size that it knows.
-    pub active: BTreeMap<String, u64>,
+    pub first_extent: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +49,18 @@ pub struct Mapping {
 }
 
 impl Stacked {
+    /// The names of its group and of itself.
+    pub fn names(&self) -> (&str, &str) {
+        let path = self.path.trim_start_matches("/dev/");
+        path.split_once('/').unwrap_or((path, ""))
+    }
+
+    /// Its name in `/dev/mapper`.
+    pub fn mapped_name(&self) -> String {
+        let (group, volume) = self.names();
+        format!("{}-{}", group.replace('-', "--"), volume.replace('-', "--"))
+    }
+
     /// The folder of its group or of its file system.
     pub fn folder(&self) -> &str {
         self.path.rsplit_once('/').map_or("", |(folder, _)| folder)
@@ -76,7 +95,7 @@ impl Resource {
 }
 
 /// 32 letters, as LVM has for a group and for a volume.
-fn id_of(text: &str) -> String {
+pub fn id_of(text: &str) -> String {
     let letters: String = text.chars().filter(char::is_ascii_alphanumeric).collect();
     format!("{letters:0>32}")
 }
@@ -102,7 +121,7 @@ impl Fleet {
                     continue;
                 }
                 if is_active {
-                    stacked.active.insert(host.to_string(), stacked.sectors);
+                    stacked.active.insert(host.to_string(), stacked.layout);
                 } else if in_use.contains(&stacked.path) {
                     return Err("in use".to_string());
                 } else {
@@ -114,13 +133,18 @@ impl Fleet {
         result
     }
 
-    /// Only this host learns the new size.
-    pub fn extend_volume(&mut self, host: &str, path: &str) -> Result<(), String> {
+    /// Changes a volume in the metadata. Only this host learns of that.
+    pub fn change_volume(
+        &mut self,
+        host: &str,
+        path: &str,
+        change: fn(&mut Layout),
+    ) -> Result<(), String> {
         let mut all = self.resources.iter_mut().flat_map(|it| &mut it.stacked);
         let found = all.find(|it| it.path == path && it.active.contains_key(host));
         let stacked = found.ok_or("not found")?;
-        stacked.sectors += SECTORS;
-        stacked.active.insert(host.to_string(), stacked.sectors);
+        change(&mut stacked.layout);
+        stacked.active.insert(host.to_string(), stacked.layout);
         Ok(())
     }
 
@@ -156,7 +180,7 @@ impl Fleet {
                 let mapping = Mapping {
                     name: format!("dm-{number}"),
                     uuid: format!("LVM-{group}{volume}{suffix}"),
-                    sectors: stacked.active[host],
+                    sectors: stacked.active[host].sectors,
                     lower,
                 };
                 all.push((stacked, mapping));
@@ -235,7 +259,7 @@ impl Fleet {
         }
         for (stacked, mapping) in self.mappings(host) {
             let folder = format!("{BLOCK}/{}", mapping.name);
-            let name = stacked.path.trim_start_matches("/dev/").replace('/', "-");
+            let name = stacked.mapped_name();
             files.insert(format!("{folder}/dm/name"), format!("{name}\n"));
             files.insert(format!("{folder}/size"), format!("{}\n", mapping.sectors));
             files.insert(format!("{folder}/dm/uuid"), format!("{}\n", mapping.uuid));

@@ -56,6 +56,14 @@ pub struct DomDisk {
     pub target: String,
     /// The base name of the hotplug script, if it is not `block`.
     pub script: Option<String>,
+    /// `None`: raw.
+    #[serde(default)]
+    pub format: Option<String>,
+    /// `backendtype`, if the config has one.
+    #[serde(default)]
+    pub backend: Option<String>,
+    #[serde(default)]
+    pub direct_io_safe: bool,
     pub cdrom: bool,
     pub writable: bool,
     /// The xenbus state of its backend: 4 connected, 6 closed; 0 before it exists.

@@ -59,7 +59,10 @@ use std::process::Command;
 use std::time::SystemTime;
 
 /// The programs that are simulated on every host.
-pub const SIMULATED: [&str; 15] = [
+pub const SIMULATED: [&str; 18] = [
+    "dmsetup",
+    "pvs",
+    "pvmove",
     "lvchange",
     "lvextend",
     "vgchange",

@@ -430,7 +430,13 @@ pub fn disks_json(disks: &[DomDisk], stored: bool) -> Value {
             disk.insert("pdev_path".into(), json!(d.target));
         }
         disk.insert("vdev".into(), json!(d.vdev));
-        disk.insert("format".into(), json!("raw"));
+        if let Some(backend) = &d.backend {
+            disk.insert("backend".into(), json!(backend));
+        }
+        disk.insert("format".into(), json!(d.format.as_deref().unwrap_or("raw")));
+        if d.direct_io_safe {
+            disk.insert("direct_io_safe".into(), json!(true));
+        }
         if let Some(script) = &d.script {
             disk.insert("script".into(), json!(script));
         }

@@ -37,6 +37,7 @@ impl SystemState {
             trust_quorum: false,
             dead_peers: &[],
             busy: None,
+            doubts: &[],
             errors: &[],
         });
         log.add(|| format!("block-drbd on {} decides: {decision:?}", name(at)));

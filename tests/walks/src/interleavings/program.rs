@@ -249,6 +249,7 @@ impl SystemState {
             residence: Residence::Here,
             mark: Ok(None),
             answers: &PeerAnswers::default(),
+            doubts: &[],
             local_users: &[],
             busy: dom0.is_busy(setup).then(|| {
                 xen_drbd::core::lock_holder::Holder::awake(

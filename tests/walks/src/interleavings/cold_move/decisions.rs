@@ -105,6 +105,7 @@ impl Decisions {
             configured: &[self.file(view)],
             trust_quorum: false,
             dead_peers: &[],
+            doubts: &[],
             local_users: &[],
             busy: None,
             unseen: &[],

@@ -60,6 +60,7 @@ impl Decisions {
                 configured: &[file()],
                 trust_quorum: false,
                 dead_peers: dead_peer(view).as_slice(),
+                doubts: &[],
                 local_users: &[],
                 busy: None,
                 unseen: &[],

@@ -167,6 +167,7 @@ fn local_facts(here: &Inventory) -> LocalFacts {
             residence: Residence::Here,
             mark: Ok(None),
             answers: &PeerAnswers::default(),
+            doubts: &[],
             local_users: &[],
             busy: None,
             unseen: &[],

@@ -61,6 +61,7 @@ fn decide(cause: StartCause, first: &Round, second: &Round) -> bool {
         configured: &[file(&names)],
         trust_quorum: false,
         dead_peers: &[],
+        doubts: &[],
         local_users: &[],
         busy: None,
         unseen: &[],

@@ -1,0 +1,69 @@
+//! Reasons not to trust a disk that DRBD calls UpToDate.
+
+use crate::core::command::OwnCommand;
+use crate::core::lifecycle::notes::AbandonedData;
+use crate::core::message::Message;
+use crate::core::start::{Evidence, StartCause, StartFacts};
+use crate::core::storage::MappingFault;
+use crate::msg;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DiskDoubt {
+    /// The mapping of a logical volume is stale, or may be.
+    Mapping { path: String, fault: MappingFault },
+    /// The disk has the data again that a failover has left behind.
+    OldData(AbandonedData),
+    /// A failover has left data behind, and the generation of the disk could not be read.
+    UnreadGeneration { why: String },
+}
+
+impl DiskDoubt {
+    pub(crate) fn warning(&self) -> Message {
+        msg!("WARNING: {}.", self.in_words())
+    }
+
+    pub(crate) fn is_old_data(&self) -> bool {
+        matches!(self, DiskDoubt::OldData(_))
+    }
+
+    fn in_words(&self) -> Message {
+        match self {
+            DiskDoubt::Mapping { path, fault } => fault.in_words(path),
+            DiskDoubt::UnreadGeneration { why } => msg!(
+                "cannot tell whether its data is from before a failover: {}",
+                why
+            ),
+            DiskDoubt::OldData(old) => msg!(
+                "DRBD {} has the old data of {}, without what was written since that host was called dead",
+                old.resource,
+                old.host
+            ),
+        }
+    }
+
+    fn is_accepted_by(&self, cause: StartCause) -> bool {
+        match (self, cause) {
+            // The guest has just run on this very disk.
+            (_, StartCause::ColdRollback) => true,
+            (DiskDoubt::Mapping { fault, .. }, StartCause::Failover) => !fault.is_certain(),
+            (DiskDoubt::Mapping { .. }, _) => false,
+            (_, StartCause::Failover | StartCause::ColdArrival) => true,
+            // A cluster has its own notes of old data, and no `failover` that could end this one.
+            _ => cause.is_for_cluster(),
+        }
+    }
+}
+
+/// The first doubt that forbids this start.
+pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Evidence> {
+    let mut doubts = facts.doubts.iter();
+    let doubt = doubts.find(|doubt| !doubt.is_accepted_by(facts.cause))?;
+    let failover = OwnCommand::failover(facts.domu);
+    let advice = match doubt {
+        DiskDoubt::Mapping { fault, .. } if fault.is_certain() => fault.advice(),
+        DiskDoubt::Mapping { .. } => failover.when(msg!("no other host has changed the volume")),
+        DiskDoubt::UnreadGeneration { .. } => failover.when(msg!("its last writes may be lost")),
+        DiskDoubt::OldData(_) => failover.when(msg!("the newer data cannot be rescued")),
+    };
+    Some(Evidence::new(doubt.in_words(), [advice]))
+}

@@ -1,0 +1,123 @@
+//! Whether the kernel's mapping of a logical volume agrees with LVM's metadata.
+//!
+//! The metadata is on the shared resource, but LVM updates only the mapping on the host where it runs.
+//! On another host the volume keeps its old blocks, which may belong to another guest by now.
+
+use crate::core::advice::Advice;
+use crate::core::message::Message;
+use crate::msg;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// Where a segment of a volume lies, or one stripe of it. All in sectors.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct VolumeArea {
+    pub start: u64,
+    pub length: u64,
+    /// The physical volume, as `major:minor`.
+    pub device: String,
+    pub offset: u64,
+}
+
+/// A volume as LVM's metadata describes it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct LogicalVolume {
+    pub group: String,
+    pub name: String,
+    pub has_snapshot: bool,
+    pub areas: BTreeSet<VolumeArea>,
+}
+
+/// Why the mapping of a volume must not be used.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "fault", rename_all = "snake_case")]
+pub enum MappingFault {
+    /// The volume has another size, or lies elsewhere.
+    Changed { volume: String },
+    /// No plain volume has the name and the uuid of the mapping.
+    Gone { mapping: String },
+    /// Writes would bypass a snapshot that another host has made.
+    Snapshot,
+    /// The mapping or the metadata could not be read.
+    Unread { why: String },
+    /// By a later version.
+    #[serde(other)]
+    Unknown,
+}
+
+impl LogicalVolume {
+    /// Its name in `/dev/mapper`.
+    fn mapped_name(&self) -> String {
+        let [group, name] = [&self.group, &self.name].map(|it| it.replace('-', "--"));
+        format!("{group}-{name}")
+    }
+}
+
+impl MappingFault {
+    /// Compares the name and the table of a mapping with the volume that has its uuid.
+    pub(crate) fn of(
+        mapping: &str,
+        table: &BTreeSet<VolumeArea>,
+        volume: Option<&LogicalVolume>,
+    ) -> Option<MappingFault> {
+        let Some(volume) = volume.filter(|it| it.mapped_name() == mapping) else {
+            let mapping = mapping.to_string();
+            return Some(MappingFault::Gone { mapping });
+        };
+        // This comes first, because a refresh would activate the snapshot on a second host.
+        if volume.has_snapshot {
+            return Some(MappingFault::Snapshot);
+        }
+        if volume.areas != *table {
+            let volume = format!("/dev/{}/{}", volume.group, volume.name);
+            return Some(MappingFault::Changed { volume });
+        }
+        None
+    }
+
+    pub(crate) fn is_certain(&self) -> bool {
+        !matches!(self, MappingFault::Unread { .. })
+    }
+
+    /// What is wrong with the disk at `path`.
+    pub(crate) fn in_words(&self, path: &str) -> Message {
+        match self {
+            MappingFault::Changed { .. } | MappingFault::Unknown => {
+                msg!(
+                    "the volume of {} was resized or moved on another host",
+                    path
+                )
+            }
+            MappingFault::Gone { .. } => msg!(
+                "the volume of {} was removed, renamed or converted on another host",
+                path
+            ),
+            MappingFault::Snapshot => {
+                msg!("the volume of {} has got a snapshot on another host", path)
+            }
+            MappingFault::Unread { why } => {
+                msg!("cannot compare {} with LVM's metadata: {}", path, why)
+            }
+        }
+    }
+
+    pub(crate) fn advice(&self) -> Advice {
+        match self {
+            MappingFault::Changed { volume } if is_one_word(volume) => {
+                Advice::Fix(format!("lvchange --refresh {volume}"))
+            }
+            // It changes no data, and is refused while the device is open.
+            MappingFault::Gone { mapping } if is_one_word(mapping) => {
+                Advice::Fix(format!("dmsetup remove {mapping}"))
+            }
+            MappingFault::Snapshot => Advice::Do(msg!("Remove the snapshot first.")),
+            _ => Advice::See("lvs".to_string()),
+        }
+    }
+}
+
+/// Whether a shell takes this name of a volume as it is.
+pub(super) fn is_one_word(name: &str) -> bool {
+    name.chars()
+        .all(|c| c.is_ascii_alphanumeric() || "/._+-".contains(c))
+}

@@ -1,0 +1,46 @@
+//! Notes the [`AbandonedData`] of a dead host, and forgets it when an operator has gone back to it.
+
+use crate::core::dead_host::DeadHost;
+use crate::core::lifecycle::notes::AbandonedData;
+use crate::core::lifecycle::request::LifecycleRequest;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::snapshot::DomuSnapshot;
+use crate::host::context::Context;
+use crate::host::store::domu_notes;
+use crate::msg;
+use crate::peer::RemoteHost;
+
+/// Notes for the domU of each disk which data stays behind on the dead host.
+pub(super) fn note(context: Context<'_>, dead: &DeadHost, owners: &[(ResourceName, DomuName)]) {
+    for (resource, domu) in owners {
+        let Some(uuids) = dead.disks.get(resource) else {
+            continue;
+        };
+        let old = AbandonedData {
+            resource: resource.clone(),
+            host: dead.host.clone(),
+            uuids: uuids.clone(),
+        };
+        if let Err(why) = domu_notes::update(context.system, domu, |notes| notes.abandon(old)) {
+            context.warn(msg!("Warning: {}", why));
+        }
+    }
+}
+
+/// Removes the notes on all hosts, after the domU was started here on the old data.
+pub(super) fn accept(
+    context: Context<'_>,
+    us: &HostName,
+    domu: &DomuName,
+    others: &[&DomuSnapshot],
+) {
+    if let Err(why) = domu_notes::update(context.system, domu, |notes| notes.abandoned.clear()) {
+        context.warn(msg!("Warning: {}", why));
+    }
+    for there in others.iter().filter(|it| !it.abandoned_data().is_empty()) {
+        let peer = RemoteHost::new(context.system, us, &there.host);
+        if let Err(error) = peer.lifecycle(domu, &LifecycleRequest::EndTakeOver) {
+            context.warn(msg!("Warning: {}", error.message()));
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Looks for the [`DiskDoubt`]s of a domU that is to be started.
+
+use crate::core::drbd::{Configured, Replica};
+use crate::core::names::{DomuName, unique};
+use crate::core::snapshot::{DiskSeen, DomuSnapshot};
+use crate::core::start::DiskDoubt;
+use crate::core::storage::{DiskKind, MappingFault, all_resources_of};
+use crate::drbd::get_gi;
+use crate::host::observe::inspect::HostState;
+use crate::host::observe::lvm::MappingCheck;
+use crate::host::store::autostart_files::PlannedStart;
+use crate::host::store::domu_notes;
+use crate::system::System;
+
+/// Compares the logical volumes of the shared disks with LVM's metadata.
+pub(super) fn stale_mappings(
+    system: &dyn System,
+    host_state: &HostState,
+    disks: &[DiskSeen],
+) -> Vec<DiskDoubt> {
+    let mut check = MappingCheck::new(system);
+    let mut found = Vec::new();
+    for disk in disks {
+        let DiskKind::Shared(stack) = disk.kind() else {
+            continue;
+        };
+        // Reading would hang, and nothing starts on it anyway.
+        if !stack.has_logical_volume() || host_state.drbd.is_suspended(stack) {
+            continue;
+        }
+        let fault = match host_state.below(system, &disk.target) {
+            Ok(top) => check.fault(&top),
+            Err(why) => Some(MappingFault::Unread {
+                why: why.to_string(),
+            }),
+        };
+        let path = disk.target.clone();
+        found.extend(fault.map(|fault| DiskDoubt::Mapping { path, fault }));
+    }
+    found
+}
+
+/// Finds the disks whose data a failover has left behind, by the notes here and on the `others`.
+pub(crate) fn old_data(
+    system: &dyn System,
+    host_state: &HostState,
+    planned: &PlannedStart,
+    others: &[&DomuSnapshot],
+) -> Vec<DiskDoubt> {
+    let (drbd, domu) = (&host_state.drbd, &planned.domu);
+    let mut found = Vec::new();
+    for name in all_resources_of(&planned.disks) {
+        if let (Some(replica), Some(file)) = (drbd.shown(name), drbd.file(name)) {
+            found.extend(old_data_of(system, domu, replica, file, others));
+        }
+    }
+    found
+}
+
+/// Whether one resource has data that a failover has left behind. Without a note no program is run.
+pub(crate) fn old_data_of(
+    system: &dyn System,
+    domu: &DomuName,
+    replica: &Replica,
+    file: &Configured,
+    others: &[&DomuSnapshot],
+) -> Option<DiskDoubt> {
+    let ours = domu_notes::read(system, domu).unwrap_or_default().abandoned;
+    let theirs = others.iter().flat_map(|there| there.abandoned_data());
+    let mut noted = unique(ours.iter().chain(theirs));
+    noted.retain(|old| old.resource == replica.resource);
+    if noted.is_empty() || replica.volumes.iter().any(|it| it.disk.is_lost()) {
+        return None;
+    }
+    let volumes = match get_gi::uuids(system, file, replica.peers.first()?) {
+        Ok(volumes) => volumes,
+        Err(why) => {
+            return Some(DiskDoubt::UnreadGeneration {
+                why: why.to_string(),
+            });
+        }
+    };
+    let old = noted
+        .into_iter()
+        .find(|old| old.uuids.is_current_in(&volumes))?;
+    Some(DiskDoubt::OldData(old.clone()))
+}
