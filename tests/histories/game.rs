@@ -241,7 +241,9 @@ impl<'a> Game<'a> {
                 let host = domu.hosts.iter().find(|host| text.contains(*host));
                 is_at_risk || host.is_some_and(|host| self.losses.excuses_old_data(domu, host))
             }
-            Kind::SplitBrain => is_at_risk || self.losses.excuses_split_brain(domu),
+            Kind::SplitBrain | Kind::Overwritten => {
+                is_at_risk || self.losses.excuses_split_brain(domu)
+            }
             // The copy that has arrived without its disks keeps no host from starting another.
             Kind::TwoRun => {
                 (self.unguarded.contains(domu.name) || self.lost_in_reboot.contains(domu.name))

@@ -29,6 +29,8 @@ pub enum Kind {
     StaleData,
     /// Each of two replicas has data that the other lacks.
     SplitBrain,
+    /// A resync that nobody has asked for destroys writes that its source lacks.
+    Overwritten,
 }
 
 impl Fleet {
@@ -136,10 +138,9 @@ impl Fleet {
         for resource in &self.resources {
             for (host, replica) in &resource.on {
                 for peer in replica.peers.keys().filter(|p| host < *p) {
-                    let differs = resource
-                        .on
-                        .get(peer)
-                        .is_some_and(|it| it.current != replica.current);
+                    let differs = resource.on.get(peer).is_some_and(|it| {
+                        it.current != replica.current && !it.is_entangled_with(replica)
+                    });
                     if differs && self.compare(&resource.name, host, peer) == Comparison::SplitBrain
                     {
                         found.push((resource.name.clone(), host.clone(), peer.clone()));

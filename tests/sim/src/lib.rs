@@ -41,9 +41,6 @@ pub mod script;
 pub mod system;
 mod watcher;
 
-#[cfg(test)]
-mod tests;
-
 pub use crate::faults::{Action, Phase, Planned, When};
 pub use crate::invariants::{Finding, Kind};
 pub use crate::model::xen::Stage;

@@ -4,7 +4,6 @@
 use crate::model::Fleet;
 use crate::model::drbd::{JUST_CREATED, replace};
 use crate::model::fencing::is_old;
-use crate::model::sync::Comparison;
 use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Replication, Role};
 
 impl Fleet {
@@ -48,15 +47,43 @@ impl Fleet {
             // DRBD 8 trusts each disk that is connected (`sanitize_state`).
             let is_compared = link.state == Connection::Connected
                 && (!link.seen_disks.contains(&Disk::Diskless) || !is_v9);
-            replica.options.net(peer).fencing.guards()
+            // DRBD 9 goes by a flag in the meta data, which `net-options` does not clear.
+            let was_fenced = is_v9 && replica.configured.net(peer).fencing.guards();
+            (was_fenced || replica.options.net(peer).fencing.guards())
                 && !self.is_client(peer, resource)
                 && !is_compared
                 && !is_old(&link.seen_disks)
         });
-        if !is_in_doubt && !is_contradicted {
+        if !is_in_doubt && !is_contradicted && replica.disks.contains(&Disk::Consistent) {
             let replica = self.replica_mut(host, resource).expect("just seen");
             replace(&mut replica.disks, &Disk::Consistent, &Disk::UpToDate);
+            self.raise_consistent_peers(host, resource);
         }
+    }
+
+    /// Consistent peers follow a disk that has just become UpToDate, without a resync
+    /// (`sanitize_state`).
+    pub(crate) fn raise_consistent_peers(&mut self, host: &str, resource: &str) {
+        for peer in self.partition(host, resource) {
+            let replica = self.replica_mut(&peer, resource).expect("a replica");
+            if replica.peers.get(host).is_some_and(|link| link.is_heard()) {
+                replace(&mut replica.disks, &Disk::Consistent, &Disk::UpToDate);
+            }
+        }
+    }
+
+    /// The UpToDate peers to which a Primary without a disk does not write, because they have another
+    /// generation than the one that it reads. Its next generation ends that.
+    pub(crate) fn distrusted_peers(&self, host: &str, resource: &str) -> Vec<String> {
+        let Some(exposed) = self.exposed_by_primary(host, resource) else {
+            return vec![];
+        };
+        let mut peers = self.partition(host, resource);
+        peers.retain(|peer| {
+            let replica = self.replica(peer, resource).expect("a replica");
+            replica.is_up_to_date() && replica.current != exposed
+        });
+        peers
     }
 
     /// The generation that the guest has seen, if this host is Primary without a disk.
@@ -85,8 +112,11 @@ impl Fleet {
         for resource in &mut self.resources {
             let mut learned = Vec::new();
             for (host, replica) in resource.on.iter().filter(|(_, it)| it.is_diskless()) {
-                let mut peers = replica.connected();
-                let good = peers.find(|(_, it)| it.is_heard() && it.is_up_to_date());
+                // If they differ, the last one counts.
+                let good = replica
+                    .peers
+                    .iter()
+                    .rfind(|(_, it)| it.is_heard() && it.is_up_to_date());
                 if let Some((peer, _)) = good
                     && resource.on[peer].current != replica.exposed
                 {
@@ -102,8 +132,11 @@ impl Fleet {
     /// Lets each disk follow what its connected peers show.
     pub(crate) fn settle_disks(&mut self) {
         let mut unsettled = Vec::new();
-        for resource in &self.resources {
-            for (host, replica) in &resource.on {
+        for resource in &mut self.resources {
+            for (host, replica) in &mut resource.on {
+                if replica.crashed && replica.is_up_to_date() && replica.has_good_peer() {
+                    replica.crashed = false;
+                }
                 let has_some_peers =
                     (1..replica.peers.len()).contains(&replica.connected().count());
                 let may_change = has_some_peers || !replica.is_up_to_date();
@@ -137,7 +170,7 @@ impl Fleet {
         }
     }
 
-    /// An older disk gets what it lacks from a connected peer that is UpToDate.
+    /// An older disk gets what it lacks from the connected peers that are UpToDate.
     fn catch_up(&mut self, host: &str, resource: &str) {
         let replica = self.replica(host, resource).expect("a replica");
         let is_syncing = replica
@@ -146,22 +179,39 @@ impl Fleet {
         if replica.is_up_to_date() || is_syncing {
             return;
         }
-        let source = replica.connected().find_map(|(peer, link)| {
-            let other = self.replica(peer, resource)?;
-            (other.is_up_to_date() && link.silent_since.is_none()).then_some((peer.clone(), other))
+        let mut sources = self.partition(host, resource);
+        sources.retain(|peer| {
+            self.replica(peer, resource)
+                .is_some_and(|it| it.is_up_to_date())
+                && replica.peers[peer].is_heard()
         });
-        let Some((source, other)) = source else {
+        if sources.is_empty() {
             return;
-        };
-        let is_equal = self.compare(resource, host, &source) == Comparison::Same
-            && replica.data == other.data
-            && !replica.disks.contains(&Disk::Inconsistent);
-        if is_equal {
+        }
+        if sources
+            .iter()
+            .any(|it| self.needs_resync(resource, it, host))
+        {
+            for source in sources {
+                self.begin_automatic_sync(resource, &source, host);
+            }
+            return;
+        }
+        // With DRBD 9, an UpToDate peer does not end the doubt about an absent one.
+        if self.host(host).drbd != DrbdVersion::V9 || !replica.disks.contains(&Disk::Consistent) {
             let replica = self.replica_mut(host, resource).expect("a replica");
             replica.disks.fill(Disk::UpToDate);
-        } else {
-            self.begin_sync(resource, &source, host);
         }
+    }
+
+    fn needs_resync(&self, resource: &str, source: &str, target: &str) -> bool {
+        let [from, to] = [source, target].map(|it| self.replica(it, resource).expect("a replica"));
+        let has_missed_writes = if self.host(target).drbd == DrbdVersion::V9 {
+            from.has_gone_on_without(target)
+        } else {
+            from.data != to.data
+        };
+        from.current != to.current || has_missed_writes || to.disks.contains(&Disk::Inconsistent)
     }
 
     /// The disk below DRBD breaks, and DRBD detaches it (`on-io-error detach`).
@@ -199,6 +249,13 @@ impl Fleet {
                     link.replication = Replication::Established;
                     (link.sync_until, link.stalled) = (None, None);
                 }
+            }
+        }
+        if self.host(host).drbd == DrbdVersion::V9
+            && let Some(resource) = self.resource_mut(resource)
+        {
+            for replica in resource.on.values_mut() {
+                replica.bump_on_write |= replica.role == Role::Primary;
             }
         }
         self.refresh_seen();

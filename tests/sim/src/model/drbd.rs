@@ -6,6 +6,7 @@
 
 use crate::model::net_options::Net;
 use crate::model::stacked::Stacked;
+use crate::model::writes::Writes;
 use crate::model::{Fleet, Millis, fencing};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -14,8 +15,11 @@ use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Protocol, Rep
 /// The data generation of new meta data (`UUID_JUST_CREATED`). It is older than any other.
 pub const JUST_CREATED: u64 = 4;
 
+/// The size of every volume, in KiB.
+pub(crate) const SIZE: u64 = 65496;
+
 /// In KiB.
-const ACTIVITY_LOG_EXTENT: u64 = 4096;
+pub(crate) const ACTIVITY_LOG_EXTENT: u64 = 4096;
 
 /// One resource on all its hosts.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -131,8 +135,16 @@ pub struct Replica {
     /// Without a disk: the generation that it has read last, from its own disk or that of a peer.
     #[serde(default)]
     pub exposed: u64,
-    /// Older generations whose data is contained in the current one.
+    /// All generations that came before the current one, the oldest first.
+    #[serde(rename = "history")]
+    pub ancestors: Vec<u64>,
+    /// DRBD 9: the history UUIDs of the meta data, the last one added first.
+    #[serde(default, rename = "history_uuids")]
     pub history: Vec<u64>,
+    /// DRBD 9: the bitmap UUID of the node ids that no host has. It is the first generation that this
+    /// disk has left, which therefore never appears in its history.
+    #[serde(default)]
+    pub spare_base: u64,
     /// DRBD 9: the next write without a peer begins a new generation.
     pub bump_on_write: bool,
     /// The connections to the other replicas.
@@ -143,6 +155,12 @@ pub struct Replica {
     pub held_until: Millis,
     /// For each volume, the last heartbeat of each guest on this disk.
     pub data: Vec<BTreeMap<String, u64>>,
+    /// The writes that this disk has.
+    #[serde(default)]
+    pub writes: Writes,
+    /// How many writes this host has issued.
+    #[serde(default)]
+    pub issued: u64,
 }
 
 /// The connection to one peer, as this host sees it.
@@ -173,12 +191,15 @@ pub struct PeerLink {
     /// How many KiB were marked after a crash, because the activity log had them.
     #[serde(default)]
     pub marked: u64,
-    /// How many KiB an online verify has found different.
+    /// How many KiB an online verify has found different, or a full resync has not got to.
     #[serde(default)]
     pub differing: u64,
     /// Writes wait for the exit code of `fence-peer`.
     #[serde(default)]
     pub suspended: bool,
+    /// The connection was lost at least once since the resource came up (`UUID_FLAG_RECONNECT`).
+    #[serde(default)]
+    pub was_lost: bool,
 }
 
 /// Why the kernel refuses a change of role (`drbd_strings.c`).
@@ -231,13 +252,17 @@ impl Refusal {
 }
 
 impl Replica {
-    /// It is Consistent and alone, and fencing has been switched off since it was attached. DRBD 8
-    /// then takes the peer for fenced (`conn_try_outdate_peer`).
+    /// It is Consistent, and fencing towards its absent peers has been switched off since it was
+    /// attached. A promotion then takes them for fenced (`conn_try_outdate_peer`).
     fn needs_no_fence(&self) -> bool {
-        let is_unguarded = |peer: &String| !self.options.net(peer).fencing.guards();
+        let mut absent = self
+            .peers
+            .iter()
+            .filter(|(_, link)| link.state != Connection::Connected);
         self.disks.iter().all(|disk| *disk == Disk::Consistent)
-            && self.connected().next().is_none()
-            && self.peers.keys().all(is_unguarded)
+            && !self.has_good_peer()
+            && self.connected().count() < self.peers.len()
+            && absent.all(|(peer, _)| !self.options.net(peer).fencing.guards())
     }
 
     /// A new replica, UpToDate and not up.
@@ -259,12 +284,16 @@ impl Replica {
             corrupt: 0,
             current: generation,
             exposed: generation,
+            ancestors: Vec::new(),
             history: Vec::new(),
+            spare_base: 0,
             bump_on_write: false,
             peers: BTreeMap::new(),
             openers: Vec::new(),
             held_until: 0,
             data: vec![BTreeMap::new(); volumes],
+            writes: Writes::default(),
+            issued: 0,
         }
     }
 
@@ -313,11 +342,16 @@ impl Replica {
     pub(crate) fn create_meta_data(&mut self) {
         let volumes = self.disks.len();
         self.current = JUST_CREATED;
+        self.ancestors.clear();
         self.history.clear();
+        self.spare_base = 0;
+        self.writes = Writes::default();
         self.data.fill(BTreeMap::new());
         (self.blank, self.broken, self.crashed) = (false, false, false);
         self.corrupt = 0;
-        self.peers.values_mut().for_each(PeerLink::clear_bitmap);
+        for link in self.peers.values_mut() {
+            (link.base, link.written, link.marked, link.differing) = (0, 0, 0, 0);
+        }
         if !self.up {
             self.disks.fill(Disk::Inconsistent);
             for link in self.peers.values_mut() {
@@ -358,6 +392,7 @@ impl Replica {
         for link in self.peers.values_mut() {
             link.state = Connection::StandAlone;
             link.suspended = false;
+            link.was_lost = false;
             link.forget();
             // The meta data has one flag for both.
             replace(&mut link.seen_disks, &Disk::Inconsistent, &Disk::Outdated);
@@ -382,6 +417,7 @@ impl PeerLink {
             marked: 0,
             differing: 0,
             suspended: false,
+            was_lost: false,
         }
     }
 
@@ -397,11 +433,6 @@ impl PeerLink {
 
     pub fn is_up_to_date(&self) -> bool {
         self.seen_disks.iter().all(|disk| *disk == Disk::UpToDate)
-    }
-
-    /// The peer has all that was written here.
-    pub(crate) fn clear_bitmap(&mut self) {
-        (self.base, self.written, self.marked) = (0, 0, 0);
     }
 
     /// Forgets the peer's role, and its disks unless they were known to be outdated or
@@ -484,13 +515,19 @@ impl Fleet {
             return Err(refusal);
         }
         let v9 = self.host(host).drbd == DrbdVersion::V9;
+        // These two set `CS_FP_LOCAL_UP_TO_DATE`. A `--force` that is not needed changes nothing.
+        let is_forced = matches!(
+            self.refusal(host, resource, false),
+            Some(Refusal::NoUpToDate | Refusal::PeerNotOutdated)
+        );
         let is_raised = force && self.overrule(host, resource);
         let is_fresh = self.misses_a_peer_anew(host, resource);
         let replica = self.replica_mut(host, resource).expect("just seen");
+        let is_unfenced = replica.needs_no_fence();
         if !v9 && is_raised {
             // DRBD 8 puts the current generation in the bitmap's place, whatever was there.
             replica.peers.values_mut().for_each(|link| link.base = 0);
-        } else if !v9 && replica.needs_no_fence() {
+        } else if is_unfenced {
             replica.disks.fill(Disk::UpToDate);
         }
         replica.role = Role::Primary;
@@ -499,7 +536,12 @@ impl Fleet {
             link.discard = false;
         }
         let is_alone = replica.connected().count() < replica.peers.len();
-        if v9 && !force {
+        if v9 && (is_forced || is_unfenced) {
+            if is_raised || is_unfenced {
+                self.raise_consistent_peers(host, resource);
+            }
+            self.begin_forced_generation(host, resource);
+        } else if v9 {
             replica.bump_on_write = is_fresh;
         } else if is_fresh || (is_alone && is_raised) {
             self.begin_generation(host, resource);
@@ -539,10 +581,8 @@ impl Fleet {
         {
             return Some(Refusal::TwoPrimaries);
         }
-        let is_v9 = self.host(host).drbd == DrbdVersion::V9;
-        let has_data = replica.is_up_to_date()
-            || replica.has_good_peer()
-            || !is_v9 && replica.needs_no_fence();
+        let has_data =
+            replica.is_up_to_date() || replica.has_good_peer() || replica.needs_no_fence();
         if !has_data && (!force || replica.is_diskless()) {
             return Some(Refusal::NoUpToDate);
         }

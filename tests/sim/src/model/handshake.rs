@@ -30,6 +30,13 @@ impl End<'_> {
         links.any(|(_, link)| link.seen_role == Role::Primary)
     }
 
+    /// How good the state of its disk is; more is better.
+    fn rank(&self) -> usize {
+        let states = [Disk::Inconsistent, Disk::Outdated, Disk::Consistent];
+        let worst = states.iter().position(|it| self.replica.disks.contains(it));
+        worst.unwrap_or(states.len())
+    }
+
     fn is_whole(&self) -> bool {
         let mut disks = self.replica.disks.iter();
         disks.all(|disk| matches!(disk, Disk::UpToDate | Disk::Consistent))
@@ -70,6 +77,30 @@ fn loser_by_policy<'a>(ends: &'a [End<'a>; 2]) -> Option<&'a End<'a>> {
     }
 }
 
+/// DRBD 9: the target of a resync between two disks of one generation (`drbd_uuid_compare`). Neither
+/// the data nor the marks in the bitmaps count.
+fn target_within_generation<'a>(ends: &'a [End<'a>; 2]) -> Option<&'a End<'a>> {
+    // One still has a bitmap UUID for the other, which got the generation from a third host.
+    only(ends, |end| !end.replica.has_gone_on_without(end.peer))
+        .or_else(|| only(ends, |end| end.replica.disks.contains(&Disk::Inconsistent)))
+        .or_else(|| target_after_crash(ends))
+}
+
+/// DRBD 9: a crashed Primary gets the data of a peer that has stayed up. If both were off, it is the
+/// source (rule `both-off`). The states of the disks and the roles come before that.
+fn target_after_crash<'a>(ends: &'a [End<'a>; 2]) -> Option<&'a End<'a>> {
+    let has_crashed = |end: &End<'_>| end.replica.crashed && !end.link().was_lost;
+    if !ends.iter().any(has_crashed) || ends.iter().all(End::is_primary) {
+        return None;
+    }
+    let worst = ends[0].rank().min(ends[1].rank());
+    only(ends, |end| end.rank() == worst)
+        .or_else(|| only(ends, |end| !end.is_primary()))
+        .or_else(|| only(ends, |end| !end.link().was_lost))
+        .or_else(|| only(ends, |end| !end.replica.crashed))
+        .or(ends.first())
+}
+
 /// Why their roles and options do not go together.
 fn conflict(ends: &[End<'_>; 2]) -> Option<&'static str> {
     if ends[0].allows_two() != ends[1].allows_two() {
@@ -107,17 +138,18 @@ impl Fleet {
             let exposed = self.exposed_by_primary(end.peer, resource);
             !end.replica.is_diskless() && exposed.is_some_and(|it| it != end.replica.current)
         });
+        let is_v9 = self.host(a).drbd == DrbdVersion::V9;
         // `receive_uuids`: "Can only connect to data with current UUID".
-        if meets_other_data && self.host(a).drbd != DrbdVersion::V9 {
+        if meets_other_data && !is_v9 {
             return self.refuse_connection(resource, a, b, "the Primary has seen other data");
         }
         // A diskless replica is neither the source nor the target of a resync.
         let are_compared = !ends.iter().any(|end| end.replica.is_diskless());
-        let older = match self.compare(resource, a, b) {
+        let comparison = self.compare(resource, a, b);
+        let older = match comparison {
             _ if !are_compared => None,
-            // A third replica has passed the generation on, and the Primary has written since. Its
-            // bitmap has those blocks.
-            Comparison::Same if ends[0].replica.data != ends[1].replica.data => {
+            // DRBD 8: the bitmap of the one that has written has those blocks.
+            Comparison::Same if !is_v9 && ends[0].replica.data != ends[1].replica.data => {
                 only(&ends, |end| end.link().written == 0)
             }
             Comparison::Same => None,
@@ -131,26 +163,42 @@ impl Fleet {
         if older.is_some_and(End::is_primary) {
             return self.refuse_connection(resource, a, b, "the older end is Primary");
         }
-        // Both have the same generation, but one lacks blocks (after an interrupted resync, or with
-        // a new disk).
-        let target = older.or(only(&ends, |end| !end.is_whole()).filter(|_| are_compared));
+        let target = match older {
+            None if are_compared && is_v9 => target_within_generation(&ends),
+            // One lacks blocks, after an interrupted resync or with a new disk.
+            None if are_compared => only(&ends, |end| !end.is_whole()),
+            older => older,
+        };
         for end in &ends {
             self.meet_diskless_primary(end.host, resource, end.peer);
             let replica = self.replica_mut(end.host, resource).expect("a replica");
-            replica.crashed &= !are_compared;
+            replica.crashed &= is_v9 || !are_compared;
             let link = replica.peers.get_mut(end.peer).expect("a connection");
             link.state = Connection::Connected;
             link.replication = Replication::Established;
             link.discard = false;
             link.suspended = false;
             link.silent_since = None;
-            if target.is_none() {
-                link.clear_bitmap();
+            if target.is_none() && is_v9 && are_compared {
+                // "cleared bm UUID and bitmap": the marks go, and nothing is copied.
+                link.differing = 0;
+                if ends
+                    .iter()
+                    .any(|it| it.replica.disks.contains(&Disk::Consistent))
+                {
+                    replace(&mut replica.disks, &Disk::Outdated, &Disk::Consistent);
+                }
+            }
+            if target.is_none() && (are_compared || !is_v9) {
+                replica.clear_bitmap(end.peer);
             }
         }
         self.log(format!("{a}–{b}: {resource} connected"));
         match target {
-            Some(target) => self.begin_sync(resource, target.peer, target.host),
+            Some(target) if comparison == Comparison::SplitBrain => {
+                self.begin_sync(resource, target.peer, target.host)
+            }
+            Some(target) => self.begin_automatic_sync(resource, target.peer, target.host),
             None => self.refresh_seen(),
         }
     }

@@ -8,6 +8,7 @@ mod disks;
 pub mod domu_config;
 pub mod drbd;
 pub mod fencing;
+mod generations;
 mod handshake;
 pub mod hosts;
 pub mod links;
@@ -17,6 +18,7 @@ pub mod stacked;
 pub mod sync;
 pub mod time;
 mod verify;
+pub mod writes;
 pub mod xen;
 
 use crate::faults::is_meant;

@@ -4,7 +4,7 @@
 //! writes without a peer begins a new one: DRBD 8 when the peer is lost, DRBD 9 with the first
 //! read or write. When two replicas connect, they compare their generations.
 
-use crate::model::drbd::{JUST_CREATED, replace};
+use crate::model::drbd::{ACTIVITY_LOG_EXTENT, JUST_CREATED, SIZE, replace};
 use crate::model::{Fleet, Millis, PeerLink, Quirk};
 use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Replication, Role};
 
@@ -14,7 +14,7 @@ pub const NOTICE: Millis = 10_000;
 /// DRBD 8 adds this to the bitmap's generation when a resync begins (`UUID_NEW_BM_OFFSET`).
 const NEW_BITMAP_OFFSET: u64 = 1 << 48;
 
-/// The result of comparing the generations of two replicas.
+/// The result of comparing two replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Comparison {
     Same,
@@ -55,6 +55,7 @@ impl Fleet {
             return;
         }
         link.state = Connection::Connecting;
+        link.was_lost = true;
         link.forget();
         self.log(format!("{host}: {resource} lost {peer}"));
         self.count_votes();
@@ -68,8 +69,8 @@ impl Fleet {
     pub(crate) fn write_without_peer(&mut self, host: &str, resource: &str, peer: &str) {
         let v9 = self.host(host).drbd == DrbdVersion::V9;
         let is_client = self.is_client(peer, resource);
-        let link = self.link_mut(host, resource, peer);
-        if is_client || link.is_none_or(|link| link.base != 0) {
+        let replica = self.replica(host, resource);
+        if is_client || replica.is_none_or(|it| !v9 && it.has_gone_on_without(peer)) {
             return;
         }
         if v9 {
@@ -86,54 +87,11 @@ impl Fleet {
         }
     }
 
-    /// The peers with a disk that are not connected to this host.
-    fn absent_disks(&self, host: &str, resource: &str) -> Vec<String> {
-        let replica = self.replica(host, resource);
-        let links = replica.into_iter().flat_map(|replica| &replica.peers);
-        links
-            .filter(|(_, link)| link.state != Connection::Connected)
-            .map(|(peer, _)| peer.clone())
-            .filter(|peer| !self.is_client(peer, resource))
-            .collect()
-    }
-
-    /// A peer with a disk is absent, and no generation has begun without it yet.
-    pub(crate) fn misses_a_peer_anew(&self, host: &str, resource: &str) -> bool {
-        let replica = self.replica(host, resource).expect("a replica");
-        let absent = self.absent_disks(host, resource);
-        absent.iter().any(|peer| replica.peers[peer].base == 0)
-    }
-
     /// This host and its connected peers: those that get its writes.
-    fn partition(&self, host: &str, resource: &str) -> Vec<String> {
+    pub(crate) fn partition(&self, host: &str, resource: &str) -> Vec<String> {
         let replica = self.replica(host, resource).expect("a replica");
         let peers = replica.connected().map(|(peer, _)| peer.clone());
         peers.chain([host.to_string()]).collect()
-    }
-
-    /// Starts a new data generation on a Primary and its connected peers.
-    pub(crate) fn begin_generation(&mut self, host: &str, resource: &str) {
-        let fresh = self.fresh_generation();
-        let absent = self.absent_disks(host, resource);
-        for member in self.partition(host, resource) {
-            let replica = self.replica_mut(&member, resource).expect("a replica");
-            // A new disk gets its generations with the resync.
-            let is_unfilled = !replica.is_up_to_date() && replica.current == JUST_CREATED;
-            let has_no_meta_data = replica.broken || replica.blank || is_unfilled;
-            if has_no_meta_data || member != host && !replica.is_up_to_date() {
-                continue;
-            }
-            let old = std::mem::replace(&mut replica.current, fresh);
-            replica.history.push(old);
-            replica.bump_on_write = false;
-            for (peer, link) in &mut replica.peers {
-                if absent.contains(peer) && link.base == 0 {
-                    link.base = old;
-                }
-            }
-        }
-        self.follow_generations();
-        self.log(format!("{host}: {resource} new data generation"));
     }
 
     /// A read or a write reaches DRBD. False if it blocks or fails.
@@ -165,11 +123,18 @@ impl Fleet {
         guest: &str,
         beat: u64,
     ) -> bool {
+        let distrusted = self.distrusted_peers(host, resource);
         if !self.request(host, resource) {
             return false;
         }
-        let absent = self.absent_disks(host, resource);
-        for member in self.partition(host, resource) {
+        let mut absent = self.absent_disks(host, resource);
+        absent.extend(distrusted);
+        let writer = self.replica_mut(host, resource).expect("a replica");
+        let number = writer.issued;
+        writer.issued += 1;
+        let mut members = self.partition(host, resource);
+        members.retain(|member| !absent.contains(member));
+        for member in members {
             let replica = self.replica_mut(&member, resource).expect("a replica");
             if replica
                 .disks
@@ -179,6 +144,7 @@ impl Fleet {
                 continue;
             }
             replica.data[volume].insert(guest.to_string(), beat);
+            replica.writes.add(host, number);
             for (peer, link) in &mut replica.peers {
                 if absent.contains(peer) {
                     link.written += 1;
@@ -333,6 +299,7 @@ impl Fleet {
         self.settle_disks();
     }
 
+    /// Compares two disks as DRBD does, by their generations.
     pub fn compare(&self, resource: &str, a: &str, b: &str) -> Comparison {
         let (Some(first), Some(second)) = (self.replica(a, resource), self.replica(b, resource))
         else {
@@ -340,12 +307,45 @@ impl Fleet {
         };
         if first.current == second.current {
             Comparison::Same
-        } else if second.current == JUST_CREATED || first.history.contains(&second.current) {
+        } else if first.is_entangled_with(second) {
+            // `drbd_uuid_compare`, rule `history-both`.
+            Comparison::SplitBrain
+        } else if second.current == JUST_CREATED || first.ancestors.contains(&second.current) {
             Comparison::FirstNewer
-        } else if first.current == JUST_CREATED || second.history.contains(&first.current) {
+        } else if first.current == JUST_CREATED || second.ancestors.contains(&first.current) {
             Comparison::SecondNewer
         } else {
             Comparison::SplitBrain
+        }
+    }
+
+    /// Starts a resync that DRBD has decided on by itself. If no bitmap of the source counts from the
+    /// target's generation, DRBD 9 marks the whole disk (rule `history-self`).
+    pub(crate) fn begin_automatic_sync(&mut self, resource: &str, source: &str, target: &str) {
+        self.check_overwrite(resource, source, target);
+        let is_v9 = self.host(source).drbd == DrbdVersion::V9;
+        let old = self.replica(target, resource).expect("a replica").current;
+        let from = self.replica_mut(source, resource).expect("a replica");
+        if is_v9 && ![JUST_CREATED, from.current].contains(&old) && !from.has_bitmap_since(old) {
+            from.set_base(target, old);
+            for (host, peer) in [(source, target), (target, source)] {
+                self.link_mut(host, resource, peer)
+                    .expect("a peer")
+                    .differing = SIZE - ACTIVITY_LOG_EXTENT;
+            }
+        }
+        self.begin_sync(resource, source, target);
+    }
+
+    /// `drbdadm invalidate-remote`. A Primary of DRBD 9 also begins a generation, because it loses
+    /// a good disk.
+    pub fn invalidate_peer(&mut self, host: &str, resource: &str, peer: &str) {
+        self.begin_sync(resource, host, peer);
+        let is_primary = self
+            .replica(host, resource)
+            .is_some_and(|it| it.role == Role::Primary);
+        if is_primary && self.host(host).drbd == DrbdVersion::V9 {
+            self.begin_generation(host, resource);
         }
     }
 
@@ -353,7 +353,10 @@ impl Fleet {
     pub fn begin_sync(&mut self, resource: &str, source: &str, target: &str) {
         let takes = self.resource(resource).map_or(0, |r| r.sync_takes);
         let until = self.clock + takes;
+        let absent = self.absent_disks(target, resource);
         if let Some(replica) = self.replica_mut(target, resource) {
+            // `drbd_uuid_resync_starting`
+            replica.start_bitmaps(&absent);
             replica
                 .disks
                 .iter_mut()
@@ -411,12 +414,19 @@ impl Fleet {
                     let due = link.sync_until.is_some_and(|t| t <= self.clock)
                         && link.silent_since.is_none();
                     if link.replication == Replication::SyncTarget && due {
-                        over.push((resource.name.clone(), peer.clone(), host.clone()));
+                        over.push((
+                            link.differing,
+                            resource.name.clone(),
+                            peer.clone(),
+                            host.clone(),
+                        ));
                     }
                 }
             }
         }
-        for (resource, source, target) in over {
+        // Of two resyncs to one disk, DRBD 9 runs the shorter one.
+        over.sort_by_key(|(marks, ..)| *marks);
+        for (marks, resource, source, target) in over {
             let Some(from) = self.replica(&source, &resource).cloned() else {
                 continue;
             };
@@ -424,9 +434,10 @@ impl Fleet {
             if link.is_none_or(|link| link.sync_until.is_none_or(|t| t > clock)) {
                 continue;
             }
+            let absent = self.absent_disks(&target, &resource);
             if let Some(to) = self.replica_mut(&target, &resource) {
-                to.current = from.current;
-                to.history = from.history;
+                to.inherit_generations(&from, &absent);
+                to.writes = from.writes;
                 to.data = from.data;
                 to.corrupt = from.corrupt;
                 let state = if from.disks.contains(&Disk::Consistent) {
@@ -437,26 +448,19 @@ impl Fleet {
                 replace(&mut to.disks, &Disk::Inconsistent, &state);
                 to.bump_on_write = false;
                 to.crashed = false;
-                // What a third host lacks of the source, it now lacks of the target.
-                for (third, link) in &mut to.peers {
-                    if let Some(theirs) = from.peers.get(third)
-                        && link.state != Connection::Connected
-                    {
-                        (link.base, link.written) = (theirs.base, theirs.written);
-                    }
-                }
             }
             for (h, p) in [(&source, &target), (&target, &source)] {
                 if let Some(link) = self.link_mut(h, &resource, p) {
                     link.replication = Replication::Established;
                     link.sync_until = None;
                     link.differing = 0;
-                    link.clear_bitmap();
                 }
+                self.clear_bitmap(h, &resource, p);
             }
             self.tell_thirds_of_resync(&resource, &source, &target);
             self.log(format!("{source}–{target}: {resource} resync is over"));
-            self.cancel_other_syncs(&resource, &target);
+            self.cancel_other_syncs(&resource, &target, marks);
+            self.offer_resync(&resource, &target);
             self.call_handler("after-resync-target", &target, &resource, &source);
         }
     }
@@ -479,34 +483,66 @@ impl Fleet {
                 _ => follows_source,
             };
             if is_told {
-                link.clear_bitmap();
+                replica.clear_bitmap(target);
             }
         }
     }
 
     /// DRBD 9 runs one resync to a disk at a time, and drops the others when that has ended
     /// (`drbd_sender.c`, `__cancel_other_resyncs`). If the data differ, the two compare it again.
-    fn cancel_other_syncs(&mut self, resource: &str, target: &str) {
+    ///
+    /// The marks of a dropped resync stay, as far as they exceed those that were `copied`.
+    fn cancel_other_syncs(&mut self, resource: &str, target: &str, copied: u64) {
         let replica = self.replica(target, resource).expect("a replica");
         let links = replica.connected();
         let links = links.filter(|(_, link)| link.replication == Replication::SyncTarget);
         let sources: Vec<String> = links.map(|(peer, _)| peer.clone()).collect();
         for source in sources {
-            let data = |host| self.replica(host, resource).map(|it| &it.data);
-            let is_equal = self.compare(resource, &source, target) == Comparison::Same
-                && data(&source) == data(target);
+            let [from, to] =
+                [&source, target].map(|it| self.replica(it, resource).expect("a replica"));
+            let is_equal =
+                (from.current == to.current || from.is_entangled_with(to)) && from.data == to.data;
             for (host, peer) in [(source.as_str(), target), (target, &source)] {
                 if let Some(link) = self.link_mut(host, resource, peer) {
                     link.replication = Replication::Established;
                     link.sync_until = None;
-                    if is_equal {
-                        link.clear_bitmap();
-                    }
+                    link.differing = link.differing.saturating_sub(copied);
+                }
+                if is_equal {
+                    self.clear_bitmap(host, resource, peer);
                 }
             }
             if !is_equal {
                 self.handshake(resource, &source, target);
             }
+        }
+    }
+
+    /// After its own resync, a host that sees no Primary brings peers of an older generation up to
+    /// date (`UUID_FLAG_GOT_STABLE`).
+    fn offer_resync(&mut self, resource: &str, host: &str) {
+        let replica = self.replica(host, resource).expect("a replica");
+        let mut older = Vec::new();
+        for (peer, link) in replica.connected() {
+            if link.seen_role == Role::Primary {
+                return;
+            }
+            let is_idle = link.is_heard() && link.replication == Replication::Established;
+            if is_idle
+                && link.is_up_to_date()
+                && self.compare(resource, host, peer) == Comparison::FirstNewer
+            {
+                older.push(peer.clone());
+            }
+        }
+        for peer in older {
+            self.begin_automatic_sync(resource, host, &peer);
+        }
+    }
+
+    fn clear_bitmap(&mut self, host: &str, resource: &str, peer: &str) {
+        if let Some(replica) = self.replica_mut(host, resource) {
+            replica.clear_bitmap(peer);
         }
     }
 

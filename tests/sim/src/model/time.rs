@@ -77,6 +77,15 @@ impl Fleet {
                         domain.guest
                     ),
                 );
+            } else if let Some(peer) = self.peer_with_more_writes(host, resource) {
+                let guest = &domain.guest;
+                let text =
+                    format!("{guest} executes on {host}, whose {resource} lacks writes of {peer}");
+                self.add_finding(
+                    Kind::StaleData,
+                    &format!("{guest}/{host}/{resource}"),
+                    &text,
+                );
             }
         }
         let beat = domain.beat.max(acknowledged) + 1;

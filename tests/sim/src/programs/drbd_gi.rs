@@ -64,13 +64,17 @@ impl MetaData<'_> {
         let bases: Vec<u64> = replica.peers.values().map(|link| link.base & !1).collect();
         let is_marked = self.version != DrbdVersion::V9 || bases.iter().any(|base| *base != 0);
         let role_bit = u64::from(replica.role == Role::Primary && is_marked);
-        let newest_first = replica.history.iter().rev().copied();
-        let mut history = newest_first.filter(|old| !bases.contains(old));
+        let history: Vec<u64> = if self.version == DrbdVersion::V9 {
+            replica.history.clone()
+        } else {
+            let newest_first = replica.ancestors.iter().rev().copied();
+            newest_first.filter(|old| !bases.contains(old)).collect()
+        };
         let generations = [
             replica.current | role_bit,
             replica.peers[self.peer].base,
-            history.next().unwrap_or(0),
-            history.next().unwrap_or(0),
+            history.first().copied().unwrap_or(0),
+            history.get(1).copied().unwrap_or(0),
         ];
         // Each volume has generations of its own.
         generations.map(|uuid| match uuid {

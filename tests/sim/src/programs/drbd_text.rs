@@ -2,12 +2,10 @@
 //!
 //! The formats are those of `drbdsetup.c` and `drbd_proc.c`, and are compared with recordings.
 
+use crate::model::drbd::SIZE;
 use crate::model::{Fleet, PeerLink, Replica, Resource};
 use serde_json::{Value, json};
 use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Replication, Role};
-
-/// Of every volume, in KiB.
-const SIZE: u64 = 65496;
 
 pub fn kernel_version(generation: DrbdVersion) -> &'static str {
     match generation {

@@ -156,7 +156,7 @@ fn action(
         }
         "invalidate-remote" => {
             for peer in peers_of(f, host, target) {
-                f.begin_sync(name, host, &peer);
+                f.invalidate_peer(host, name, &peer);
             }
             Printed::ok("")
         }

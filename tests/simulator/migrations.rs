@@ -1,7 +1,7 @@
 //! How `xl migrate` ends after a failure at each stage.
 
-use crate::tests::*;
-use crate::{Action, Quirk, Stage, When};
+use crate::*;
+use sim::{Action, Quirk, Stage, When};
 
 const A: &str = "dom0-a";
 const B: &str = "dom0-b";
@@ -49,7 +49,7 @@ fn success_is_told_as_recorded() {
     assert_eq!(
         plain(&ran.err),
         plain(include_str!(
-            "../../../recorded/lab/xl417-migrate-success.stderr.txt"
+            "../recorded/lab/xl417-migrate-success.stderr.txt"
         ))
     );
     assert_eq!(
@@ -70,7 +70,7 @@ fn a_target_that_may_not_promote_lets_the_sender_resume() {
     assert_eq!(
         plain(&ran.err),
         plain(include_str!(
-            "../../../recorded/lab/xl417-migrate-disk-refused.stderr.txt"
+            "../recorded/lab/xl417-migrate-disk-refused.stderr.txt"
         ))
     );
     assert_eq!(
@@ -87,7 +87,7 @@ fn a_namesake_at_the_target_is_found_after_go() {
     let ran = migrate(&lab);
     assert_eq!(ran.code, 1);
     // In the recording, the second message begins on the line of the first.
-    let recorded = include_str!("../../../recorded/lab/xl417-migrate-name-taken.stderr.txt")
+    let recorded = include_str!("../recorded/lab/xl417-migrate-name-taken.stderr.txt")
         .replace("exists.migration", "exists.\nmigration");
     assert_eq!(plain(&ran.err), plain(&recorded));
     assert_eq!(names(&lab, A), ["pvh1 -b----"]);
@@ -329,7 +329,7 @@ fn after_go_the_sender_does_not_know() {
     }
     // Before Xen 4.7, this case has an exit code of its own.
     let lab = at(Stage::Unpaused, cut());
-    lab.with(|f| f.host_mut(A).xl = Some(crate::Version::new(4, 6)));
+    lab.with(|f| f.host_mut(A).xl = Some(sim::Version::new(4, 6)));
     assert_eq!(migrate(&lab).code, 7);
 }
 
@@ -343,7 +343,7 @@ fn the_sender_dies_after_go() {
         migrate(&lab);
         assert_eq!(names(&lab, B), ["pvh1 -b----"], "{action:?}");
         lab.pass(15_000);
-        assert!(lab.findings().iter().all(|f| f.kind != crate::Kind::TwoRun));
+        assert!(lab.findings().iter().all(|f| f.kind != sim::Kind::TwoRun));
     }
     let lab = at(Stage::Reported, Action::KillSender("pvh1".into()));
     migrate(&lab);

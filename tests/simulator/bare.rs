@@ -1,8 +1,8 @@
 //! Hosts with nothing but the resource `r0`, as in the measurements with bare DRBD.
 
-use crate::Lab;
-use crate::model::Conf;
-use crate::tests::*;
+use crate::*;
+use sim::Lab;
+use sim::model::Conf;
 use xen_drbd::core::drbd::Fencing;
 
 pub const A: &str = "dom0-a";

@@ -1,6 +1,7 @@
 //! Compares the simulator with recordings and measurements of real hosts.
 
 mod bare;
+mod dead_host;
 mod drbd_rules;
 mod drbd_troubles;
 mod lone_boot;
@@ -10,7 +11,7 @@ mod output;
 mod system;
 mod three_replicas;
 
-use crate::{DiskForm, Lab, Ran};
+use sim::{DiskForm, Lab, Ran};
 use xen_drbd::core::drbd::DrbdVersion;
 use xen_drbd::core::xen::Toolstack;
 

@@ -1,7 +1,7 @@
 //! One of two hosts boots alone, as measured with DRBD 8.4.11 and 9.2.16. B is the survivor.
 
-use crate::tests::bare::*;
-use crate::tests::*;
+use crate::bare::*;
+use crate::*;
 
 const VERSIONS: [DrbdVersion; 2] = [DrbdVersion::V84, DrbdVersion::V9];
 

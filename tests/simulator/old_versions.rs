@@ -1,8 +1,8 @@
 //! `xm`, DRBD 8.3, and DRBD 9 with three hosts.
 
-use crate::model::Conf;
-use crate::tests::*;
-use crate::{Action, Kind, Quirk, Stage, When};
+use crate::*;
+use sim::model::Conf;
+use sim::{Action, Kind, Quirk, Stage, When};
 use xen_drbd::core::drbd::{Fencing, Role};
 use xen_drbd::system::System as _;
 

@@ -1,6 +1,6 @@
 //! Compares output and exit codes with the recordings, line by line.
 
-use crate::tests::*;
+use crate::*;
 use xen_drbd::core::drbd::Disk;
 
 #[test]
@@ -26,15 +26,15 @@ fn drbd_8_4_connected_and_primary_is_shown_as_recorded() {
     );
     assert_eq!(
         out(&lab, "dom0-b", "drbdsetup events2 --now"),
-        include_str!("../../../recorded/lab/drbd84-events2-peer-primary.txt")
+        include_str!("../recorded/lab/drbd84-events2-peer-primary.txt")
     );
     assert_eq!(
         out(&lab, "dom0-a", "cat /proc/drbd"),
-        include_str!("../../../recorded/lab/drbd84-proc-primary.txt")
+        include_str!("../recorded/lab/drbd84-proc-primary.txt")
     );
     assert_eq!(
         out(&lab, "dom0-a", "drbdsetup show r0"),
-        include_str!("../../../recorded/lab/drbd84-show.txt")
+        include_str!("../recorded/lab/drbd84-show.txt")
     );
 }
 
@@ -90,7 +90,7 @@ fn drbd_8_4_configuration_is_printed_as_recorded() {
     let lab = recorded_pair(DrbdVersion::V84, Toolstack::Xl, DiskForm::Script);
     assert_eq!(
         out(&lab, "dom0-a", "drbdadm dump-xml r0"),
-        include_str!("../../../recorded/lab/drbd84-dump-xml.txt")
+        include_str!("../recorded/lab/drbd84-dump-xml.txt")
     );
     assert_eq!(out(&lab, "dom0-a", "drbdadm sh-resources"), "r0\n");
     assert_eq!(out(&lab, "dom0-a", "drbdadm sh-dev r0"), "/dev/drbd0\n");
@@ -126,16 +126,16 @@ fn drbd_9_is_shown_as_recorded() {
     );
     assert_eq!(
         out(&lab, "dom0-b", "drbdsetup events2 --now r0"),
-        include_str!("../../../recorded/lab/drbd9-events2-peer-primary.txt")
+        include_str!("../recorded/lab/drbd9-events2-peer-primary.txt")
     );
     assert_eq!(
         out(&lab, "dom0-a", "drbdsetup show r0"),
-        include_str!("../../../recorded/lab/drbd9-show.txt")
+        include_str!("../recorded/lab/drbd9-show.txt")
     );
     let squeeze = |text: &str| serde_json::from_str::<serde_json::Value>(text).unwrap();
     let mut ours = squeeze(&out(&lab, "dom0-b", "drbdsetup status r0 --json"));
     let mut theirs = squeeze(include_str!(
-        "../../../recorded/lab/drbd9-status-peer-primary.json"
+        "../recorded/lab/drbd9-status-peer-primary.json"
     ));
     for value in [&mut ours, &mut theirs] {
         // The model does not count bytes.

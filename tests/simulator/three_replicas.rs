@@ -1,8 +1,8 @@
 //! What DRBD 9.2.16 allows two of three hosts, as measured. Results in threes are for fencing only,
 //! a quorum only, and both.
 
-use crate::tests::bare::*;
-use crate::tests::*;
+use crate::bare::*;
+use crate::*;
 
 fn three() -> [Bare; 3] {
     [(true, false), (false, true), (true, true)]

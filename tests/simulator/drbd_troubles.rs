@@ -1,9 +1,9 @@
 //! Failed disks, suspended I/O, resyncs that stand still, and a link that fails between two
 //! Primaries. These rules were read in DRBD's source.
 
-use crate::Quirk;
-use crate::tests::bare::*;
-use crate::tests::*;
+use crate::bare::*;
+use crate::*;
+use sim::Quirk;
 
 fn pair(version: DrbdVersion) -> Bare {
     Bare::new(version, &[A, B], conf(true, false))
@@ -135,7 +135,7 @@ fn suspended_io_is_shown_and_holds_writes_back() {
         it.lead(A);
         it.adm(A, "suspend-io");
         assert!(!it.writes(A) && it.shows(A, "suspended:user"));
-        let proc_drbd = it.0.with(|f| crate::programs::drbd_text::proc_drbd(f, A));
+        let proc_drbd = it.0.with(|f| sim::programs::drbd_text::proc_drbd(f, A));
         assert_eq!(proc_drbd.contains(" s-----"), version == DrbdVersion::V84);
         it.adm(A, "resume-io");
         assert!(it.writes(A) && it.shows(A, "suspended:no"));

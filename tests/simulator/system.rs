@@ -1,8 +1,8 @@
 //! Tests of the trait `System`: killed processes, locks, files, ssh with its forced command,
 //! limits.
 
-use crate::tests::*;
-use crate::{Action, Phase, Quirk, SimSystem, Stage, When};
+use crate::*;
+use sim::{Action, Phase, Quirk, SimSystem, Stage, When};
 use std::path::Path;
 use std::time::Duration;
 use xen_drbd::host::context::Environment;

@@ -1,7 +1,7 @@
 //! When DRBD 8.4 and 9 allow a promotion. The rows are those of the measurements on real hosts.
 
-use crate::Kind;
-use crate::tests::*;
+use crate::*;
+use sim::Kind;
 
 const A: &str = "dom0-a";
 const B: &str = "dom0-b";
