@@ -12,6 +12,14 @@ fn failover(it: &Bare) {
     assert!(it.writes(B));
 }
 
+/// DRBD 9 keeps the first generation of a disk out of its history.
+fn failover_after_an_outage(it: &Bare) {
+    standby_loses_power(it);
+    it.boot(A);
+    it.adm(B, "secondary");
+    failover(it);
+}
+
 fn standby_stops(it: &Bare) {
     it.lead(B);
     it.adm(A, "down");
@@ -137,7 +145,7 @@ fn the_flags_are_those_of_the_recordings() {
 #[test]
 fn the_bitmap_has_the_dead_hosts_generation_until_the_two_connect() {
     for version in VERSIONS {
-        let it = booted_apart(version, true, failover);
+        let it = booted_apart(version, true, failover_after_an_outage);
         let generations = it.adm(B, "get-gi")[..67].to_string();
         assert_eq!(generations[17..33], it.adm(A, "get-gi")[..16]);
         it.lead(B);
