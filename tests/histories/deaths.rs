@@ -4,7 +4,7 @@ use crate::failure::{Rule, Verdict, fail};
 use crate::game::Game;
 use crate::site::{Domu, Keys};
 use crate::steps::{Comeback, Death, Pick};
-use crate::{obstacles, operator, play, service, truth};
+use crate::{obstacles, operator, play, replicas, service, truth};
 use sim::Ran;
 
 /// More would leave too little to do.
@@ -173,6 +173,7 @@ pub fn come_back(game: &mut Game<'_>, comeback: Comeback, pick: Pick) -> Verdict
     match comeback {
         Comeback::Rebalanced => come_back_and_rebalance(game, host, pick),
         Comeback::Unnoticed => come_back_unnoticed(game, host),
+        Comeback::InPowerFailure => come_back_in_power_failure(game, host),
         Comeback::CutOff => {
             cut_off(game, host)?;
             play::boot(game, host)?;
@@ -202,9 +203,24 @@ fn come_back_and_rebalance(game: &mut Game<'_>, host: &str, pick: Pick) -> Verdi
         if let Some(why) = operator::disorder(game).or(exit) {
             let what = format!("after a return, `rebalance` exits with {}; {why}", ran.code);
             game.note(fail(Rule::Service, what, &[&ran]));
+        } else {
+            game.note(replicas::judge_marks(game));
         }
     }
     Ok(())
+}
+
+/// The host meets a survivor that was only a standby, and neither has been up meanwhile.
+fn come_back_in_power_failure(game: &mut Game<'_>, host: &str) -> Verdict {
+    let domus = game.site.domus.iter();
+    let places: Vec<&str> = domus.filter_map(|domu| game.runs_on(domu)).collect();
+    let mut survivors = game.hosts_on();
+    survivors.sort_by_key(|it| places.contains(it));
+    for survivor in &survivors {
+        game.play(format!("power off {survivor}"))?;
+    }
+    play::boot(game, host)?;
+    survivors.iter().try_for_each(|it| play::boot(game, it))
 }
 
 /// Only DRBD sees the host. It takes the guests and is cut off, and the survivors still have the word.

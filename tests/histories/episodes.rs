@@ -12,6 +12,8 @@ pub fn any_steps() -> impl Strategy<Value = Vec<Step>> {
         36 => any_step().prop_map(|step| vec![step]),
         6 => any_hindered_move(),
         1 => any_command_across_a_cut(),
+        1 => any_cut_at_the_handover(),
+        2 => any_short_death(),
         1 => any_death_after_a_cut(),
         3 => any_life_without_a_host(),
         2 => any_maintenance_after_a_loss(),
@@ -83,6 +85,47 @@ fn any_command_across_a_cut() -> impl Strategy<Value = Vec<Step>> {
     })
 }
 
+/// A link fails while a migration has two Primaries, and is repaired.
+fn any_cut_at_the_handover() -> impl Strategy<Value = Vec<Step>> {
+    let stage = select(vec!["Ready", "Go", "Unpaused"]);
+    (any_target(), stage, any_pick()).prop_map(|(target, stage, host)| {
+        let cut = Accident {
+            moment: Moment::Stage(stage),
+            host,
+            what: Interruption::Fault(Fault::Cut("cut", "")),
+        };
+        let migration = Step::Type(Command::new(Verb::Migrate, target), Some(cut));
+        let (wait, recover) = (Step::Wait("40s"), undisturbed(Verb::Recover, target));
+        vec![
+            Step::Repair,
+            wait,
+            migration,
+            wait,
+            Step::Repair,
+            wait,
+            recover,
+        ]
+    })
+}
+
+/// The home of a domU dies and comes back. Meanwhile a survivor may get resyncs from the other.
+fn any_short_death() -> impl Strategy<Value = Vec<Step>> {
+    (any_pick(), 0..=2_usize, any_comeback()).prop_map(|(domu, boots, comeback)| {
+        let home = Target {
+            domu,
+            host: Pick::at(0),
+        };
+        let mut steps = vec![
+            Step::Repair,
+            Step::Wait("40s"),
+            Step::Die(home, Death::Said),
+        ];
+        steps.extend(vec![Step::Try(Service::StartAfterOthersBoot, domu); boots]);
+        steps.push(Step::ComeBack(comeback, domu));
+        steps
+    })
+}
+
 /// A host stops replicating and then dies, so that a failover may lose writes.
 fn any_death_after_a_cut() -> impl Strategy<Value = Vec<Step>> {
     let verb = select(vec![Verb::Failover, Verb::FailoverAll]);
@@ -110,6 +153,7 @@ fn any_life_without_a_host() -> impl Strategy<Value = Vec<Step>> {
     let service = select(vec![
         Service::Boot,
         Service::PowerFailure,
+        Service::StartAfterOthersBoot,
         Service::Start,
         Service::Create,
         Service::Migrate,
@@ -142,6 +186,7 @@ fn any_comeback() -> impl Strategy<Value = Comeback> {
     prop_oneof![
         3 => Just(Comeback::Rebalanced),
         2 => Just(Comeback::Unnoticed),
+        2 => Just(Comeback::InPowerFailure),
         1 => Just(Comeback::CutOff),
     ]
 }

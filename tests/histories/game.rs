@@ -6,7 +6,7 @@ use crate::site::{Domu, Site};
 use crate::situations::Situations;
 use crate::stops::Stops;
 use crate::words::Words;
-use crate::{caps, truth};
+use crate::{caps, replicas, truth};
 use sim::io_errors::IoErrors;
 use sim::{Finding, Fleet, Kind, Lab, Millis, Ran, script};
 use std::collections::BTreeSet;
@@ -127,9 +127,14 @@ impl<'a> Game<'a> {
 
     pub fn run(&mut self, host: &str, command: &str) -> Verdict<Ran> {
         let began = self.lab.clock();
+        let agreed = replicas::agreeing(self);
         let ran = self.perform(format!("{host}$ {command}"));
         let ran = ran.expect("a command has a result");
         self.judge_safety(Some(&ran))?;
+        if !self.was_disturbed {
+            self.note(replicas::judge_success(self, &ran, &agreed));
+            self.note(replicas::judge_connect(&ran));
+        }
         if self.lab.clock() - began > LONGEST_COMMAND {
             return fail(Rule::Result, format!("`{command}` does not end"), &[&ran]);
         }
@@ -238,12 +243,14 @@ impl<'a> Game<'a> {
             // It lacks what was written while the domU did not have it.
             Kind::StaleData if is_about(domu.added_resource()) => true,
             Kind::StaleData => {
-                let host = domu.hosts.iter().find(|host| text.contains(*host));
+                let host = domu
+                    .hosts
+                    .iter()
+                    .find(|host| text.contains(&format!("on {host}")));
                 is_at_risk || host.is_some_and(|host| self.losses.excuses_old_data(domu, host))
             }
-            Kind::SplitBrain | Kind::Overwritten => {
-                is_at_risk || self.losses.excuses_split_brain(domu)
-            }
+            Kind::SplitBrain => is_at_risk || self.losses.excuses_split_brain(domu),
+            Kind::Overwritten => is_at_risk || self.losses.excuses_overwrite(domu),
             // The copy that has arrived without its disks keeps no host from starting another.
             Kind::TwoRun => {
                 (self.unguarded.contains(domu.name) || self.lost_in_reboot.contains(domu.name))

@@ -12,25 +12,33 @@ type Place = (&'static str, &'static str);
 pub struct Losses {
     /// When the last line began, another host had data that these lacked.
     behind: BTreeSet<Place>,
+    /// When the last line began, another host had a generation that these lacked.
+    superseded: BTreeSet<Place>,
     /// When the last line began, DRBD did not call these `UpToDate`.
     known_as_old: BTreeSet<Place>,
     /// A failover has warned of the old data here, and the domU has not run on it yet.
     accepted: BTreeSet<Place>,
     /// The domU has run on it in this line. Each of its disks gives a finding.
     used: BTreeSet<Place>,
-    /// These may have a split brain, because a failover has passed over newer data.
+    /// These may have a split brain, because a failover has passed over a newer generation.
     forked: BTreeSet<&'static str>,
+    /// A failover has given up writes of these, which a resync may therefore overwrite.
+    given_up: BTreeSet<&'static str>,
 }
 
 impl Losses {
     /// Before each line.
     pub fn look(&mut self, site: &Site, fleet: &Fleet) {
         self.behind.clear();
+        self.superseded.clear();
         self.known_as_old.clear();
         for domu in &site.domus {
             for &host in &domu.hosts {
                 if truth::is_behind(fleet, domu, host) {
                     self.behind.insert((domu.name, host));
+                }
+                if truth::lacks_a_generation(fleet, domu, host) {
+                    self.superseded.insert((domu.name, host));
                 }
                 if !truth::is_up_to_date(fleet, domu, host) {
                     self.known_as_old.insert((domu.name, host));
@@ -50,6 +58,9 @@ impl Losses {
                 || !is_known_as_old && has_gone_on_while_stopped(ran, domu);
             if self.behind.contains(&place) && is_accepted {
                 self.accepted.insert(place);
+                self.given_up.insert(domu.name);
+            }
+            if self.superseded.contains(&place) && is_accepted {
                 self.forked.insert(domu.name);
             }
         }
@@ -67,12 +78,17 @@ impl Losses {
     }
 
     pub fn excuses_split_brain(&self, domu: &Domu) -> bool {
-        self.forked.contains(domu.name)
+        self.forked.contains(domu.name) || self.given_up.contains(domu.name)
+    }
+
+    pub fn excuses_overwrite(&self, domu: &Domu) -> bool {
+        self.given_up.contains(domu.name)
     }
 
     pub fn forget(&mut self, domu: &Domu) {
         self.accepted.retain(|(name, _)| *name != domu.name);
         self.forked.remove(domu.name);
+        self.given_up.remove(domu.name);
     }
 }
 

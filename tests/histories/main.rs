@@ -14,6 +14,7 @@ mod losses;
 mod obstacles;
 mod operator;
 mod play;
+mod replicas;
 mod reports;
 mod results;
 mod service;

@@ -7,8 +7,8 @@ use crate::steps::{
     Accident, Command, Fault, Interruption, Moment, Pick, Side, Step, Target, Verb,
 };
 use crate::{
-    caps, deaths, disks, hangs, obstacles, operator, reports, results, service, stops, thirds,
-    truth,
+    caps, deaths, disks, hangs, obstacles, operator, replicas, reports, results, service, stops,
+    thirds, truth,
 };
 use sim::model::Process;
 use sim::{Fleet, Ran};
@@ -65,6 +65,7 @@ pub fn history(game: &mut Game<'_>, steps: &[Step]) -> Verdict {
     let was_in_order = operator::disorder(game).is_none();
     let lines = game.script.len();
     operator::put_in_order(game)?;
+    game.note(replicas::judge_end(game));
     // The operator has only looked.
     if was_in_order && game.script.len() == lines + 1 {
         return Ok(());

@@ -58,12 +58,16 @@ pub fn judge(game: &mut Game<'_>, service: Service, pick: Pick) -> Verdict {
     if matches!(service, Service::Migrate | Service::MigrateCold) && !can_send {
         return Ok(());
     }
+    if let (Service::StartAfterOthersBoot, Some(other)) = (service, others.first()) {
+        play::power_cycle(game, &[other])?;
+        game.play("wait 7m")?;
+    }
     let commands = match (service, others.first()) {
         (Service::Boot, _) => return judge_boot(game, service, &promised, &[place]),
         (Service::PowerFailure, _) => {
             return judge_boot(game, service, &promised, &game.hosts_on());
         }
-        (Service::Start, _) => vec![
+        (Service::Start | Service::StartAfterOthersBoot, _) => vec![
             format!("xen-migrate stop {name}"),
             format!("xen-migrate start {name}"),
         ],

@@ -63,6 +63,8 @@ pub enum Service {
     Boot,
     /// All survivors do.
     PowerFailure,
+    /// The other survivor does, and then the domU is stopped and started.
+    StartAfterOthersBoot,
     Start,
     Create,
     Migrate,
@@ -73,6 +75,8 @@ pub enum Service {
 pub enum Comeback {
     Rebalanced,
     Unnoticed,
+    /// The survivors lose their power. It boots first, and those that ran a guest boot last.
+    InPowerFailure,
     /// It reaches no other host.
     CutOff,
 }

@@ -228,13 +228,25 @@ pub fn are_split(fleet: &Fleet, domu: &Domu, a: &str, b: &str) -> bool {
 pub fn is_behind(fleet: &Fleet, domu: &Domu, host: &str) -> bool {
     let last_write = fleet.acknowledged.get(domu.name).copied().unwrap_or(0);
     let lacks_data_of = |resource: &str, other: &str| {
-        let comparison = fleet.compare(resource, host, other);
+        let comparison = fleet.compare_data(resource, host, other);
         matches!(comparison, Comparison::SecondNewer | Comparison::SplitBrain)
     };
     domu.resources().iter().any(|resource| {
         fleet.read_beat(host, resource, 0, domu.name) < last_write
             || domu.hosts.iter().any(|it| lacks_data_of(resource, it))
     })
+}
+
+/// Whether another host has begun a generation that this one lacks, with or without a write.
+pub fn lacks_a_generation(fleet: &Fleet, domu: &Domu, host: &str) -> bool {
+    let lacks_that_of = |resource: &str, other: &str| {
+        let comparison = fleet.compare(resource, host, other);
+        matches!(comparison, Comparison::SecondNewer | Comparison::SplitBrain)
+    };
+    let resources = domu.resources();
+    resources
+        .iter()
+        .any(|resource| domu.hosts.iter().any(|it| lacks_that_of(resource, it)))
 }
 
 /// According to DRBD, which may not know better.
