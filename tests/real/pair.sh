@@ -22,7 +22,7 @@ has_wanted_memory() { # a|b
 # Boots the Dom0s that are off, at the same time.
 power_on() { # [--fresh]
 	local host option pid pids=() code=0
-	for host in a b; do
+	for host in $REAL_HOSTS; do
 		! alive "$host" || continue
 		option=$(memory_option "$host")
 		"$here/up" "$@" ${option:+"$option"} "$host" 9>&- &
@@ -32,16 +32,24 @@ power_on() { # [--fresh]
 	return $code
 }
 
+# The Dom0s were made for as many as this story needs.
+has_wanted_hosts() { [ "$(cat "$RUN/hosts" 2>/dev/null)" = "$REAL_HOSTS" ]; }
+
 # Boots what is off and puts everything on it. Ends with 77 where the program does not run there.
 start_pair() { # [--fresh]
 	local host fresh=$1
+	has_wanted_hosts || fresh=--fresh
 	if [ -n "$fresh" ]; then "$here/down" 9>&-; fi
 	# What is off lost its power in the middle of something, at the end of the last run.
-	alive a || alive b || fresh=--fresh
+	any_alive || fresh=--fresh
 	power_on ${fresh:+"$fresh"} || return 1
+	if has_three; then
+		equip_three
+		return
+	fi
 	together 'a b' 0 "$USUAL_KEYS"
 	for host in a b; do install_program "$host" || return $?; done
-	for host in a b; do make_key "$host" || return 1; done
+	for host in a b; do make_key "$host" "$(other "$host")" || return 1; done
 	if [ -n "$fresh" ]; then rm -f "$SHARED_MARK"; fi
 	if [ -e "$SHARED_MARK" ]; then unshare_r0 || return 1; fi
 	drbd_up || return 1
@@ -64,13 +72,13 @@ install_program() { # a|b
 }
 
 # The operator carries the line over by hand, as the program says: between the Dom0s there is no other ssh.
-make_key() { # a|b
+make_key() { # host peer
 	local line
-	on "$1" "xen-migrate setup dom0-$(other "$1")"
+	on "$1" "xen-migrate setup dom0-$2"
 	[ "$rc" != 0 ] || return 0
 	line=$(grep '^from="' <<<"$out")
 	[ -n "$line" ] || { say "setup shows no line for authorized_keys"; return 1; }
-	dom0 "$(other "$1")" 'cat >>/root/.ssh/authorized_keys' <<<"$line"
+	dom0 "$2" 'cat >>/root/.ssh/authorized_keys' <<<"$line"
 }
 
 # The operator changes from symlinks.sh to the packages, or back: the peers' keys name the other executable.
@@ -121,6 +129,7 @@ at_rest() {
 	disks_of[web]=r0
 	about web
 	lives=1
+	has_wanted_hosts || start_pair --fresh || return 1
 	if rest; then return 0; fi
 	say "the pair does not come to rest; it is made anew"
 	start_pair --fresh && rest
@@ -128,6 +137,10 @@ at_rest() {
 
 rest() {
 	local host
+	if has_three; then
+		rest_three
+		return
+	fi
 	for host in a b; do
 		if alive "$host" && ! has_wanted_memory "$host"; then loses_power "$host"; fi
 	done

@@ -178,6 +178,15 @@ until_on() { # a|b condition
 	dom0 "$1" "for _ in \$(seq $REAL_PATIENCE); do if $2; then exit 0; fi; sleep 1; done; exit 1" </dev/null
 }
 
+# The same for a command on this machine.
+eventually() { # command…
+	local end=$((SECONDS + REAL_PATIENCE))
+	until "$@"; do
+		[ $SECONDS -lt $end ] || return 1
+		sleep 1
+	done
+}
+
 # The memory is going over: more than the given MB have left the sender, and it has not ended.
 mid_transfer() { # a|b [megabytes]
 	local rc=0
@@ -414,18 +423,23 @@ record_is() { # a|b "state host" | none
 
 # Nothing of the tool or of a transfer goes on any more.
 nobody_at_work() {
-	local host
-	together 'a b' 0 "for _ in \$(seq $REAL_PATIENCE); do
+	local host hosts='a b'
+	if has_three; then hosts=$(living); fi
+	together "$hosts" 0 "for _ in \$(seq $REAL_PATIENCE); do
 			pgrep -f '^([^ ]*/)?(xen-migrate|migrate2|libxl-save-helper)( |\$)|^/usr/lib/xen-[0-9.]*/bin/xl .*migrate ' >/dev/null || exit 0
 			sleep 1
 		done; exit 1"
-	for host in a b; do [ "${rcs[$host]}" = 0 ] || fail "something is still at work on dom0-$host"; done
+	for host in $hosts; do [ "${rcs[$host]}" = 0 ] || fail "something is still at work on dom0-$host"; done
 }
 
 # --- looking
 
 look() {
 	local host
+	if has_three; then
+		look_at_three
+		return
+	fi
 	for host in a b; do
 		alive "$host" || { say "dom0-$host is off"; continue; }
 		quietly "$host" 'xl list | tail -n +3; grep "^ [01]:" /proc/drbd; drbdsetup show | grep -E "allow-two|fencing"; grep -v "^#" /etc/xen/migrate-status.txt; pgrep -af "xl migrate|migrate-receive|xen-migrate" | grep -v pgrep | cut -c1-120'
@@ -441,10 +455,15 @@ since() { awk -v a="$1" -v b="$EPOCHREALTIME" 'BEGIN { printf "%.1f", b - a }'; 
 # Each number of each domU once, none left out, and each on both disks. Writes what it measured to $figures.
 judge() {
 	[ -n "${born:-}" ] || return 0
+	if has_three; then
+		judge_three
+		return
+	fi
 	# They have said their last: what is read now is all there is. Who waits for one to become free would start it anew.
 	together 'a b' 0 'xen-drbd-auto stop >/dev/null 2>&1'
 	together 'a b' 0 'for d in $(xl list | awk "NR>2{print \$2}"); do xl destroy "$d"; done; sleep 1'
 	each judge_one
+	replicas_agree
 }
 
 judge_one() {
@@ -550,6 +569,8 @@ figures_of() { # file
 			if (n["change"]) line = line (line ? " · " : "beats ") spread("change")
 			if (n["both"]) line = line (line ? " · " : "both ") spread("both")
 			if (n["add-ours"]) line = line " · block-drbd add: ours " spread("add-ours") ", old " spread("add-old")
+			if (n["event"]) line = n["event"] " events: " spread("event")
+			if (n["qemu-lost"]) line = "plain xl migrate lost writes: " v["qemu-lost", 1]
 			print line
 		}' "$1"
 }

@@ -118,6 +118,58 @@ fn what_was_not_begun_is_named_and_is_no_success() {
     );
 }
 
+#[test]
+fn a_story_for_three_hosts_is_played_only_with_the_modules_of_drbd_9() {
+    let three = "# Needs: three Dom0s, DRBD 9\nhas_three\n";
+    let mut run = Run::new("three", &[three, "! has_three\n"]);
+    let named = "not played, for want of REAL_DRBD_MODULES: 01-story";
+    let ended = run.play(&[]);
+    assert_eq!(ended.code, Some(78), "{ended}");
+    assert!(ended.err.contains(named), "{ended}");
+    assert!(ended.row("01-story").contains("NO DRBD9"), "{ended}");
+    assert!(ended.row("02-story").contains("held"), "{ended}");
+    let ended = run.play(&["1"]);
+    assert_eq!(ended.code, Some(78), "{ended}");
+    assert!(ended.err.contains(named), "{ended}");
+
+    run.limits.push(("REAL_DRBD_MODULES", "modules"));
+    assert_eq!(run.play(&[]).code, Some(77), "the folder is missing");
+    for module in ["handshake", "drbd", "drbd_transport_tcp"] {
+        put(&run.folder, &format!("modules/{module}.ko"), "");
+    }
+    let ended = run.play(&[]);
+    assert_eq!(ended.code, Some(0), "{ended}");
+}
+
+#[test]
+fn the_ledger_finds_lost_writes_and_a_domu_that_ran_twice() {
+    const BEGINNING: &str = "a web up 0 7\na web beat 1 7\na web beat 2 7\n";
+    let folder = new_folder("ledger");
+    put(&folder, "ledger", &read("small/ledger"));
+    let blocks = ["beat 2 7\n", "beat 1 7\n", "beat 2 7\n"];
+    let disk = blocks.map(|block| format!("{block:\0<512}")).concat();
+    put(&folder, "disk", &disk);
+    for (rest, question, finding) in [
+        ("b web beat 3 7\nc web up 3 8\n", "once", None),
+        ("b web beat 2 7\n", "once", Some("RAN TWICE")),
+        ("b web up 2 8\na web beat 3 7\n", "once", Some("RAN TWICE")),
+        ("b web up 1 8\n", "once", Some("LOST")),
+        ("b web up 1 8\na web given-up 2 7\n", "once", None),
+        ("", "holds disk", None),
+        ("a web beat 3 7\n", "holds disk", Some("[3]")),
+        ("b web up 1 8\nb web beat 2 8\n", "holds disk", Some("[2]")),
+    ] {
+        put(&folder, "journal", &format!("{BEGINNING}{rest}"));
+        let mut command = Command::new("python3");
+        command.current_dir(&folder);
+        command.args(["ledger", "journal", "web"]);
+        command.args(question.split(' '));
+        let ended = end(command, &folder);
+        assert_eq!(ended.code == Some(0), finding.is_none(), "{rest}{ended}");
+        assert!(ended.err.contains(finding.unwrap_or("")), "{rest}{ended}");
+    }
+}
+
 /// On a slow machine it would be begun only to be ended, and that would be a failure.
 #[test]
 fn what_would_not_come_to_its_end_is_not_begun() {
@@ -360,6 +412,7 @@ impl Run {
     fn play(&self, words: &[&str]) -> Ended {
         let mut command = Command::new("bash");
         command.arg(self.folder.join("tests/real/run")).args(words);
+        command.current_dir(&self.folder);
         // The cache must not lie in what it takes for the checkout, so it is told another one.
         command
             .env("XEN_DRBD_REAL_CACHE", self.folder.with_extension("cache"))
@@ -371,6 +424,7 @@ impl Run {
             "REAL_ROUNDS",
             "REAL_CLAIMS",
             "REAL_TOLD",
+            "REAL_DRBD_MODULES",
         ] {
             command.env_remove(limit);
         }
