@@ -9,7 +9,7 @@ use crate::host::context::Context;
 use crate::hotplug::reservation::{self, Reservation, ReservedFor};
 use crate::hotplug::resource::LockedResource;
 use crate::msg;
-use crate::start::claim::{check_promoted, promote, set_fencing};
+use crate::start::promotion::{check_promoted, promote, set_fencing};
 use crate::xen::store::{self, Backend};
 use std::time::Duration;
 

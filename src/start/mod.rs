@@ -7,5 +7,6 @@ pub(crate) mod doubts;
 pub(crate) mod facts;
 pub(crate) mod lock;
 pub(crate) mod peers;
+pub(crate) mod promotion;
 pub(crate) mod single;
 pub(crate) mod takeover;
