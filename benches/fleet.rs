@@ -274,6 +274,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         may_promote: Some(false),
         suspended: vec![],
         strange: None,
+        data_generation: None,
     };
     let config = |domu: &str| Config {
         domu: domu.parse().expect("a name"),

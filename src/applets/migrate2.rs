@@ -22,7 +22,7 @@ use crate::host::act::actions::{self, Cause};
 use crate::host::act::outdate;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState, Purpose};
-use crate::host::observe::{details, hostname, reachability};
+use crate::host::observe::{details, generations, hostname, reachability};
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
 use crate::host::store::history::Recording;
 use crate::host::store::{config_copies, dead_hosts, maintenance, migrate_tab, status_file};
@@ -135,6 +135,10 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
         (RequestKind::NotDead { host }, Some(peer)) => {
             dead_hosts::remove(system, &host, &format!("{peer} says so"))?;
             Answer::Ended(0)
+        }
+        (RequestKind::Absences(told), Some(peer)) => {
+            let drbd = inspect::drbd_state(system, &hostname::host(system)?);
+            Answer::Absences(fleet::survivors::answer(system, &drbd, peer, &told))
         }
         (RequestKind::Outdate { resource }, Some(peer)) => {
             Answer::Data(outdate::outdate(system, &resource, peer)?)
@@ -319,6 +323,8 @@ fn looks(
     for (domu, known) in domus {
         snapshots.push(all.snapshot(context.system, domu, known, Purpose::General)?);
     }
+    let replicas = snapshots.iter_mut().flat_map(generations::replicas_of);
+    all.drbd.add_generations(context.system, replicas);
     // A start asks about one domU.
     if let [only] = &mut snapshots[..] {
         all.add_facts_for_start(context.system, only);
@@ -461,6 +467,7 @@ fn resources(action: &Action) -> Vec<ResourceName> {
         | Action::Connect(r)
         | Action::ConnectTo(r, _)
         | Action::TakeDataOf(r, _)
+        | Action::Resync(r, _)
         | Action::Promote(r)
         | Action::Demote(r) => vec![r.clone()],
         _ => vec![],

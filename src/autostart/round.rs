@@ -11,6 +11,7 @@ use crate::core::start::PeerAnswers;
 use crate::core::start::StartCause;
 use crate::core::status_file::Moment;
 use crate::core::storage::all_resources_of;
+use crate::fleet::survivors;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
@@ -88,6 +89,7 @@ pub(crate) fn run(
     forget_missing_files(context, &mut diary, &files, is_start);
 
     let mut round = Round::new(diary);
+    round.renew_proofs(system, &host_state, all);
     let kept_elsewhere = round.check_configs(context, &host_state, &configs, all);
     if !system.stopping() {
         takeover::catch_up(context, &host_state, &kept_elsewhere);
@@ -198,6 +200,19 @@ impl Round {
     /// Saves the diary. An error does not stop the round, and the daemon goes on waiting.
     fn save(&mut self, system: &dyn System) {
         self.save_error = autostart_files::save(system, &self.diary).err();
+    }
+
+    /// Keeps dead hosts dead for the disks that are resynced after a boot, whichever host uses them.
+    fn renew_proofs(&mut self, system: &dyn System, host_state: &HostState, all: bool) {
+        let drbd = &host_state.drbd;
+        let mut names: Vec<_> = drbd
+            .replicas
+            .iter()
+            .map(|replica| &replica.resource)
+            .collect();
+        names.retain(|name| all || self.diary.resyncing.contains(name));
+        self.diary.resyncing = survivors::renew_proofs(system, &host_state.host, drbd, &names);
+        self.watched.extend_from_slice(&self.diary.resyncing);
     }
 
     /// Decides about each domU in the order of the file names, and creates those that are safe, as

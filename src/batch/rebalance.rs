@@ -4,6 +4,7 @@
 use crate::cli::xen_migrate::RebalanceArgs;
 use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
+use crate::core::drbd::mismatch::ReplicaMismatch;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location, Problem, Reach, is_resyncing};
 use crate::core::migration::{Migration, precheck};
@@ -16,15 +17,13 @@ use crate::host::observe::conflicts::ClusterDomus;
 use crate::host::observe::inspect::Purpose;
 use crate::lifecycle::marks;
 use crate::migration::remote::run_on;
+use crate::migration::replicas::LONGEST_RESYNC;
 use crate::migration::reverse;
 use crate::migration::{recover, session, verbosity};
 use crate::msg;
 use crate::peer::RemoteHost;
 use crate::system::{Console, SleepEnd, To};
 use std::time::Duration;
-
-/// How long to wait for the resyncs.
-const LONGEST_RESYNC: Duration = Duration::from_secs(600);
 
 /// A domU that runs on another host than its home.
 struct Visitor {
@@ -65,10 +64,7 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
         if context.stopping() {
             return Ok(Exit::Failed);
         }
-        let exit = recover::on_host(context, us, &domu, &host).unwrap_or_else(|failure| {
-            context.err(msg!("{}: {}", domu, failure.text));
-            failure.exit
-        });
+        let exit = recover_on(context, us, &domu, &host);
         recovered.push((domu, exit));
     }
     migrate_all(
@@ -78,6 +74,54 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
         false,
         &recovered,
     )
+}
+
+fn recover_on(context: Context<'_>, us: &HostName, domu: &DomuName, host: &HostName) -> Exit {
+    recover::on_host(context, us, domu, host).unwrap_or_else(|failure| {
+        context.err(msg!("{}: {}", domu, failure.text));
+        failure.exit
+    })
+}
+
+/// The domUs whose replicas `recover` can make agree, each with the host to run it on. DRBD leaves such
+/// replicas when the resyncs after the return of a host end.
+fn repairs(
+    fleet: &Fleet,
+    args: &RebalanceArgs,
+    cluster: &ClusterDomus,
+) -> Vec<(DomuName, HostName)> {
+    let mut repairs = Vec::new();
+    for domu in fleet.domus() {
+        let Some(mismatch) = domu
+            .mismatches()
+            .into_iter()
+            .find(ReplicaMismatch::is_repairable)
+        else {
+            continue;
+        };
+        let has_obstacle = domu
+            .problems()
+            .iter()
+            .any(|found| needs_a_person(&found.problem) || found.problem.is_for_recover());
+        if !has_obstacle
+            && !args.except.contains(&domu.name)
+            && cluster.refusal(&domu.name).is_none()
+        {
+            repairs.push((domu.name.clone(), domu.host_to_repair_on(&mismatch).clone()));
+        }
+    }
+    repairs
+}
+
+/// Names the replicas of running domUs that disagree, and that are not among the `repairs`.
+fn tell_mismatches(context: Context<'_>, fleet: &Fleet, repairs: &[(DomuName, HostName)]) {
+    for domu in fleet.domus() {
+        if domu.runner().is_some() && repairs.iter().all(|(name, _)| *name != domu.name) {
+            for found in domu.mismatch_problems() {
+                session::tell_note(context, &domu.name, &found.note(&fleet.here.host));
+            }
+        }
+    }
 }
 
 /// The domUs for which `status` advises `recover`, each with the host to run it on.
@@ -215,7 +259,12 @@ fn migrate_all(
         }
         exits.extend(obstacles);
     }
-    if visitors.is_empty() {
+    let repairs = repairs(fleet, args, &cluster);
+    for (domu, host) in &repairs {
+        context.out(msg!("{}: to be recovered first, on {}", domu, host));
+    }
+    tell_mismatches(context, fleet, &repairs);
+    if visitors.is_empty() && repairs.is_empty() {
         let is_open = |exit: &Exit| matches!(exit, Exit::Undecided | Exit::Refused);
         if !exits.iter().any(is_open) {
             context.out(msg!("Nothing to migrate."));
@@ -232,8 +281,13 @@ fn migrate_all(
         context.out(msg!("No changes made (dry run)."));
         return Ok(recover::of_several(&exits));
     }
-    if asks {
+    if asks && repairs.is_empty() {
         context.confirm(&msg!("Migrate them? [y/N]"))?;
+    } else if asks {
+        context.confirm(&msg!("Recover, and migrate every domU to its home? [y/N]"))?;
+    }
+    for (domu, host) in repairs.iter().take_while(|_| !context.stopping()) {
+        exits.push(recover_on(context, us, domu, host));
     }
     for Visitor { domu, home, .. } in &visitors {
         if context.stopping() {
@@ -265,7 +319,12 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
         let recover = recover.on(found.map_or(standby, |it| &it.host)).read_on(us);
         session::tell_note(context, &domu.name, &Note::new(what, [recover]));
         problems.retain(|it| it.problem != Problem::StandAlone);
-        if away_from_home(domu).is_some() {
+        let is_down = domu.location == Location::Stopped && !domu.is_kept_off();
+        if is_down {
+            let what = msg!("stopped, and cannot start until then");
+            session::tell_note(context, &domu.name, &Note::new(what, []));
+        }
+        if is_down || away_from_home(domu).is_some() {
             exits.push(Exit::Refused);
         }
     }

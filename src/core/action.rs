@@ -55,6 +55,8 @@ pub enum Action {
     ConnectTo(ResourceName, HostName),
     /// End a split brain with this host by taking its data, if nothing was written here.
     TakeDataOf(ResourceName, HostName),
+    /// Copy the marked blocks and the data generation to this connected host.
+    Resync(ResourceName, HostName),
     Promote(ResourceName),
     /// Waits a moment if the device is still in use.
     Demote(ResourceName),
@@ -121,6 +123,7 @@ impl Action {
             Action::Connect(r) => format!("connect={r}"),
             Action::ConnectTo(r, host) => format!("connect-to={r}@{host}"),
             Action::TakeDataOf(r, host) => format!("take-data={r}@{host}"),
+            Action::Resync(r, host) => format!("resync={r}@{host}"),
             Action::Promote(r) => format!("primary={r}"),
             Action::Demote(r) => format!("secondary={r}"),
             Action::Destroy {
@@ -170,6 +173,10 @@ impl Action {
                 let (r, host) = link.split_once('@')?;
                 Action::TakeDataOf(r.parse().ok()?, host.parse().ok()?)
             }
+            (_, Some(("resync", link))) => {
+                let (r, host) = link.split_once('@')?;
+                Action::Resync(r.parse().ok()?, host.parse().ok()?)
+            }
             (_, Some(("primary", r))) => Action::Promote(r.parse().ok()?),
             (_, Some(("secondary", r))) => Action::Demote(r.parse().ok()?),
             (_, Some(("destroy-incoming", n))) => {
@@ -201,6 +208,7 @@ impl Action {
             Action::Connect(r) => msg!("reconnecting DRBD resource {}", r),
             Action::ConnectTo(r, host) => msg!("connecting DRBD resource {} to {}", r, host),
             Action::TakeDataOf(r, host) => msg!("taking the data of {} from {}", r, host),
+            Action::Resync(r, host) => msg!("resyncing {} to {}", r, host),
             Action::Promote(r) => msg!("promoting {}", r),
             Action::Demote(r) => msg!("demoting {}", r),
             Action::Send(_) => msg!("copying memory"),

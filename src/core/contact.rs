@@ -37,6 +37,8 @@ pub(crate) enum Ability {
     MaxPause,
     /// It says what lies below a disk, and checks a shared resource at the handover.
     SharedDisks,
+    /// It tells the data generations of resources with three or more disks.
+    DataGenerations,
 }
 
 /// How a host sends a domU.
@@ -81,6 +83,7 @@ impl Release {
             | Ability::MigrationWithoutThirds
             | Ability::MaxPause
             | Ability::SharedDisks => Release::V0_3,
+            Ability::DataGenerations => Release::Current,
         };
         self >= since
     }

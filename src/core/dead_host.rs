@@ -3,11 +3,13 @@
 //! A disk that goes on without a peer begins a new data generation. DRBD notes the last common one in
 //! its metadata, as the bitmap UUID for that peer. That survives reboots and power failures, and the
 //! resync at the next connection replaces it, whether or not any program is watching. So the word is
-//! saved with these UUIDs, and counts for a disk only while they are the same.
+//! saved with these UUIDs, and counts for a disk only while they are the same. With three or more
+//! disks, [`crate::core::absence`] keeps them across resyncs between the survivors.
 //!
 //! A disk that has not begun a generation of its own proves nothing: the peer can connect, take the
 //! guest and be cut off again without a trace in the metadata here.
 
+use crate::core::drbd::generation::{ROLE_BIT, VolumeUuids};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::status_file::Moment;
@@ -31,17 +33,7 @@ pub struct DeadHost {
 
 /// For each volume of a resource, the last data generation that an absent peer has of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BitmapUuids(Vec<u64>);
-
-/// What the metadata of one volume has about one peer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct VolumeUuids {
-    pub current: u64,
-    pub bitmap: u64,
-}
-
-/// The lowest bit of a UUID only tells a role.
-const ROLE_BIT: u64 = 1;
+pub struct BitmapUuids(pub(super) Vec<u64>);
 
 /// The UUID of all new metadata (`UUID_JUST_CREATED`).
 const JUST_CREATED: u64 = 4;

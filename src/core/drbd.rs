@@ -4,6 +4,8 @@
 //! DRBD can be read. An unknown word never counts as permission.
 
 pub(crate) mod connect;
+pub mod generation;
+pub(crate) mod mismatch;
 mod options;
 pub(crate) mod policies;
 #[cfg(test)]
@@ -13,6 +15,7 @@ pub(crate) mod verify;
 pub(crate) use options::OptionChange;
 
 use crate::core::advice::Advice;
+use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, join};
@@ -110,6 +113,18 @@ impl Replication {
         matches!(
             self,
             Replication::Established | Replication::VerifySource | Replication::VerifyTarget
+        )
+    }
+
+    /// The local disk is being resynced from the peer, or is about to be.
+    fn is_resync_target(&self) -> bool {
+        matches!(
+            self,
+            Replication::StartingSyncTarget
+                | Replication::BitMapTarget
+                | Replication::SyncUuid
+                | Replication::SyncTarget
+                | Replication::PausedTarget
         )
     }
 }
@@ -231,13 +246,34 @@ impl Peer {
         !self.volumes.is_empty() && self.volumes.iter().all(|volume| volume.client)
     }
 
-    /// The volumes that differ although DRBD shows them as UpToDate, each with the amount in KiB.
-    /// An online verify marks such blocks, and DRBD does not copy them by itself.
-    pub(crate) fn differing_volumes(&self) -> impl Iterator<Item = (u32, u64)> {
+    /// How many KiB are marked as out of sync although the peer's disk is UpToDate. An online verify
+    /// marks such blocks, and DRBD does not copy them by itself.
+    pub(crate) fn differing_kib(&self) -> u64 {
         self.volumes
             .iter()
             .filter(|volume| volume.disk == Disk::UpToDate && volume.replication.is_established())
-            .filter_map(|volume| Some((volume.number, volume.unsent.filter(|kib| *kib > 0)?)))
+            .filter_map(|volume| volume.unsent)
+            .sum()
+    }
+
+    /// Whether the peer is connected, needs no resync, and has a disk that DRBD does not call older.
+    pub(crate) fn is_in_step(&self) -> bool {
+        !self.volumes.is_empty()
+            && self.volumes.iter().all(|volume| {
+                volume.disk.may_be_newest() && volume.replication == Replication::Established
+            })
+    }
+
+    /// Whether a disk of the peer is Consistent. A Primary of DRBD 9 does not write to such a disk.
+    pub(crate) fn is_only_consistent(&self) -> bool {
+        self.volumes
+            .iter()
+            .any(|volume| volume.disk == Disk::Consistent)
+    }
+
+    /// How many KiB this host has marked as out of sync with the peer, whatever its state.
+    pub(crate) fn marked_kib(&self) -> u64 {
+        self.volumes.iter().filter_map(|volume| volume.unsent).sum()
     }
 
     /// For messages.
@@ -267,6 +303,10 @@ pub struct Replica {
     /// uses the resource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strange: Option<String>,
+    /// From the metadata. `None` with fewer than three disks, from an older release, and in a look
+    /// that compares no hosts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_generation: Option<DataGeneration>,
 }
 
 impl Replica {
@@ -280,6 +320,7 @@ impl Replica {
             may_promote: None,
             suspended: vec![],
             strange: None,
+            data_generation: None,
         }
     }
 
@@ -310,6 +351,42 @@ impl Replica {
 
     pub fn is_up_to_date(&self) -> bool {
         !self.volumes.is_empty() && self.volumes.iter().all(|v| v.disk == Disk::UpToDate)
+    }
+
+    /// Whether every local disk is attached, and nothing says that another has newer data.
+    pub(crate) fn may_be_newest(&self) -> bool {
+        !self.volumes.is_empty() && self.volumes.iter().all(|v| v.disk.may_be_newest())
+    }
+
+    /// Whether a connected disk may disagree with this one although DRBD does not show it.
+    pub(crate) fn needs_comparing(&self, file: &Configured) -> bool {
+        file.has_three_disks()
+            && self.peers.len() > 1
+            && self.may_be_newest()
+            && self.peers_in_step().next().is_some()
+    }
+
+    pub(crate) fn is_resync_target(&self) -> bool {
+        let mut volumes = self.peers.iter().flat_map(|peer| &peer.volumes);
+        volumes.any(|volume| volume.replication.is_resync_target())
+    }
+
+    /// A connected peer that is Inconsistent and gets no resync, although only the disk here is good.
+    /// Two disks that return together can wait for each other for ever.
+    pub(crate) fn peer_without_resync(&self) -> Option<&Peer> {
+        let mut volumes = self.peers.iter().flat_map(|peer| &peer.volumes);
+        let is_idle =
+            volumes.all(|v| v.replication == Replication::Established && v.disk != Disk::UpToDate);
+        if !self.is_up_to_date() || self.peers.len() < 2 || !is_idle {
+            return None;
+        }
+        self.peers
+            .iter()
+            .find(|peer| peer.volumes.iter().any(|v| v.disk == Disk::Inconsistent))
+    }
+
+    pub(crate) fn peers_in_step(&self) -> impl Iterator<Item = &Peer> {
+        self.peers.iter().filter(|peer| peer.is_in_step())
     }
 
     /// The disks of all peers are UpToDate, and no resync is running. A tiebreaker has no disk.
@@ -362,10 +439,10 @@ impl Replica {
         format!("{name} {role}/{peer_roles} {connections} {disks}/{peer_disks}{copying}")
     }
 
-    /// Some peer has [`Peer::differing_volumes`].
+    /// Some peer has [`Peer::differing_kib`].
     pub(crate) fn differs_from_a_peer(&self) -> bool {
         let mut peers = self.peers.iter();
-        peers.any(|peer| peer.differing_volumes().next().is_some())
+        peers.any(|peer| peer.differing_kib() > 0)
     }
 
     /// How much was written here without that peer, in KiB. DRBD marks it in the bitmap of the
@@ -415,6 +492,15 @@ impl Configured {
 
     pub(crate) fn has_host(&self, host: &HostName) -> bool {
         self.peer_on(host).is_some()
+    }
+
+    /// Whether this host and at least two that it connects to have a disk.
+    pub(crate) fn has_three_disks(&self) -> bool {
+        let others = self
+            .peers
+            .iter()
+            .filter(|peer| peer.connected && !peer.diskless);
+        !self.is_diskless() && others.count() > 1
     }
 
     /// The file has addresses, and no host names.
@@ -598,6 +684,9 @@ pub struct ConfiguredPeer {
     /// The protocol of the connection to it, if that is not `C`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protocol: Option<Protocol>,
+    /// The connection has no `verify-alg`, so no online verify can run. Older releases do not tell.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_no_verify_alg: bool,
     /// It has `disk none` for every volume.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub diskless: bool,

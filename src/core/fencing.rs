@@ -368,6 +368,7 @@ mod tests {
                 may_promote: None,
                 suspended: vec![],
                 strange: None,
+                data_generation: None,
             };
             data_state(&replica, None, &"dom0-alpha".parse().unwrap())
         };

@@ -13,6 +13,7 @@
 //! * **fault**: an error in a file. **refusal**: nothing was changed. **failure**: something may
 //!   have been changed.
 
+pub mod absence;
 pub mod action;
 pub(crate) mod advice;
 pub mod asked;

@@ -493,6 +493,20 @@ impl DomuSnapshot {
         hosts
     }
 
+    /// Whether one of its resources has a disk on three or more hosts.
+    pub(crate) fn has_three_disks(&self) -> bool {
+        self.all_replicas()
+            .any(|seen| seen.configured.has_three_disks())
+    }
+
+    /// The connected hosts whose disks may disagree with those here although DRBD does not show it.
+    pub(crate) fn hosts_to_compare_with(&self) -> Vec<HostName> {
+        unique(
+            self.all_replicas()
+                .flat_map(ReplicaSeen::hosts_to_compare_with),
+        )
+    }
+
     /// `web is running (id 3), web--incoming is paused (id 4)`, or `no copy of web`.
     pub(crate) fn copies_in_words(&self) -> Message {
         if self.copies.is_empty() {
@@ -531,6 +545,17 @@ impl DomuSnapshot {
 }
 
 impl ReplicaSeen {
+    /// The connected hosts with a disk, if the resource has three or more disks.
+    pub(crate) fn hosts_to_compare_with(&self) -> Vec<HostName> {
+        if !self.configured.has_three_disks() {
+            return Vec::new();
+        }
+        self.links()
+            .iter()
+            .filter_map(|link| link.connected_disk().cloned())
+            .collect()
+    }
+
     /// Every host that drbd.conf names is connected and Secondary, this one included.
     pub(crate) fn is_secondary_everywhere(&self) -> bool {
         self.replica.role == Role::Secondary && self.is_secondary_elsewhere()

@@ -318,6 +318,9 @@ impl<'a, 'i> OurResource<'a, 'i> {
                 options: connection
                     .map(|connection| self.options_of(connection, volumes))
                     .filter(|options| options != whole),
+                has_no_verify_alg: self
+                    .option(connection.as_slice(), "net", "verify-alg")
+                    .is_none(),
                 protocol: self.protocol_of(connection),
                 policies: self.policies_of(connection.as_slice()),
                 diskless: is_diskless(section),

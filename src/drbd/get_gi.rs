@@ -1,13 +1,21 @@
 //! `drbdadm get-gi`: the UUIDs of the data generations, a line for each volume.
 
 use super::argv::QUERY;
-use super::{DrbdError, answer, not_understood};
-use crate::core::dead_host::VolumeUuids;
+use super::{DrbdError, answer, checked, not_understood};
+use crate::core::drbd::generation::{DataGeneration, VolumeUuids};
 use crate::core::drbd::{Configured, Peer};
-use crate::system::{Call, System};
+use crate::core::names::ResourceName;
+use crate::system::{Call, CallError, Output, System};
+use std::collections::BTreeMap;
 
 /// DRBD 8.4 prints seven flags after the UUIDs, and DRBD 9 more.
 const FEWEST_FLAGS: usize = 7;
+
+/// The field of DRBD 9 with the flag `MDF_PEER_CONNECTED`.
+const PEER_CONNECTED: usize = 11;
+
+/// How many resources are read at the same time.
+const AT_ONCE: usize = 8;
 
 /// What the metadata here has about this peer (8.4 and 9).
 pub(crate) fn uuids(
@@ -26,6 +34,51 @@ pub(crate) fn uuids(
     volumes
         .filter(|volumes| volumes.len() == file.volumes.len())
         .ok_or_else(|| not_understood(&call.to_string(), text.trim()))
+}
+
+/// The data generations of these resources. One that cannot be read is logged, and left out.
+pub(crate) fn generations(
+    system: &dyn System,
+    names: &[ResourceName],
+) -> BTreeMap<ResourceName, DataGeneration> {
+    let mut found = BTreeMap::new();
+    if names.is_empty() {
+        return found;
+    }
+    let calls: Vec<Call> = names
+        .iter()
+        .map(|name| Call::new("drbdadm", ["get-gi", name.as_str()]).within(QUERY))
+        .collect();
+    let outputs = system.run_all(&calls, AT_ONCE);
+    for ((name, call), output) in names.iter().zip(&calls).zip(outputs) {
+        match generation(call, output) {
+            Ok(generation) => {
+                found.insert(name.clone(), generation);
+            }
+            Err(why) => system.log(&why.to_string()),
+        }
+    }
+    found
+}
+
+/// Reads the lines of a whole resource: one for each volume and peer.
+fn generation(call: &Call, output: Result<Output, CallError>) -> Result<DataGeneration, DrbdError> {
+    let text = checked(call, output?)?;
+    let volumes: Option<Vec<VolumeUuids>> = text.lines().map(volume_for_generation).collect();
+    match volumes {
+        Some(volumes) if !volumes.is_empty() => Ok(DataGeneration::of(&volumes)),
+        _ => Err(not_understood(&call.to_string(), text.trim())),
+    }
+}
+
+/// Reads a line, without the bitmap UUID if the peer is connected. After a cut between two Primaries,
+/// a third host has the newer generation there.
+fn volume_for_generation(line: &str) -> Option<VolumeUuids> {
+    let mut volume = volume(line)?;
+    if line.split(':').nth(PEER_CONNECTED) == Some("1") {
+        volume.bitmap = 0;
+    }
+    Some(volume)
 }
 
 /// Reads `CURRENT:BITMAP:HISTORY:HISTORY:FLAG:FLAG…`.
@@ -86,6 +139,13 @@ mod tests {
         assert_eq!(volume(OF_84).unwrap().current, 0x3B19_B502_320B_655B);
         assert_eq!(volume(OF_84).unwrap().bitmap, 0xE6EF_99E1_006F_BCC6);
         assert_eq!(volume(OF_9).unwrap().bitmap, 0x11FA_3CA5_E7B5_7DC4);
+    }
+
+    #[test]
+    fn only_an_absent_peer_shows_an_earlier_generation() {
+        assert_eq!(volume_for_generation(OF_9), volume(OF_9));
+        let connected = OF_9.replace(":0:1:1:0:1", ":1:0:1:0:1");
+        assert_eq!(volume_for_generation(&connected).unwrap().bitmap, 0);
     }
 
     #[test]

@@ -336,6 +336,16 @@ impl PeerConnection<'_> {
         act(system, &["disconnect", &target], CHANGE)
     }
 
+    /// Copies the marked blocks to the peer, which then takes this host's data generation (DRBD 9).
+    pub(crate) fn resync(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
+        let target = self.file.operand_for(&self.peer.name);
+        act(
+            system,
+            &["invalidate-remote", "--reset-bitmap=no", &target],
+            CHANGE,
+        )
+    }
+
     /// If DRBD finds a split brain, it overwrites what was written here. It must be StandAlone.
     pub(crate) fn connect_and_discard(
         &self,

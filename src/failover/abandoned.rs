@@ -34,12 +34,12 @@ pub(super) fn accept(
     domu: &DomuName,
     others: &[&DomuSnapshot],
 ) {
-    if let Err(why) = domu_notes::update(context.system, domu, |notes| notes.abandoned.clear()) {
+    if let Err(why) = domu_notes::accept_old_data(context.system, domu) {
         context.warn(msg!("Warning: {}", why));
     }
     for there in others.iter().filter(|it| !it.abandoned_data().is_empty()) {
         let peer = RemoteHost::new(context.system, us, &there.host);
-        if let Err(error) = peer.lifecycle(domu, &LifecycleRequest::EndTakeOver) {
+        if let Err(error) = peer.lifecycle(domu, &LifecycleRequest::AcceptOldData) {
             context.warn(msg!("Warning: {}", error.message()));
         }
     }

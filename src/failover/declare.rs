@@ -6,14 +6,13 @@ use crate::core::advice::Advice;
 use crate::core::autostart::diary::Diary;
 use crate::core::dead_host::{BitmapUuids, DeadHost};
 use crate::core::domu_config::BOOT_FOLDER;
-use crate::core::drbd::{DrbdVersion, Role};
+use crate::core::drbd::DrbdVersion;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::failover::Declaration;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::start::StartCause;
 use crate::core::status_file::Moment;
-use crate::drbd::get_gi;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, DrbdState};
 use crate::host::store::{autostart_files, dead_hosts, history};
@@ -21,6 +20,7 @@ use crate::migration::session::{self, Session};
 use crate::msg;
 use crate::start::claim::Claim;
 use crate::start::lock::lock_round;
+use crate::start::promotion::read_if_primary;
 use crate::start::single;
 use crate::start::takeover;
 use crate::system::{System, To};
@@ -128,21 +128,6 @@ fn uuids_of<'a>(
         }
     }
     (ahead, others)
-}
-
-/// Makes a Primary of DRBD 9 begin the generation that its guest has not caused yet.
-fn read_if_primary(system: &dyn System, drbd: &DrbdState, name: &ResourceName) -> bool {
-    let (Some(replica), Some(file)) = (drbd.shown(name), drbd.file(name)) else {
-        return false;
-    };
-    if drbd.generation != Some(DrbdVersion::V9)
-        || replica.role != Role::Primary
-        || file.lacks_quorum(replica)
-    {
-        return false;
-    }
-    let read = get_gi::begin_generation(system, file);
-    read.inspect_err(|why| system.log(&why.to_string())).is_ok()
 }
 
 /// Makes the disks of a stopped domU Primary for a moment, unless they are ahead of the hosts already.

@@ -28,6 +28,7 @@ use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::store::history::Recording;
 use crate::host::store::{config_copies, domu_lock, domu_notes, history};
+use crate::migration::replicas::{self, Repair};
 use crate::migration::session::{self, Session};
 use crate::msg;
 use crate::peer::RemoteHost;
@@ -44,7 +45,7 @@ enum Pass {
 }
 
 enum AttemptEnd {
-    Done,
+    Done(Exit),
     AlreadyRunning,
     /// All checks have passed, and the operator must confirm that these hosts are off.
     Confirm(Vec<HostName>),
@@ -57,7 +58,7 @@ pub(super) fn run(
     args: &FailoverArgs,
     cause: StartCause,
 ) -> CommandResult {
-    let end = attempt(context, domu, args, cause, Pass::First)?;
+    let mut end = attempt(context, domu, args, cause, Pass::First)?;
     if matches!(end, AttemptEnd::AlreadyRunning) && cause == StartCause::Failover {
         whole_host::declare_for_running(context, args, domu)?;
     }
@@ -70,9 +71,12 @@ pub(super) fn run(
                 join(hosts, ", ")
             ),
         })?;
-        attempt(context, domu, args, cause, Pass::AfterConfirmation(dead))?;
+        end = attempt(context, domu, args, cause, Pass::AfterConfirmation(dead))?;
     }
-    Ok(Exit::Done)
+    Ok(match end {
+        AttemptEnd::Done(exit) => exit,
+        AttemptEnd::AlreadyRunning | AttemptEnd::Confirm(_) => Exit::Done,
+    })
 }
 
 fn attempt(
@@ -130,7 +134,7 @@ fn attempt(
     if args.dry_run {
         let text = msg!("Dry run: no changes made. {} could be started here.", domu);
         console.tell(To::Out, &text);
-        return Ok(AttemptEnd::Done);
+        return Ok(AttemptEnd::Done(Exit::Done));
     }
     if pass == Pass::First && !args.yes && console.is_attended() && !plan.by_force.is_empty() {
         return Ok(AttemptEnd::Confirm(plan.dead));
@@ -201,7 +205,17 @@ fn attempt(
     if let Some(reminder) = reminder {
         console.tell(To::Warning, &reminder);
     }
-    Ok(AttemptEnd::Done)
+    drop(session);
+    // `failover ALL` compares the disks when all its domUs run.
+    if cause == StartCause::Failover && !local.snapshot.hosts_to_compare_with().is_empty() {
+        return Ok(AttemptEnd::Done(replicas::repair(
+            context,
+            &us,
+            domu,
+            Repair::Generations,
+        )));
+    }
+    Ok(AttemptEnd::Done(Exit::Done))
 }
 
 /// Waits until the failovers of these domUs have ended, which hold their locks. One that hangs must

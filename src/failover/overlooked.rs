@@ -3,6 +3,7 @@
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
+use crate::core::drbd::connect;
 use crate::core::drbd::{Replica, Role};
 use crate::core::fleet::{Domu, Fleet};
 use crate::core::inventory::Inventory;
@@ -137,7 +138,14 @@ fn tell_down(
         msg!("the last writes may be lost"),
         format!("drbdadm up {name}"),
     );
-    let up = up.on(host).read_on(&fleet.here.host);
+    let mut files = fleet
+        .inventories()
+        .into_iter()
+        .flat_map(|inventory| &inventory.configured);
+    let file = files.find(|file| file.resource == *name);
+    let up = connect::checked(up, file, None)
+        .on(host)
+        .read_on(&fleet.here.host);
     context.console.advise(To::Err, &text, &[up], 2);
     true
 }

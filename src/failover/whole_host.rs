@@ -22,6 +22,7 @@ use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
 use crate::host::observe::inventory;
 use crate::migration::recover;
+use crate::migration::replicas;
 use crate::msg;
 use crate::system::{To, WorkerEvent, quoted};
 use std::collections::HashMap;
@@ -292,7 +293,8 @@ fn declare_with_reason(
             exit = Exit::Failed;
         }
     }
-    exit
+    let disks = [&declaration.disks[..], &declaration.doubtful].concat();
+    exit.max(replicas::repair_generations(context, us, &disks))
 }
 
 fn are_still_silent(context: Context<'_>, hosts: &[HostName]) -> bool {

@@ -14,6 +14,7 @@ use crate::core::status_file::MigrationState;
 use crate::core::storage::shared::SharedSplit;
 use crate::core::storage::why_left_out;
 use crate::host::context::Context;
+use crate::host::observe::generations;
 use crate::host::observe::inspect::{self, HostState, LookError, Purpose};
 use crate::host::observe::inventory;
 use crate::msg;
@@ -242,8 +243,8 @@ pub(crate) fn survey(
         names.retain(|domu| scope.has(domu));
         LocalStatus::new(context, host_state, names, scope)
     })?;
-    let ends = status.telling_snapshots();
-    let problems = if scope.domus.is_empty() {
+    let mut ends = status.telling_snapshots();
+    let mut problems = if scope.domus.is_empty() {
         status.find_left_out(context.system);
         status.host_problems(context.system)
     } else {
@@ -251,6 +252,25 @@ pub(crate) fn survey(
     };
     let mut inventory = status.fleet.here;
     inventory.replicas.retain(Replica::is_up);
+    let of_ends = ends.iter_mut().flat_map(generations::replicas_of);
+    let replicas = inventory.replicas.iter_mut().chain(of_ends);
+    status
+        .host_state
+        .drbd
+        .add_generations(context.system, replicas);
+    for replica in &inventory.replicas {
+        if replica.data_generation.is_none() && status.host_state.drbd.is_compared(replica) {
+            problems.push(HostProblem {
+                resource: Some(replica.resource.clone()),
+                what: msg!(
+                    "cannot read the data generation of DRBD {}",
+                    replica.resource
+                ),
+                fix: None,
+                is_critical: false,
+            });
+        }
+    }
     Ok(Inventory {
         ends,
         problems,

@@ -102,6 +102,7 @@ fn act(
             domu_notes::end_takeover(system, &here.domu);
             Ok(())
         }
+        LifecycleRequest::AcceptOldData => domu_notes::accept_old_data(system, &here.domu),
         LifecycleRequest::HideConfig => config_copies::hide(system, &here.domu),
         LifecycleRequest::Halt(timeout, held) => {
             cold_steps::halt(context, here, peer, *timeout, held)

@@ -15,7 +15,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::Purpose;
-use crate::migration::{events, session};
+use crate::migration::{events, replicas, session};
 use crate::msg;
 
 /// Prints ignored checks and reports the plan to `--json`. Fails if any other check fails.
@@ -29,6 +29,11 @@ pub(crate) fn check(
     let to = &migration.to;
     let ignored = precheck::ignored_checks(here, there, ignored);
     let mut found = precheck::all_objections(here, there, migration);
+    let of_thirds = match there {
+        Some(there) => ask_thirds(context, here, there)?,
+        None => Vec::new(),
+    };
+    found.extend_from_slice(&of_thirds);
     for o in found.extract_if(.., |o| o.is_ignored(&ignored)) {
         context.warn(msg!("Warning: ignoring {}: {}", o.check, o.seen));
     }
@@ -45,7 +50,7 @@ pub(crate) fn check(
                 precheck::ignoring(&found)
             };
         }
-        if let Some(there) = there {
+        if let Some(there) = there.filter(|_| of_thirds.is_empty()) {
             precheck::note_if_cold_works(&mut found, here, there, migration, &ignored);
         }
         if found.iter().any(|objection| objection.can_move_cold) {
@@ -72,6 +77,26 @@ pub(crate) fn check(
         context.warn(warning);
     }
     Ok(())
+}
+
+/// What third replicas have against the target. `reverse` runs this on the target itself.
+fn ask_thirds(
+    context: Context<'_>,
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+) -> Result<Vec<Objection>, Failure> {
+    let thirds = precheck::thirds_to_ask(source, &target.host);
+    let hosts = unique(thirds.into_iter().map(|(_, host)| host));
+    if hosts.is_empty() {
+        return Ok(Vec::new());
+    }
+    let local = if hostname::host(context.system)? == source.host {
+        source
+    } else {
+        target
+    };
+    let answers = replicas::look_at(context.system, local, &hosts);
+    Ok(precheck::objections_of_thirds(source, target, &answers))
 }
 
 /// A source looks at its own free memory only if the config asks for more than the guest has.

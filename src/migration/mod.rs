@@ -16,6 +16,7 @@ pub(crate) mod progress;
 pub mod receive;
 pub(crate) mod recover;
 pub(crate) mod remote;
+pub(crate) mod replicas;
 mod retired;
 pub(crate) mod reverse;
 pub(crate) mod route;

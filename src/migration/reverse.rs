@@ -27,6 +27,7 @@ use crate::host::store::maintenance;
 use crate::host::store::shutdown_mark;
 use crate::host::store::{domu_notes, status_file};
 use crate::migration::fetch::{self, FetchRequest};
+use crate::migration::replicas;
 use crate::migration::retired;
 use crate::migration::search::{Depth, Found, PeerLook, find};
 use crate::migration::session::{self, Session};
@@ -80,7 +81,9 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
             return checks::dry_run(context, &source, Some(&target), &migration, &ignored);
         }
         checks::check(context, &source, Some(&target), &migration, &ignored)?;
-        cold::fetch(&session, &found.peer, &source, &target, &migration, how)?
+        let exit = cold::fetch(&session, &found.peer, &source, &target, &migration, how)?;
+        replicas::renew_proofs(context.system, &target);
+        exit
     } else {
         let options = options(context, &host_state, there, &ignored, how.max_pause);
         if is_checked_here {

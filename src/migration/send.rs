@@ -22,7 +22,8 @@ use crate::migration::progress::Progress;
 use crate::migration::session::{SeenHosts, Session, Settled};
 use crate::migration::transfer::{TransferFailure, TransferOrder};
 use crate::migration::{
-    checks, cold, crash, events, move_not_cancelled, pause, reverse, search, session, transfer,
+    checks, cold, crash, events, move_not_cancelled, pause, replicas, reverse, search, session,
+    transfer,
 };
 use crate::msg;
 use crate::peer::PeerError;
@@ -137,7 +138,9 @@ pub(super) fn send_seen(
     }
     checks::check(context, &here, there.as_ref(), &migration, ignored)?;
     if let (Transfer::Cold, Some(there)) = (migration.transfer, &there) {
-        return cold::send(&mut session, &here, there, &migration, how);
+        let moved = cold::send(&mut session, &here, there, &migration, how);
+        replicas::renew_proofs(context.system, &here);
+        return moved;
     }
     events::begin(context, &here, to);
     // Older versions do not take a copy of the domU's config.
@@ -246,6 +249,7 @@ fn send_live(
         last_migration::note(context.system, domu, to, began, progress.pause);
         // Whatever cap it has there is its own.
         let _ = caps::remove(context.system, domu);
+        replicas::renew_proofs(context.system, here);
     } else if let Err(failure) = &sent {
         if failure.has_log {
             context.err(msg!("Log on {}: /run/xen-migrate/{}.log", us, domu));

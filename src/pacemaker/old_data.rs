@@ -202,6 +202,7 @@ mod tests {
             may_promote: None,
             suspended: vec![],
             strange: None,
+            data_generation: None,
         }
     }
 

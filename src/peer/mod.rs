@@ -11,6 +11,7 @@ mod release;
 pub(crate) mod retry;
 pub(crate) mod ssh;
 
+use crate::core::absence::PeerAbsence;
 use crate::core::action::Action;
 use crate::core::advice::Advice;
 use crate::core::contact::{Ability, Release};
@@ -47,6 +48,8 @@ pub enum Answer {
     Details(Details),
     /// To `hear`, in the order of the request.
     Heard(Vec<(HostName, Reachability)>),
+    /// To `absences`: the peer's own view of those resources.
+    Absences(Vec<PeerAbsence>),
     /// To `outdate`: the state of the data afterwards.
     Data(DataState),
     /// To `do`.
@@ -360,19 +363,38 @@ impl<'a> RemoteHost<'a> {
     /// Asks for several domUs at once. There are several calls, each with its domUs, only if the
     /// names are too long for one request.
     pub(crate) fn looks_calls<'d>(&self, domus: &'d [Meant]) -> Vec<(Call, &'d [Meant])> {
+        self.calls_for(domus, |domus| RequestKind::Looks { domus })
+    }
+
+    /// As many calls as it takes to send these items, each with its part of them.
+    fn calls_for<'i, T: Clone>(
+        &self,
+        items: &'i [T],
+        kind: fn(Vec<T>) -> RequestKind,
+    ) -> Vec<(Call, &'i [T])> {
         let mut calls = Vec::new();
-        let mut rest = domus;
+        let mut rest = items;
         while !rest.is_empty() {
-            let looks = |count: usize| RequestKind::Looks {
-                domus: rest[..count].to_vec(),
-            };
-            let fits = |count: &usize| self.request(looks(*count)).to_string().len() <= LONGEST;
+            let part = |count: usize| kind(rest[..count].to_vec());
+            let fits = |count: &usize| self.request(part(*count)).to_string().len() <= LONGEST;
             let count = (1..=rest.len()).rev().find(fits).unwrap_or(1);
             let (now, later) = rest.split_at(count);
-            calls.push((self.call(looks(count), 90), now));
+            calls.push((self.call(part(count), 90), now));
             rest = later;
         }
         calls
+    }
+
+    /// Tells the peer since when other hosts have been absent here, and returns its own view.
+    pub(crate) fn absences(&self, ours: &[PeerAbsence]) -> Result<Vec<PeerAbsence>, PeerError> {
+        let mut theirs = Vec::new();
+        for (call, _) in self.calls_for(ours, RequestKind::Absences) {
+            match self.read(self.system.run(&call))? {
+                Answer::Absences(more) => theirs.extend(more),
+                other => return Err(self.unexpected(&other)),
+            }
+        }
+        Ok(theirs)
     }
 
     pub fn looked(

@@ -158,6 +158,13 @@ impl<'a> Claim<'a> {
     }
 
     pub(crate) fn promote(mut self, diary: &mut Diary) -> Result<Claim<'a>, LookResult> {
+        for doubt in self.permit.doubts() {
+            self.system.log(&format!(
+                "{}: {}",
+                self.planned.domu,
+                doubt.warning().english()
+            ));
+        }
         self.run_steps(diary);
         match self.next {
             None => Err(self.result()),

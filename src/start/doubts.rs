@@ -58,6 +58,7 @@ pub(crate) fn old_data(
 }
 
 /// Whether one resource has data that a failover has left behind. Without a note no program is run.
+/// The notes of this host are updated with the answer.
 pub(crate) fn old_data_of(
     system: &dyn System,
     domu: &DomuName,
@@ -82,6 +83,19 @@ pub(crate) fn old_data_of(
     };
     let old = noted
         .into_iter()
-        .find(|old| old.uuids.is_current_in(&volumes))?;
-    Some(DiskDoubt::OldData(old.clone()))
+        .find(|old| old.uuids.is_current_in(&volumes));
+    let have_caught_up =
+        replica.is_up_to_date() && replica.is_connected() && replica.peers_are_up_to_date();
+    let saved = domu_notes::update(system, domu, |notes| match old {
+        // The host that has told of it may not answer at the next start.
+        Some(old) => notes.abandon(old.clone()),
+        None if have_caught_up => notes
+            .abandoned
+            .retain(|old| old.resource != replica.resource),
+        None => {}
+    });
+    if let Err(why) = saved {
+        system.log(&why.english());
+    }
+    old.cloned().map(DiskDoubt::OldData)
 }

@@ -6,6 +6,7 @@ pub(crate) mod dead_hosts;
 pub(crate) mod doubts;
 pub(crate) mod facts;
 pub(crate) mod lock;
+mod other_survivors;
 pub(crate) mod peers;
 pub(crate) mod promotion;
 pub(crate) mod single;

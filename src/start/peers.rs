@@ -10,6 +10,7 @@ use crate::core::start::Decision;
 use crate::core::start::PeerAnswers;
 use crate::core::start::{StartCause, shared};
 use crate::core::storage::{all_resources_of, is_shared_only, needs_answers, shared_resources_of};
+use crate::fleet::survivors;
 use crate::host::observe::inspect::{HostState, Purpose};
 use crate::host::observe::inventory;
 use crate::host::observe::reachability::pass_on_sign_of_life;
@@ -75,6 +76,7 @@ impl Peers {
     ) -> PeerAnswers {
         let resources = all_resources_of(&planned.disks);
         self.diskless = diskless_sharers(host_state, planned);
+        survivors::renew_proofs(system, &host_state.host, &host_state.drbd, &resources);
         let said_here = host_state.drbd.called_dead(system);
         self.seek(system, host_state, &said_here, &resources);
         let seen = self.learn(system, host_state, &[(&planned.domu, resources.clone())]);

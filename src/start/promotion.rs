@@ -1,29 +1,72 @@
 //! Promotes one resource of a claim: its fencing, the promotion, and the check afterwards.
 
 use crate::core::dead_host::DeadPeer;
-use crate::core::drbd::{DrbdVersion, Replica};
+use crate::core::drbd::{DrbdVersion, Replica, Role};
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
 use crate::core::start::claim::{Proof, has_runtime_options, holds, lost_no_peer, option_changes};
-use crate::drbd::{self, Why};
+use crate::drbd::{self, Why, get_gi};
 use crate::host::observe::inspect::DrbdState;
 use crate::msg;
 use crate::start::dead_hosts;
+use crate::start::other_survivors::{self, OtherSurvivors};
 use crate::system::System;
 
+/// What it took to make a resource Primary.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Promoted {
+    Normally,
+    ByForce,
+}
+
+/// Promotes the resource, and sees to it that the other survivors of a dead host stay in step.
 pub(crate) fn promote(
     system: &dyn System,
     drbd: &DrbdState,
     name: &ResourceName,
     proof: Proof,
 ) -> Result<(), Message> {
+    let file = drbd
+        .file(name)
+        .filter(|_| other_survivors::exist(drbd, name));
+    let survivors = file.map(|file| OtherSurvivors::prepare(system, drbd, file));
+    let promoted = make_primary(system, drbd, name, proof)?;
+    if let Some(survivors) = survivors {
+        survivors.finish(promoted);
+    }
+    Ok(())
+}
+
+/// Makes a Primary of DRBD 9 begin the generation that its guest has not caused yet.
+pub(crate) fn read_if_primary(system: &dyn System, drbd: &DrbdState, name: &ResourceName) -> bool {
+    let (Some(replica), Some(file)) = (drbd.shown(name), drbd.file(name)) else {
+        return false;
+    };
+    if drbd.generation != Some(DrbdVersion::V9)
+        || replica.role != Role::Primary
+        || file.lacks_quorum(replica)
+    {
+        return false;
+    }
+    let read = get_gi::begin_generation(system, file);
+    read.inspect_err(|why| system.log(&why.to_string())).is_ok()
+}
+
+fn make_primary(
+    system: &dyn System,
+    drbd: &DrbdState,
+    name: &ResourceName,
+    proof: Proof,
+) -> Result<Promoted, Message> {
     match (drbd::promote(system, name), drbd.generation) {
         // Only the missing peer may be overruled: a connected one may see a Primary that this host
         // does not see.
         (Err(refusal), Some(generation)) if proof.allows_force() && refusal.why == Why::NotSafe => {
-            Ok(drbd::promote_by_force(system, generation, name)?)
+            drbd::promote_by_force(system, generation, name)?;
+            Ok(Promoted::ByForce)
         }
-        (promoted, _) => Ok(promoted?),
+        (Err(refusal), _) => Err(refusal.into()),
+        (Ok(()), _) => Ok(Promoted::Normally),
     }
 }
 
@@ -58,11 +101,8 @@ pub(crate) fn set_fencing(
 ) -> Result<(), Message> {
     let generation = drbd.generation;
     let generation = generation.ok_or_else(|| msg!("cannot read the version of DRBD"))?;
-    // A failover forces the promotion, unless that would overwrite the bitmap UUID of DRBD 8.4.
     let proof = match proof {
-        Proof::DeadPeers if generation == DrbdVersion::V84 && drbd.is_ahead(system, name) => {
-            Proof::CalledDead
-        }
+        Proof::DeadPeers if force_does_harm(system, drbd, name) => Proof::CalledDead,
         proof => proof,
     };
     if proof == Proof::DeadPeers || !has_runtime_options(generation) {
@@ -83,5 +123,16 @@ pub(crate) fn set_fencing(
     {
         Some([]) => Ok(()),
         _ => Err(msg!("setting the fencing of DRBD {} had no effect", name)),
+    }
+}
+
+/// Whether a failover has to lift the fencing instead of forcing the promotion.
+fn force_does_harm(system: &dyn System, drbd: &DrbdState, name: &ResourceName) -> bool {
+    match drbd.generation {
+        // Force would overwrite the bitmap UUID.
+        Some(DrbdVersion::V84) => drbd.is_ahead(system, name),
+        // The other survivor would keep the dead host's data generation.
+        Some(DrbdVersion::V9) => other_survivors::exist(drbd, name),
+        Some(DrbdVersion::V83) | None => false,
     }
 }

@@ -28,6 +28,21 @@ fn difference(fleet: &Fleet, domu: &Domu) -> Option<String> {
     None
 }
 
+/// Whether a note of `status` rightly says that connected disks disagree.
+pub fn confirms(game: &Game<'_>, domu: &Domu, note: &str) -> bool {
+    game.truth(|fleet| {
+        if note.contains("different data generations") {
+            return difference(fleet, domu).is_some();
+        }
+        let names = domu.resources();
+        let resources = names.iter().filter_map(|name| fleet.resource(name));
+        let mut links = resources
+            .flat_map(|it| it.on.values())
+            .flat_map(|it| it.connected());
+        note.contains("out of sync") && links.any(|(_, link)| link.out_of_sync() > 0)
+    })
+}
+
 /// The names of the domUs whose connected disks agree.
 pub fn agreeing(game: &Game<'_>) -> Vec<&'static str> {
     let domus = game.site.domus.iter();

@@ -2,6 +2,7 @@
 
 use crate::failure::{Rule, Verdict, fail};
 use crate::game::{Game, run_on};
+use crate::replicas;
 use crate::site::Domu;
 use crate::{obstacles, truth};
 use serde_json::Value;
@@ -258,7 +259,7 @@ fn is_running_in(metrics: &Ran, domu: &Domu) -> bool {
 /// A domU that was started in spite of a `stop` is healthy in all that [`truth::in_order`] looks at.
 fn is_true(game: &Game<'_>, domu: &Domu, note: &str) -> bool {
     let is_of_a_mark = note.contains("marked as stopped") || note.contains("not told of its start");
-    is_of_a_mark && game.stops.was_asked(domu)
+    is_of_a_mark && game.stops.was_asked(domu) || replicas::confirms(game, domu, note)
 }
 
 fn judge_exit_codes(game: &Game<'_>, truth: &Fleet, view: &View) -> Verdict {

@@ -11,7 +11,7 @@ const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
 pub fn type_command(lab: &Lab, host: &str, words: &[&str]) -> String {
     match *words {
         ["rm", path] => remove(lab, host, path),
-        ["mv", "-i", path, folder] => {
+        ["mv", path, folder] | ["mv", "-i", path, folder] => {
             let name = path.rsplit('/').next().unwrap_or(path);
             let text = lab.file(host, path).unwrap_or_default();
             lab.put(host, &format!("{folder}{name}"), &text);

@@ -393,3 +393,36 @@ fn connect_stops_at_the_first_peer_that_has_a_net_config() {
         assert_eq!(it.connections(C), after);
     }
 }
+
+/// Seen with bare DRBD 9.2.16, in this order.
+#[test]
+fn a_handshake_raises_a_consistent_disk_and_a_primary_writes_to_none() {
+    let it = Replay::new("x", true).hosts;
+    for host in [A, B, C] {
+        it.power_off(host);
+    }
+    it.boot(B);
+    it.boot(C);
+    set_fencing(&it, B, A, "dont-care");
+    assert_eq!(it.disks(B), "Consistent/DUnknown/Consistent");
+    reconnect(&it, B, C);
+    assert_eq!(it.disks(B), "UpToDate/DUnknown/UpToDate");
+    it.lead(B);
+    assert_eq!(generations(&it, B, C), Comparison::Same);
+
+    it.adm(B, "secondary");
+    it.power_off(C);
+    it.boot(C);
+    it.lead(B);
+    assert_eq!(it.disks(B), "UpToDate/DUnknown/Consistent");
+    assert_eq!(generations(&it, B, C), Comparison::Same);
+    assert!(marks(&it, B, C) > 0);
+    out(
+        &it.0,
+        B,
+        "drbdadm invalidate-remote --reset-bitmap=no r0:dom0-c",
+    );
+    it.settle();
+    assert_eq!(it.disks(B), "UpToDate/DUnknown/UpToDate");
+    assert_eq!(marks(&it, B, C), 0);
+}

@@ -47,6 +47,10 @@ pub struct Diary {
     /// [`REBOOTS_WITHIN`] seconds ago.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub rebooting: BTreeSet<String>,
+    /// Resources that are being resynced while a host counts as dead. That proof has to be renewed when
+    /// the resync has ended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub resyncing: Vec<ResourceName>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -376,7 +380,7 @@ impl Diary {
 
     /// Whether a domU waits, or DRBD options must still be restored.
     pub fn must_wait(&self) -> bool {
-        self.waiting().next().is_some() || !self.guarded.is_empty()
+        self.waiting().next().is_some() || !self.guarded.is_empty() || !self.resyncing.is_empty()
     }
 
     /// Whether a daemon should be running: there is work for it, and no admin has stopped it.
@@ -387,7 +391,9 @@ impl Diary {
     /// What the daemon waits for.
     pub(crate) fn waits_for(&self) -> Message {
         let domus = join(self.waiting().map(|(file, domu)| domu.name(file)), ", ");
-        if domus.is_empty() {
+        if domus.is_empty() && !self.resyncing.is_empty() {
+            msg!("the resync of {}", join(&self.resyncing, ", "))
+        } else if domus.is_empty() {
             msg!("the DRBD options")
         } else {
             Message::plain(domus)

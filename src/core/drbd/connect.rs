@@ -40,15 +40,15 @@ pub(crate) struct LinkEnd {
     is_diskless: bool,
     /// `None`: unknown, or the resource needs none.
     has_quorum: Option<bool>,
-    /// It is connected to another disk that is UpToDate.
-    has_second_copy: bool,
+    /// Its metadata shows that it has begun no data generation without an absent peer.
+    has_only_waited: bool,
     /// Those of all its connections. DRBD connects only ends that agree on them, so it is enough
     /// that one end tells.
     policies: Vec<SplitBrainPolicies>,
 }
 
 /// The proof that [`may_connect`] has agreed.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct ConnectPermit(());
 
 /// Whose changes a connect could overwrite, and why.
@@ -117,12 +117,16 @@ fn check_policies(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusa
 }
 
 fn check_quorum(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusal> {
+    // Beside an end with a quorum, one that was not seen may have none.
+    let is_outvoted = matches!(
+        (loser.has_quorum, winner.has_quorum),
+        (Some(false), Some(true) | None) | (None, Some(true))
+    );
     // DRBD does not overwrite a Primary.
-    let can_lose =
-        loser.has_quorum == Some(false) && loser.role != Role::Primary && loser.may_have_changes();
-    // Several disks that have only waited are what a crash of the Primary leaves behind.
-    let has_only_waited = winner.has_second_copy && !winner.may_have_changes();
-    if can_lose && winner.has_quorum != Some(false) && !has_only_waited {
+    let can_lose = loser.role != Role::Primary && loser.may_have_changes();
+    // A side without a generation of its own has no part in a split brain.
+    let can_win = !winner.has_only_waited || winner.may_have_changes();
+    if is_outvoted && can_lose && can_win {
         return Err(loser.refusal(Danger::NoQuorum));
     }
     Ok(())
@@ -218,6 +222,15 @@ impl LinkEnd {
         }
     }
 
+    /// The far end of a working connection to a Secondary, which has written nothing by itself.
+    pub(crate) fn connected_secondary(name: &ResourceName, peer: &Peer) -> LinkEnd {
+        LinkEnd {
+            role: Role::Secondary,
+            written: Some(0),
+            ..LinkEnd::unseen(name, peer.called())
+        }
+    }
+
     /// An end of which nothing is known.
     pub(crate) fn unseen(name: &ResourceName, host: impl ToMessage) -> LinkEnd {
         LinkEnd {
@@ -227,7 +240,7 @@ impl LinkEnd {
             written: None,
             is_diskless: false,
             has_quorum: None,
-            has_second_copy: false,
+            has_only_waited: false,
             policies: Vec::new(),
         }
     }
@@ -247,9 +260,10 @@ impl LinkEnd {
                 .and_then(|peer| replica.written_without(peer)),
             is_diskless: file.has_no_disk_at_all(),
             has_quorum: (file.quorum && replica.is_up()).then(|| !file.lacks_quorum(replica)),
-            has_second_copy: links(replica, Some(file))
-                .iter()
-                .any(DrbdLink::is_up_to_date),
+            has_only_waited: replica
+                .data_generation
+                .as_ref()
+                .is_some_and(|generation| generation.earlier.is_empty()),
             policies: file.policies().cloned().collect(),
         }
     }

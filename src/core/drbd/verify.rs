@@ -2,9 +2,10 @@
 
 use crate::core::advice::Advice;
 use crate::core::drbd::connect::{self, Intent, LinkEnd, may_connect};
-use crate::core::drbd::{Peer, Role};
+use crate::core::drbd::{Configured, Peer, Role};
 use crate::core::fleet::DrbdLink;
 use crate::core::message::Message;
+use crate::core::names::HostName;
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 use crate::msg;
 
@@ -16,7 +17,7 @@ pub(crate) fn differences(
     peer: &Peer,
 ) -> Option<(Message, Advice)> {
     let (host, name) = (&end.host, &seen.replica.resource);
-    let kib: u64 = peer.differing_volumes().map(|(_, kib)| kib).sum();
+    let kib = peer.differing_kib();
     if kib == 0 || !seen.replica.is_up_to_date() {
         return None;
     }
@@ -29,12 +30,10 @@ pub(crate) fn differences(
     // Two Primaries that are disconnected for a moment have a split brain.
     let is_dual = seen.replica.role == Role::Primary && peer.role == Role::Primary;
     if is_dual || end.shared_replica(name).is_some() {
-        let see = msg!("See \"After an online verify\" in docs/shared-storage.md.");
-        return Some((what, Advice::Do(see)));
+        return Some((what, see_shared_storage()));
     }
     let command = if peer.is_named() {
-        let operand = seen.configured.operand_for(&peer.name);
-        format!("drbdadm invalidate-remote --reset-bitmap=no {operand}")
+        resync_command(&seen.configured, &peer.name)
     } else if seen.replica.role == Role::Primary {
         // DRBD 8 copies the marked blocks from the Primary when it connects again.
         let theirs = LinkEnd::behind(name, &DrbdLink::of(peer, Some(&seen.configured)));
@@ -48,6 +47,21 @@ pub(crate) fn differences(
         let start = msg!("Start the domU on the host whose disk is sound, then check again.");
         return Some((what, Advice::Do(start)));
     };
-    let is_sound = msg!("the disk of {} is sound", host);
-    Some((what, Advice::If(is_sound, command).on(host)))
+    Some((what, if_sound(host, command)))
+}
+
+/// The command of DRBD 9 that copies the marked blocks to the other end of a connection.
+pub(crate) fn resync_command(file: &Configured, connection: &str) -> String {
+    let operand = file.operand_for(connection);
+    format!("drbdadm invalidate-remote --reset-bitmap=no {operand}")
+}
+
+pub(super) fn if_sound(host: &HostName, command: String) -> Advice {
+    Advice::If(msg!("the disk of {} is sound", host), command).on(host)
+}
+
+pub(super) fn see_shared_storage() -> Advice {
+    Advice::Do(msg!(
+        "See \"After an online verify\" in docs/shared-storage.md."
+    ))
 }

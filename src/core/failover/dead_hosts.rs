@@ -1,6 +1,7 @@
 //! Which hosts must be dead for a failover, and whether anything shows that one is not.
 
 use super::{FailoverFacts, FailoverRefusal};
+use crate::core::action::Side;
 use crate::core::advice::Advice;
 use crate::core::drbd::Configured;
 use crate::core::drbd::connect;
@@ -85,7 +86,11 @@ impl<'a> DeadHosts<'a> {
                 Some(theirs) if theirs.is_up() => FailoverRefusal::OnlyCutOff {
                     host,
                     resource: name,
-                    is_standalone: theirs.is_standalone() || disk.replica.is_standalone(),
+                    standalone: if disk.replica.is_standalone() {
+                        Some(Side::Here)
+                    } else {
+                        theirs.is_standalone().then_some(Side::There)
+                    },
                 },
                 _ => {
                     let up = Advice::Fix(format!("drbdadm up {name}"));

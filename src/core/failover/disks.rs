@@ -1,8 +1,9 @@
 //! What DRBD on this host says about a failover: whether it is possible, and what may be lost.
 
 use super::FailoverRefusal;
+use crate::core::command::OwnCommand;
 use crate::core::drbd::Protocol;
-use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink, Fleet};
+use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, DrbdLink, Fleet};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::ResourceName;
 use crate::core::start::Decision;
@@ -47,6 +48,28 @@ pub(super) fn permit<'a>(
         }
     }
     Ok(permit)
+}
+
+/// Warns of writes that only another survivor may have. They are given up only for a domU that is named.
+pub(super) fn missed_writes(
+    domu: &Domu<'_>,
+    permit: &Permit,
+) -> Result<Vec<Message>, FailoverRefusal> {
+    let mut warnings = Vec::new();
+    for found in domu.mismatches() {
+        if !found.has_missed_writes_on(domu.here().host) {
+            continue;
+        }
+        if permit.cause() != StartCause::Failover {
+            return Err(FailoverRefusal::MayBeOld(found.resource().clone()));
+        }
+        warnings.push(msg!(
+            "WARNING: {}. They will be lost, unless you first run: {}",
+            found.message(),
+            OwnCommand::Recover(&domu.name).to_string()
+        ));
+    }
+    Ok(warnings)
 }
 
 fn is_good_enough(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {

@@ -99,6 +99,7 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
         warnings.push(msg!("{}: unreachable ({})", host, no_answer.said));
     }
     warnings.extend(unasked_tiebreakers(facts.fleet, here));
+    warnings.extend(disks::missed_writes(facts.domu, &permit)?);
     warnings.extend(disks::losses(here, facts.local));
     if !by_force.is_empty() {
         for host in &dead {

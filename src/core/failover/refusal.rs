@@ -1,5 +1,6 @@
 //! Why a failover is refused: the words for it, and the advice.
 
+use crate::core::action::Side;
 use crate::core::advice::{self, Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{Exit, Failure};
@@ -46,7 +47,8 @@ pub enum FailoverRefusal {
     OnlyCutOff {
         host: HostName,
         resource: ResourceName,
-        is_standalone: bool,
+        /// The end that does not call the other, if there is one.
+        standalone: Option<Side>,
     },
 
     // A host that must be dead.
@@ -197,10 +199,15 @@ impl FailoverRefusal {
     fn advice(&self, domu: &DomuName, named_dead: &[HostName]) -> Vec<Advice> {
         let recover = OwnCommand::Recover(domu).fix();
         match self {
-            Self::CopyHere(_)
+            Self::CopyHere(_) => vec![recover],
             // The link may be fine: StandAlone lasts until `recover` connects the two again.
-            | Self::OnlyCutOff {
-                is_standalone: true,
+            Self::OnlyCutOff {
+                host,
+                standalone: Some(Side::There),
+                ..
+            } => vec![recover.on(host)],
+            Self::OnlyCutOff {
+                standalone: Some(Side::Here),
                 ..
             } => vec![recover],
             Self::PeerIsPrimary { peer, .. } => vec![
@@ -208,7 +215,12 @@ impl FailoverRefusal {
                 Advice::Do(msg!("Otherwise it is up, and running {}.", domu)),
             ],
             Self::MayBeOld(_) => {
-                vec![again(domu, named_dead, &[], msg!("its last writes may be lost"))]
+                vec![again(
+                    domu,
+                    named_dead,
+                    &[],
+                    msg!("its last writes may be lost"),
+                )]
             }
             Self::NotPermitted(evidence) => evidence.advice.clone(),
             Self::CopyElsewhere {

@@ -98,6 +98,7 @@ impl<'a> Domu<'a> {
         }
         if !is_busy {
             found.extend(self.of_marks());
+            found.extend(self.mismatch_problems());
         }
         found.extend(self.second_writer());
         found.extend(self.stalled_resync());
@@ -396,9 +397,11 @@ impl<'a> Domu<'a> {
             if seen.is_some_and(|seen| seen.is_open()) && !is_pending {
                 problems.push(Problem::DualPrimaryLeftEnabled(name.clone()));
             }
+            problems.extend(self.unwritten_peers(on, disk));
             for peer in &disk.replica.peers {
                 if let Some((end, seen)) = on.snapshot.zip(seen)
                     && let Some((what, advice)) = verify::differences(end, seen, peer)
+                    && !self.has_mismatch(on, disk, &DrbdLink::of(peer, disk.file))
                 {
                     problems.push(Problem::OutOfSync(Note::new(what, [advice])));
                 }

@@ -195,6 +195,12 @@ impl<'a> DrbdLink<'a> {
         self.connection() == Some(&Connection::Connected)
     }
 
+    /// The host, if it is connected and meant to have a disk.
+    pub(crate) fn connected_disk(&self) -> Option<&HostName> {
+        self.host()
+            .filter(|_| self.is_connected() && !self.is_diskless)
+    }
+
     pub fn is_standalone(&self) -> bool {
         self.connection() == Some(&Connection::StandAlone)
     }

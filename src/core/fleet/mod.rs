@@ -13,6 +13,7 @@
 //! | where it is, and its home | [`Location`], [`Domu::home`] | `location.rs` |
 //! | the columns STATE and DRBD | [`DomuState`], [`DrbdHealth`] | `state_column.rs`, `drbd_column.rs` |
 //! | what is wrong | [`Problem`] | `diagnosis.rs`, `disk_in_use.rs`; its words and advice: `problem.rs` |
+//! | whether connected disks disagree | [`Domu::mismatches`] | `mismatches.rs` |
 //! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
 //! | how urgent it is | [`Severity`] | `severity.rs` |
 //! | with which host `recover` works | [`Domu::recovery_peer`] | `recovery.rs` |
@@ -33,6 +34,7 @@ mod hosts;
 mod links;
 mod listing;
 mod location;
+mod mismatches;
 mod on_host;
 mod orphans;
 mod problem;

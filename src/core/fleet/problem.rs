@@ -152,8 +152,10 @@ pub enum Problem {
     ResyncStalled(ResourceName, Moment),
     /// drbd.conf(5), `on-congestion pull-ahead`: DRBD copies the rest when the guest writes less.
     Behind(PeerName),
-    /// An online verify has found blocks that differ.
+    /// Blocks are marked as out of sync between two disks that are UpToDate.
     OutOfSync(Note),
+    /// Two connected disks have different data generations.
+    GenerationsDiffer(Note),
     /// drbd.conf has a host that the kernel does not know.
     NotAdjusted(ResourceName, PeerName),
 
@@ -524,7 +526,7 @@ impl DomuProblem {
                 "not replicated to {}, which only drbd.conf knows",
                 peer.called
             ),
-            Problem::OutOfSync(note) => note.what.clone(),
+            Problem::OutOfSync(note) | Problem::GenerationsDiffer(note) => note.what.clone(),
             Problem::Unseen(what) => Message::plain(what),
             Problem::UnreadableConfig { path, why } => msg!("cannot read {}: {}", path, why),
         }

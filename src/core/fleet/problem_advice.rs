@@ -198,7 +198,7 @@ impl DomuProblem {
                 .iter()
                 .map(|host| Advice::replace_disk(name).on(host))
                 .collect(),
-            Problem::OutOfSync(note) => note.advice.clone(),
+            Problem::OutOfSync(note) | Problem::GenerationsDiffer(note) => note.advice.clone(),
             Problem::Behind(_) | Problem::Unseen(_) | Problem::UnreadableConfig { .. } => vec![],
             Problem::SecondCopy(_)
             | Problem::Interrupted(..)

@@ -42,6 +42,7 @@ impl Problem {
             | Problem::MayRunTwice(_)
             | Problem::DualPrimary(..)
             | Problem::StandAlone
+            | Problem::GenerationsDiffer(_)
             | Problem::SharedSplit(_)
             | Problem::SecondWriter(..)
             | Problem::WithoutDisk(_)

@@ -1,11 +1,10 @@
 //! Standbys that may have been disconnected on purpose, to keep their older data.
 //!
 //! DRBD does not record who has ended a connection. So every StandAlone link counts that no
-//! migration and no failover accounts for.
+//! migration accounts for.
 
 use crate::core::fleet::{Domu, DomuOnHost};
 use crate::core::names::{HostName, ResourceName};
-use crate::core::status_file::MigrationState;
 
 impl<'a> Domu<'a> {
     /// A disconnected standby that `recover` would bring up to date, with its resource.
@@ -36,13 +35,12 @@ fn is_kept_apart(standby: &DomuOnHost<'_>, other: &DomuOnHost<'_>, name: &Resour
     out.into_iter().chain(back).any(|link| link.is_standalone())
         && written == Some(0)
         && !theirs.is_diskless()
-        && !accounts_for_link(standby, other.host)
-        && !accounts_for_link(other, standby.host)
+        && !has_open_migration(standby)
+        && !has_open_migration(other)
 }
 
-/// Whether the state file has a migration, which may disconnect any host, or a failover from `peer`.
-fn accounts_for_link(on: &DomuOnHost<'_>, peer: &HostName) -> bool {
-    on.row.is_some_and(|row| {
-        row.is_unfinished() || row.state == MigrationState::Here && row.host.same_host(peer)
-    })
+/// Whether the state file has an unfinished migration, which may have disconnected any host.
+fn has_open_migration(on: &DomuOnHost<'_>) -> bool {
+    on.row
+        .is_some_and(|row| row.state.in_flight() || !row.open.is_empty())
 }

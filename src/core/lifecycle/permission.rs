@@ -48,7 +48,9 @@ pub(crate) fn permit(
             is_leaving || moves_with_peer(MigrationState::comes) && may_come_from(here, peer)
         }
         LifecycleRequest::Left => is_leaving && here.copies.is_empty() && is_used_by(here, peer),
-        LifecycleRequest::EndTakeOver => here.copies.is_empty() && has_resources(here, peer),
+        LifecycleRequest::EndTakeOver | LifecycleRequest::AcceptOldData => {
+            here.copies.is_empty() && has_resources(here, peer)
+        }
         LifecycleRequest::TakeOver(_) => {
             let is_guest = here.takeover().is_some() || !DomuOnHost::of(here).is_home_by_table();
             !here.copies.is_empty() && is_guest && has_resources(here, peer)

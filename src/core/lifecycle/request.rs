@@ -35,6 +35,8 @@ pub enum LifecycleRequest {
     TakeOver(Takeover),
     /// The domU that was kept here runs on another host.
     EndTakeOver,
+    /// An operator has started the domU on data that a failover had left behind.
+    AcceptOldData,
 }
 
 impl LifecycleRequest {
@@ -63,6 +65,7 @@ impl LifecycleRequest {
             }
             LifecycleRequest::TakeOver(Takeover { home: None }) => "take-over".to_string(),
             LifecycleRequest::EndTakeOver => "end-take-over".to_string(),
+            LifecycleRequest::AcceptOldData => "accept-old-data".to_string(),
         }
     }
 
@@ -88,6 +91,7 @@ impl LifecycleRequest {
             ["boot-with", used @ ..] => LifecycleRequest::Boot(resources(used)?),
             ["left"] => LifecycleRequest::Left,
             ["end-take-over"] => LifecycleRequest::EndTakeOver,
+            ["accept-old-data"] => LifecycleRequest::AcceptOldData,
             ["take-over"] => LifecycleRequest::TakeOver(Takeover { home: None }),
             ["take-over", home] => LifecycleRequest::TakeOver(Takeover {
                 home: Some(home.parse().ok()?),
@@ -142,6 +146,7 @@ mod tests {
             LifecycleRequest::Boot(vec!["r0".parse().unwrap(), "r1".parse().unwrap()]),
             LifecycleRequest::Left,
             LifecycleRequest::EndTakeOver,
+            LifecycleRequest::AcceptOldData,
             LifecycleRequest::TakeOver(Takeover { home: None }),
             LifecycleRequest::TakeOver(Takeover {
                 home: Some("dom0-a".parse().unwrap()),

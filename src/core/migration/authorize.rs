@@ -51,6 +51,9 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
         }),
         Action::TakeDataOf(name, host) => shared_with(here, name, peer)
             .is_some_and(|seen| reunion::has_nothing_to_lose(here, seen, host)),
+        Action::Resync(name, _) => {
+            shared_with(here, name, peer).is_some_and(|seen| seen.configured.has_three_disks())
+        }
         Action::EndReceiving => row.is_some(),
         // If there is none, it has been destroyed already.
         Action::Destroy {

@@ -3,6 +3,7 @@
 //! sshd puts the request into `SSH_ORIGINAL_COMMAND`: a version, a verb and names. It never reaches
 //! a shell, and is refused if it does not parse.
 
+use crate::core::absence::PeerAbsence;
 use crate::core::action::{Action, ReceiveChecks};
 use crate::core::inventory::Scope;
 use crate::core::lifecycle::request::LifecycleRequest;
@@ -59,6 +60,8 @@ pub enum RequestKind {
     NotDead {
         host: HostName,
     },
+    /// Compare since when other hosts have been away from these resources.
+    Absences(Vec<PeerAbsence>),
     /// Mark the data of a resource as outdated: the peer goes on without this host.
     Outdate {
         resource: ResourceName,
@@ -190,6 +193,10 @@ impl fmt::Display for Request {
             RequestKind::Details(inquiry) => format!("details{}", all(&inquiry_words(inquiry))),
             RequestKind::Hear { hosts } => format!("hear{}", all(hosts)),
             RequestKind::NotDead { host } => format!("not-dead {host}"),
+            RequestKind::Absences(absences) => {
+                let words: Vec<String> = absences.iter().map(PeerAbsence::word).collect();
+                format!("absences{}", all(&words))
+            }
             RequestKind::Outdate { resource } => format!("outdate {resource}"),
             RequestKind::Do { domu, actions } => {
                 let words: Vec<String> = actions.iter().filter_map(Action::word).collect();
@@ -343,6 +350,10 @@ fn kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
             parsed(words).map(|hosts| RequestKind::Hear { hosts })
         }
         ("not-dead", [host]) => host.parse().ok().map(|host| RequestKind::NotDead { host }),
+        ("absences", [_, ..]) => {
+            let absences = words.iter().map(|word| PeerAbsence::from_word(word));
+            absences.collect::<Option<_>>().map(RequestKind::Absences)
+        }
         ("outdate", [resource]) => {
             let resource = resource.parse().ok()?;
             Some(RequestKind::Outdate { resource })

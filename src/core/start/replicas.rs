@@ -2,6 +2,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::drbd::connect;
+use crate::core::drbd::mismatch::{HostReplica, ReplicaMismatch};
 use crate::core::drbd::{
     Configured, Connection, Disk, Peer, PeerVolume, Replica, Replication, Role,
 };
@@ -10,7 +11,7 @@ use crate::core::message::Message;
 use crate::core::names::{ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::{self, Proof};
-use crate::core::start::{StartCause, StartFacts, absent};
+use crate::core::start::{StartCause, StartFacts, absent, shared};
 use crate::msg;
 
 /// A reason against a start, and what to do about it.
@@ -60,8 +61,44 @@ pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof
     }
     match objection_to_data(&used, file, facts) {
         Some(objection) => Err(objection),
-        None => Ok(proof),
+        None => check_no_writes_missed(facts, replica, file).map(|()| proof),
     }
+}
+
+/// Refuses if a connected host has marked writes that did not reach the disk here.
+fn check_no_writes_missed(
+    facts: &StartFacts<'_>,
+    replica: &Replica,
+    file: &Configured,
+) -> Result<(), StartObjection> {
+    // The guest has just run on this disk.
+    if facts.cause == StartCause::ColdRollback {
+        return Ok(());
+    }
+    let ours = links(replica, Some(file));
+    for there in &facts.answers.seen {
+        let Some(seen) = there.replica(&replica.resource) else {
+            continue;
+        };
+        let back = seen
+            .links()
+            .into_iter()
+            .find(|link| shared::leads_back(link, &ours));
+        let Some(host) = back.as_ref().and_then(DrbdLink::host) else {
+            continue;
+        };
+        let here = HostReplica {
+            host,
+            replica,
+            file,
+        };
+        if let Some(found) = ReplicaMismatch::between(here, HostReplica::of(&there.host, seen))
+            && found.has_missed_writes_on(host)
+        {
+            return Err((found.message(), Some(Advice::recover(facts.domu))));
+        }
+    }
+    Ok(())
 }
 
 /// The evidence for a start.

@@ -302,10 +302,7 @@ fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
 
 /// A Primary that has lost only this host goes on writing to that one, and the disk here stays UpToDate.
 fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
-    let out_of_sync = |link: &DrbdLink<'_>| -> u64 {
-        let volumes = link.peer.into_iter().flat_map(Peer::differing_volumes);
-        volumes.map(|(_, kib)| kib).sum()
-    };
+    let out_of_sync = |link: &DrbdLink<'_>| link.peer.map_or(0, Peer::differing_kib);
     let shared = shared_resources_of(facts.disks);
     for seen in &there.differing_replicas {
         let name = &seen.replica.resource;
@@ -340,7 +337,7 @@ fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Resul
 }
 
 /// This link of another host leads to no third host, so it leads here.
-fn leads_back(link: &DrbdLink<'_>, ours: &[DrbdLink<'_>]) -> bool {
+pub(super) fn leads_back(link: &DrbdLink<'_>, ours: &[DrbdLink<'_>]) -> bool {
     let is_third = |host: &HostName| ours.iter().any(|link| link.leads_to(host));
     !link.hosts.iter().any(is_third)
 }

@@ -75,6 +75,7 @@ pub(crate) fn act(system: &dyn System, cause: &Cause, action: &Action) -> Result
             connections::take_data_of(system, cause, resource, host)?
         }
         Action::EndReceiving => end_receiving(system, domu)?,
+        Action::Resync(resource, host) => connections::resync(system, resource, host)?,
         Action::Promote(resource) => promote(system, resource)?,
         Action::Demote(resource) => demote(system, resource)?,
         Action::Destroy { called, id } => {

@@ -1,7 +1,7 @@
 //! Connects and disconnects single peers of a DRBD resource.
 
 use crate::core::drbd::connect::{ConnectPermit, Intent, LinkEnd, may_connect};
-use crate::core::drbd::{Connection, DrbdVersion, Peer};
+use crate::core::drbd::{Connection, DrbdVersion, Peer, Role};
 use crate::core::fleet::DrbdLink;
 use crate::core::message::Message;
 use crate::core::migration::thirds;
@@ -13,6 +13,9 @@ use crate::host::observe::{hostname, inventory};
 use crate::host::store::status_file;
 use crate::msg;
 use crate::system::System;
+use std::time::Duration;
+
+const CONNECT_ATTEMPTS: u32 = 5;
 
 /// Stops calling the third hosts that are away, for the time of a migration.
 pub(super) fn hold_off_thirds(
@@ -153,12 +156,16 @@ pub(super) fn permit(
     let mut ours = LinkEnd::seen(&us, seen, Some(peer));
     // DRBD 9 keeps its policies while it is StandAlone, whatever drbd.conf says by now.
     if peer.is_named() {
-        let (_, in_force) =
+        let (drbd, mut in_force) =
             actions::replica(system, cause.drbd.clone(), name, true).map_err(|(why, _)| why)?;
         if in_force.options.is_none() {
             return Err(msg!("cannot read the DRBD options of {}", name));
         }
-        ours = ours.with_policies_of(&in_force);
+        in_force.replica = seen.replica.clone();
+        if seen.configured.quorum {
+            drbd.add_generations(system, [&mut in_force.replica]);
+        }
+        ours = LinkEnd::seen(&us, &in_force, Some(peer)).with_policies_of(seen);
     }
     let link = DrbdLink::of(peer, Some(&seen.configured));
     let mut theirs = LinkEnd::behind(name, &link);
@@ -186,6 +193,46 @@ fn ask(
     let wanted = [(cause.domu.clone(), vec![resource.clone()])];
     let mut answers = inventory::looks(system, us, &[(host, &wanted[..])]);
     answers.pop()?.ok()?.pop().filter(|there| there.host != *us)
+}
+
+/// Ends a working connection and begins it again, so that DRBD compares the two disks anew.
+pub(crate) fn reconnect(
+    system: &dyn System,
+    resource: &ResourceName,
+    name: &str,
+) -> Result<(), Message> {
+    let (_, seen) = actions::replica(system, None, resource, true).map_err(|(why, _)| why)?;
+    let mut peers = seen.replica.peers.iter();
+    let peer = peers
+        .find(|peer| peer.name == name && peer.role == Role::Secondary)
+        .ok_or_else(|| msg!("DRBD has changed meanwhile"))?;
+    let ours = LinkEnd::seen(&hostname::host(system)?, &seen, Some(peer));
+    let theirs = LinkEnd::connected_secondary(resource, peer);
+    let permit = may_connect(&ours, &theirs, Intent::Join).map_err(|refusal| refusal.what())?;
+    let connection = connection(&seen, peer);
+    connection.disconnect(system)?;
+    // Nothing else would end this disconnect, so a passing error must not leave it.
+    for _ in 1..CONNECT_ATTEMPTS {
+        if connection.connect(system, permit.clone()).is_ok() {
+            return Ok(());
+        }
+        system.sleep_uninterrupted(Duration::from_secs(1));
+    }
+    Ok(connection.connect(system, permit)?)
+}
+
+/// Begins a resync to a Secondary, unless DRBD no longer shows both disks as being in order.
+pub(super) fn resync(
+    system: &dyn System,
+    resource: &ResourceName,
+    host: &HostName,
+) -> Result<(), Message> {
+    let (_, seen) = look(system, resource)?;
+    let peer = peer_on(&seen, host)?;
+    if !seen.replica.may_be_newest() || !peer.is_in_step() || peer.role != Role::Secondary {
+        return Err(msg!("DRBD has changed meanwhile"));
+    }
+    Ok(connection(&seen, peer).resync(system)?)
 }
 
 fn connection<'a>(seen: &'a ReplicaSeen, peer: &'a Peer) -> PeerConnection<'a> {

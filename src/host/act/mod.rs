@@ -3,7 +3,7 @@
 pub(crate) mod actions;
 pub(crate) mod add_lines;
 pub(crate) mod cap;
-mod connections;
+pub(crate) mod connections;
 pub(crate) mod login_scope;
 pub(crate) mod outdate;
 pub(crate) mod shutdown;

@@ -1,6 +1,7 @@
 //! What DRBD's metadata shows about peers that are not connected. [`crate::core::dead_host`] explains
 //! what that proves.
 
+use crate::core::absence::AbsentPeer;
 use crate::core::dead_host::{BitmapUuids, DeadHost, DeadPeer};
 use crate::core::drbd::{Disk, DrbdVersion, Role};
 use crate::core::fleet::{DrbdLink, connected_to, links};
@@ -10,6 +11,7 @@ use crate::drbd::get_gi;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::dead_hosts;
+use crate::host::store::rewritten_uuids;
 use crate::host::store::status_file;
 use crate::system::System;
 
@@ -116,6 +118,23 @@ impl DrbdState {
         name: &ResourceName,
         host: &HostName,
     ) -> Option<BitmapUuids> {
+        self.absent_peer(system, name, host)?.since()
+    }
+
+    /// What the metadata has about each host with a disk that DRBD calls in vain.
+    pub(crate) fn absent_peers(&self, system: &dyn System, name: &ResourceName) -> Vec<AbsentPeer> {
+        self.absent_disks(name)
+            .iter()
+            .filter_map(|link| self.absent_peer(system, name, link.host()?))
+            .collect()
+    }
+
+    fn absent_peer(
+        &self,
+        system: &dyn System,
+        name: &ResourceName,
+        host: &HostName,
+    ) -> Option<AbsentPeer> {
         if !matches!(self.generation, Some(DrbdVersion::V84 | DrbdVersion::V9)) {
             return None;
         }
@@ -128,7 +147,12 @@ impl DrbdState {
             .iter()
             .find(|link| link.leads_only_to(host) && link.is_lost())?;
         match get_gi::uuids(system, self.file(name)?, link.peer?) {
-            Ok(volumes) => BitmapUuids::of(&volumes),
+            Ok(volumes) => Some(AbsentPeer {
+                resource: name.clone(),
+                host: host.clone(),
+                volumes,
+                rewritten: rewritten_uuids::find(system, name, host),
+            }),
             Err(why) => {
                 system.log(&why.to_string());
                 None

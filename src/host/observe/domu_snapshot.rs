@@ -15,7 +15,7 @@ use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
 use crate::host::observe::inspect::{DisksOfDomain, HostState, LookError};
 use crate::host::observe::shared_resources::resources_below;
-use crate::host::observe::{details, hostname, inventory};
+use crate::host::observe::{details, generations, hostname, inventory};
 use crate::host::store::caps;
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
 use crate::host::store::{autostart_files, domu_notes};
@@ -107,6 +107,11 @@ impl HostState {
                 let hosts = self.drbd.hosts_behind(system, name).into_iter();
                 seen.ahead_of.extend(hosts.map(|host| (name.clone(), host)));
             }
+        }
+        // For many domUs they are read together, by a caller that needs them.
+        if purpose != Purpose::Arrival && !self.is_for_many {
+            self.drbd
+                .add_generations(system, generations::replicas_of(&mut seen));
         }
         seen.is_rebooting = self.toolstack == Toolstack::Xl
             && seen.running().is_none()

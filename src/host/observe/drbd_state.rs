@@ -82,7 +82,7 @@ impl DrbdState {
         files.with_replicas(system)
     }
 
-    pub(super) fn with_replicas(mut self, system: &dyn System) -> DrbdState {
+    pub(crate) fn with_replicas(mut self, system: &dyn System) -> DrbdState {
         match self.replicas_now(system) {
             Ok(replicas) => self.replicas = replicas,
             Err(why) => {

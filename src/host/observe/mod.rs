@@ -13,6 +13,7 @@ pub(crate) mod domu_configs;
 mod domu_disks;
 mod domu_snapshot;
 mod drbd_state;
+pub(crate) mod generations;
 mod health;
 pub(crate) mod hostname;
 pub(crate) mod hotplug_script;

@@ -74,13 +74,14 @@ pub(crate) fn take_over(
 /// Forgets a failover, because the domU runs on another host now.
 /// If this fails, the domU is only looked at once more at boot.
 pub(crate) fn end_takeover(system: &dyn System, domu: &DomuName) {
-    let ended = update(system, domu, |notes| {
-        notes.takeover = None;
-        notes.abandoned.clear();
-    });
-    if let Err(why) = ended {
+    if let Err(why) = update(system, domu, |notes| notes.takeover = None) {
         system.log(&why.english());
     }
+}
+
+/// Forgets which data a failover has left behind, because the domU was started on it.
+pub(crate) fn accept_old_data(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
+    update(system, domu, |notes| notes.abandoned.clear())
 }
 
 /// Those of these domUs whose notes cannot be read, and why.

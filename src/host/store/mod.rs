@@ -13,6 +13,7 @@ pub(crate) mod last_migration;
 pub(crate) mod maintenance;
 pub(crate) mod migrate_tab;
 pub(crate) mod resyncs;
+pub(crate) mod rewritten_uuids;
 pub(crate) mod settings;
 pub(crate) mod shutdown_list;
 pub(crate) mod shutdown_mark;

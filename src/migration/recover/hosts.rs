@@ -10,7 +10,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::StatusRow;
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
-use crate::host::observe::inventory;
+use crate::migration::replicas;
 use crate::migration::session::{self, Session};
 use crate::msg;
 
@@ -29,7 +29,7 @@ pub(super) fn look_at_replicas(context: Context<'_>, here: &DomuSnapshot) -> Vec
     if hosts.len() < 2 {
         return Vec::new();
     }
-    look_at(context, here, &hosts)
+    replicas::look_at(context.system, here, &hosts)
 }
 
 /// Those of them that are not the peer.
@@ -40,17 +40,7 @@ pub(super) fn look_at_thirds(
 ) -> Vec<DomuSnapshot> {
     let mut hosts = here.hosts_with_all_disks();
     hosts.retain(|host| !host.same_host(peer));
-    look_at(context, here, &hosts)
-}
-
-fn look_at(context: Context<'_>, here: &DomuSnapshot, hosts: &[HostName]) -> Vec<DomuSnapshot> {
-    let domus = [(here.domu.clone(), here.resources().cloned().collect())];
-    let requests: Vec<_> = hosts.iter().map(|host| (host, &domus[..])).collect();
-    inventory::looks(context.system, &here.host, &requests)
-        .into_iter()
-        .flat_map(Result::unwrap_or_default)
-        .filter(|there| there.host != here.host)
-        .collect()
+    replicas::look_at(context.system, here, &hosts)
 }
 
 pub(super) fn correct(session: &mut Session<'_>, correction: &EntryCorrection) -> CommandResult {

@@ -31,6 +31,7 @@ use crate::host::store::domu_lock;
 use crate::host::store::history::Recording;
 use crate::migration::recover::lost_peer::Loss;
 use crate::migration::remote::run_on;
+use crate::migration::replicas::{self, Repair};
 use crate::migration::search;
 use crate::migration::session::{self, Session, Settled};
 use crate::migration::{pause, reverse, verbosity};
@@ -85,6 +86,17 @@ fn all(context: Context<'_>, host_state: &HostState) -> CommandResult {
         let needs_it = domu.problems().iter().any(|it| it.problem.is_for_recover());
         if needs_it && !domus.contains(&domu.name) {
             domus.push(domu.name);
+        }
+    }
+    // Only the answers of all hosts show which replicas disagree.
+    if let Some(fleet) = replicas::ask_connected(context, &host_state.host)? {
+        for domu in fleet.domus() {
+            if (!domu.mismatches().is_empty() || domu.has_unread_generation())
+                && !domus.contains(&domu.name)
+                && host_state.knows(context.system, &domu.name)
+            {
+                domus.push(domu.name);
+            }
         }
     }
     let strays = status.stray_replicas(context.system);
@@ -190,9 +202,11 @@ pub(crate) fn interrupted(context: Context<'_>, domu: &DomuName) -> CommandResul
 fn recover(context: Context<'_>, domu: &DomuName, extent: Extent) -> CommandResult {
     let us = hostname::host(context.system)?;
     let purpose = format!("xen-migrate recover {domu}");
-    let session = Session::start(context, &us, domu, &purpose)?;
+    let mut session = Session::start(context, &us, domu, &purpose)?;
     let mut lifted = pause::lift_left_cap(context, domu);
-    let recovered = in_session(session, domu, extent);
+    let recovered = session
+        .look_here()
+        .and_then(|here| with_replicas(session, here, extent));
     // A guest that reboots takes its cap along, and may have had no domain a moment ago.
     if lifted.is_ok()
         && matches!(caps::read(context.system, domu), Ok(Some(_)))
@@ -204,9 +218,22 @@ fn recover(context: Context<'_>, domu: &DomuName, extent: Extent) -> CommandResu
     recovered.and_then(|exit| lifted.map(|()| exit))
 }
 
-fn in_session(mut session: Session<'_>, domu: &DomuName, extent: Extent) -> CommandResult {
-    let context = session.context;
-    let here = session.look_here()?;
+/// Recovers the domU, and then makes its connected replicas agree.
+fn with_replicas(session: Session<'_>, here: DomuSnapshot, extent: Extent) -> CommandResult {
+    if !here.has_three_disks() {
+        return in_session(session, here, extent);
+    }
+    let (context, us, domu) = (session.context, here.host.clone(), here.domu.clone());
+    let exit = in_session(session, here, extent)?;
+    let what = match extent {
+        Extent::Migration => Repair::Generations,
+        Extent::Everything => Repair::Everything,
+    };
+    Ok(exit.max(replicas::repair(context, &us, &domu, what)))
+}
+
+fn in_session(mut session: Session<'_>, here: DomuSnapshot, extent: Extent) -> CommandResult {
+    let (context, domu) = (session.context, &here.domu);
     let now = Moment::from(context.system.now());
     let row = here.row.as_ref();
     hosts::refuse_if_disks_are_taken(context, &here)?;
@@ -233,7 +260,7 @@ fn in_session(mut session: Session<'_>, domu: &DomuName, extent: Extent) -> Comm
     };
     match lost_peer::end_migration(&mut session, &here, extent)? {
         Some(Loss::Dead) => return Ok(Exit::Done),
-        Some(Loss::Retired) => return after_retirement(session, domu, extent),
+        Some(Loss::Retired) => return after_retirement(session, extent),
         None => session.connect_peer(&peer),
     }
     let is_source = row.is_some_and(|row| row.state == MigrationState::Leaving);
@@ -249,11 +276,12 @@ fn in_session(mut session: Session<'_>, domu: &DomuName, extent: Extent) -> Comm
 }
 
 /// A visitor still names its retired home, which only `reverse` ends.
-fn after_retirement(mut session: Session<'_>, domu: &DomuName, extent: Extent) -> CommandResult {
-    if session.look_here()?.row.is_some() {
+fn after_retirement(mut session: Session<'_>, extent: Extent) -> CommandResult {
+    let here = session.look_here()?;
+    if here.row.is_some() {
         return Ok(Exit::Done);
     }
-    in_session(session, domu, extent)
+    in_session(session, here, extent)
 }
 
 /// Looks at the peer, which may be the source. `None`: this host has to settle something.
@@ -379,7 +407,7 @@ fn nothing_to_recover(
         context.console.advise(To::Err, &text, &[advice], 2);
         exit = Exit::Failed;
     }
-    if exit == Exit::Done {
+    if exit == Exit::Done && !replicas::disagree(context.system, here) {
         context.out(match only_paused(here, there) {
             Some((snapshot, copy)) => {
                 let unpause = format!("{} unpause {}", snapshot.toolstack, here.domu);

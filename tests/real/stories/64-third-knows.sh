@@ -1,7 +1,7 @@
 # A cut at the handover, then a failed disk: no write is lost, and the domU does not move onto a disk that a third has marks for
 # Needs: three Dom0s, DRBD 9
 # shellcheck shell=bash disable=SC2154
-replicated_domu web a
+verify_alg=crc32c replicated_domu web a
 cut_at_the_handover a b
 gives 5
 runs_only_on b

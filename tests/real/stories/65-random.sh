@@ -2,7 +2,7 @@
 # Needs: three Dom0s, DRBD 9
 # shellcheck shell=bash disable=SC2154
 replicated_domu web a
-replicated_domu mail b quorum
+verify_alg=crc32c replicated_domu mail b quorum
 random_events "${REAL_SEED:-1}" "${REAL_EVENTS:-60}"
 everything_returns
 put_in_order a

@@ -91,12 +91,14 @@ impl Lab {
         daemon.state.is_none()
             || signalled
             || self.clock() >= daemon.until
-            || (self.shown(daemon) != daemon.shown && !misses_events())
+            || (watched_lines(daemon, &self.events(daemon)) != daemon.shown && !misses_events())
     }
 
     /// Runs a daemon until it waits again. False if it has ended.
     fn turn(&self, daemon: &mut SimDaemon) -> bool {
         let system = SimSystem::new(self, &daemon.host, daemon.pid);
+        // A change during the turn wakes the daemon again.
+        let before = self.events(daemon);
         let ended = self.catch_kill(daemon.pid, || {
             let environment = Environment::default();
             let context = Context {
@@ -118,35 +120,38 @@ impl Lab {
             Some(Turn::Wait { until, watched }) => {
                 daemon.until = until.as_millis() as Millis;
                 daemon.watched = watched;
-                daemon.shown = self.shown(daemon);
+                daemon.shown = watched_lines(daemon, &before);
                 true
             }
             Some(Turn::Done) | None => false,
         }
     }
 
-    /// What `drbdsetup events2` prints for the daemon's resources, without the progress of a
-    /// resync.
-    fn shown(&self, daemon: &SimDaemon) -> String {
+    /// What `drbdsetup events2` prints on the daemon's host.
+    fn events(&self, daemon: &SimDaemon) -> String {
         let argv = ["drbdsetup", "events2", "--now"].map(String::from);
         let printed = programs::run(&Ctx::new(self, &daemon.host, daemon.pid, None), &argv);
-        let text = printed.map(|p| p.out).unwrap_or_default();
-        let ours = |line: &&str| {
-            daemon.watched.iter().any(|name| {
-                line.split(' ')
-                    .any(|w| w.strip_prefix("name:") == Some(name.as_str()))
-            })
-        };
-        let steady = |line: &str| {
-            line.split(' ')
-                .filter(|w| !w.starts_with("done:"))
-                .collect::<Vec<_>>()
-                .join(" ")
-        };
-        text.lines()
-            .filter(ours)
-            .map(steady)
-            .collect::<Vec<_>>()
-            .join("\n")
+        printed.map(|p| p.out).unwrap_or_default()
     }
+}
+
+/// The lines about the daemon's resources, without the progress of a resync.
+fn watched_lines(daemon: &SimDaemon, text: &str) -> String {
+    let ours = |line: &&str| {
+        daemon.watched.iter().any(|name| {
+            line.split(' ')
+                .any(|w| w.strip_prefix("name:") == Some(name.as_str()))
+        })
+    };
+    let steady = |line: &str| {
+        line.split(' ')
+            .filter(|w| !w.starts_with("done:"))
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    text.lines()
+        .filter(ours)
+        .map(steady)
+        .collect::<Vec<_>>()
+        .join("\n")
 }

@@ -10,6 +10,7 @@ mod target;
 
 pub(crate) use cold::{no_room_for_rollback, note_if_cold_works};
 pub(crate) use guest::cautions;
+pub(crate) use replicas::{objections_of_thirds, thirds_to_ask};
 
 use crate::core::advice::Advice;
 use crate::core::message::{Message, ToMessage};

@@ -3,13 +3,14 @@
 
 use crate::core::advice::Advice;
 use crate::core::drbd::connect;
+use crate::core::drbd::mismatch::{HostReplica, ReplicaMismatch};
 use crate::core::drbd::verify;
 use crate::core::drbd::{
     Connection, Disk, DrbdVersion, Peer, PeerVolume, Replica, Role, Suspension,
 };
 use crate::core::fleet::is_resyncing;
 use crate::core::message::Message;
-use crate::core::migration::precheck::{Check, Checks};
+use crate::core::migration::precheck::{Check, Checks, Objection};
 use crate::core::migration::{Transfer, thirds};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, Promoter, ReplicaSeen};
@@ -81,7 +82,7 @@ impl Checks<'_> {
         };
         let role = (!here.copies.is_empty()).then_some(Role::Primary);
         self.problem(Check::Drbd, condition(here, seen, role, Some(&link)));
-        self.problem(Check::Drbd, differences(here, seen, to));
+        self.problem(Check::Drbd, self.mismatch(seen));
         let dual_primary = protocol(seen, to).or_else(|| two_primaries(here, seen));
         self.problem(Check::DualPrimary, dual_primary);
         let Some(there) = self.there.filter(|there| there.unseen.is_empty()) else {
@@ -119,6 +120,19 @@ impl Checks<'_> {
         }
     }
 
+    /// Why the disk of the target may not be the same as that of the source.
+    fn mismatch(&self, seen: &ReplicaSeen) -> Option<DiskProblem> {
+        let here = self.here;
+        match self
+            .there
+            .and_then(|there| mismatch_of(&seen.replica.resource, here, there))
+        {
+            Some(found) if found.is_harmless() => None,
+            Some(found) => Some((found.message(), found.advice(&here.domu))),
+            None => differences(here, seen, &self.migration.to),
+        }
+    }
+
     pub(super) fn problem(&mut self, check: Check, problem: Option<DiskProblem>) {
         if let Some((seen, advice)) = problem {
             self.object(check, seen, advice);
@@ -134,6 +148,69 @@ impl Checks<'_> {
             self.object(Check::Drbd, what, setup.on(&self.here.host));
         }
     }
+}
+
+/// A source without a disk has no bitmap, so only these third hosts know what the target has missed.
+pub(crate) fn thirds_to_ask<'a>(
+    source: &'a DomuSnapshot,
+    to: &HostName,
+) -> Vec<(&'a ResourceName, HostName)> {
+    let mut found = Vec::new();
+    for seen in &source.replicas {
+        if !seen.replica.volumes.iter().any(|v| v.disk.is_lost()) {
+            continue;
+        }
+        for link in seen.thirds(to) {
+            if let Some(host) = link.host().filter(|_| link.is_up_to_date()) {
+                found.push((&seen.replica.resource, host.clone()));
+            }
+        }
+    }
+    found
+}
+
+/// Checks the target against the hosts of [`thirds_to_ask`]. `answers`: their snapshots.
+pub(crate) fn objections_of_thirds(
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    answers: &[DomuSnapshot],
+) -> Vec<Objection> {
+    let mut objections = Vec::new();
+    for (name, host) in thirds_to_ask(source, &target.host) {
+        let Some(third) = answers.iter().find(|third| third.host.same_host(&host)) else {
+            let what = msg!(
+                "only {} knows whether {} has every write to {}, and it does not answer",
+                host,
+                target.host,
+                name
+            );
+            let see = Advice::See(format!("xen-migrate ping {host}"));
+            objections.push(Objection::new(Check::Drbd, what, see));
+            continue;
+        };
+        if let Some(found) = mismatch_of(name, third, target)
+            && !found.is_harmless()
+            && !found.has_missed_writes_on(&third.host)
+        {
+            objections.push(Objection::new(
+                Check::Drbd,
+                found.message(),
+                found.advice(&source.domu),
+            ));
+        }
+    }
+    objections
+}
+
+fn mismatch_of<'a>(
+    name: &ResourceName,
+    one: &'a DomuSnapshot,
+    other: &'a DomuSnapshot,
+) -> Option<ReplicaMismatch<'a>> {
+    ReplicaMismatch::between(
+        HostReplica::of(&one.host, one.replica(name)?),
+        HostReplica::of(&other.host, other.replica(name)?),
+    )
 }
 
 /// A resource on the source and on the target, without the third hosts that are away.

@@ -6,6 +6,14 @@ use crate::model::drbd::{JUST_CREATED, replace};
 use crate::model::fencing::is_old;
 use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Replication, Role};
 
+/// What the meta data of DRBD 9 says of the fencing towards a peer. `net-options` does not change it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FencingFlag {
+    AsConfigured,
+    /// A connection has just been made, which writes it anew.
+    AsInForce,
+}
+
 impl Fleet {
     /// It has `disk none`.
     pub fn is_client(&self, host: &str, resource: &str) -> bool {
@@ -34,7 +42,7 @@ impl Fleet {
 
     /// With fencing, a disk is only Consistent while a peer may have gone on without it
     /// (`drbd_state.c`, `may_be_up_to_date`). A tiebreaker cannot have.
-    pub(crate) fn trust_consistent_disk(&mut self, host: &str, resource: &str) {
+    pub(crate) fn trust_consistent_disk(&mut self, host: &str, resource: &str, flag: FencingFlag) {
         let Some(replica) = self.replica(host, resource) else {
             return;
         };
@@ -47,8 +55,9 @@ impl Fleet {
             // DRBD 8 trusts each disk that is connected (`sanitize_state`).
             let is_compared = link.state == Connection::Connected
                 && (!link.seen_disks.contains(&Disk::Diskless) || !is_v9);
-            // DRBD 9 goes by a flag in the meta data, which `net-options` does not clear.
-            let was_fenced = is_v9 && replica.configured.net(peer).fencing.guards();
+            let was_fenced = is_v9
+                && flag == FencingFlag::AsConfigured
+                && replica.configured.net(peer).fencing.guards();
             (was_fenced || replica.options.net(peer).fencing.guards())
                 && !self.is_client(peer, resource)
                 && !is_compared
@@ -72,16 +81,17 @@ impl Fleet {
         }
     }
 
-    /// The UpToDate peers to which a Primary without a disk does not write, because they have another
-    /// generation than the one that it reads. Its next generation ends that.
+    /// The connected peers to which a Primary does not write. With DRBD 9 these are the Consistent
+    /// ones. A Primary without a disk also skips those with another generation than the one that it
+    /// reads, until its next generation.
     pub(crate) fn distrusted_peers(&self, host: &str, resource: &str) -> Vec<String> {
-        let Some(exposed) = self.exposed_by_primary(host, resource) else {
-            return vec![];
-        };
+        let exposed = self.exposed_by_primary(host, resource);
+        let is_v9 = self.host(host).drbd == DrbdVersion::V9;
         let mut peers = self.partition(host, resource);
         peers.retain(|peer| {
             let replica = self.replica(peer, resource).expect("a replica");
-            replica.is_up_to_date() && replica.current != exposed
+            is_v9 && peer != host && replica.disks.contains(&Disk::Consistent)
+                || replica.is_up_to_date() && exposed.is_some_and(|it| it != replica.current)
         });
         peers
     }
@@ -149,7 +159,7 @@ impl Fleet {
             if let Some(primary) = self.far_primary(host, resource) {
                 self.miss_writes_of(&primary, host, resource);
             } else {
-                self.trust_consistent_disk(host, resource);
+                self.trust_consistent_disk(host, resource, FencingFlag::AsConfigured);
                 self.catch_up(host, resource);
             }
         }

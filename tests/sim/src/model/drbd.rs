@@ -4,6 +4,7 @@
 //! `drbd_nl.c` (`drbd_set_role`, `drbd_adm_net_opts`), `drbd_state.c` (`is_valid_state`),
 //! `drbd_main.c` (`drbd_open`).
 
+use crate::model::disks::FencingFlag;
 use crate::model::net_options::Net;
 use crate::model::stacked::Stacked;
 use crate::model::writes::Writes;
@@ -64,6 +65,9 @@ pub struct Conf {
     /// DRBD 8: `floating ADDRESS { … }` instead of `on HOST { … }`.
     #[serde(default)]
     pub is_floating: bool,
+    /// The file has a `verify-alg`.
+    #[serde(default)]
+    pub verifies: bool,
     /// `after-sb-0pri`, `-1pri` and `-2pri`, if the file sets them.
     #[serde(default)]
     pub after_sb: [Option<String>; 3],
@@ -87,6 +91,7 @@ impl Default for Conf {
             quorum: false,
             fails_without_quorum: false,
             is_floating: false,
+            verifies: false,
             after_sb: [None, None, None],
             protocol: None,
             towards: BTreeMap::new(),
@@ -706,7 +711,7 @@ impl Fleet {
             link.forget();
         }
         replace(&mut replica.disks, &Disk::UpToDate, &Disk::Consistent);
-        self.trust_consistent_disk(host, resource);
+        self.trust_consistent_disk(host, resource, FencingFlag::AsConfigured);
         self.log(format!("{host}: {resource} is up"));
         self.settle_links();
         true

@@ -168,6 +168,9 @@ impl Fleet {
     pub(crate) fn begin_generation(&mut self, host: &str, resource: &str) {
         let followers = self.followers(host, resource);
         self.begin_generation_on(&followers, host, resource);
+        if self.is_client(host, resource) {
+            return;
+        }
         for third in followers.iter().filter(|it| *it != host) {
             self.hear_other_primary(third, resource, host);
         }

@@ -83,7 +83,15 @@ fn target_within_generation<'a>(ends: &'a [End<'a>; 2]) -> Option<&'a End<'a>> {
     // One still has a bitmap UUID for the other, which got the generation from a third host.
     only(ends, |end| !end.replica.has_gone_on_without(end.peer))
         .or_else(|| only(ends, |end| end.replica.disks.contains(&Disk::Inconsistent)))
+        .or_else(|| target_after_lost_quorum(ends))
         .or_else(|| target_after_crash(ends))
+}
+
+/// DRBD 9: a Primary that has lost its quorum is the source for a peer that has booted since (rule
+/// `lost-quorum`).
+fn target_after_lost_quorum<'a>(ends: &'a [End<'a>; 2]) -> Option<&'a End<'a>> {
+    only(ends, |end| !end.is_primary() || end.replica.has_quorum())
+        .filter(|end| !end.is_primary() && !end.link().was_lost)
 }
 
 /// DRBD 9: a crashed Primary gets the data of a peer that has stayed up. If both were off, it is the

@@ -4,6 +4,7 @@
 //! writes without a peer begins a new one: DRBD 8 when the peer is lost, DRBD 9 with the first
 //! read or write. When two replicas connect, they compare their generations.
 
+use crate::model::disks::FencingFlag;
 use crate::model::drbd::{ACTIVITY_LOG_EXTENT, JUST_CREATED, SIZE, replace};
 use crate::model::{Fleet, Millis, PeerLink, Quirk};
 use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Replication, Role};
@@ -251,6 +252,13 @@ impl Fleet {
         link.state = Connection::Connecting;
         link.discard = discard;
         self.settle_links();
+        if self
+            .link_mut(host, resource, peer)
+            .is_some_and(|link| link.is_heard())
+        {
+            self.trust_consistent_disk(host, resource, FencingFlag::AsInForce);
+            self.refresh_seen();
+        }
         true
     }
 

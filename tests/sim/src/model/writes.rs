@@ -52,6 +52,10 @@ impl Fleet {
     /// A connected peer that has writes which this host lacks, although both are UpToDate.
     pub fn peer_with_more_writes(&self, host: &str, resource: &str) -> Option<String> {
         let replica = self.replica(host, resource)?;
+        // On a shared resource they may be those of another guest, to another volume.
+        if self.resource(resource)?.is_shared() {
+            return None;
+        }
         for (peer, link) in replica.connected() {
             let other = self.replica(peer, resource)?;
             if link.is_heard()

@@ -17,6 +17,9 @@ fn options(conf: &Conf, generation: DrbdVersion) -> Vec<(&'static str, &'static 
     } else if conf.two_primaries {
         found.push(("net", "allow-two-primaries", "yes".to_string()));
     }
+    if conf.verifies {
+        found.push(("net", "verify-alg", "crc32c".to_string()));
+    }
     for (option, policy) in ["after-sb-0pri", "after-sb-1pri", "after-sb-2pri"]
         .into_iter()
         .zip(&conf.after_sb)

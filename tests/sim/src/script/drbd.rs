@@ -19,7 +19,9 @@ pub(super) fn apply(lab: &Lab, words: &[&str]) -> Result<bool, String> {
         ["corrupt", resource, host, kib] => {
             let kib = kib.parse().map_err(|_| "KiB are expected")?;
             lab.with(|fleet| replica(fleet, host, resource).map(|replica| replica.corrupt = kib))?;
+            lab.configure(resource, |conf| conf.verifies = true);
         }
+        ["verify-alg", resource] => lab.configure(resource, |conf| conf.verifies = true),
         ["protocol", resource, protocol] => {
             lab.configure(resource, |conf| conf.protocol = Some(protocol.into()));
         }

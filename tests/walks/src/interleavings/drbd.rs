@@ -212,6 +212,7 @@ impl Pair {
             may_promote: None,
             suspended: vec![],
             strange: None,
+            data_generation: None,
         }
     }
 

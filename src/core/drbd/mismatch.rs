@@ -1,0 +1,313 @@
+//! Connected replicas that DRBD 9 shows as being in order, although their metadata disagree.
+//!
+//! With three or more disks, DRBD leaves two kinds of disagreement, and ends neither by itself:
+//!
+//! * Different data generations, after a forced promotion or a cut between two Primaries. The disk
+//!   with the older one gets every write, but after a power failure older data can overwrite it.
+//! * Blocks that stay marked as out of sync: see [`Marks`].
+//!
+//! A resync of the marked blocks ends both, and needs no disconnect. This module decides whether its
+//! direction is known.
+
+use crate::core::advice::{Advice, Note};
+use crate::core::drbd::generation::DataGeneration;
+use crate::core::drbd::{Configured, Peer, Replica, Role, verify};
+use crate::core::fleet::{DrbdLink, links};
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::snapshot::ReplicaSeen;
+use crate::msg;
+
+/// A resource as one host shows it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct HostReplica<'a> {
+    pub host: &'a HostName,
+    pub replica: &'a Replica,
+    pub file: &'a Configured,
+}
+
+/// Why blocks are marked as out of sync between two disks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Marks {
+    None,
+    /// A disk that returns begins a resync from each peer. When the first one ends, DRBD cancels the
+    /// others and keeps their marks. A third disk agrees with both.
+    LeftOver,
+    /// Only one disk has marks, so it may have got writes that did not reach the other.
+    MissedWrites,
+    /// An online verify may have found them, and only a person can tell which disk is sound.
+    Unexplained,
+}
+
+/// A disagreement between two connected disks.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ReplicaMismatch<'a> {
+    /// The disk that is more likely to be right.
+    pub source: HostReplica<'a>,
+    pub target: HostReplica<'a>,
+    pub marks: Marks,
+}
+
+/// The disagreements between these replicas of one resource. Those with a Primary come first,
+/// because repairing them may end the others.
+pub(crate) fn among<'a>(replicas: &[HostReplica<'a>]) -> Vec<ReplicaMismatch<'a>> {
+    let mut found = Vec::new();
+    for (n, one) in replicas.iter().enumerate() {
+        for other in &replicas[n + 1..] {
+            found.extend(ReplicaMismatch::between(*one, *other));
+        }
+    }
+    found.sort_by_key(|mismatch| !mismatch.source.is_primary());
+    found
+}
+
+impl<'a> ReplicaMismatch<'a> {
+    /// Compares two replicas. `None` if they agree, or if DRBD itself shows that they do not.
+    pub(crate) fn between(
+        one: HostReplica<'a>,
+        other: HostReplica<'a>,
+    ) -> Option<ReplicaMismatch<'a>> {
+        if !one.is_comparable_with(other) || !other.is_comparable_with(one) {
+            return None;
+        }
+        let marks = marks_between(one, other);
+        let (source, target) = if other.rank(one, marks) > one.rank(other, marks) {
+            (other, one)
+        } else {
+            (one, other)
+        };
+        let mismatch = ReplicaMismatch {
+            source,
+            target,
+            marks,
+        };
+        (marks != Marks::None || mismatch.generations_differ()).then_some(mismatch)
+    }
+
+    pub(crate) fn resource(&self) -> &'a ResourceName {
+        &self.source.replica.resource
+    }
+
+    pub(crate) fn generations_differ(&self) -> bool {
+        let both = self.source.generation().zip(self.target.generation());
+        both.is_some_and(|(ours, theirs)| ours.current != theirs.current)
+    }
+
+    /// Whether both disks have the same data, so that a guest may move between them. A missed write
+    /// would be marked on one side only.
+    pub(crate) fn is_harmless(&self) -> bool {
+        self.marks == Marks::LeftOver
+            && !self.generations_differ()
+            && self.source.marked_for(self.target) == self.target.marked_for(self.source)
+    }
+
+    /// Whether the disk of `host` may lack writes that the other one has.
+    pub(crate) fn has_missed_writes_on(&self, host: &HostName) -> bool {
+        self.marks == Marks::MissedWrites && self.target.host.same_host(host)
+    }
+
+    /// Whether a resync from the source to the target is known to overwrite nothing of value.
+    pub(crate) fn is_repairable(&self) -> bool {
+        let (source, target) = (self.source, self.target);
+        let is_known = source.generation().is_some() && target.generation().is_some();
+        let has_right_generation = !self.generations_differ()
+            || source.is_newer_than(target)
+            || source.is_primary() && !target.is_newer_than(source)
+            || self.is_either_generation_right();
+        is_known && has_right_generation && self.marks != Marks::Unexplained && !target.is_primary()
+    }
+
+    /// Nothing would be copied, nobody writes, and no absent host depends on one of the generations.
+    fn is_either_generation_right(&self) -> bool {
+        let is_idle = |end: &HostReplica<'_>| {
+            end.replica.is_connected()
+                && end.replica.peers_are_up_to_date()
+                && !end.replica.peer_is_primary()
+        };
+        self.marks == Marks::None && [self.source, self.target].iter().all(is_idle)
+    }
+
+    /// Says what is wrong.
+    pub(crate) fn message(&self) -> Message {
+        let (name, source, target) = (self.resource(), self.source, self.target);
+        if self.marks == Marks::MissedWrites {
+            return msg!(
+                "DRBD {} on {} may have writes that {} lacks",
+                name,
+                source.host,
+                target.host
+            );
+        }
+        if self.generations_differ() {
+            return msg!(
+                "DRBD {} has different data generations on {} and {}: after a power failure, old data could overwrite new",
+                name,
+                source.host,
+                target.host
+            );
+        }
+        msg!(
+            "{} KiB of {} are marked as out of sync between {} and {}",
+            source.marked_for(target).max(target.marked_for(source)),
+            name,
+            source.host,
+            target.host
+        )
+    }
+
+    /// What repairs it. `domu` is a guest on the resource.
+    pub(crate) fn advice(&self, domu: &DomuName) -> Advice {
+        let (source, target) = (self.source, self.target);
+        if self.is_repairable() {
+            Advice::recover(domu)
+        } else if !target.is_primary() {
+            source.overwrite_if_sound(target)
+        } else if source.is_primary() {
+            verify::see_shared_storage()
+        } else {
+            Advice::Do(msg!(
+                "DRBD cannot repair a Primary. Shut down what uses {} on {}, then run: {}",
+                self.resource(),
+                target.host,
+                Advice::recover(domu).command().unwrap_or_default()
+            ))
+        }
+    }
+
+    /// What is wrong, with both directions of the repair if either may be the right one.
+    pub(crate) fn note(&self, domu: &DomuName) -> Note {
+        let mut note = Note::new(self.message(), [self.advice(domu)]);
+        if !self.is_repairable() && !self.source.is_primary() && !self.target.is_primary() {
+            note.advice
+                .push(self.target.overwrite_if_sound(self.source));
+        }
+        note
+    }
+}
+
+fn marks_between(one: HostReplica<'_>, other: HostReplica<'_>) -> Marks {
+    let (ours, theirs) = (one.marked_for(other), other.marked_for(one));
+    if ours == 0 && theirs == 0 {
+        return Marks::None;
+    }
+    // An online verify marks the same blocks on both hosts.
+    let is_one_sided = ours == 0 || theirs == 0;
+    let is_no_verify = is_one_sided || one.cannot_verify(other) && other.cannot_verify(one);
+    if one.has_equal_third(other) && is_no_verify {
+        Marks::LeftOver
+    } else if is_one_sided {
+        Marks::MissedWrites
+    } else {
+        Marks::Unexplained
+    }
+}
+
+impl<'a> HostReplica<'a> {
+    pub(crate) fn of(host: &'a HostName, seen: &'a ReplicaSeen) -> HostReplica<'a> {
+        HostReplica {
+            host,
+            replica: &seen.replica,
+            file: &seen.configured,
+        }
+    }
+
+    fn links(self) -> Vec<DrbdLink<'a>> {
+        links(self.replica, Some(self.file))
+    }
+
+    fn peer(self, other: HostReplica<'_>) -> Option<&'a Peer> {
+        let mut links = self.links().into_iter();
+        links.find(|link| link.leads_only_to(other.host))?.peer
+    }
+
+    fn generation(self) -> Option<&'a DataGeneration> {
+        self.replica.data_generation.as_ref()
+    }
+
+    fn is_primary(self) -> bool {
+        self.replica.role == Role::Primary
+    }
+
+    fn is_newer_than(self, other: HostReplica<'_>) -> bool {
+        let both = self.generation().zip(other.generation());
+        both.is_some_and(|(ours, theirs)| ours.is_newer_than(theirs))
+    }
+
+    /// How many KiB this host has marked as out of sync with the other.
+    fn marked_for(self, other: HostReplica<'_>) -> u64 {
+        self.peer(other).map_or(0, Peer::marked_kib)
+    }
+
+    fn cannot_verify(self, other: HostReplica<'_>) -> bool {
+        let section = self.file.peer_on(other.host);
+        section.is_some_and(|section| section.has_no_verify_alg)
+    }
+
+    fn is_comparable_with(self, other: HostReplica<'_>) -> bool {
+        self.replica.needs_comparing(self.file)
+            && !self.replica.is_resync_target()
+            && self.peer(other).is_some_and(Peer::is_in_step)
+            && self.reaches_primaries_of(other)
+    }
+
+    /// Whether every Primary that writes to the other disk writes to this one, too.
+    fn reaches_primaries_of(self, other: HostReplica<'_>) -> bool {
+        let ours = self.links();
+        let mut primaries = other.links().into_iter().filter(DrbdLink::is_primary);
+        primaries.all(|primary| {
+            primary.leads_only_to(self.host)
+                || ours
+                    .iter()
+                    .any(|link| link.is_primary() && link.hosts == primary.hosts)
+        })
+    }
+
+    /// Whether a third disk agrees with both.
+    fn has_equal_third(self, other: HostReplica<'_>) -> bool {
+        let theirs = other.equal_disks();
+        self.equal_disks().iter().any(|host| theirs.contains(host))
+    }
+
+    /// The hosts whose disks are UpToDate, and for which nothing is marked here.
+    fn equal_disks(self) -> Vec<HostName> {
+        let mut hosts = Vec::new();
+        for link in self.links() {
+            if let Some(peer) = link.peer
+                && link.is_up_to_date()
+                && peer.is_in_step()
+                && peer.marked_kib() == 0
+            {
+                hosts.extend(link.host().cloned());
+            }
+        }
+        hosts
+    }
+
+    /// The reasons to take this disk as the source of a resync, the strongest first.
+    fn rank(self, other: HostReplica<'_>, marks: Marks) -> [bool; 4] {
+        let has_more_marks = self.marked_for(other) > other.marked_for(self);
+        [
+            marks == Marks::MissedWrites && has_more_marks,
+            self.is_newer_than(other),
+            self.is_primary(),
+            has_more_marks,
+        ]
+    }
+
+    fn overwrite_if_sound(self, other: HostReplica<'_>) -> Advice {
+        let connection = self.peer(other).map_or(other.host.as_str(), Peer::called);
+        let command = verify::resync_command(self.file, connection);
+        if self.marked_for(other) == 0 || !self.has_equal_third(other) {
+            return verify::if_sound(self.host, command);
+        }
+        let condition = msg!(
+            "no verify has found them, or the disk of {} is sound",
+            self.host
+        );
+        Advice::If(condition, command).on(self.host)
+    }
+}
+
+#[cfg(test)]
+#[path = "mismatch_tests.rs"]
+mod tests;

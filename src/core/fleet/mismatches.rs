@@ -1,0 +1,157 @@
+//! Compares what the hosts show of each disk of a domU. [`mismatch`] has the rules.
+
+use super::links::DrbdLink;
+use super::location::Domu;
+use super::on_host::{DiskOnHost, DomuOnHost};
+use super::problem::{DomuProblem, Problem};
+use crate::core::advice::{Advice, Note};
+use crate::core::contact::Ability;
+use crate::core::drbd::mismatch::{self, HostReplica, ReplicaMismatch};
+use crate::core::drbd::{Configured, Peer, verify};
+use crate::core::names::{HostName, ResourceName, unique};
+use crate::msg;
+
+impl<'a> Domu<'a> {
+    /// The disagreements between the replicas of the hosts that have answered.
+    pub(crate) fn mismatches(&self) -> Vec<ReplicaMismatch<'a>> {
+        let mut found = Vec::new();
+        for name in unique(self.disks().map(DiskOnHost::name)) {
+            let mut replicas = Vec::new();
+            for on in &self.hosts {
+                if let Some(disk) = on.disk(name)
+                    && let Some(file) = disk.file
+                {
+                    replicas.push(HostReplica {
+                        host: on.host,
+                        replica: disk.replica,
+                        file,
+                    });
+                }
+            }
+            found.extend(mismatch::among(&replicas));
+        }
+        found
+    }
+
+    /// The disks in step with one of this host, for which either generation is unknown.
+    pub(crate) fn uncompared_disks(&self) -> Vec<(&'a ResourceName, HostName)> {
+        let mut found = Vec::new();
+        for disk in &self.here().disks {
+            if !disk
+                .file
+                .is_some_and(|file| disk.replica.needs_comparing(file))
+            {
+                continue;
+            }
+            let in_step = disk
+                .links
+                .iter()
+                .filter(|link| link.peer.is_some_and(Peer::is_in_step));
+            for host in in_step.filter_map(DrbdLink::host) {
+                let theirs = self.on(host).and_then(|on| on.disk(disk.name()));
+                if disk.replica.data_generation.is_none()
+                    || theirs.is_none_or(|theirs| theirs.replica.data_generation.is_none())
+                {
+                    found.push((disk.name(), host.clone()));
+                }
+            }
+        }
+        found
+    }
+
+    /// Whether a host that was asked for its data generations has failed to read one.
+    pub(crate) fn has_unread_generation(&self) -> bool {
+        let able = self
+            .hosts
+            .iter()
+            .filter(|on| on.release.has(Ability::DataGenerations));
+        able.flat_map(|on| &on.disks).any(|disk| {
+            disk.replica.data_generation.is_none()
+                && disk
+                    .file
+                    .is_some_and(|file| disk.replica.needs_comparing(file))
+        })
+    }
+
+    /// Where `recover` is best run for a mismatch. A third replica may not know the domU.
+    pub(crate) fn host_to_repair_on(&self, mismatch: &ReplicaMismatch<'a>) -> &'a HostName {
+        let home = self.home().and_then(|home| self.on(home));
+        let with_config = self.hosts.iter().find(|on| on.has_config);
+        let best = self.runner().or(home).or(with_config);
+        best.map_or(mismatch.source.host, |on| on.host)
+    }
+
+    /// One problem for each disk that disagrees with others.
+    pub(crate) fn mismatch_problems(&self) -> Vec<DomuProblem> {
+        let mut reported = Vec::new();
+        let mut problems = Vec::new();
+        for mismatch in self.mismatches() {
+            let target = (mismatch.resource(), mismatch.target.host);
+            if reported.contains(&target) {
+                continue;
+            }
+            reported.push(target);
+            let Note { what, advice } = mismatch.note(&self.name);
+            let host = self.host_to_repair_on(&mismatch);
+            let note = Note::new(what, advice.into_iter().map(|advice| advice.on(host)));
+            let problem = if mismatch.generations_differ() {
+                Problem::GenerationsDiffer(note)
+            } else {
+                Problem::OutOfSync(note)
+            };
+            problems.push(self.seen_on(self.here(), problem));
+        }
+        problems
+    }
+
+    /// The connected disks that DRBD does not keep equal to the one which the domU uses on `on`.
+    pub(super) fn unwritten_peers(
+        &self,
+        on: &DomuOnHost<'_>,
+        disk: &DiskOnHost<'_>,
+    ) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        if let Some((peer, file)) = disk.replica.peer_without_resync().zip(disk.file) {
+            let what = msg!(
+                "not replicated to {}, whose disk is Inconsistent and gets no resync",
+                DrbdLink::of(peer, disk.file).called()
+            );
+            let resync = Advice::Fix(verify::resync_command(file, &peer.name));
+            problems.push(Problem::OutOfSync(Note::new(what, [resync])));
+        }
+        for link in &disk.links {
+            if let Some(peer) = link.peer
+                && peer.is_in_step()
+                && peer.is_only_consistent()
+                && peer.marked_kib() > 0
+                && disk.file.is_some_and(Configured::has_three_disks)
+                && !self.has_mismatch(on, disk, link)
+            {
+                let what = msg!(
+                    "not replicated to {}, whose disk is only Consistent",
+                    link.called()
+                );
+                problems.push(Problem::OutOfSync(Note::new(
+                    what,
+                    [Advice::recover(&self.name)],
+                )));
+            }
+        }
+        problems
+    }
+
+    /// Whether [`Domu::mismatches`] has this link, and so knows more of it than one of its ends.
+    pub(super) fn has_mismatch(
+        &self,
+        on: &DomuOnHost<'_>,
+        disk: &DiskOnHost<'_>,
+        link: &DrbdLink<'_>,
+    ) -> bool {
+        self.mismatches().iter().any(|mismatch| {
+            let ends = [mismatch.source.host, mismatch.target.host];
+            mismatch.resource() == disk.name()
+                && ends.contains(&on.host)
+                && ends.iter().any(|end| link.leads_to(end))
+        })
+    }
+}

@@ -1,0 +1,111 @@
+//! Compares with the other survivors since when a host has been absent. [`crate::core::absence`]
+//! explains why.
+
+use crate::core::absence::{AbsentPeer, PeerAbsence};
+use crate::core::dead_host::{BitmapUuids, DeadHost};
+use crate::core::fleet::links;
+use crate::core::names::{HostName, ResourceName, has_host, unique};
+use crate::host::observe::inspect::DrbdState;
+use crate::host::store::{dead_hosts, rewritten_uuids};
+use crate::peer::{RemoteHost, ssh};
+use crate::system::System;
+
+/// Lets this host and its connected peers restore each other's proofs for these resources. It runs
+/// nothing unless one disk is absent and another is connected.
+///
+/// Returns the resources for which it has to be repeated, because a resync is still running here.
+pub(crate) fn renew_proofs(
+    system: &dyn System,
+    us: &HostName,
+    drbd: &DrbdState,
+    resources: &[&ResourceName],
+) -> Vec<ResourceName> {
+    let mut resources = resources.to_vec();
+    resources.retain(|name| !drbd.absent_disks(name).is_empty());
+    let hosts = unique(resources.iter().flat_map(|name| survivors(drbd, name)));
+    if hosts.is_empty() || !ssh::has_key(system, us) {
+        return Vec::new();
+    }
+    let mut declared = Vec::new();
+    for dead in dead_hosts::read(system) {
+        declared.extend(dead.disks.into_keys());
+    }
+    // Only the last host may have the proof, so the earlier ones are told again.
+    for host in hosts.iter().chain(&hosts[..hosts.len() - 1]) {
+        let ours = compare(system, drbd, host, &resources, &[]);
+        match RemoteHost::new(system, us, host).absences(&ours) {
+            Ok(told) => {
+                if told != ours {
+                    answer(system, drbd, host, &told);
+                }
+                let proved = told.into_iter().filter(|absence| absence.is_declared);
+                declared.extend(proved.map(|absence| absence.resource));
+            }
+            Err(error) if error.is_unknown_request() => {}
+            Err(error) => system.log(&error.reason()),
+        }
+    }
+    resources.retain(|name| declared.contains(name) && is_resync_target(drbd, name));
+    resources.into_iter().cloned().collect()
+}
+
+/// Learns from what `peer` has told, and returns this host's view of the same resources.
+pub(crate) fn answer(
+    system: &dyn System,
+    drbd: &DrbdState,
+    peer: &HostName,
+    told: &[PeerAbsence],
+) -> Vec<PeerAbsence> {
+    let resources = unique(told.iter().map(|absence| &absence.resource));
+    compare(system, drbd, peer, &resources, told)
+}
+
+fn compare(
+    system: &dyn System,
+    drbd: &DrbdState,
+    peer: &HostName,
+    resources: &[&ResourceName],
+    told: &[PeerAbsence],
+) -> Vec<PeerAbsence> {
+    let dead_hosts = dead_hosts::read(system);
+    let mut ours = Vec::new();
+    for &name in resources {
+        if !has_host(&survivors(drbd, name), peer) {
+            continue;
+        }
+        for mut absent in drbd.absent_peers(system, name) {
+            let declared = declared_uuids(&dead_hosts, &absent);
+            let theirs = told
+                .iter()
+                .find(|theirs| theirs.resource == *name && theirs.host.same_host(&absent.host));
+            if let Some(rewritten) = theirs.and_then(|theirs| absent.learn(theirs, declared)) {
+                rewritten_uuids::save(system, rewritten.clone());
+                absent.rewritten = Some(rewritten);
+            }
+            ours.push(absent.absence(declared));
+        }
+    }
+    ours
+}
+
+/// The hosts that have a disk of the resource and are connected.
+fn survivors(drbd: &DrbdState, name: &ResourceName) -> Vec<HostName> {
+    let Some(replica) = drbd.shown(name) else {
+        return Vec::new();
+    };
+    links(replica, drbd.file(name))
+        .iter()
+        .filter_map(|link| link.connected_disk().cloned())
+        .collect()
+}
+
+fn is_resync_target(drbd: &DrbdState, name: &ResourceName) -> bool {
+    drbd.shown(name)
+        .is_some_and(|replica| replica.is_resync_target())
+}
+
+fn declared_uuids<'a>(dead_hosts: &'a [DeadHost], absent: &AbsentPeer) -> Option<&'a BitmapUuids> {
+    let mut dead_hosts = dead_hosts.iter();
+    let dead = dead_hosts.find(|dead| dead.host.same_host(&absent.host))?;
+    dead.disks.get(&absent.resource)
+}

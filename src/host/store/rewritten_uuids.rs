@@ -1,0 +1,46 @@
+//! What the bitmap UUIDs that resyncs have rewritten stand for. See [`crate::core::absence`].
+
+use crate::core::absence::RewrittenUuids;
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName};
+use crate::host::store::brief_lock::brief_lock;
+use crate::msg;
+use crate::system::System;
+use std::path::Path;
+use std::time::Duration;
+
+const PATH: &str = "/var/lib/xen-migrate/rewritten-uuids.json";
+
+pub(crate) fn find(
+    system: &dyn System,
+    resource: &ResourceName,
+    host: &HostName,
+) -> Option<RewrittenUuids> {
+    let mut all = read(system).into_iter();
+    all.find(|noted| noted.resource == *resource && noted.host.same_host(host))
+}
+
+/// Replaces what was noted for that resource and peer. An error is only logged: without the note, a
+/// start is refused.
+pub(crate) fn save(system: &dyn System, new: RewrittenUuids) {
+    if let Err(why) = replace(system, new) {
+        system.log(&why.english());
+    }
+}
+
+fn replace(system: &dyn System, new: RewrittenUuids) -> Result<(), Message> {
+    let limit = Duration::from_secs(10);
+    let _lock = brief_lock(system, "dead-hosts", "writing dead hosts", limit)?;
+    let mut all = read(system);
+    all.retain(|old| old.resource != new.resource || !old.host.same_host(&new.host));
+    all.push(new);
+    system
+        .replace(Path::new(PATH), &serde_json::to_vec(&all)?)
+        .map_err(|why| msg!("{}: {}", PATH, why))
+}
+
+/// A file that cannot be read proves nothing, and is written anew from what the other hosts know.
+fn read(system: &dyn System) -> Vec<RewrittenUuids> {
+    let bytes = system.read(Path::new(PATH)).unwrap_or_default();
+    serde_json::from_slice(&bytes).unwrap_or_default()
+}

@@ -1,0 +1,267 @@
+//! Compares the connected replicas of a domU that has three or more, and repairs what
+//! [`crate::core::drbd::mismatch`] permits.
+
+use crate::core::action::{Action, Step};
+use crate::core::advice::{Advice, Note};
+use crate::core::drbd::mismatch::ReplicaMismatch;
+use crate::core::drbd::{Disk, Replica};
+use crate::core::exit::{CommandResult, Exit, failed};
+use crate::core::fleet::{Domu, Fleet, is_resyncing};
+use crate::core::inventory::Scope;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::snapshot::DomuSnapshot;
+use crate::fleet::{self, FleetRequest, WithoutKey, survivors};
+use crate::host::context::Context;
+use crate::host::observe::inspect;
+use crate::host::observe::inventory;
+use crate::migration::session::{self, Session};
+use crate::msg;
+use crate::system::{SleepEnd, System, To};
+use std::time::Duration;
+
+/// How long a command waits for resyncs.
+pub(crate) const LONGEST_RESYNC: Duration = Duration::from_secs(600);
+
+/// The resync that passes a forced generation on leaves marks, which a second one clears.
+const ATTEMPTS: usize = 2;
+
+/// What is repaired.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Repair {
+    /// Only different data generations, which mostly takes no time.
+    Generations,
+    /// Marked blocks too, which may be most of a disk.
+    Everything,
+}
+
+/// A resync that this command has begun.
+#[derive(PartialEq, Eq)]
+struct Resync {
+    resource: ResourceName,
+    source: HostName,
+    target: HostName,
+}
+
+/// Resyncs one pair of disks after the other, and waits for each. Prints what is left, and then
+/// returns [`Exit::Failed`].
+pub(crate) fn repair(context: Context<'_>, us: &HostName, domu: &DomuName, what: Repair) -> Exit {
+    try_repair(context, us, domu, what).unwrap_or_else(|failure| {
+        context.err(failure.text);
+        Exit::Failed
+    })
+}
+
+/// [`repair`] for the generations of the domUs on these disks. The hosts are asked about all of them at once.
+pub(crate) fn repair_generations(
+    context: Context<'_>,
+    us: &HostName,
+    disks: &[ResourceName],
+) -> Exit {
+    let fleet = match ask_connected(context, us) {
+        Ok(Some(fleet)) => fleet,
+        Ok(None) => return Exit::Done,
+        Err(failure) => {
+            context.err(failure.text);
+            return Exit::Failed;
+        }
+    };
+    let mut exit = Exit::Done;
+    for domu in fleet.domus() {
+        if !disks.iter().any(|name| domu.here().disk(name).is_some()) {
+            continue;
+        }
+        if domu
+            .mismatches()
+            .iter()
+            .any(ReplicaMismatch::generations_differ)
+        {
+            exit = exit.max(repair(context, us, &domu.name, Repair::Generations));
+        } else {
+            exit = exit.max(report_uncompared(context, &domu));
+        }
+    }
+    exit
+}
+
+/// This host and those with which it can compare disks. `None` if there are none.
+pub(super) fn ask_connected(context: Context<'_>, us: &HostName) -> CommandResult<Option<Fleet>> {
+    let drbd = inspect::drbd_state(context.system, us);
+    let mut hosts = Vec::new();
+    for replica in &drbd.replicas {
+        if let Some(seen) = drbd.replica_without_options(&replica.resource) {
+            hosts.extend(seen.hosts_to_compare_with());
+        }
+    }
+    if hosts.is_empty() {
+        return Ok(None);
+    }
+    let here = fleet::survey(context, &Scope::default(), None)?;
+    let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
+    let answers = fleet::follow(context.system, &here, unique(hosts), &request, |_| {
+        Vec::new()
+    });
+    Ok(Some(Fleet::new(here, answers)))
+}
+
+fn try_repair(context: Context<'_>, us: &HostName, domu: &DomuName, what: Repair) -> CommandResult {
+    let until = context.system.clock() + LONGEST_RESYNC;
+    let mut begun: Vec<Resync> = Vec::new();
+    loop {
+        // The lock is free while a resync runs: the domU may have to be started meanwhile.
+        let mut session =
+            Session::start(context, us, domu, &format!("xen-migrate recover {domu}"))?;
+        let here = session.look_here()?;
+        let others = look_at(context.system, &here, &here.hosts_to_compare_with());
+        let domu = Domu::of_several(&here, &others);
+        let mut mismatches = domu.mismatches();
+        mismatches.retain(|mismatch| {
+            what == Repair::Everything
+                || mismatch.generations_differ()
+                || begun.contains(&Resync::of(mismatch))
+        });
+        let next = mismatches.iter().find(|mismatch| {
+            let tried = begun
+                .iter()
+                .filter(|resync| **resync == Resync::of(mismatch));
+            mismatch.is_repairable() && tried.count() < ATTEMPTS
+        });
+        let Some(mismatch) = next else {
+            renew_proofs(context.system, &here);
+            let exit = report_uncompared(context, &domu);
+            return Ok(exit.max(report(context, &here, &mismatches)));
+        };
+        let resync = Resync::of(mismatch);
+        resync.begin(&mut session).map_err(|why| {
+            failed(msg!("{}: {}\n  {}", here.domu, mismatch.message(), why))
+                .advise(Advice::recover(&here.domu).when(msg!("that is resolved")))
+        })?;
+        drop(session);
+        wait(context, &here, &resync.resource, until)?;
+        begun.push(resync);
+    }
+}
+
+/// Whether [`repair`] would find something.
+pub(super) fn disagree(system: &dyn System, here: &DomuSnapshot) -> bool {
+    let others = look_at(system, here, &here.hosts_to_compare_with());
+    !Domu::of_several(here, &others).mismatches().is_empty()
+}
+
+/// Keeps dead hosts dead for the disks of a domU, after these may have been resynced or promoted.
+pub(super) fn renew_proofs(system: &dyn System, here: &DomuSnapshot) {
+    let mut degraded = Vec::new();
+    for seen in here.all_replicas() {
+        if seen.configured.has_three_disks() && !seen.replica.is_connected() {
+            degraded.push(&seen.replica.resource);
+        }
+    }
+    if !degraded.is_empty() {
+        let drbd = inspect::drbd_state(system, &here.host);
+        survivors::renew_proofs(system, &here.host, &drbd, &degraded);
+    }
+}
+
+/// The snapshots of the domU on those of these hosts that answer.
+pub(super) fn look_at(
+    system: &dyn System,
+    here: &DomuSnapshot,
+    hosts: &[HostName],
+) -> Vec<DomuSnapshot> {
+    if hosts.is_empty() {
+        return Vec::new();
+    }
+    let domus = [(here.domu.clone(), here.resources().cloned().collect())];
+    let requests: Vec<_> = hosts.iter().map(|host| (host, &domus[..])).collect();
+    inventory::looks(system, &here.host, &requests)
+        .into_iter()
+        .flat_map(Result::unwrap_or_default)
+        .filter(|there| there.host != here.host)
+        .collect()
+}
+
+impl Resync {
+    fn of(mismatch: &ReplicaMismatch<'_>) -> Resync {
+        Resync {
+            resource: mismatch.resource().clone(),
+            source: mismatch.source.host.clone(),
+            target: mismatch.target.host.clone(),
+        }
+    }
+
+    fn begin(&self, session: &mut Session<'_>) -> Result<(), Message> {
+        session.context.out(msg!(
+            "DRBD {}: resyncing {} from {} ...",
+            self.resource,
+            self.target,
+            self.source
+        ));
+        let action = Action::Resync(self.resource.clone(), self.target.clone());
+        let step = if self.source == session.us {
+            Step::here(action)
+        } else {
+            session.connect_peer(&self.source);
+            Step::there(action)
+        };
+        session.execute(&self.source, &[step])
+    }
+}
+
+/// Waits until no connected disk of the resource is being resynced.
+fn wait(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    resource: &ResourceName,
+    until: Duration,
+) -> CommandResult<()> {
+    let system = context.system;
+    while system.clock() < until && context.sleep(Duration::from_secs(2)) == SleepEnd::Over {
+        let drbd = inspect::drbd_state(system, &here.host);
+        if !drbd.shown(resource).is_some_and(shows_a_resync) {
+            return Ok(());
+        }
+    }
+    let text = msg!("The resync of {} is still running.", resource);
+    let again = Advice::recover(&here.domu).when(msg!("the resync is over"));
+    Err(failed(text).advise(again))
+}
+
+/// A resync between two other hosts shows only as an Inconsistent disk.
+fn shows_a_resync(replica: &Replica) -> bool {
+    let mut volumes = replica.peers.iter().flat_map(|peer| &peer.volumes);
+    is_resyncing(replica)
+        || volumes
+            .any(|volume| volume.replication.is_established() && volume.disk == Disk::Inconsistent)
+}
+
+/// Names the connected disks whose generations are unknown. That is a failure unless their host has an
+/// older release or does not answer.
+fn report_uncompared(context: Context<'_>, domu: &Domu<'_>) -> Exit {
+    let mut exit = Exit::Done;
+    for (resource, host) in domu.uncompared_disks() {
+        let text = msg!(
+            "Warning: the data generation of DRBD {} could not be compared with {}.",
+            resource,
+            host
+        );
+        let see = Advice::See(format!("drbdadm get-gi {resource}")).on(&host);
+        context.console.advise(To::Warning, &text, &[see], 2);
+        if domu.has_unread_generation() {
+            exit = Exit::Failed;
+        }
+    }
+    exit
+}
+
+fn report(context: Context<'_>, here: &DomuSnapshot, left: &[ReplicaMismatch<'_>]) -> Exit {
+    for mismatch in left {
+        let Note { what, advice } = mismatch.note(&here.domu);
+        let advice = advice.iter().map(|advice| advice.read_on(&here.host));
+        session::tell_note(context, &here.domu, &Note::new(what, advice));
+    }
+    if left.is_empty() {
+        Exit::Done
+    } else {
+        Exit::Failed
+    }
+}

@@ -1,0 +1,181 @@
+//! Keeps the connected disks in step when a resource is promoted while a third one is absent.
+//!
+//! DRBD 9 leaves them behind in two ways, and shows neither as a fault:
+//!
+//! * A promotion that is forced, or of a disk that is only Consistent, begins a data generation that
+//!   the peers do not get.
+//! * A peer that has booted without the absent host stays Consistent, and gets no writes.
+//!
+//! The guest is down, so an error here is logged and does not stop its start. `failover` and
+//! `status --fleet` compare the disks afterwards.
+
+use crate::core::absence::AbsentPeer;
+use crate::core::drbd::generation::DataGeneration;
+use crate::core::drbd::{Configured, Connection, Disk, Peer, Replica, Role};
+use crate::core::message::Message;
+use crate::core::names::ResourceName;
+use crate::drbd::{PeerConnection, get_gi};
+use crate::fleet::survivors;
+use crate::host::act::connections;
+use crate::host::observe::hostname;
+use crate::host::observe::inspect::DrbdState;
+use crate::host::store::rewritten_uuids;
+use crate::msg;
+use crate::start::promotion::{Promoted, read_if_primary};
+use crate::system::System;
+use std::slice;
+use std::time::Duration;
+
+/// DRBD calls a peer every ten seconds (`connect-int`), and the first call may fail.
+const HANDSHAKE_TIME: Duration = Duration::from_secs(30);
+
+/// Whether one disk of the resource is absent, and another is connected and as new as the one here.
+pub(super) fn exist(drbd: &DrbdState, name: &ResourceName) -> bool {
+    let mut in_step = drbd
+        .shown(name)
+        .into_iter()
+        .flat_map(Replica::peers_in_step);
+    in_step.next().is_some() && !drbd.absent_disks(name).is_empty()
+}
+
+/// A resource between its preparation and the end of its promotion.
+pub(super) struct OtherSurvivors<'a> {
+    system: &'a dyn System,
+    drbd: &'a DrbdState,
+    file: &'a Configured,
+    absent: Vec<AbsentPeer>,
+    generation: Option<DataGeneration>,
+    was_up_to_date: bool,
+}
+
+impl<'a> OtherSurvivors<'a> {
+    /// Prepares the promotion. The fencing towards the absent hosts has been lifted by now.
+    pub(super) fn prepare(
+        system: &'a dyn System,
+        drbd: &'a DrbdState,
+        file: &'a Configured,
+    ) -> Self {
+        let mut survivors = OtherSurvivors {
+            system,
+            drbd,
+            file,
+            absent: drbd.absent_peers(system, &file.resource),
+            generation: generation(system, &file.resource),
+            was_up_to_date: false,
+        };
+        match survivors.become_up_to_date() {
+            Ok(replica) => survivors.was_up_to_date = replica.is_up_to_date(),
+            Err(why) => system.log(&why.english()),
+        }
+        survivors
+    }
+
+    /// Brings the other disks along after the promotion.
+    pub(super) fn finish(self, promoted: Promoted) {
+        if let Err(why) = self.bring_along(promoted) {
+            self.system.log(&why.english());
+        }
+    }
+
+    fn bring_along(&self, promoted: Promoted) -> Result<(), Message> {
+        let (system, file) = (self.system, self.file);
+        let has_own_generation = (promoted == Promoted::ByForce || !self.was_up_to_date)
+            && (self.generation.is_none() || self.generation != generation(system, &file.resource));
+        self.carry_proofs_over();
+        let replica = self.look()?;
+        if !replica.is_up_to_date() || replica.peer_is_primary() {
+            return Ok(());
+        }
+        let mut has_resynced = false;
+        for peer in replica.peers.iter().filter(|peer| has_whole_disk(peer)) {
+            if has_own_generation {
+                // Its side of the link may wait for a resync that the peer knows nothing of.
+                self.reconnect(peer)?;
+                has_resynced = true;
+            } else if peer.is_in_step() && peer.is_only_consistent() {
+                PeerConnection { file, peer }.resync(system)?;
+                self.wait_for(peer, |now| now.is_in_step() && !now.is_only_consistent())?;
+                has_resynced = true;
+            }
+        }
+        if has_resynced {
+            let now = self.drbd.clone().with_replicas(system);
+            survivors::renew_proofs(system, &hostname::host(system)?, &now, &[&file.resource]);
+        }
+        Ok(())
+    }
+
+    /// Lets DRBD raise a Consistent disk to UpToDate, which it does only at a handshake.
+    fn become_up_to_date(&self) -> Result<Replica, Message> {
+        let replica = self.look()?;
+        let is_consistent = replica.volumes.iter().any(|v| v.disk == Disk::Consistent);
+        // A handshake between equal generations drops the marks of blocks that differ.
+        let peer = replica.peers_in_step().find(|peer| peer.marked_kib() == 0);
+        match peer {
+            Some(peer) if is_consistent && !replica.peer_is_primary() => {
+                self.reconnect(peer)?;
+                self.look()
+            }
+            _ => Ok(replica.clone()),
+        }
+    }
+
+    /// Carries what rewritten bitmap UUIDs stand for into the generation that the guest would begin.
+    fn carry_proofs_over(&self) {
+        if self.absent.iter().all(|peer| peer.rewritten.is_none()) {
+            return;
+        }
+        let (system, name) = (self.system, &self.file.resource);
+        let now = self.drbd.clone().with_replicas(system);
+        read_if_primary(system, &now, name);
+        for peer in now.absent_peers(system, name) {
+            let before = self.absent.iter().find(|before| before.host == peer.host);
+            if let Some(rewritten) = before.and_then(|before| peer.carry_over(before)) {
+                rewritten_uuids::save(system, rewritten);
+            }
+        }
+    }
+
+    fn reconnect(&self, peer: &Peer) -> Result<(), Message> {
+        connections::reconnect(self.system, &self.file.resource, &peer.name)?;
+        self.wait_for(peer, Peer::is_in_step)
+    }
+
+    /// Waits until the peer is ready, or the time is over. The claim checks DRBD in either case.
+    fn wait_for(&self, peer: &Peer, is_ready: fn(&Peer) -> bool) -> Result<(), Message> {
+        let until = self.system.clock() + HANDSHAKE_TIME;
+        while self.system.clock() < until {
+            let peers = self.look()?.peers;
+            if peers
+                .iter()
+                .any(|now| now.name == peer.name && is_ready(now))
+            {
+                break;
+            }
+            self.system.sleep_uninterrupted(Duration::from_millis(500));
+        }
+        Ok(())
+    }
+
+    fn look(&self) -> Result<Replica, Message> {
+        let name = &self.file.resource;
+        let mut replicas = self.drbd.replicas_now(self.system)?.into_iter();
+        replicas
+            .find(|replica| replica.resource == *name)
+            .ok_or_else(|| msg!("{} is gone", name))
+    }
+}
+
+/// Whether the peer is a connected Secondary that DRBD has not begun to resync.
+fn has_whole_disk(peer: &Peer) -> bool {
+    peer.connection == Connection::Connected
+        && peer.role == Role::Secondary
+        && peer
+            .volumes
+            .iter()
+            .all(|volume| volume.disk.may_be_newest())
+}
+
+fn generation(system: &dyn System, name: &ResourceName) -> Option<DataGeneration> {
+    get_gi::generations(system, slice::from_ref(name)).remove(name)
+}
