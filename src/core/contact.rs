@@ -37,7 +37,8 @@ pub(crate) enum Ability {
     MaxPause,
     /// It says what lies below a disk, and checks a shared resource at the handover.
     SharedDisks,
-    /// It tells the data generations of resources with three or more disks.
+    /// It tells the data generations of resources with three or more disks, and notes the one that
+    /// a dead host had.
     DataGenerations,
 }
 

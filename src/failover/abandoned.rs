@@ -1,10 +1,11 @@
 //! Notes the [`AbandonedData`] of a dead host, and forgets it when an operator has gone back to it.
 
+use crate::core::contact::Ability;
 use crate::core::dead_host::DeadHost;
+use crate::core::fleet::Domu;
 use crate::core::lifecycle::notes::AbandonedData;
 use crate::core::lifecycle::request::LifecycleRequest;
-use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::names::{DomuName, ResourceName};
 use crate::host::context::Context;
 use crate::host::store::domu_notes;
 use crate::msg;
@@ -28,17 +29,16 @@ pub(super) fn note(context: Context<'_>, dead: &DeadHost, owners: &[(ResourceNam
 }
 
 /// Removes the notes on all hosts, after the domU was started here on the old data.
-pub(super) fn accept(
-    context: Context<'_>,
-    us: &HostName,
-    domu: &DomuName,
-    others: &[&DomuSnapshot],
-) {
+pub(super) fn accept(context: Context<'_>, whole: &Domu<'_>) {
+    let (us, domu) = (whole.here().host, &whole.name);
     if let Err(why) = domu_notes::accept_old_data(context.system, domu) {
         context.warn(msg!("Warning: {}", why));
     }
-    for there in others.iter().filter(|it| !it.abandoned_data().is_empty()) {
-        let peer = RemoteHost::new(context.system, us, &there.host);
+    for there in &whole.hosts[1..] {
+        if !there.release.has(Ability::DataGenerations) || there.disks.is_empty() {
+            continue;
+        }
+        let peer = RemoteHost::new(context.system, us, there.host);
         if let Err(error) = peer.lifecycle(domu, &LifecycleRequest::AcceptOldData) {
             context.warn(msg!("Warning: {}", error.message()));
         }

@@ -168,7 +168,7 @@ fn attempt(
     };
     recording.end(Exit::Done);
     if old_data.iter().any(DiskDoubt::is_old_data) {
-        abandoned::accept(context, &us, domu, &others);
+        abandoned::accept(context, &whole);
     }
     if !cause.is_for_cluster() {
         // A home that answers may have lost its disk.

@@ -218,7 +218,11 @@ impl LocalStatus {
             let has_other_disks = snapshot
                 .all_replicas()
                 .any(|seen| !configured.contains(&(&domu.name, &seen.replica.resource)));
-            if has_other_disks || snapshot.is_rebooting || !domu.problems().is_empty() {
+            if has_other_disks
+                || snapshot.is_rebooting
+                || !snapshot.abandoned_data().is_empty()
+                || !domu.problems().is_empty()
+            {
                 snapshots.push(snapshot.clone());
             }
         }

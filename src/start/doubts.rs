@@ -1,6 +1,7 @@
 //! Looks for the [`DiskDoubt`]s of a domU that is to be started.
 
 use crate::core::drbd::{Configured, Replica};
+use crate::core::lifecycle::notes::DomuNotes;
 use crate::core::names::{DomuName, unique};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot};
 use crate::core::start::DiskDoubt;
@@ -58,7 +59,7 @@ pub(crate) fn old_data(
 }
 
 /// Whether one resource has data that a failover has left behind. Without a note no program is run.
-/// The notes of this host are updated with the answer.
+/// This host drops its note once all disks have newer data.
 pub(crate) fn old_data_of(
     system: &dyn System,
     domu: &DomuName,
@@ -86,16 +87,27 @@ pub(crate) fn old_data_of(
         .find(|old| old.uuids.is_current_in(&volumes));
     let have_caught_up =
         replica.is_up_to_date() && replica.is_connected() && replica.peers_are_up_to_date();
-    let saved = domu_notes::update(system, domu, |notes| match old {
-        // The host that has told of it may not answer at the next start.
-        Some(old) => notes.abandon(old.clone()),
-        None if have_caught_up => notes
-            .abandoned
-            .retain(|old| old.resource != replica.resource),
-        None => {}
-    });
-    if let Err(why) = saved {
-        system.log(&why.english());
+    if old.is_none() && have_caught_up {
+        update_notes(system, domu, |notes| {
+            notes
+                .abandoned
+                .retain(|old| old.resource != replica.resource)
+        });
     }
     old.cloned().map(DiskDoubt::OldData)
+}
+
+/// Notes the old data on this host. The one that has told of it may not answer at the next start.
+pub(super) fn remember(system: &dyn System, domu: &DomuName, doubts: &[DiskDoubt]) {
+    for doubt in doubts {
+        if let DiskDoubt::OldData(old) = doubt {
+            update_notes(system, domu, |notes| notes.abandon(old.clone()));
+        }
+    }
+}
+
+fn update_notes(system: &dyn System, domu: &DomuName, change: impl FnOnce(&mut DomuNotes)) {
+    if let Err(why) = domu_notes::update(system, domu, change) {
+        system.log(&why.english());
+    }
 }

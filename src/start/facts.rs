@@ -83,6 +83,7 @@ impl<'a> WantedStart<'a> {
             let others = Vec::from_iter(&answers.seen);
             doubts = doubts::old_data(system, host_state, self.planned, &others);
         }
+        doubts::remember(system, domu, &doubts);
         decide(&StartFacts {
             cause: self.cause,
             domu,

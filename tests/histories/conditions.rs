@@ -93,9 +93,12 @@ fn of_domu(fleet: &Fleet, pattern: &str, host: &str, domu: &Domu) -> Option<bool
             .hosts
             .iter()
             .any(|on| truth::is_standalone(fleet, domu, on)),
-        "the changes of HOST can be discarded"
-        | "the changes of this host can be discarded"
-        | "HOST has the discarded changes, too" => truth::are_split(fleet, domu, host, keeper),
+        "the changes of HOST can be discarded" | "HOST has the discarded changes, too" => {
+            truth::are_split(fleet, domu, host, keeper)
+        }
+        "HOST has no changes that you need" | "this host has no changes that you need" => {
+            host != keeper
+        }
         "HOST has the data to keep"
         | "HOST has the best data that is left"
         | "HOST has the disk to keep" => host == keeper,

@@ -127,7 +127,7 @@ is_true() { # condition host-of-the-command domU
 	'the changes of '*' can be discarded' | 'HOST has the discarded changes, too')
 		[ "$host" != "$(keeper)" ] && ! replicates "$resources" "$host" "$(keeper)"
 		;;
-	'the copy on HOST is the wrong one' | 'it on HOST is the wrong copy') [ "$host" != "$(keeper)" ] ;;
+	*' has no changes that you need' | 'the copy on HOST is the wrong one' | 'it on HOST is the wrong copy') [ "$host" != "$(keeper)" ] ;;
 	*'the disk of HOST is sound' | 'its data is not newer') ledger "$domu" holds "$(disk_file "$host" "$resources")" >/dev/null ;;
 	'it has certainly not run on another host since') has_latest_memory "$host" ;;
 	'it--migratedaway on HOST is the wrong copy') ! has_latest_memory "$host" ;;

@@ -306,6 +306,10 @@ impl LinkEnd {
 }
 
 impl ConnectRefusal {
+    pub(crate) fn is_by_policy(&self) -> bool {
+        matches!(self.danger, Danger::Policy(_))
+    }
+
     pub(crate) fn what(&self) -> Message {
         let why = match &self.danger {
             Danger::Policy(policy) => Message::plain(policy.clone()),
@@ -331,10 +335,10 @@ impl ConnectRefusal {
 
     /// What to advise in place of the refused command.
     pub(crate) fn instead_of(&self, refused: Advice) -> Advice {
-        if matches!(self.danger, Danger::Policy(_)) {
+        if self.is_by_policy() {
             return self.remove_policies();
         }
-        let condition = msg!("the changes of {} can be discarded", self.loser);
+        let condition = msg!("{} has no changes that you need", self.loser);
         match refused {
             Advice::On(host, advice) => self.instead_of(*advice).on(&host),
             Advice::Do(sentence) => Advice::Do(msg!("If {}: {}", condition, sentence)),

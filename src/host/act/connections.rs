@@ -171,7 +171,9 @@ pub(super) fn permit(
     let mut theirs = LinkEnd::behind(name, &link);
     let may_lack_quorum =
         seen.configured.quorum && !link.is_diskless && intent != Intent::CallAgain;
-    if may_lack_quorum || may_connect(&ours, &theirs, Intent::Join).is_err() {
+    if may_lack_quorum
+        || may_connect(&ours, &theirs, Intent::Join).is_err_and(|refusal| refusal.is_by_policy())
+    {
         let only_peer = (seen.replica.peers.len() == 1).then_some(&cause.peer);
         if let Some(host) = link.host().or(only_peer)
             && let Some(there) = ask(system, cause, &us, host, name)
