@@ -115,7 +115,7 @@ fn assert_same(before: &[String], after: &[String], what: &str) {
 }
 
 fn drop_changing(value: &mut serde_json::Value) {
-    const MOVES: [&str; 11] = [
+    const MOVES: [&str; 13] = [
         "clock",
         "events",
         "journal",
@@ -127,6 +127,9 @@ fn drop_changing(value: &mut serde_json::Value) {
         "acknowledged",
         "data",
         "quirks",
+        // How many writes a host has issued, and where the runs of them on a disk end.
+        "issued",
+        "end",
     ];
     match value {
         serde_json::Value::Object(map) => {
