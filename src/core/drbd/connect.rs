@@ -38,7 +38,7 @@ pub(crate) struct LinkEnd {
     written: Option<u64>,
     /// It has no disk on purpose.
     is_diskless: bool,
-    /// `None`: unknown, or the resource needs none.
+    /// `None`: unknown, or the resource needs none. One that is down comes up without a quorum.
     has_quorum: Option<bool>,
     /// Its metadata shows that it has begun no data generation without an absent peer.
     has_only_waited: bool,
@@ -57,6 +57,8 @@ pub(crate) struct ConnectRefusal {
     resource: ResourceName,
     loser: Message,
     danger: Danger,
+    /// The resource has a quorum, which can overwrite a side even without a policy.
+    needs_quorum: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,7 +76,7 @@ pub(crate) fn may_connect(
     intent: Intent,
 ) -> Result<ConnectPermit, ConnectRefusal> {
     if intent == Intent::TakeData && ours.may_have_changes() {
-        return Err(ours.refusal(Danger::Discard));
+        return Err(ours.refusal(theirs, Danger::Discard));
     }
     let is_as_before = intent == Intent::CallAgain && theirs.role == Role::Unknown;
     if ours.is_diskless || theirs.is_diskless || is_as_before {
@@ -108,7 +110,8 @@ fn check_policies(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusa
                     _ => false,
                 };
                 if policies.can_discard_changes(option) && !is_spared {
-                    return Err(loser.refusal(Danger::Policy(format!("{option} {policy}"))));
+                    let danger = Danger::Policy(format!("{option} {policy}"));
+                    return Err(loser.refusal(winner, danger));
                 }
             }
         }
@@ -127,7 +130,7 @@ fn check_quorum(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusal>
     // A side without a generation of its own has no part in a split brain.
     let can_win = !winner.has_only_waited || winner.may_have_changes();
     if is_outvoted && can_lose && can_win {
-        return Err(loser.refusal(Danger::NoQuorum));
+        return Err(loser.refusal(winner, Danger::NoQuorum));
     }
     Ok(())
 }
@@ -259,7 +262,9 @@ impl LinkEnd {
                 .filter(|_| replica.strange.is_none())
                 .and_then(|peer| replica.written_without(peer)),
             is_diskless: file.has_no_disk_at_all(),
-            has_quorum: (file.quorum && replica.is_up()).then(|| !file.lacks_quorum(replica)),
+            has_quorum: file
+                .quorum
+                .then(|| replica.is_up() && !file.lacks_quorum(replica)),
             has_only_waited: replica
                 .data_generation
                 .as_ref()
@@ -296,11 +301,12 @@ impl LinkEnd {
         }
     }
 
-    fn refusal(&self, danger: Danger) -> ConnectRefusal {
+    fn refusal(&self, winner: &LinkEnd, danger: Danger) -> ConnectRefusal {
         ConnectRefusal {
             resource: self.resource.clone(),
             loser: self.host.clone(),
             danger,
+            needs_quorum: self.has_quorum.is_some() || winner.has_quorum.is_some(),
         }
     }
 }
@@ -326,10 +332,16 @@ impl ConnectRefusal {
 
     /// The advice that leaves a split brain to a person again.
     pub(crate) fn remove_policies(&self) -> Advice {
+        // `adjust` also connects.
+        let verb = if self.needs_quorum {
+            "net-options"
+        } else {
+            "adjust"
+        };
         Advice::Do(msg!(
             "The after-sb options of {} can discard data. Remove them from drbd.conf on every host, then run there: {}",
             self.resource,
-            format!("drbdadm adjust {}", self.resource)
+            format!("drbdadm {verb} {}", self.resource)
         ))
     }
 
@@ -342,10 +354,10 @@ impl ConnectRefusal {
         match refused {
             Advice::On(host, advice) => self.instead_of(*advice).on(&host),
             Advice::Do(sentence) => Advice::Do(msg!("If {}: {}", condition, sentence)),
-            Advice::Fix(command)
-            | Advice::See(command)
-            | Advice::If(_, command)
-            | Advice::Then(command) => Advice::If(condition, command),
+            Advice::If(own, command) => Advice::If(msg!("{}, and {}", condition, own), command),
+            Advice::Fix(command) | Advice::See(command) | Advice::Then(command) => {
+                Advice::If(condition, command)
+            }
         }
     }
 }

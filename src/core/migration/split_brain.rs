@@ -350,9 +350,14 @@ pub(crate) fn of_two(
         // The guest's data is on the other hosts, so none of them is to be discarded for it.
         commands.push(stop_and_connect(&end.host));
     } else if let Some((end, why)) = loser {
+        // A plain connect could overwrite the other side, so the discard comes first.
+        let is_outvoted = refusal.as_ref().is_some_and(|it| !it.is_by_policy());
+        if is_outvoted {
+            commands.clear();
+        }
         commands.push(Advice::Do(why));
         let discard = |_: &DomuSnapshot, command| {
-            if is_certain {
+            if is_certain || is_outvoted {
                 Advice::Fix(command)
             } else {
                 Advice::If(msg!("it is StandAlone again"), command)
