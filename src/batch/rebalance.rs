@@ -324,7 +324,13 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
             let what = msg!("stopped, and cannot start until then");
             session::tell_note(context, &domu.name, &Note::new(what, []));
         }
-        if is_down || away_from_home(domu).is_some() {
+        let away = away_from_home(domu);
+        if let Some((host, home)) = away {
+            let reverse = OwnCommand::Reverse(&domu.name).when(msg!("it should go home"));
+            let note = Note::new(msg!("stays on {}", host), [reverse.on(home).read_on(us)]);
+            session::tell_note(context, &domu.name, &note);
+        }
+        if is_down || away.is_some() {
             exits.push(Exit::Refused);
         }
     }

@@ -538,7 +538,7 @@ impl Configured {
     }
 
     /// This host has `disk none` for every volume.
-    fn has_no_disk_at_all(&self) -> bool {
+    pub(crate) fn has_no_disk_at_all(&self) -> bool {
         self.volumes.iter().all(|volume| volume.disk == NO_DISK)
     }
 

@@ -181,8 +181,13 @@ impl<'a> Domu<'a> {
             let disk = on.disk(name)?;
             connect::may_adjust(disk.file?, Some(disk.replica)).err()
         });
+        let would_bridge_a_split = problem.resource_to_attach().is_some_and(|name| {
+            let mut replicas = self.disks().filter(|disk| disk.name() == name);
+            replicas.any(|disk| disk.links.len() > 1 && disk.replica.is_standalone())
+        });
         DomuProblem {
             connect_refusal,
+            would_bridge_a_split,
             domu: self.name.clone(),
             host: on.host.clone(),
             toolstack: on.toolstack,

@@ -22,6 +22,9 @@ pub struct DomuProblem {
     pub problem: Problem,
     /// Why the usual advice, which connects DRBD, must not be followed.
     pub(super) connect_refusal: Option<ConnectRefusal>,
+    /// The usual advice attaches a disk between two others that are apart. DRBD could pass the data
+    /// of one side on to the other.
+    pub(super) would_bridge_a_split: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

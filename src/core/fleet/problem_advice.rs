@@ -21,11 +21,25 @@ impl Problem {
             _ => None,
         }
     }
+
+    /// The resource whose disk the advice for this problem attaches.
+    pub(super) fn resource_to_attach(&self) -> Option<&ResourceName> {
+        match self {
+            Problem::LocalDiskFailed { resource, .. }
+            | Problem::PeerDiskFailed { resource, .. } => Some(resource),
+            _ => None,
+        }
+    }
 }
 
 impl DomuProblem {
     /// As it is typed on `self.host`.
     pub(super) fn advice(&self) -> Vec<Advice> {
+        if self.would_bridge_a_split {
+            return vec![Advice::Do(msg!(
+                "Attach no disk until the other replicas are connected again."
+            ))];
+        }
         connect::unless_refused(self.usual_advice(), self.connect_refusal.as_ref())
     }
 

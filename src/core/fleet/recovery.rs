@@ -15,6 +15,11 @@ pub(crate) struct EntryCorrection {
     pub former_hosts: Vec<HostName>,
 }
 
+fn is_standalone_towards(from: &DomuOnHost<'_>, to: &DomuOnHost<'_>) -> bool {
+    let mut links = from.own_links();
+    links.any(|link| link.is_standalone() && link.leads_to(to.host))
+}
+
 impl Domu<'_> {
     /// The other host of an unfinished migration, else the one whose copy matters, else the one
     /// that the domU went to or would go to.
@@ -41,25 +46,31 @@ impl Domu<'_> {
             .map(|on| on.host)
             .or(recorded)
             .or(waiting.or(visited).map(|on| on.host))
-            .or(here.listed.and_then(<[HostName]>::first))
             .or_else(|| self.other_side_of_split())
+            .or_else(|| self.listed_host_apart())
+            .or(here.listed.and_then(<[HostName]>::first))
             .cloned()
             .or_else(only_other)
     }
 
-    /// Two standbys can have a split brain between them, while the home is connected to one of them or
+    /// A host of the entry that has disconnected, which this one cannot tell from its being off.
+    fn listed_host_apart(&self) -> Option<&HostName> {
+        let here = self.here();
+        here.listed?.iter().find(|host| {
+            self.on(host).is_some_and(|on| {
+                is_standalone_towards(on, here) && !is_standalone_towards(here, on)
+            })
+        })
+    }
+
+    /// Two hosts can have a split brain between them, while a third is connected to one of them or
     /// to both. A replica that is apart from all others is a stray one instead.
     fn other_side_of_split(&self) -> Option<&HostName> {
         let here = self.here();
-        let is_apart = |from: &DomuOnHost<'_>, to: &DomuOnHost<'_>| {
-            let mut links = from.own_links();
-            links.any(|link| link.is_standalone() && link.leads_to(to.host))
-        };
         let has_company = |on: &DomuOnHost<'_>| on.own_links().any(DrbdLink::is_connected);
         let other = self.hosts[1..].iter().find(|on| {
-            let has_copy = here.domain().or(on.domain()).is_some();
-            let are_apart = is_apart(here, on) || is_apart(on, here);
-            has_copy && are_apart && has_company(here) && has_company(on)
+            let are_apart = is_standalone_towards(here, on) || is_standalone_towards(on, here);
+            are_apart && has_company(here) && has_company(on)
         })?;
         Some(other.host)
     }

@@ -473,7 +473,10 @@ fn settle(
         }
     }
     let has_thirds = here.replicas.iter().any(|it| it.replica.peers.len() > 1);
-    if has_thirds && is_cleaned_up(&outcome) && third_replicas::connect(&mut session, &migration)? {
+    if has_thirds
+        && is_cleaned_up(&outcome)
+        && third_replicas::connect(&mut session, &migration, extent)?
+    {
         outcome = session.settle(&migration, false)?;
     }
     // A replacement of the peer knows nothing of the migration, so nothing is pending for it.

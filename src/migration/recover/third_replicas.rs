@@ -3,9 +3,11 @@
 //! DRBD passes `allow-two-primaries` on to them. A host of the migration that boots has the options
 //! of drbd.conf again, and DRBD refuses that connection on both sides.
 
+use super::Extent;
 use crate::core::action::{Action, Step};
 use crate::core::drbd::connect::{Intent, LinkEnd, may_connect};
 use crate::core::exit::CommandResult;
+use crate::core::fleet::DrbdLink;
 use crate::core::migration::Migration;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::DomuSnapshot;
@@ -20,7 +22,11 @@ pub(super) const HANDSHAKE: Duration = Duration::from_secs(5);
 
 /// Call this when both hosts of the migration have their options back. Returns whether a host has
 /// connected. One that refuses or does not answer is reported with the outcome.
-pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> CommandResult<bool> {
+pub(super) fn connect(
+    session: &mut Session<'_>,
+    migration: &Migration,
+    extent: Extent,
+) -> CommandResult<bool> {
     let here = session.look_here()?;
     if here
         .replicas
@@ -57,7 +63,10 @@ pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> Comma
         let third = RemoteHost::new(context.system, &session.us, &host);
         // It may have an older release, which connects whatever comes of it.
         let seen = third.look(&session.domu, std::slice::from_ref(resource));
-        if seen.is_ok_and(|seen| may_join(&seen, resource, [&here, &there]))
+        let is_wanted = |seen: &DomuSnapshot| {
+            extent == Extent::Everything || !may_be_backup(seen, resource, [&here, &there])
+        };
+        if seen.is_ok_and(|seen| is_wanted(&seen) && may_join(&seen, resource, [&here, &there]))
             && third.act(&session.domu, &actions).is_ok()
         {
             context.step(msg!("  {}: {}", host, actions[1].message()));
@@ -72,6 +81,19 @@ pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> Comma
         context.system.sleep_uninterrupted(HANDSHAKE);
     }
     Ok(has_connected)
+}
+
+/// The operator may have disconnected it. The boot of one host of the migration parts it from that
+/// host alone.
+fn may_be_backup(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot; 2]) -> bool {
+    let Some(seen) = third.replica(name) else {
+        return false;
+    };
+    let is_apart_from = |end: &&DomuSnapshot| {
+        let links = seen.links_towards(&end.host);
+        links.iter().all(DrbdLink::is_standalone)
+    };
+    !seen.configured.has_no_disk_at_all() && ends.iter().all(is_apart_from)
 }
 
 fn may_join(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot; 2]) -> bool {
