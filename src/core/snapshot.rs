@@ -11,6 +11,7 @@ use crate::core::domu_config::{BOOT_FOLDER, COPIES};
 use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{Configured, DrbdVersion, Options, Replica, Role};
 use crate::core::lifecycle::configs;
+use crate::core::lifecycle::notes::AbandonedData;
 use crate::core::lifecycle::notes::DomuNotes;
 use crate::core::lock_holder::Holder;
 use crate::core::message::Message;
@@ -122,6 +123,9 @@ pub struct DomuSnapshot {
     /// `None`: an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notes: Option<DomuNotes>,
+    /// Of the abandoned data in these notes, what a disk here has again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub old_data: Vec<AbandonedData>,
     /// This host is its home and has run it since the boot, and it has ended without a migration.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_shut_down: bool,

@@ -16,7 +16,7 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, LookError};
 use crate::host::observe::inventory::{self, AT_ONCE};
 use crate::host::observe::reachability::pass_on_sign_of_life;
-use crate::host::store::dead_hosts;
+use crate::host::store::{dead_hosts, domu_notes};
 use crate::msg;
 use crate::peer::other_addresses::Knocks;
 use crate::peer::ssh::{self, Trouble};
@@ -79,6 +79,7 @@ pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet,
         .map(|(host, _)| host.clone())
         .collect();
     ask_witnesses(context.system, &mut fleet, &silent);
+    note_old_data(context.system, &fleet);
     Ok(fleet)
 }
 
@@ -146,6 +147,19 @@ pub(crate) fn ask_with_strangers(
     };
     note_signs_of_life(system, &mut fleet);
     fleet
+}
+
+/// Keeps what other hosts know of old data, for `xl create`, which asks nobody.
+fn note_old_data(system: &dyn System, fleet: &Fleet) {
+    let inventories = fleet.others.iter().flat_map(|other| &other.answer);
+    for there in inventories.flat_map(|inventory| &inventory.ends) {
+        for old in &there.old_data {
+            let has_disk = fleet.here.replica(&old.resource).is_some();
+            if has_disk && fleet.here.config(&there.domu).is_some() {
+                domu_notes::note_old_data(system, &there.domu, old);
+            }
+        }
+    }
 }
 
 /// A host that responds, here or to a witness, no longer counts as dead on any host that has answered.

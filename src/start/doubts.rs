@@ -6,7 +6,7 @@ use crate::core::names::{DomuName, unique};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot};
 use crate::core::start::DiskDoubt;
 use crate::core::storage::{DiskKind, MappingFault, all_resources_of};
-use crate::drbd::get_gi;
+use crate::host::observe::generations;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::lvm::MappingCheck;
 use crate::host::store::autostart_files::PlannedStart;
@@ -69,25 +69,18 @@ pub(crate) fn old_data_of(
 ) -> Option<DiskDoubt> {
     let ours = domu_notes::read(system, domu).unwrap_or_default().abandoned;
     let theirs = others.iter().flat_map(|there| there.abandoned_data());
-    let mut noted = unique(ours.iter().chain(theirs));
-    noted.retain(|old| old.resource == replica.resource);
-    if noted.is_empty() || replica.volumes.iter().any(|it| it.disk.is_lost()) {
-        return None;
-    }
-    let volumes = match get_gi::uuids(system, file, replica.peers.first()?) {
-        Ok(volumes) => volumes,
+    let noted = unique(ours.iter().chain(theirs).cloned());
+    let old = match generations::old_data(system, replica, file, &noted) {
+        Ok(old) => old,
         Err(why) => {
-            return Some(DiskDoubt::UnreadGeneration {
-                why: why.to_string(),
-            });
+            let why = why.to_string();
+            return Some(DiskDoubt::UnreadGeneration { why });
         }
     };
-    let old = noted
-        .into_iter()
-        .find(|old| old.uuids.is_current_in(&volumes));
+    let is_noted_here = ours.iter().any(|old| old.resource == replica.resource);
     let have_caught_up =
         replica.is_up_to_date() && replica.is_connected() && replica.peers_are_up_to_date();
-    if old.is_none() && have_caught_up {
+    if is_noted_here && old.is_none() && have_caught_up {
         update_notes(system, domu, |notes| {
             notes
                 .abandoned
@@ -97,11 +90,11 @@ pub(crate) fn old_data_of(
     old.cloned().map(DiskDoubt::OldData)
 }
 
-/// Notes the old data on this host. The one that has told of it may not answer at the next start.
+/// Notes the old data on this host.
 pub(super) fn remember(system: &dyn System, domu: &DomuName, doubts: &[DiskDoubt]) {
     for doubt in doubts {
         if let DiskDoubt::OldData(old) = doubt {
-            update_notes(system, domu, |notes| notes.abandon(old.clone()));
+            domu_notes::note_old_data(system, domu, old);
         }
     }
 }

@@ -14,6 +14,7 @@ use crate::core::advice::Note;
 use crate::core::drbd::connect;
 use crate::core::drbd::{Disk, verify};
 use crate::core::fleet::problem_advice::attach_and_compare;
+use crate::core::lifecycle::notes::AbandonedData;
 use crate::core::lock_holder::HolderState;
 use crate::core::names::{DomuName, HostName, unique};
 use crate::core::snapshot::{CopyName, DomuSnapshot};
@@ -97,6 +98,12 @@ impl<'a> Domu<'a> {
             found.push(self.seen_on(home, Problem::Stopped));
         }
         if !is_busy {
+            // The start that is otherwise advised would be refused.
+            for stopped in found.iter_mut().filter(|it| it.problem == Problem::Stopped) {
+                if let Some(old) = self.old_data() {
+                    stopped.problem = Problem::StoppedOnOldData(old.clone());
+                }
+            }
             found.extend(self.of_marks());
             found.extend(self.mismatch_problems());
         }
@@ -104,6 +111,12 @@ impl<'a> Domu<'a> {
         found.extend(self.stalled_resync());
         found.extend(self.shared_splits());
         found
+    }
+
+    /// The data of a dead host that one of the disks has again.
+    pub(crate) fn old_data(&self) -> Option<&'a AbandonedData> {
+        let mut snapshots = self.hosts.iter().filter_map(|on| on.snapshot);
+        snapshots.find_map(|snapshot| snapshot.old_data.first())
     }
 
     /// Each shared resource whose sides have gone separate ways.

@@ -5,6 +5,7 @@ use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::connect::ConnectRefusal;
 use crate::core::drbd::{Connection, Suspension};
+use crate::core::lifecycle::notes::AbandonedData;
 use crate::core::lock_holder::Holder;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
@@ -48,6 +49,8 @@ pub enum Problem {
         /// How to bring back a detached disk that may have them.
         attach: Option<Advice>,
     },
+    /// Its disks have gone back to what a dead host had.
+    StoppedOnOldData(AbandonedData),
     /// It has not shut down after `stop`, or was created by hand since.
     RunningButKeptOff,
     /// It was migrated to this host, and runs nowhere.
@@ -326,6 +329,7 @@ impl Problem {
                     | Problem::MissedStart { .. }
                     | Problem::Stopped
                     | Problem::StoppedWithOlderDisk { .. }
+                    | Problem::StoppedOnOldData(_)
                     | Problem::StoppedAway(..)
                     | Problem::OutdatedEntry(_)
                     | Problem::SharedSplit(_)
@@ -385,6 +389,7 @@ impl DomuProblem {
                 msg!("cannot read whether it was stopped on purpose: {}", why)
             }
             Problem::Stopped => msg!("stopped"),
+            Problem::StoppedOnOldData(old) => msg!("stopped, and {}", old.in_words()),
             Problem::StoppedWithOlderDisk { resource, .. } => {
                 msg!(
                     "stopped, and the disks of {} may lack its last writes",

@@ -85,6 +85,9 @@ impl DomuProblem {
                 }
             }
             Problem::Stopped => vec![OwnCommand::Start(domu).fix()],
+            Problem::StoppedOnOldData(_) => {
+                vec![OwnCommand::failover(domu).when(msg!("the newer data cannot be rescued"))]
+            }
             Problem::StoppedWithOlderDisk {
                 resource,
                 outdated,

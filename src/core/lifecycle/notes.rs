@@ -32,6 +32,17 @@ pub struct AbandonedData {
     pub uuids: BitmapUuids,
 }
 
+impl AbandonedData {
+    /// For a disk that has this data again.
+    pub(crate) fn in_words(&self) -> Message {
+        msg!(
+            "DRBD {} has the old data of {}, without what was written since that host was called dead",
+            self.resource,
+            self.host
+        )
+    }
+}
+
 impl DomuNotes {
     /// Replaces what was noted of that disk on that host.
     pub(crate) fn abandon(&mut self, old: AbandonedData) {

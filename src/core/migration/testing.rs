@@ -154,6 +154,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         wire: None,
         notes: Some(Default::default()),
         was_shut_down: false,
+        old_data: Vec::new(),
         needs: Default::default(),
         offers: None,
         ignored: vec![],

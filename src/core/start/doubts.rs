@@ -33,11 +33,7 @@ impl DiskDoubt {
                 "cannot tell whether its data is from before a failover: {}",
                 why
             ),
-            DiskDoubt::OldData(old) => msg!(
-                "DRBD {} has the old data of {}, without what was written since that host was called dead",
-                old.resource,
-                old.host
-            ),
+            DiskDoubt::OldData(old) => old.in_words(),
         }
     }
 

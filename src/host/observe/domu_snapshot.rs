@@ -113,6 +113,9 @@ impl HostState {
             self.drbd
                 .add_generations(system, generations::replicas_of(&mut seen));
         }
+        if seen.shows_no_trace() && seen.busy.is_none() {
+            seen.old_data = generations::old_data_of_domu(system, &seen);
+        }
         seen.is_rebooting = self.toolstack == Toolstack::Xl
             && seen.running().is_none()
             && (xen::is_restarting(system, domu.as_str()) || self.is_back(system, &seen));
@@ -263,6 +266,7 @@ impl HostState {
             unseen: self.drbd.unseen.clone(),
             maintenance: maintenance::mark(system),
             notes: Some(domu_notes::read(system, domu).unwrap_or_default()),
+            old_data: Vec::new(),
             was_shut_down: false,
             has_no_key: !ssh::has_key(system, &self.host),
             dead_hosts: Vec::new(),

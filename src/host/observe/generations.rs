@@ -1,9 +1,10 @@
-//! Reads the data generations of the resources that have three or more disks.
+//! Reads data generations, to compare three or more disks and to recognise old data.
 
-use crate::core::drbd::Replica;
+use crate::core::drbd::{Configured, Replica};
+use crate::core::lifecycle::notes::AbandonedData;
 use crate::core::names::unique;
 use crate::core::snapshot::DomuSnapshot;
-use crate::drbd::get_gi;
+use crate::drbd::{DrbdError, get_gi};
 use crate::host::observe::inspect::DrbdState;
 use crate::system::System;
 
@@ -28,6 +29,40 @@ impl DrbdState {
         self.file(&replica.resource)
             .is_some_and(|file| replica.needs_comparing(file))
     }
+}
+
+/// Finds the data among `noted` that the replica has again. No program is run without a note for it.
+pub(crate) fn old_data<'a>(
+    system: &dyn System,
+    replica: &Replica,
+    file: &Configured,
+    noted: &'a [AbandonedData],
+) -> Result<Option<&'a AbandonedData>, DrbdError> {
+    let is_for_replica = |old: &&AbandonedData| old.resource == replica.resource;
+    let noted: Vec<&AbandonedData> = noted.iter().filter(is_for_replica).collect();
+    let has_disk = replica.volumes.iter().all(|it| !it.disk.is_lost());
+    let Some(peer) = replica.peers.first() else {
+        return Ok(None);
+    };
+    if noted.is_empty() || !has_disk {
+        return Ok(None);
+    }
+    let volumes = get_gi::uuids(system, file, peer)?;
+    Ok(noted
+        .into_iter()
+        .find(|old| old.uuids.is_current_in(&volumes)))
+}
+
+/// The same for all disks of a domU that has no domain here, by the notes of this host. A start
+/// reports what cannot be read.
+pub(super) fn old_data_of_domu(system: &dyn System, seen: &DomuSnapshot) -> Vec<AbandonedData> {
+    let noted = seen.abandoned_data();
+    let mut found = Vec::new();
+    for it in seen.all_replicas() {
+        let old = old_data(system, &it.replica, &it.configured, noted);
+        found.extend(old.unwrap_or_default().cloned());
+    }
+    found
 }
 
 /// The own and the shared replicas of a domU, for [`DrbdState::add_generations`].

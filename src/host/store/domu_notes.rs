@@ -1,6 +1,6 @@
 //! The [`DomuNotes`] of this host: a small file for each domU that has any.
 
-use crate::core::lifecycle::notes::{DomuNotes, StopMark, Takeover};
+use crate::core::lifecycle::notes::{AbandonedData, DomuNotes, StopMark, Takeover};
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::snapshot::DomuSnapshot;
@@ -75,6 +75,13 @@ pub(crate) fn take_over(
 /// If this fails, the domU is only looked at once more at boot.
 pub(crate) fn end_takeover(system: &dyn System, domu: &DomuName) {
     if let Err(why) = update(system, domu, |notes| notes.takeover = None) {
+        system.log(&why.english());
+    }
+}
+
+/// Keeps what another host has told of old data. That host may not answer at the next start.
+pub(crate) fn note_old_data(system: &dyn System, domu: &DomuName, old: &AbandonedData) {
+    if let Err(why) = update(system, domu, |notes| notes.abandon(old.clone())) {
         system.log(&why.english());
     }
 }
