@@ -327,6 +327,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         guests_apart: Default::default(),
         left_out: vec![],
         disk_users: vec![],
+        bridges: Default::default(),
         ahead: vec![],
         health: None,
     }

@@ -107,7 +107,9 @@ impl Run<'_> {
             let mut choices: Vec<Choice> = hosts.iter().map(to).collect();
             choices.sort_by_key(|choice| peers.may_go_down(&choice.host));
             if args.shutdown {
-                overlook_configs(&mut choices);
+                // A running domU takes its config along, and a lost uplink may come back.
+                overlook(&mut choices, |it| it.check == Check::Config);
+                overlook(&mut choices, |it| it.is_for_uplink);
                 candidates.delays.extend(delays(&source, &choices, &peers));
             }
             let memory = needed.unwrap_or_else(|| source.memory_needed());
@@ -121,14 +123,13 @@ impl Run<'_> {
     }
 }
 
-/// A running domU takes its config along. If no host is in order, one with another config file is
-/// better than being stopped.
-fn overlook_configs(choices: &mut [Choice]) {
+/// For a shutdown: if no host is in order, one with such an objection is better than being stopped.
+fn overlook(choices: &mut [Choice], is_bearable: impl Fn(&Objection) -> bool) {
     if choices.iter().any(|choice| choice.objections.is_empty()) {
         return;
     }
     for choice in choices {
-        choice.objections.retain(|o| o.check != Check::Config);
+        choice.objections.retain(|it| !is_bearable(it));
     }
 }
 

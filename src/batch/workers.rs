@@ -141,6 +141,7 @@ impl Run<'_> {
             option("--to", planned.to.to_string());
             if args.shutdown {
                 option("--ignore", Check::Config.to_string());
+                option("--ignore", Check::Bridges.to_string());
             }
         }
         for check in &request.flags().ignore {

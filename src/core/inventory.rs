@@ -10,6 +10,7 @@ use crate::core::fleet::hosts_to_follow;
 use crate::core::lifecycle::notes::{StopMark, Takeover};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
+use crate::core::network::Bridges;
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
 use crate::core::status_file::{Moment, StatusRow};
 use crate::core::storage::DiskUser;
@@ -118,6 +119,9 @@ pub struct Inventory {
     /// If a config here is on a shared resource.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disk_users: Vec<DiskUser>,
+    /// Releases before 0.4.0 do not send them.
+    #[serde(default, skip_serializing_if = "Bridges::is_empty")]
+    pub bridges: Bridges,
     /// `None`: not asked for.
     #[serde(default)]
     pub health: Option<Box<Health>>,
@@ -241,7 +245,7 @@ pub struct Health {
     /// `None`: the host has a release before 0.4.0.
     #[serde(default)]
     pub xendomains: Option<XendomainsSeen>,
-    /// Bridges that are down or have no network card.
+    /// The bridges without an uplink: all that releases before 0.4.0 know of them.
     #[serde(default)]
     pub idle_bridges: Vec<String>,
     /// The hosts that drbd.conf names, if this one is not among them.

@@ -42,6 +42,7 @@ pub mod migrate_tab;
 pub mod migration;
 pub mod names;
 pub(crate) mod needs;
+pub mod network;
 pub mod pause;
 pub mod plain_text;
 #[cfg(test)]

@@ -8,6 +8,7 @@ use crate::core::contact::Ability;
 use crate::core::cpu::{Cpuid, HostCpuid};
 use crate::core::migration::is_older_xen;
 use crate::core::names::DomuName;
+use crate::core::network::Bridges;
 use crate::core::snapshot::{CopyName, DiskSeen, DomuSnapshot, ReplicaSeen};
 use crate::core::storage::DiskAtPath;
 use crate::core::xen::Toolstack;
@@ -43,6 +44,9 @@ pub struct Needs {
     /// The writable disks that qemu caches, and does not flush at a suspend. `None`: it is not told.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cached_disks: Option<Vec<String>>,
+    /// The MAC address of each network card. `None`: a config leaves it to `xl`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub macs: Vec<Option<String>>,
     /// Only after an inquiry.
     pub cpuid: Option<Cpuid>,
 }
@@ -60,6 +64,8 @@ pub struct Offers {
     pub is_arm: bool,
     /// qemu is in one of its usual places.
     pub qemu: bool,
+    #[serde(skip_serializing_if = "Bridges::is_empty")]
+    pub bridges: Bridges,
     /// Only after an inquiry.
     pub details: Details,
 }

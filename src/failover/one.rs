@@ -121,6 +121,10 @@ fn attempt(
         for doubt in unique(plan.permit.doubts().iter().chain(&old_data)) {
             console.tell(To::Err, &doubt.warning());
         }
+        for lost in whole.lost_uplinks(whole.here(), &planned.config.bridges) {
+            let text = msg!("Warning: {}: {}", domu, lost.in_words(&us));
+            console.advise(To::Err, &text, &[lost.advice()], 2);
+        }
         if let Some(origin) = config_copies::origin(context, domu, &planned.path) {
             console.tell(To::Err, &origin);
         }

@@ -220,6 +220,7 @@ impl LocalStatus {
                 .any(|seen| !configured.contains(&(&domu.name, &seen.replica.resource)));
             if has_other_disks
                 || snapshot.is_rebooting
+                || snapshot.lacks_an_uplink()
                 || !snapshot.abandoned_data().is_empty()
                 || !domu.problems().is_empty()
             {

@@ -11,12 +11,14 @@ use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::migration::{Migration, plan};
 use crate::core::names::unique;
 use crate::core::names::{DomuName, HostName, join};
+use crate::core::network;
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::Purpose;
 use crate::migration::{events, replicas, session};
 use crate::msg;
+use crate::system::To;
 
 /// Prints ignored checks and reports the plan to `--json`. Fails if any other check fails.
 pub(crate) fn check(
@@ -67,6 +69,9 @@ pub(crate) fn check(
         }
         return Err(failure);
     }
+    if let Some(there) = there {
+        warn_of_network(context, here, there, migration);
+    }
     if migration.transfer == Transfer::Cold {
         if let Some(what) = no_room_for_rollback(context, here, migration) {
             context.warn(msg!("Warning: {}", what));
@@ -77,6 +82,22 @@ pub(crate) fn check(
         context.warn(warning);
     }
     Ok(())
+}
+
+fn warn_of_network(
+    context: Context<'_>,
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    migration: &Migration,
+) {
+    let mut notes = network::warnings(source, target);
+    if migration.transfer == Transfer::Cold {
+        notes.extend(network::cards_without_mac(source, source));
+    }
+    for note in notes {
+        let text = msg!("Warning: {}", note.what);
+        context.console.advise(To::Warning, &text, &note.advice, 2);
+    }
 }
 
 /// What third replicas have against the target. `reverse` runs this on the target itself.

@@ -230,6 +230,7 @@ impl<'a> InventoryIndex<'a> {
             return DomuOnHost {
                 is_awaited,
                 damaged_mark,
+                bridges: Some(&inventory.bridges),
                 unseen: &inventory.unseen,
                 ..DomuOnHost::of(snapshot)
             };
@@ -255,6 +256,7 @@ impl<'a> InventoryIndex<'a> {
             damaged_mark,
             takeover: inventory.taken_over.get(domu),
             release: inventory.release(),
+            bridges: Some(&inventory.bridges),
             unseen: &inventory.unseen,
             snapshot: None,
         };

@@ -7,6 +7,7 @@ use crate::core::drbd::{Configured, Disk, NO_DISK, Replica, Role, Suspension};
 use crate::core::lifecycle::notes::{StopMark, Takeover};
 use crate::core::lock_holder::Holder;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
+use crate::core::network::Bridges;
 use crate::core::snapshot::{CopyName, DiskSeen, DomuSnapshot, ReplicaSeen, resources_of};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::core::xen::{Domain, Toolstack};
@@ -36,6 +37,7 @@ pub struct DomuOnHost<'a> {
     /// This host keeps the domU in place of its home.
     pub takeover: Option<&'a Takeover>,
     pub release: Release,
+    pub bridges: Option<&'a Bridges>,
     /// What the host could not find out about itself.
     pub unseen: &'a [String],
     /// The details. A host sends them only where its inventory does not tell everything.
@@ -119,6 +121,7 @@ impl<'a> DomuOnHost<'a> {
             damaged_mark: None,
             takeover: snapshot.takeover(),
             release: snapshot.contact().release,
+            bridges: snapshot.bridges(),
             unseen: &[],
             snapshot: Some(snapshot),
         };

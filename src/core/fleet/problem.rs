@@ -9,6 +9,7 @@ use crate::core::lifecycle::notes::AbandonedData;
 use crate::core::lock_holder::Holder;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::network::LostUplink;
 use crate::core::status_file::{Moment, StatusRow};
 use crate::core::storage::shared::SharedSplit;
 use crate::core::xen::{Domain, Toolstack};
@@ -107,6 +108,13 @@ pub enum Problem {
     Slowed,
     WorkerSuspended(Holder, u32),
     WorkerKilled,
+
+    // Its network.
+    NoUplink {
+        lost: LostUplink,
+        /// None of its bridges is left.
+        is_cut_off: bool,
+    },
 
     // Its disks.
     DrbdDown(ResourceName),
@@ -334,6 +342,7 @@ impl Problem {
                     | Problem::OutdatedEntry(_)
                     | Problem::SharedSplit(_)
                     | Problem::NotPromoted(..)
+                    | Problem::NoUplink { .. }
             )
     }
 }
@@ -454,6 +463,7 @@ impl DomuProblem {
             Problem::WorkerSuspended(holder, _) => msg!("{} is suspended", holder),
             Problem::Slowed => msg!("still slowed by the CPU cap of a migration"),
             Problem::WorkerKilled => msg!("xen-migrate was killed, and xl continues the migration"),
+            Problem::NoUplink { lost, .. } => lost.in_words(&self.host),
             Problem::DrbdDown(name) => msg!("DRBD {} is down", name),
             Problem::WithoutDisk(name) => {
                 msg!("running without its disk: DRBD {} is Secondary here", name)

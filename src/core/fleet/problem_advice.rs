@@ -118,6 +118,7 @@ impl DomuProblem {
                 format!("{tool} destroy {domu}"),
             )],
             Problem::Slowed => vec![recover],
+            Problem::NoUplink { lost, .. } => vec![lost.advice()],
             Problem::Unwatched => vec![Advice::Do(msg!(
                 "Migrate it once, or shut it down and start it again."
             ))],

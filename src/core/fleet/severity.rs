@@ -53,6 +53,9 @@ impl Problem {
             | Problem::OnlyOlderDisk(..)
             | Problem::NoQuorum(..)
             | Problem::Suspended(..)
+            | Problem::NoUplink {
+                is_cut_off: true, ..
+            }
             | Problem::NotConnected {
                 fix: LinkFix::Failover,
                 ..

@@ -12,6 +12,7 @@ use crate::core::migrate_tab;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::names::{DomuName, HostName, join};
+use crate::core::network;
 use crate::core::similar;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
@@ -39,6 +40,9 @@ fn one(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot, found: &mut 
             Problem::LocalDiskFailed { .. } if problem.host == here.host => {
                 found.push(Finding::fault(domu, "drbd", note.what, advice));
             }
+            Problem::NoUplink { .. } => {
+                found.push(Finding::fault(domu, "bridges", note.what, advice));
+            }
             // The checks of a migration would only show its consequences.
             Problem::WithoutDisk(_) => {
                 return found.push(Finding::fault(domu, "drbd", note.what, advice));
@@ -47,6 +51,12 @@ fn one(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot, found: &mut 
         }
     }
     found.extend(lost_at_start(facts, &whole, here));
+    if let Some(running) = whole.runner().and_then(|on| on.snapshot) {
+        for note in network::cards_without_mac(running, here) {
+            let advice = note.advice.into_iter().next();
+            found.push(Finding::warning(domu, "config", note.what, advice));
+        }
+    }
     // The direction of a migration depends on where the domU is.
     if here.copies.is_empty()
         && let Some(on) = whole.hosts.iter().find(|on| on.running().is_some())
@@ -172,6 +182,7 @@ fn to_partners(
                 configs::compare_them(),
             ));
         }
+        bridge_settings(here, there, found);
         for what in precheck::cautions(here, there) {
             found.push(Finding::warning(&about, "guest", what, None));
         }
@@ -199,6 +210,17 @@ fn to_partners(
     if here.running().is_some() && partners.iter().all(is_unseen) {
         let what = msg!("not checked, its peers are unreachable");
         found.push(Finding::ok(domu, "domu", what));
+    }
+}
+
+/// Each setting of a bridge is reported once, however many domUs are on it.
+fn bridge_settings(source: &DomuSnapshot, target: &DomuSnapshot, found: &mut Vec<Finding>) {
+    for note in network::warnings(source, target) {
+        let advice = note.advice.into_iter().next();
+        let finding = Finding::warning(&target.host, "bridges", note.what, advice);
+        if !found.contains(&finding) {
+            found.push(finding);
+        }
     }
 }
 
@@ -268,6 +290,7 @@ fn back(
         let fix = Advice::Fix("xen-migrate check --sync".to_string());
         found.push(Finding::warning(&about, "config", what, fix));
     }
+    bridge_settings(there, here, found);
     let objections = objections(there, Some(here), &migration);
     for objection in &objections {
         // The messages say "here" and "there" as seen from the sending host.

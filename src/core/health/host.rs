@@ -216,6 +216,10 @@ fn differences(
     let what = msg!("DRBD {}, here {}", generation(health), generation(own));
     let differs = health.generation != own.generation;
     add(differs, Level::Warning, what, same("DRBD"));
+    // Where the peer tells its uplinks, they are checked for each domU.
+    if !inventory.bridges.is_empty() {
+        return;
+    }
     let used = |bridge: &&String| {
         let mut ends = own.ends.iter();
         ends.any(|end| end.bridges_used.iter().any(|used| used == *bridge))

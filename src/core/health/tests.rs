@@ -82,6 +82,7 @@ fn survey(end: DomuSnapshot) -> Inventory {
         guests_apart: Default::default(),
         left_out: vec![],
         disk_users: vec![],
+        bridges: Default::default(),
         ahead: vec![],
         health: Some(Box::new(health_of(end))),
     }

@@ -129,6 +129,7 @@ impl HostState {
             seen.shared = Asked::Yes(self.shared(system, domu, &seen.replicas));
         }
         let mut offers = self.offers.get_or_init(|| details::offers(system)).clone();
+        offers.bridges.clone_from(self.bridges(system));
         if let Some(info) = self.info.get() {
             let caps = info.virt_caps.as_ref();
             seen.pv_live = caps.map(|caps| caps.iter().any(|c| c == "shadow"));

@@ -2,6 +2,7 @@
 
 use crate::core::inventory::{Config, Health, Scope};
 use crate::core::names::{HostName, ResourceName};
+use crate::core::network::Bridges;
 use crate::core::xen::Toolstack;
 use crate::drbd;
 use crate::host::context::Context;
@@ -59,7 +60,7 @@ pub(super) fn look(
         waits_at_boot: conflicts::starts_at_boot(system, &["drbd.service"]) == Some(true)
             && drbd.files.waits_at_boot,
         xendomains: Some(Xendomains::look(system).seen(system, configs)),
-        idle_bridges: idle_bridges(system, &host_state.interfaces),
+        idle_bridges: idle_bridges(host_state.bridges(system)),
         other_names,
         xen: host_state.info(system)?.xen.clone(),
         generation: drbd.generation,
@@ -120,17 +121,9 @@ fn is_full(system: &dyn System, path: &str) -> bool {
     matches!(numbers[..], [size, used, ..] if size > 0 && size == used)
 }
 
-fn idle_bridges(system: &dyn System, interfaces: &[String]) -> Vec<String> {
-    let idle = |name: &&String| {
-        let folder = format!("/sys/class/net/{name}");
-        let Ok(ports) = system.list(Path::new(&format!("{folder}/brif"))) else {
-            return false;
-        };
-        let guest = |port: &String| port.starts_with("vif") || port.starts_with("tap");
-        let state = system.read(Path::new(&format!("{folder}/operstate")));
-        ports.iter().all(guest) || state.is_ok_and(|state| state.starts_with(b"down"))
-    };
-    interfaces.iter().filter(idle).cloned().collect()
+fn idle_bridges(bridges: &Bridges) -> Vec<String> {
+    let idle = bridges.iter().filter(|(_, it)| it.uplink.is_missing());
+    idle.map(|(name, _)| name.clone()).collect()
 }
 
 /// A parameter of a kernel module.

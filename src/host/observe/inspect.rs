@@ -12,11 +12,13 @@ use crate::core::lifecycle::notes::Takeover;
 use crate::core::migrate_tab::Table;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::needs::Offers;
+use crate::core::network::Bridges;
 use crate::core::snapshot::{DiskSeen, copy_name};
 use crate::core::status_file::{PATH, StatusFile};
 use crate::core::storage::DiskUser;
 use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
+use crate::host::observe::bridges;
 use crate::host::observe::domu_configs::ConfigReader;
 use crate::host::observe::drbd_state::drbd_files_told;
 use crate::host::observe::hostname;
@@ -106,6 +108,7 @@ pub(crate) struct HostState {
     pub(super) taken_over: Rc<OnceCell<BTreeMap<DomuName, Takeover>>>,
     pub(super) info: Rc<OnceCell<xen::Info>>,
     pub(super) offers: OnceCell<Offers>,
+    bridges: Rc<OnceCell<Bridges>>,
     /// What Domain-0 can give up, in MiB.
     pub(super) balloon: OnceCell<u64>,
     /// `xl list -l`.
@@ -225,7 +228,7 @@ impl KnownHost {
             status_file: status_file::read(system, &self.host)?,
             domains,
             drbd: drbd.with_replicas(system),
-            interfaces: system.list(Path::new("/sys/class/net")).unwrap_or_default(),
+            interfaces: system.list(Path::new(bridges::FOLDER)).unwrap_or_default(),
             host: self.host,
             toolstack: self.toolstack,
             info: self.info,
@@ -235,6 +238,7 @@ impl KnownHost {
             taken_over: Rc::default(),
             fqdn: Rc::default(),
             offers: OnceCell::new(),
+            bridges: Rc::default(),
             balloon: OnceCell::new(),
             longs: Rc::default(),
             domain_disks: Rc::default(),
@@ -247,6 +251,11 @@ impl KnownHost {
 }
 
 impl HostState {
+    pub(crate) fn bridges(&self, system: &dyn System) -> &Bridges {
+        self.bridges
+            .get_or_init(|| bridges::look(system, &self.interfaces))
+    }
+
     pub(crate) fn known(&self) -> KnownHost {
         KnownHost {
             host: self.host.clone(),

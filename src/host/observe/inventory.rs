@@ -70,6 +70,7 @@ pub(crate) fn survey_of(
         .collect();
     let is_shared = |name: &ResourceName| configs.iter().any(|it| it.shared.contains(name));
     let guests_apart = host_state.guests_apart(system, is_shared);
+    let bridges = host_state.bridges(system).clone();
     let HostState {
         mut domains,
         mut drbd,
@@ -109,6 +110,7 @@ pub(crate) fn survey_of(
         guests_apart,
         left_out: vec![],
         disk_users: vec![],
+        bridges,
         working,
         receiving,
         waiting,

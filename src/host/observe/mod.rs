@@ -2,6 +2,7 @@
 
 mod absent_peers;
 mod block_layers;
+mod bridges;
 mod cib;
 pub(crate) mod cluster_status;
 pub(crate) mod config_search;

@@ -41,8 +41,15 @@ pub(super) fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) ->
         usb: items(&config["usbdevs"]).next().is_some(),
         vnuma: items(&build["vnuma_nodes"]).next().is_some(),
         cached_disks: Some(cached_disks(config, kind, disks)),
+        macs: items(&config["nics"]).map(mac).collect(),
         cpuid: None,
     }
+}
+
+/// Without `mac=`, `xl create -n` prints no address, or zeros up to Xen 4.4.
+fn mac(card: &Value) -> Option<String> {
+    let mac = card["mac"].as_str()?;
+    (mac != "00:00:00:00:00:00").then(|| mac.to_string())
 }
 
 /// The devices and images that Dom0 opens itself. DRBD's devices have checks of their own.

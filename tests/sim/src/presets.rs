@@ -2,6 +2,7 @@
 
 use crate::Lab;
 use crate::hotplug::{OUR_SCRIPT, SCRIPT_PATH};
+use crate::model::domu_config::mac_from;
 use crate::model::stacked::{Form, Layout, SECTORS, Stacked};
 use crate::model::{Conf, Host, PeerLink, Replica, Resource, Version, VolumeConf};
 use crate::programs::{Ctx, run};
@@ -333,8 +334,9 @@ impl Lab {
     /// the first, its home.
     pub fn domu(&self, name: &str, memory: u64, disks: &[&str], hosts: &[&str]) {
         let disks: Vec<String> = disks.iter().map(|d| format!("'{d}'")).collect();
+        let mac = mac_from(name);
         let text = format!(
-            "name    = \"{name}\"\ntype    = \"pvh\"\nkernel  = \"/root/domu/vmlinuz\"\nmemory  = {memory}\nvcpus   = 1\nvif     = [ 'bridge=xenbr0' ]\ndisk    = [ {} ]\n",
+            "name    = \"{name}\"\ntype    = \"pvh\"\nkernel  = \"/root/domu/vmlinuz\"\nmemory  = {memory}\nvcpus   = 1\nvif     = [ 'mac={mac},bridge=xenbr0' ]\ndisk    = [ {} ]\n",
             disks.join(", ")
         );
         for host in hosts {

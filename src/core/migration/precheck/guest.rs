@@ -7,6 +7,7 @@ use crate::core::message::Message;
 use crate::core::migration::is_older_xen;
 use crate::core::migration::precheck::{Check, Checks, Objection};
 use crate::core::names::join;
+use crate::core::network;
 use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::core::xen::{DEFAULT_BRIDGE, Toolstack};
 use crate::msg;
@@ -178,6 +179,12 @@ impl Checks<'_> {
                 let create = Advice::Do(msg!("Create {} on {}.", bridge, to));
                 self.object(Check::Bridges, seen, create);
             }
+        }
+        for lost in network::lost_by_move(here, there) {
+            self.found.push(Objection {
+                is_for_uplink: true,
+                ..Objection::new(Check::Bridges, lost.in_words(to), lost.advice().on(to))
+            });
         }
     }
 

@@ -151,6 +151,8 @@ pub struct Objection {
     pub unreachable: bool,
     /// A cold move to the same host would pass all checks.
     pub can_move_cold: bool,
+    /// The domU would run on the target, but its clients could not reach it.
+    pub is_for_uplink: bool,
     /// The migration would fail, so `--ignore` does not apply.
     is_certain: bool,
 }
@@ -163,6 +165,7 @@ impl Objection {
             advice,
             unreachable: false,
             can_move_cold: false,
+            is_for_uplink: false,
             is_certain: false,
         }
     }

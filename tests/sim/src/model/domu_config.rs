@@ -23,6 +23,9 @@ pub struct DomuConfig {
     pub kind: String,
     /// The bridges of `vif`; empty for a card without one.
     pub bridges: Vec<String>,
+    /// The `mac=` of each card.
+    #[serde(default)]
+    pub macs: Vec<Option<String>>,
     pub disks: Vec<DomDisk>,
     #[serde(default)]
     pub bootloader: Option<String>,
@@ -44,6 +47,13 @@ pub struct DomuConfig {
     /// `03:00.0`.
     #[serde(default)]
     pub pci: Vec<String>,
+}
+
+/// An address in Xen's range that is the same for the same text.
+pub fn mac_from(text: &str) -> String {
+    let add = |sum: u16, byte: u8| sum.wrapping_mul(31).wrapping_add(byte.into());
+    let [high, low] = text.bytes().fold(0, add).to_be_bytes();
+    format!("00:16:3e:00:{high:02x}:{low:02x}")
 }
 
 pub fn parse(text: &str) -> Result<DomuConfig, String> {
@@ -68,10 +78,10 @@ pub fn parse(text: &str) -> Result<DomuConfig, String> {
         ..DomuConfig::default()
     };
     for vif in values.get("vif").into_iter().flatten() {
-        let bridge = vif
-            .split(',')
-            .find_map(|p| p.trim().strip_prefix("bridge="));
-        file.bridges.push(bridge.unwrap_or_default().to_string());
+        let value = |key| vif.split(',').find_map(|it| it.trim().strip_prefix(key));
+        let bridge = value("bridge=").unwrap_or_default();
+        file.bridges.push(bridge.to_string());
+        file.macs.push(value("mac=").map(str::to_string));
     }
     for disk in values.get("disk").into_iter().flatten() {
         file.disks.push(parse_disk(disk)?);

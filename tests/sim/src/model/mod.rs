@@ -129,6 +129,10 @@ pub enum Quirk {
     StalledResync(String),
     /// DRBD's events on this host are lost (netlink's buffer overran).
     NoEvents(String),
+    /// The cables of this host's bridges are pulled. DRBD and ssh have a network of their own.
+    NoLink(String),
+    /// The bridges of this host have no network card, as when that was renamed at a boot.
+    NoCard(String),
     /// On this host, no file below this folder can be written.
     DiskFull(String, String),
     /// This percentage of ssh connections fails, half of them before login, half after the command

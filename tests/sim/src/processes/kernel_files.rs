@@ -2,7 +2,7 @@
 
 use crate::Lab;
 use crate::processes::session::put;
-use crate::programs::{virtual_file, virtual_folder};
+use crate::programs::{net_files, virtual_file};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -35,7 +35,7 @@ pub(crate) fn write(lab: &Lab, dir: &Path) -> io::Result<()> {
                 write_if_changed(&root.join(&path[1..]), &text)?;
             }
         }
-        interfaces(lab, &host, &root.join("sys/class/net"))?;
+        interfaces(lab, &host, &root)?;
         volumes(lab, &host, &root)?;
     }
     Ok(())
@@ -80,25 +80,35 @@ fn write_if_changed(path: &Path, text: &str) -> io::Result<()> {
     put(path, text)
 }
 
-fn interfaces(lab: &Lab, host: &str, at: &Path) -> io::Result<()> {
-    let wanted = virtual_folder(lab, host, "/sys/class/net").unwrap_or_default();
-    fs::create_dir_all(at)?;
-    for entry in fs::read_dir(at)? {
-        let name = entry?.file_name().to_string_lossy().into_owned();
-        if !wanted.contains(&name) {
-            fs::remove_dir_all(at.join(name))?;
-        }
+fn interfaces(lab: &Lab, host: &str, root: &Path) -> io::Result<()> {
+    for (path, text) in lab.with(|f| net_files::all(f, host)) {
+        write_if_changed(&root.join(&path[1..]), &text)?;
     }
-    for name in wanted.iter().filter(|name| !at.join(name).exists()) {
-        let parts =
-            virtual_folder(lab, host, &format!("/sys/class/net/{name}")).unwrap_or_default();
-        fs::create_dir_all(at.join(name))?;
-        for part in parts {
-            match part.as_str() {
-                "bridge" | "brif" => fs::create_dir_all(at.join(name).join(part))?,
-                _ => fs::write(at.join(name).join(part), "")?,
-            }
-        }
+    for name in remove_what_is_gone(lab, host, root, net_files::FOLDER)? {
+        remove_what_is_gone(lab, host, root, &format!("{}/{name}", net_files::FOLDER))?;
     }
     Ok(())
+}
+
+/// Returns the names that are left in the folder.
+fn remove_what_is_gone(
+    lab: &Lab,
+    host: &str,
+    root: &Path,
+    folder: &str,
+) -> io::Result<Vec<String>> {
+    let wanted = lab.with(|f| net_files::list(f, host, folder));
+    let wanted = wanted.unwrap_or_default();
+    for entry in fs::read_dir(root.join(&folder[1..]))? {
+        let entry = entry?;
+        if wanted.iter().any(|name| entry.file_name() == name.as_str()) {
+            continue;
+        }
+        if entry.file_type()?.is_dir() {
+            fs::remove_dir_all(entry.path())?;
+        } else {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(wanted)
 }

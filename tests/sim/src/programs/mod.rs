@@ -11,6 +11,7 @@ pub mod drbdadm_conf;
 pub mod drbdadm_disk;
 pub mod drbdsetup;
 pub mod misc;
+pub mod net_files;
 mod send_stream;
 pub mod ssh;
 mod volumes;
@@ -147,6 +148,9 @@ pub fn virtual_file(lab: &Lab, host: &str, path: &str) -> Option<String> {
     if path.starts_with("/sys/class/block/") || (path == "/proc/self/mountinfo" && !is_written()) {
         return lab.with(|f| f.block_files(host).remove(path));
     }
+    if path.starts_with(net_files::FOLDER) && !is_written() {
+        return lab.with(|f| net_files::all(f, host).remove(path));
+    }
     let of_a_reboot = lab.with(|f| crate::hotplug::file_of_a_reboot(f.host(host), path));
     of_a_reboot.or_else(|| misc::virtual_file(lab, host, path))
 }
@@ -157,7 +161,10 @@ pub fn virtual_folder(lab: &Lab, host: &str, path: &str) -> Option<Vec<String>> 
         let names = files.filter_map(|it| Some(it.strip_prefix(path)?.strip_prefix('/')?.into()));
         return Some(names.collect());
     }
-    misc::virtual_folder(lab, host, path)
+    if path.starts_with(net_files::FOLDER) {
+        return lab.with(|f| net_files::list(f, host, path));
+    }
+    None
 }
 
 /// Splits a command into words as `sh` does: spaces, both quotes, backslash. Nothing is expanded.

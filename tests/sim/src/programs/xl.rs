@@ -1,6 +1,7 @@
 //! `xl`: the commands that print, and simple ones that change something. Formats of `xl_info.c` and
 //! `xl_list.c`, short messages of Xen 4.17 (the Xen Project's).
 
+use crate::model::domu_config::mac_from;
 use crate::model::domu_config::{self, DomuConfig};
 use crate::model::hosts::Cpu;
 use crate::model::{DomDisk, Domain, Fleet, Host, Life, Version};
@@ -383,7 +384,7 @@ fn domain_json(domain: &Domain, version: Version) -> Value {
             "b_info": { "max_vcpus": domain.config.vcpus, "avail_vcpus": [0], "max_memkb": kib, "target_memkb": kib, "video_memkb": 0,
                 "claim_mode": "True" },
             "disks": disks_json(&domain.disks, true),
-            "nics": nics_json(&domain.config.bridges),
+            "nics": nics_json(&domain.config, Some(&domain.uuid)),
             "on_reboot": "restart",
             "on_soft_reset": "soft_reset",
         }
@@ -462,7 +463,7 @@ pub fn config_json(config: &DomuConfig) -> String {
         "c_info": { "type": config.kind, "name": config.name, "uuid": "00000000-0000-4000-8000-000000000000", "run_hotplug_scripts": "True" },
         "b_info": { "max_memkb": kib, "target_memkb": kib, "claim_mode": "True" },
         "disks": disks_json(&config.disks, false),
-        "nics": nics_json(&config.bridges),
+        "nics": nics_json(config, None),
         "on_reboot": "restart",
         "on_soft_reset": "soft_reset",
     });
@@ -475,16 +476,22 @@ pub fn config_json(config: &DomuConfig) -> String {
     four_blanks(&serde_json::to_string_pretty(&json).unwrap_or_default()) + "\n"
 }
 
-fn nics_json(bridges: &[String]) -> Value {
-    let nic = |(n, bridge): (usize, &String)| {
-        let mut nic = json!({ "devid": n, "mac": format!("00:16:3e:00:00:{n:02x}"),
-        "script": "/etc/xen/scripts/vif-bridge", "nictype": "vif" });
+/// `uuid`: that of a running domain, for which `xl` has drawn the addresses that its config lacks.
+fn nics_json(config: &DomuConfig, uuid: Option<&str>) -> Value {
+    let mut nics = Vec::new();
+    for (n, bridge) in config.bridges.iter().enumerate() {
+        let mut nic =
+            json!({ "devid": n, "script": "/etc/xen/scripts/vif-bridge", "nictype": "vif" });
+        let configured = config.macs.get(n).cloned().flatten();
+        if let Some(mac) = configured.or_else(|| Some(mac_from(&format!("{}{n}", uuid?)))) {
+            nic["mac"] = json!(mac);
+        }
         if !bridge.is_empty() {
             nic["bridge"] = json!(bridge);
         }
-        nic
-    };
-    Value::Array(bridges.iter().enumerate().map(nic).collect())
+        nics.push(nic);
+    }
+    Value::Array(nics)
 }
 
 fn vm_list(host: &Host) -> String {

@@ -31,6 +31,8 @@ pub(super) fn quirk(text: &str) -> Result<Quirk, String> {
         ["slow-freeing", guest, time] => Quirk::SlowFreeing(s(guest), millis(time)?),
         ["disk-full", host, folder] => Quirk::DiskFull(s(host), s(folder)),
         ["no-events", host] => Quirk::NoEvents(s(host)),
+        ["no-link", host] => Quirk::NoLink(s(host)),
+        ["no-card", host] => Quirk::NoCard(s(host)),
         ["drops", percent] => Quirk::Drops(percent.parse().map_err(|_| "not a number")?),
         ["hangs", host, count, rest @ ..] => Quirk::Hangs {
             host: s(host),

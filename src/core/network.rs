@@ -1,0 +1,300 @@
+//! Whether the clients of a domU can reach it on a host: the uplinks of the bridges, and the
+//! settings that interrupt a guest's network after a move.
+//!
+//! Only Linux bridges are known. Open vSwitch, and a host with an older version, refuse nothing.
+
+use crate::core::advice::{Advice, Note};
+use crate::core::message::Message;
+use crate::core::names::HostName;
+use crate::core::snapshot::DomuSnapshot;
+use crate::msg;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The Linux bridges of a host, by name.
+pub type Bridges = BTreeMap<String, Bridge>;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Bridge {
+    pub uplink: Uplink,
+    pub mtu: Option<u32>,
+    /// How many seconds STP keeps a new port from forwarding; 0 without STP.
+    pub stp_delay: u32,
+}
+
+/// The way from a bridge to other machines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Uplink {
+    /// The bridge has only the ports of guests. It may be meant to be private.
+    Absent,
+    /// The bridge is down, or none of its network cards has a link.
+    Down,
+    Live,
+    #[serde(other)]
+    Unknown,
+}
+
+/// A network interface, with those that it sends through.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Interface {
+    /// A guest's port, or a dummy: it leads to no other machine.
+    Internal,
+    /// A network card, or a tunnel. `None`: its state cannot be read.
+    Card { has_link: Option<bool> },
+    /// A bridge with its ports, a bond with its members, or a VLAN with its parent.
+    Stacked { is_up: bool, lower: Vec<Interface> },
+}
+
+impl Interface {
+    /// The state of a bridge does not tell, because any guest's port keeps it up. Neither does that
+    /// of a bond without link monitoring. So only the cards at the bottom count.
+    pub(crate) fn uplink(&self) -> Uplink {
+        match self {
+            Interface::Internal => Uplink::Absent,
+            Interface::Card { has_link } => match has_link {
+                Some(true) => Uplink::Live,
+                Some(false) => Uplink::Down,
+                None => Uplink::Unknown,
+            },
+            Interface::Stacked { is_up, lower } => {
+                let found: Vec<Uplink> = lower.iter().map(Interface::uplink).collect();
+                let best = [Uplink::Live, Uplink::Unknown, Uplink::Down]
+                    .into_iter()
+                    .find(|uplink| found.contains(uplink));
+                match best {
+                    None => Uplink::Absent,
+                    Some(_) if !is_up => Uplink::Down,
+                    Some(best) => best,
+                }
+            }
+        }
+    }
+}
+
+impl Uplink {
+    /// Whether it is certain that no other machine is reached.
+    pub(crate) fn is_missing(self) -> bool {
+        matches!(self, Uplink::Absent | Uplink::Down)
+    }
+}
+
+/// A bridge on which a domU is cut off from its clients.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LostUplink {
+    pub bridge: String,
+    uplink: Uplink,
+}
+
+impl LostUplink {
+    pub(crate) fn in_words(&self, host: &HostName) -> Message {
+        if self.uplink == Uplink::Absent {
+            msg!("bridge {} has no network card on {}", self.bridge, host)
+        } else {
+            msg!("the uplink of bridge {} is down on {}", self.bridge, host)
+        }
+    }
+
+    /// As it is typed on the host of the bridge.
+    pub(crate) fn advice(&self) -> Advice {
+        Advice::See("ip -brief link".to_string())
+    }
+}
+
+/// The bridges among `used` that should have an uplink on a host and have none. A bridge without a
+/// network card counts as private, unless it has an uplink on one of the `others`.
+pub(crate) fn lost_uplinks(
+    used: &[String],
+    bridges: &Bridges,
+    others: &[&Bridges],
+) -> Vec<LostUplink> {
+    let mut lost = Vec::new();
+    for name in used {
+        let uplink = uplink_of(bridges, name);
+        let is_live_elsewhere = others.iter().any(|it| uplink_of(it, name) == Uplink::Live);
+        if uplink == Uplink::Down || (uplink == Uplink::Absent && is_live_elsewhere) {
+            let bridge = name.clone();
+            lost.push(LostUplink { bridge, uplink });
+        }
+    }
+    lost
+}
+
+/// The uplinks that a domU has on `source` and would lose on `target`.
+pub(crate) fn lost_by_move(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<LostUplink> {
+    let (Some(ours), Some(theirs)) = (source.bridges(), target.bridges()) else {
+        return Vec::new();
+    };
+    let mut lost = lost_uplinks(source.bridges_used.iter().as_slice(), theirs, &[ours]);
+    lost.retain(|it| uplink_of(ours, &it.bridge) == Uplink::Live);
+    lost
+}
+
+fn uplink_of(bridges: &Bridges, name: &str) -> Uplink {
+    bridges.get(name).map_or(Uplink::Unknown, |it| it.uplink)
+}
+
+/// The settings of the target's bridges that interrupt a domU's network, or a part of it.
+pub(crate) fn warnings(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<Note> {
+    let (from, to) = (&source.host, &target.host);
+    let mut notes = Vec::new();
+    for name in &source.bridges_used {
+        let Some(theirs) = target.bridges().and_then(|bridges| bridges.get(name)) else {
+            continue;
+        };
+        if theirs.stp_delay > 0 {
+            let what = msg!(
+                "STP on bridge {} of {} keeps a domU offline for {} s after it arrives",
+                name,
+                to,
+                theirs.stp_delay
+            );
+            let advice = msg!(
+                "Unless {} needs STP, set \"bridge_stp off\" for it on {}.",
+                name,
+                to
+            );
+            notes.push(Note::new(what, [Advice::Do(advice)]));
+        }
+        let ours = source.bridges().and_then(|bridges| bridges.get(name));
+        if let (Some(larger), Some(smaller)) = (ours.and_then(|it| it.mtu), theirs.mtu)
+            && smaller < larger
+        {
+            let what = msg!(
+                "bridge {} of {} drops large frames: its MTU is {}, and {} on {}",
+                name,
+                to,
+                smaller,
+                larger,
+                from
+            );
+            let advice = msg!(
+                "Set \"mtu {}\" for {} and its network card on {}.",
+                larger,
+                name,
+                to
+            );
+            notes.push(Note::new(what, [Advice::Do(advice)]));
+        }
+    }
+    notes
+}
+
+/// A warning for each card of a running domU whose config has no `mac=`. `xl` draws another address at
+/// each start, and a router goes on sending to the old one.
+pub(crate) fn cards_without_mac(running: &DomuSnapshot, with_config: &DomuSnapshot) -> Vec<Note> {
+    let (Some(config), Some(boot)) = (with_config.config.found(), with_config.boot()) else {
+        return Vec::new();
+    };
+    let mut notes = Vec::new();
+    for (number, (present, configured)) in
+        running.needs.macs.iter().zip(&boot.needs.macs).enumerate()
+    {
+        if let (Some(mac), None) = (present, configured) {
+            let what = msg!(
+                "network card {} gets another MAC address at each start, which routers may not notice",
+                number
+            );
+            let advice = msg!(
+                "Add mac={} to it in {} on {}.",
+                mac,
+                config.path,
+                with_config.host
+            );
+            notes.push(Note::new(what, [Advice::Do(advice)]));
+        }
+    }
+    notes
+}
+
+impl DomuSnapshot {
+    /// The bridges of its host.
+    pub(crate) fn bridges(&self) -> Option<&Bridges> {
+        self.offers.as_ref().map(|offers| &offers.bridges)
+    }
+
+    /// Whether the running domU is on a bridge that reaches no other machine.
+    pub(crate) fn lacks_an_uplink(&self) -> bool {
+        let Some(bridges) = self.bridges() else {
+            return false;
+        };
+        let mut used = self.bridges_used.iter();
+        used.any(|name| uplink_of(bridges, name).is_missing())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn card(has_link: bool) -> Interface {
+        Interface::Card {
+            has_link: Some(has_link),
+        }
+    }
+
+    fn on(lower: &[Interface]) -> Interface {
+        Interface::Stacked {
+            is_up: true,
+            lower: lower.to_vec(),
+        }
+    }
+
+    fn host(uplink: Uplink) -> Bridges {
+        let bridge = Bridge {
+            uplink,
+            mtu: Some(1500),
+            stp_delay: 0,
+        };
+        Bridges::from([("br0".to_string(), bridge)])
+    }
+
+    #[test]
+    fn the_ports_of_guests_are_no_uplink() {
+        assert_eq!(on(&[]).uplink(), Uplink::Absent);
+        assert_eq!(on(&[Interface::Internal]).uplink(), Uplink::Absent);
+        assert_eq!(
+            on(&[Interface::Internal, card(false)]).uplink(),
+            Uplink::Down
+        );
+    }
+
+    #[test]
+    fn one_member_of_a_bond_below_a_vlan_is_enough() {
+        let bridge = |members: &[Interface]| on(&[on(&[on(members)])]);
+        assert_eq!(bridge(&[card(false), card(true)]).uplink(), Uplink::Live);
+        assert_eq!(bridge(&[card(false), card(false)]).uplink(), Uplink::Down);
+    }
+
+    #[test]
+    fn an_interface_that_is_down_hides_the_card_below_it() {
+        let vlan = Interface::Stacked {
+            is_up: false,
+            lower: vec![card(true)],
+        };
+        assert_eq!(on(&[vlan]).uplink(), Uplink::Down);
+    }
+
+    #[test]
+    fn a_card_that_cannot_be_read_is_not_down() {
+        let unread = Interface::Card { has_link: None };
+        assert_eq!(on(&[card(false), unread]).uplink(), Uplink::Unknown);
+    }
+
+    #[test]
+    fn a_bridge_without_a_card_is_private_unless_another_host_has_one() {
+        let used = ["br0".to_string()];
+        let is_lost = |here, there| !lost_uplinks(&used, &host(here), &[&host(there)]).is_empty();
+        assert!(!is_lost(Uplink::Absent, Uplink::Absent));
+        assert!(!is_lost(Uplink::Absent, Uplink::Unknown));
+        assert!(is_lost(Uplink::Absent, Uplink::Live));
+        assert!(is_lost(Uplink::Down, Uplink::Down));
+        assert!(!is_lost(Uplink::Unknown, Uplink::Live));
+    }
+
+    #[test]
+    fn a_word_of_a_later_version_is_unknown() {
+        let read: Uplink = serde_json::from_str("\"flapping\"").unwrap();
+        assert_eq!(read, Uplink::Unknown);
+    }
+}

@@ -1,0 +1,125 @@
+//! Reads the Linux bridges of this host from sysfs, down to the network cards below them.
+
+use crate::core::network::{Bridge, Bridges, Interface};
+use crate::system::System;
+use std::path::Path;
+
+pub(super) const FOLDER: &str = "/sys/class/net";
+
+/// The kernel stacks interfaces no deeper (`MAX_NEST_DEV`).
+const DEEPEST: usize = 8;
+
+/// `IFF_NOARP`, in the file `flags`.
+const NO_ARP: u32 = 0x80;
+
+/// The bridges among these interfaces.
+pub(super) fn look(system: &dyn System, interfaces: &[String]) -> Bridges {
+    let mut bridges = Bridges::new();
+    for name in interfaces {
+        if is_named_by_xen(name) || !has_entry(&entries(system, name), "bridge") {
+            continue;
+        }
+        let bridge = Bridge {
+            uplink: interface(system, name, 0).uplink(),
+            mtu: number(system, name, "mtu"),
+            stp_delay: stp_delay(system, name),
+        };
+        bridges.insert(name.clone(), bridge);
+    }
+    bridges
+}
+
+fn interface(system: &dyn System, name: &str, depth: usize) -> Interface {
+    if is_named_by_xen(name) || is_xen_backend(system, name) {
+        return Interface::Internal;
+    }
+    if depth > DEEPEST {
+        return Interface::Card { has_link: None };
+    }
+    let entries = entries(system, name);
+    let lower: Vec<Interface> = entries
+        .iter()
+        .filter_map(|entry| entry.strip_prefix("lower_"))
+        .map(|lower| interface(system, lower, depth + 1))
+        .collect();
+    let has_link = has_link(system, name);
+    if !lower.is_empty() || has_entry(&entries, "bridge") {
+        let is_up = has_link != Some(false);
+        Interface::Stacked { is_up, lower }
+    } else if !has_entry(&entries, "device") && has_no_arp(system, name) {
+        // A dummy, which only keeps a private bridge up.
+        Interface::Internal
+    } else {
+        Interface::Card { has_link }
+    }
+}
+
+/// `vif3.0`, qemu's `vif3.0-emu`, and xend's `tap3.0`.
+fn is_named_by_xen(name: &str) -> bool {
+    let numbers = name.strip_prefix("vif").or(name.strip_prefix("tap"));
+    let numbers = numbers.and_then(|numbers| numbers.split_once('.'));
+    let is_number = |text: &str| text.parse::<u32>().is_ok();
+    name.ends_with("-emu")
+        || numbers.is_some_and(|(domid, card)| is_number(domid) && is_number(card))
+}
+
+/// With `vifname=`, the port of a guest can have any name.
+fn is_xen_backend(system: &dyn System, name: &str) -> bool {
+    text(system, name, "device/nodename").is_some_and(|node| node.starts_with("backend/vif/"))
+}
+
+/// A driver that does not report its link, such as that of a tunnel, says `unknown`.
+fn has_link(system: &dyn System, name: &str) -> Option<bool> {
+    match text(system, name, "operstate")?.as_str() {
+        "up" | "unknown" => Some(true),
+        "down" | "lowerlayerdown" | "notpresent" | "dormant" | "testing" => Some(false),
+        _ => None,
+    }
+}
+
+fn has_no_arp(system: &dyn System, name: &str) -> bool {
+    let flags = text(system, name, "flags").unwrap_or_default();
+    u32::from_str_radix(flags.trim_start_matches("0x"), 16).is_ok_and(|flags| flags & NO_ARP != 0)
+}
+
+/// With the kernel's STP, a new port listens and then learns, each for the forward delay. That is in
+/// hundredths of a second. A daemon's STP (state 2) has rules of its own.
+fn stp_delay(system: &dyn System, name: &str) -> u32 {
+    if number(system, name, "bridge/stp_state") != Some(1) {
+        return 0;
+    }
+    number(system, name, "bridge/forward_delay").map_or(0, |delay| delay / 50)
+}
+
+fn entries(system: &dyn System, name: &str) -> Vec<String> {
+    let folder = Path::new(FOLDER).join(name);
+    system.list(&folder).unwrap_or_default()
+}
+
+fn has_entry(entries: &[String], wanted: &str) -> bool {
+    entries.iter().any(|entry| entry == wanted)
+}
+
+fn text(system: &dyn System, name: &str, file: &str) -> Option<String> {
+    let bytes = system.read(&Path::new(FOLDER).join(name).join(file)).ok()?;
+    Some(String::from_utf8_lossy(&bytes).trim().to_string())
+}
+
+fn number(system: &dyn System, name: &str, file: &str) -> Option<u32> {
+    text(system, name, file)?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_named_by_xen;
+
+    #[test]
+    fn the_tap_of_a_vpn_is_not_the_port_of_a_guest() {
+        for name in ["vif3.0", "vif3.0-emu", "web-emu", "tap12.1"] {
+            assert!(is_named_by_xen(name), "{name}");
+        }
+        for name in ["tap0", "eth0.20", "vifbr", "tapvpn.5"] {
+            assert!(!is_named_by_xen(name), "{name}");
+        }
+    }
+}
