@@ -135,6 +135,7 @@ fn fleet(seed: u64) -> (Vec<PlacementRequest>, Vec<Target>) {
                 domu,
                 from: host(8),
                 memory: memory + 8,
+                size: memory,
                 hosts: order.iter().map(choice).collect(),
             }
         })

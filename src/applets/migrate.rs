@@ -12,6 +12,10 @@ use crate::host::store::{settings, shutdown_mark, status_file};
 use crate::migration::takeover;
 use crate::migration::{json, migrate as migrate_one};
 use crate::migration::{reverse as reverse_one, verbosity};
+use std::time::Duration;
+
+/// How long systemd is to wait beyond the deadline of an evacuation, for running migrations to end.
+const AFTER_THE_DEADLINE: Duration = Duration::from_secs(6 * 60);
 
 /// `xen-migrate migrate`.
 pub(crate) fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
@@ -19,6 +23,12 @@ pub(crate) fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
     if args.which.as_service {
         let settings = settings::read(context, SettingsFile::Evacuation);
         args.which.deadline = settings.deadline.or(args.which.deadline);
+        if let Some(deadline) = args.which.deadline {
+            let time = deadline.saturating_add(AFTER_THE_DEADLINE).as_micros();
+            context
+                .system
+                .notify(&format!("EXTEND_TIMEOUT_USEC={time}"));
+        }
     }
     let args = &args;
     args.which.makes_sense()?;

@@ -62,6 +62,7 @@ pub(super) fn request(
         domu: source.domu.clone(),
         from: source.host.clone(),
         memory: if is_exempt { 0 } else { memory },
+        size: source.memory(),
         hosts,
     }
 }

@@ -69,8 +69,12 @@ pub(crate) fn run(
     }
 
     let (recovery, candidates) = run.recover_and_look()?;
-    let plan = candidates.plan(&run.tried);
+    let mut plan = candidates.plan(&run.tried);
+    if run.deadline().is_some() {
+        plan.moves.sort_by_key(|planned| planned.size);
+    }
     run.print_or_refuse(&recovery, &candidates, &plan)?;
+    run.warn_of_overrun(&plan);
     let not_tried = [&plan.left[..], &candidates.apart].concat();
     if request.is_dry_run() {
         return run.end_dry_run(&candidates, &plan, &not_tried);

@@ -6,6 +6,7 @@
 
 mod candidates;
 mod command;
+mod deadline;
 mod evacuation;
 mod going_down;
 mod lock;

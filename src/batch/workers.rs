@@ -29,6 +29,7 @@ impl Run<'_> {
         }
         let mut queues = plan.queues(request.jobs());
         let wire = self.wire_options(plan);
+        let deadline = context.until.map(|until| (until, self.speeds(plan)));
         // The indices in `plan.moves`, in the order of the workers.
         let mut begun: Vec<usize> = Vec::new();
         let mut on_event = |event: WorkerEvent<'_>| match event {
@@ -37,7 +38,13 @@ impl Run<'_> {
                     queues.give_up_all();
                     return None;
                 }
-                let next = queues.begin()?;
+                let next = match &deadline {
+                    Some((until, speeds)) => {
+                        let left = until.saturating_sub(context.system.clock());
+                        queues.begin_smallest(|next| speeds.time_for(&plan.moves[next]) <= left)?
+                    }
+                    None => queues.begin()?,
+                };
                 let planned = &plan.moves[next];
                 progress.begin(planned);
                 begun.push(next);

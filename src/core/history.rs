@@ -61,10 +61,22 @@ pub(crate) struct HistoryRecord {
     /// How long the guest stood still in a live migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause_ms: Option<u32>,
+    /// Of a live migration that this host has sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy: Option<MemoryCopy>,
     /// [`outcome`].
     pub outcome: String,
     pub exit: i32,
     pub reason: Option<String>,
+}
+
+/// How the memory of a domU went to another host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct MemoryCopy {
+    pub memory_mib: u64,
+    /// What went over the network, after compression. `None`: the transport does not tell.
+    pub wire_mib: Option<u64>,
+    pub seconds: u64,
 }
 
 /// `is_cancelled`: by a signal, or because of a limit.
@@ -176,6 +188,7 @@ mod tests {
             who: "admin (sudo)".to_string(),
             seconds,
             pause_ms: None,
+            copy: None,
             outcome: outcome(Exit::Done, false).to_string(),
             exit: 0,
             reason: Some("new \"fan\" $(id) é".to_string()),

@@ -234,16 +234,20 @@ impl DomuSnapshot {
         self.offers.as_ref().map(|offers| &offers.details)
     }
 
+    /// The memory that the domU has, in MiB.
+    pub(crate) fn memory(&self) -> u64 {
+        let copy = self.copy(CopyName::Plain);
+        copy.map_or(0, |copy| copy.domain.memory)
+    }
+
     /// The memory that the domU needs on another host, in MiB.
     pub(crate) fn memory_needed(&self) -> u64 {
-        let copy = self.copy(CopyName::Plain);
-        let memory = copy.map_or(0, |copy| copy.domain.memory);
         // The other host has this version of Xen or a newer one, which needs no more.
         let overhead = match self.needs.overhead_up_to_4_16 {
             Some(larger) if is_older_xen(&self.xen, "4.17") => larger,
             _ => self.needs.overhead,
         };
-        memory.saturating_add(overhead.max(LEAST_OVERHEAD))
+        self.memory().saturating_add(overhead.max(LEAST_OVERHEAD))
     }
 
     /// The memory that this host can give a domU, in MiB.

@@ -1,6 +1,7 @@
 //! The progress bar of a migration, its transfer rate and its duration.
 
 use crate::core::event::Event;
+use crate::core::history::MemoryCopy;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::pause::millis;
@@ -20,6 +21,8 @@ pub(crate) struct Progress<'a> {
     pub copying_since: Duration,
     /// How long the guest stood still, if that is known.
     pub pause: Option<Duration>,
+    /// What went over the network, if the transport has told.
+    pub wire_mib: Option<u64>,
     /// Bytes of the last report.
     sent: Option<u64>,
     meter: RateMeter,
@@ -38,6 +41,7 @@ impl<'a> Progress<'a> {
             began,
             copying_since: began,
             pause: None,
+            wire_mib: None,
             sent: None,
             meter: RateMeter::default(),
             bar: progress_bar::bar(domu.as_str(), 0),
@@ -86,6 +90,16 @@ impl<'a> Progress<'a> {
     /// Takes the bar away while lines are printed.
     pub(crate) fn above_bar(&self, print: impl FnOnce()) {
         self.bars.suspend(print);
+    }
+
+    /// The copy that has just ended.
+    pub(crate) fn copy_of(&self, memory_mib: u64) -> MemoryCopy {
+        let now = self.context.system.clock();
+        MemoryCopy {
+            memory_mib,
+            wire_mib: self.wire_mib,
+            seconds: now.saturating_sub(self.copying_since).as_secs(),
+        }
     }
 
     /// `14 s, 61 MiB/s, paused 0.8 s`.

@@ -203,6 +203,9 @@ fn send_live(
         context.err(failure.text.clone());
     }
     recording.note_pause(progress.pause);
+    if sent.is_ok() {
+        recording.note_copy(progress.copy_of(here.memory()));
+    }
     let is_wanted = sent.as_ref().is_err_and(|failure| failure.is_wanted);
     if is_wanted {
         recording.note_cancelled();

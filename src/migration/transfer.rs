@@ -76,7 +76,7 @@ pub(crate) fn run<'a>(
     if context.stopping() {
         return Err(TransferFailure {
             cancelled: true,
-            ..TransferFailure::from(msg!("stopped on request"))
+            ..TransferFailure::from(why_stopping(context))
         });
     }
     context.step(session::line(last, &here.host, to));
@@ -138,6 +138,7 @@ pub(crate) fn run<'a>(
     let successful = xen::is_success(&output.stderr);
     if successful || output.ended == ExitStatus::Exit(0) {
         if let Some(totals) = monitor.totals {
+            monitor.progress.wire_mib = Some(totals.wire.div_ceil(1 << 20));
             wire::tell_totals(context, &here.host, domu, totals);
         }
         if let Some(time) = monitor.pause.pause.filter(|_| !options.leave_paused) {
@@ -165,6 +166,14 @@ pub(crate) fn run<'a>(
         is_wanted,
         has_log: !cancelled,
     })
+}
+
+fn why_stopping(context: Context<'_>) -> Message {
+    if context.system.stopping() {
+        msg!("stopped on request")
+    } else {
+        msg!("the deadline is over")
+    }
 }
 
 pub(super) fn timed_out() -> Message {
@@ -297,7 +306,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
         }
         if self.stopped.is_none() {
             self.stopped = match event {
-                _ if self.context.stopping() => Some(msg!("stopped on request")),
+                _ if self.context.stopping() => Some(why_stopping(self.context)),
                 ProgramEvent::Tick if self.is_late() => {
                     self.has_timed_out = true;
                     Some(timed_out())

@@ -5,6 +5,7 @@
 
 use crate::cli::status::CheckArgs;
 use crate::core::advice::Advice;
+use crate::core::batch::deadline;
 use crate::core::drbd::{Replica, Role};
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{Dependent, DrbdLink, HostAnswer, links};
@@ -14,14 +15,17 @@ use crate::core::message::Message;
 use crate::core::migrate_options;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::protocol::scope_word;
+use crate::core::settings::SettingsFile;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, Moment};
+use crate::core::wire::options::WireOptions;
 use crate::fleet::{self, FleetRequest, LocalStatus, WithoutKey};
 use crate::host::context::Context;
+use crate::host::observe::conflicts;
 use crate::host::observe::details::Inquiries;
 use crate::host::observe::inspect::{HostState, LookError, Purpose};
 use crate::host::observe::inventory;
-use crate::host::store::{config_copies, settings, status_file};
+use crate::host::store::{config_copies, history, settings, status_file};
 use crate::migration::{route, session};
 use crate::msg;
 use crate::peer::ssh;
@@ -30,6 +34,7 @@ use crate::system::To;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::time::Duration;
 
 /// The length of all names in one request. A request has at most 4096 characters, and other words
 /// before the names.
@@ -85,6 +90,8 @@ pub(super) fn look(
         asked: &asked,
         between: (began, Moment::from(context.system.now()).0),
         domus,
+        evacuation: evacuation_deadline(context),
+        speeds: history::speeds(context.system, WireOptions::default()),
     });
     if everything && args.peer.is_none() {
         let mut dependents = fleet::dependents(context, &host_state, &[])?;
@@ -105,6 +112,13 @@ pub(super) fn look(
     }
     found.extend(settings::findings(context.system));
     Ok((here.host, found, checked))
+}
+
+/// `None`: this host is not evacuated at its shutdown.
+fn evacuation_deadline(context: Context<'_>) -> Option<Duration> {
+    let settings = settings::peek(context.system, SettingsFile::Evacuation);
+    conflicts::evacuates_at_shutdown(context.system)
+        .then(|| settings.deadline.unwrap_or(deadline::OF_THE_SERVICE))
 }
 
 /// The StandAlone resources of domUs that are not checked here, as on a pure standby.

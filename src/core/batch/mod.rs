@@ -2,9 +2,11 @@
 //!
 //! * [`placement`]: to which host each domU migrates, by the free memory of the hosts.
 //! * [`queue`]: in which order, and how many at a time.
+//! * [`deadline`]: which migrations will not end in time.
 //! * [`obstacle`]: which objections a shutdown waits out.
 //! * this file: the plan, with every objection to each domU that cannot migrate.
 
+pub(crate) mod deadline;
 pub(crate) mod obstacle;
 pub(crate) mod placement;
 pub mod queue;
@@ -24,8 +26,10 @@ pub struct PlacementRequest {
     pub domu: DomuName,
     /// Where it runs.
     pub from: HostName,
-    /// The memory that it needs on the target, in MiB.
+    /// The memory that it needs on the target, in MiB. 0 if its entry ignores that check.
     pub memory: u64,
+    /// The memory that is copied, in MiB.
+    pub size: u64,
     /// The hosts that it may migrate to, the preferred one first.
     pub hosts: Vec<Choice>,
 }
@@ -70,6 +74,8 @@ pub struct Move {
     pub target: usize,
     /// The memory that it needs there, in MiB.
     pub memory: u64,
+    /// The memory that is copied, in MiB.
+    pub size: u64,
     /// The hosts that its entry prefers, and why it does not migrate to them.
     pub passed_over: Vec<(HostName, Message)>,
     pub steps: Vec<Step>,
@@ -126,7 +132,7 @@ impl Plan {
 
     /// `jobs`: how many migrations may run at the same time.
     pub fn queues(&self, jobs: Option<u16>) -> Queues {
-        let sizes: Vec<(usize, u64)> = self.moves.iter().map(|m| (m.target, m.memory)).collect();
+        let sizes: Vec<(usize, u64)> = self.moves.iter().map(|m| (m.target, m.size)).collect();
         Queues::new(self.targets.len(), &sizes, jobs.map(usize::from))
     }
 
@@ -183,6 +189,7 @@ fn planned(request: &PlacementRequest, choice: usize, memory: &Memory<'_>) -> Mo
         to: choice.host.clone(),
         target: choice.target,
         memory: request.memory,
+        size: request.size,
         passed_over: passed_over.collect(),
         steps: choice.steps.clone(),
     }
@@ -227,6 +234,7 @@ mod tests {
             domu: domu.parse().unwrap(),
             from: "alpha".parse().unwrap(),
             memory,
+            size: memory,
             hosts: hosts.iter().map(choice).collect(),
         }
     }

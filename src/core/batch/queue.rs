@@ -5,6 +5,8 @@
 //! The largest domU of a queue goes first, so that the last ones are small and all targets finish
 //! at about the same time (longest processing time first).
 //!
+//! Under a deadline the smallest goes first instead, which ends the most migrations in any given time.
+//!
 //! By default there is one migration at a time to each target: if autoballoon is on, a receiving
 //! `xl` holds a lock of its host during the whole transfer. `--jobs` allows more.
 //!
@@ -55,19 +57,42 @@ impl Queues {
 
     /// Begins a migration, if one can begin now.
     pub fn begin(&mut self) -> Option<usize> {
-        let running = self.running.iter().map(Vec::len).sum::<usize>();
-        if running >= self.jobs {
-            return None;
-        }
         let sum = |queue: &[(u64, usize)]| queue.iter().map(|(size, _)| *size).sum::<u64>();
         // A running migration counts as half done.
         let left = |target: usize| sum(&self.waiting[target]) + sum(&self.running[target]) / 2;
-        let free = (0..self.waiting.len())
-            .filter(|t| !self.waiting[*t].is_empty() && self.running[*t].len() < self.per_target);
-        let target = free.max_by_key(|t| (left(*t), Reverse(*t)))?;
+        let target = self
+            .free_targets()
+            .max_by_key(|t| (left(*t), Reverse(*t)))?;
         let next = self.waiting[target].pop()?;
         self.running[target].push(next);
         Some(next.1)
+    }
+
+    /// Begins the smallest migration that can begin now. One that cannot end in time would only take
+    /// bandwidth, so it waits as long as another one does that can.
+    pub(crate) fn begin_smallest(&mut self, can_end: impl Fn(usize) -> bool) -> Option<usize> {
+        let mut candidates = Vec::new();
+        for target in self.free_targets() {
+            candidates.extend(self.waiting[target].iter().map(|next| (*next, target)));
+        }
+        let mut all = self.waiting.iter().flatten();
+        if !candidates.is_empty() && all.any(|(_, number)| can_end(*number)) {
+            candidates.retain(|((_, number), _)| can_end(*number));
+        }
+        let (next, target) = candidates.into_iter().min()?;
+        self.waiting[target].retain(|other| *other != next);
+        self.running[target].push(next);
+        Some(next.1)
+    }
+
+    /// The targets for which a migration waits and may begin.
+    fn free_targets(&self) -> impl Iterator<Item = usize> {
+        let has_room = self.running.iter().map(Vec::len).sum::<usize>() < self.jobs;
+        (0..self.waiting.len()).filter(move |target| {
+            has_room
+                && !self.waiting[*target].is_empty()
+                && self.running[*target].len() < self.per_target
+        })
     }
 
     /// A migration has ended or has copied its memory, so the next one may begin. Can be called
@@ -145,6 +170,27 @@ mod tests {
             2,
             "targets that nothing goes to do not count"
         );
+    }
+
+    #[test]
+    fn under_a_deadline_the_smallest_goes_first() {
+        let mut queues = Queues::new(2, &[(0, 9), (1, 2), (0, 1)], Some(1));
+        for expected in [2, 1, 0] {
+            assert_eq!(queues.begin_smallest(|_| true), Some(expected));
+            assert_eq!(queues.begin_smallest(|_| true), None);
+            queues.ended(expected);
+        }
+    }
+
+    #[test]
+    fn one_that_cannot_end_waits_for_those_that_can_and_is_then_tried() {
+        let mut queues = Queues::new(2, &[(0, 99), (1, 1), (1, 2)], None);
+        let can_end = |number| number != 0;
+        assert_eq!(queues.begin_smallest(can_end), Some(1));
+        assert_eq!(queues.begin_smallest(can_end), None);
+        queues.ended(1);
+        assert_eq!(queues.begin_smallest(can_end), Some(2));
+        assert_eq!(queues.begin_smallest(can_end), Some(0));
     }
 
     #[test]

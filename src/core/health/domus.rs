@@ -394,11 +394,18 @@ fn all_at_once(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
                 domu: wanted.domu.clone(),
                 from: here.host.clone(),
                 memory: here.memory_needed(),
+                size: here.memory(),
                 hosts,
             });
         }
     }
     let plan = Plan::make(&requests, &targets);
+    if let Some(deadline) = facts.evacuation
+        && let Some(overrun) = facts.speeds.overrun(&plan.moves, deadline)
+    {
+        let (what, advice) = (overrun.in_words(), overrun.longer_deadline());
+        found.push(Finding::warning("shutdown", "deadline", what, advice));
+    }
     if plan.is_whole() || requests.len() < 2 {
         return;
     }

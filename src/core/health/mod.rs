@@ -14,6 +14,7 @@ mod hotplug;
 pub(crate) mod settings;
 
 use crate::core::advice::Advice;
+use crate::core::batch::deadline::Speeds;
 use crate::core::command::OwnCommand;
 use crate::core::file_error::Fault;
 use crate::core::fleet::HostAnswer;
@@ -24,6 +25,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::msg;
 use serde::Serialize;
 use std::fmt;
+use std::time::Duration;
 
 const LEFT_OUT: &str = "left-out";
 
@@ -72,6 +74,9 @@ pub(crate) struct HostFacts<'a> {
     pub between: (u64, u64),
     /// The domUs in question.
     pub domus: Vec<Wanted>,
+    /// The deadline of the evacuation at shutdown, if that is enabled.
+    pub evacuation: Option<Duration>,
+    pub speeds: Speeds,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

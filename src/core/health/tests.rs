@@ -119,6 +119,8 @@ impl Fixture {
             answer,
         }];
         findings(&HostFacts {
+            evacuation: None,
+            speeds: Default::default(),
             here: &self.here,
             key: Key {
                 path: "/k".into(),
@@ -556,6 +558,8 @@ fn with_two(
         line: Some(1),
     };
     findings(&HostFacts {
+        evacuation: None,
+        speeds: Default::default(),
         here: &fixture.here,
         key: Key {
             path: "/k".into(),

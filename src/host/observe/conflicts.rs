@@ -233,6 +233,14 @@ pub(crate) fn starts_at_boot(system: &dyn System, services: &[&str]) -> Option<b
     Some(enabled.iter().any(is))
 }
 
+/// Whether the evacuation is enabled, as a unit or else as an init script.
+pub(crate) fn evacuates_at_shutdown(system: &dyn System) -> bool {
+    const SERVICE: &str = "xen-drbd-evacuate";
+    let links = system.list(Path::new("/etc/rc2.d")).unwrap_or_default();
+    let starts_script = |link: &String| link.starts_with('S') && link.ends_with(SERVICE);
+    starts_at_boot(system, &[SERVICE]) == Some(true) || links.iter().any(starts_script)
+}
+
 /// The process with which `drbd.service` waits for the peers (`scripts/drbd` of drbd-utils). That
 /// can last for ever.
 fn waiting_drbdadm(system: &dyn System) -> Option<String> {

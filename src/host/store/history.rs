@@ -1,13 +1,17 @@
-//! Writes and reads the history of this host. No decision depends on it, so an error in writing is
-//! only logged.
+//! Writes and reads the history of this host. It only serves people and estimates, so an error in
+//! writing is only logged.
 
+use crate::core::batch::deadline::Speeds;
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::history::{self, HistoryRecord, Operation};
+use crate::core::history::{self, HistoryRecord, MemoryCopy, Operation};
 use crate::core::names::{DomuName, HostName};
 use crate::core::pause::millis;
+use crate::core::settings::SettingsFile;
 use crate::core::status_file::Moment;
+use crate::core::wire::options::WireOptions;
 use crate::host::context::Context;
 use crate::host::store::brief_lock::brief_lock;
+use crate::host::store::settings;
 use crate::system::System;
 use std::io;
 use std::path::Path;
@@ -39,6 +43,7 @@ impl<'a> Recording<'a> {
             who: who(context).unwrap_or_else(|| "system".to_string()),
             seconds: 0,
             pause_ms: None,
+            copy: None,
             outcome: String::new(),
             exit: 0,
             reason: context.reason.map(String::from),
@@ -78,6 +83,10 @@ impl<'a> Recording<'a> {
 
     pub(crate) fn note_pause(&mut self, pause: Option<Duration>) {
         self.record.pause_ms = pause.map(millis);
+    }
+
+    pub(crate) fn note_copy(&mut self, copy: MemoryCopy) {
+        self.record.copy = Some(copy);
     }
 
     /// A failure is a cancellation, although there was no signal.
@@ -124,6 +133,13 @@ pub(crate) fn read(system: &dyn System) -> io::Result<String> {
         Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(String::new()),
         Err(why) => Err(why),
     }
+}
+
+/// How fast this host will send domUs with these options, or else with its settings.
+pub(crate) fn speeds(system: &dyn System, typed: WireOptions) -> Speeds {
+    let (records, _) = history::parse(&read(system).unwrap_or_default());
+    let wire = typed.or(settings::peek(system, SettingsFile::Migrate).wire);
+    Speeds::new(&records, wire.limit())
 }
 
 fn append(system: &dyn System, record: &HistoryRecord) -> io::Result<()> {

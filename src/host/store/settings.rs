@@ -42,6 +42,11 @@ pub(crate) fn read(context: Context<'_>, file: SettingsFile) -> HostSettings {
     settings
 }
 
+/// The settings without a word about their errors, for a command that does not use them itself.
+pub(crate) fn peek(system: &dyn System, file: SettingsFile) -> HostSettings {
+    file.parse(&text(system, file).unwrap_or_default()).0
+}
+
 /// Every error in these files, for `check`.
 pub(crate) fn findings(system: &dyn System) -> Vec<Finding> {
     let mut found = Vec::new();

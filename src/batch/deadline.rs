@@ -1,0 +1,47 @@
+//! What a run for several domUs knows of its deadline.
+
+use crate::batch::run::Run;
+use crate::core::batch::Plan;
+use crate::core::batch::deadline::{self, Speeds};
+use crate::core::settings::SettingsFile;
+use crate::host::store::{history, settings};
+use crate::msg;
+use crate::system::To;
+use std::time::Duration;
+
+impl Run<'_> {
+    /// The dry run of a shutdown rehearses what the service would do.
+    pub(super) fn deadline(&self) -> Option<Duration> {
+        let request = self.request;
+        let typed = request.selection().deadline;
+        if typed.is_some() || !(request.is_shutdown() && request.is_dry_run()) {
+            return typed;
+        }
+        let of_service = settings::peek(self.context.system, SettingsFile::Evacuation).deadline;
+        Some(of_service.unwrap_or(deadline::OF_THE_SERVICE))
+    }
+
+    /// Nothing is known of a cold move, which copies no memory, or of what another host sends.
+    pub(super) fn speeds(&self, plan: &Plan) -> Speeds {
+        let is_sent_from_here = plan.moves.iter().all(|it| it.from == self.here.host);
+        if self.request.flags().cold || !is_sent_from_here {
+            return Speeds::default();
+        }
+        history::speeds(self.context.system, self.context.wire)
+    }
+
+    pub(super) fn warn_of_overrun(&self, plan: &Plan) {
+        let Some(deadline) = self.deadline() else {
+            return;
+        };
+        let Some(overrun) = self.speeds(plan).overrun(&plan.moves, deadline) else {
+            return;
+        };
+        let selection = self.request.selection();
+        let is_of_service = selection.as_service || selection.deadline.is_none();
+        let advice = is_of_service.then(|| overrun.longer_deadline());
+        let text = msg!("Warning: {}", overrun.in_words());
+        let console = self.context.console;
+        console.advise(To::Warning, &text, advice.as_slice(), 2);
+    }
+}

@@ -1,0 +1,255 @@
+//! Foresees which migrations will not end before a deadline, from the speed of earlier ones and the
+//! bandwidth limit. That is only an estimate, so it warns and refuses nothing.
+
+use crate::core::advice::Advice;
+use crate::core::batch::Move;
+use crate::core::history::{HistoryRecord, MemoryCopy};
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, join};
+use crate::core::settings::SettingsFile;
+use crate::core::wire::options::Rate;
+use crate::msg;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The deadline of the evacuation service, unless its settings have another.
+pub(crate) const OF_THE_SERVICE: Duration = Duration::from_secs(4 * 60);
+
+/// systemd ends a shutdown after 30 minutes, and other services have to stop as well.
+const LONGEST_MINUTES: u64 = 25;
+
+/// How many of the latest migrations to a host count.
+const SAMPLES: usize = 10;
+
+/// What is known of how fast this host sends domUs.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Speeds {
+    measured: Vec<Measured>,
+    /// For all migrations together.
+    bwlimit: Option<Rate>,
+}
+
+/// The latest migrations to one host.
+#[derive(Debug, Clone)]
+struct Measured {
+    to: HostName,
+    samples: Vec<EarlierMigration>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct EarlierMigration {
+    copy: MemoryCopy,
+    /// What the migration took before and after the copy.
+    other_seconds: u64,
+}
+
+/// The domUs that will miss a deadline.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Overrun {
+    late: Vec<DomuName>,
+    deadline: Duration,
+    /// When the last migration would end.
+    needed: Duration,
+}
+
+impl Speeds {
+    /// `history`: oldest first.
+    pub(crate) fn new(history: &[HistoryRecord], bwlimit: Option<Rate>) -> Speeds {
+        let mut speeds = Speeds {
+            measured: Vec::new(),
+            bwlimit,
+        };
+        for record in history.iter().rev().filter(|record| record.exit == 0) {
+            if let (Some(to), Some(copy)) = (&record.to, record.copy) {
+                speeds.add(to, copy, record.seconds);
+            }
+        }
+        speeds
+    }
+
+    fn add(&mut self, to: &HostName, copy: MemoryCopy, seconds: u64) {
+        let sample = EarlierMigration {
+            copy,
+            other_seconds: seconds.saturating_sub(copy.seconds),
+        };
+        match self.measured.iter_mut().find(|it| it.to.same_host(to)) {
+            Some(known) if known.samples.len() < SAMPLES => known.samples.push(sample),
+            Some(_) => {}
+            None => self.measured.push(Measured {
+                to: to.clone(),
+                samples: vec![sample],
+            }),
+        }
+    }
+
+    /// How long a migration takes by itself. Zero if nothing is known.
+    pub(crate) fn time_for(&self, planned: &Move) -> Duration {
+        let copy = self.scaled(planned, |copy| copy.seconds).unwrap_or(0);
+        let copy = Duration::from_secs(copy).max(self.time_at_limit(planned));
+        let others = self.samples(planned).iter().map(|it| it.other_seconds);
+        copy.saturating_add(Duration::from_secs(others.min().unwrap_or(0)))
+    }
+
+    /// How long it takes up all of the bandwidth limit.
+    fn time_at_limit(&self, planned: &Move) -> Duration {
+        let wire_mib = self.scaled(planned, |copy| copy.wire_mib.unwrap_or(copy.memory_mib));
+        let bytes = wire_mib.unwrap_or(planned.size).saturating_mul(1 << 20);
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        self.bwlimit
+            .map_or(Duration::ZERO, |limit| limit.time_for(bytes))
+    }
+
+    /// A figure of the earlier copies to the same host, for as much memory as this domU has.
+    fn scaled(&self, planned: &Move, figure: impl Fn(&MemoryCopy) -> u64) -> Option<u64> {
+        let (mut sum, mut memory_mib) = (0_u64, 0_u64);
+        for EarlierMigration { copy, .. } in self.samples(planned) {
+            sum = sum.saturating_add(figure(copy));
+            memory_mib = memory_mib.saturating_add(copy.memory_mib);
+        }
+        sum.saturating_mul(planned.size).checked_div(memory_mib)
+    }
+
+    fn samples(&self, planned: &Move) -> &[EarlierMigration] {
+        let found = self.measured.iter().find(|it| it.to.same_host(&planned.to));
+        found.map_or(&[], |measured| &measured.samples)
+    }
+
+    /// Plays the migrations through, the smallest first and one at a time to each target.
+    pub(crate) fn overrun(&self, moves: &[Move], deadline: Duration) -> Option<Overrun> {
+        let mut moves: Vec<&Move> = moves.iter().collect();
+        moves.sort_by_key(|planned| planned.size);
+        let mut busy_until: BTreeMap<usize, Duration> = BTreeMap::new();
+        let mut at_limit = Duration::ZERO;
+        let mut overrun = Overrun {
+            late: Vec::new(),
+            deadline,
+            needed: Duration::ZERO,
+        };
+        for planned in moves {
+            at_limit = at_limit.saturating_add(self.time_at_limit(planned));
+            let end = busy_until.entry(planned.target).or_default();
+            *end = end.saturating_add(self.time_for(planned)).max(at_limit);
+            if *end > deadline {
+                overrun.late.push(planned.domu.clone());
+            }
+            overrun.needed = overrun.needed.max(*end);
+        }
+        (!overrun.late.is_empty()).then_some(overrun)
+    }
+}
+
+impl Overrun {
+    pub(crate) fn in_words(&self) -> Message {
+        msg!(
+            "migrating all takes about {} min, so the deadline of {} may leave behind: {}",
+            self.needed.as_secs().div_ceil(60),
+            humantime::format_duration(self.deadline).to_string(),
+            join(&self.late, ", ")
+        )
+    }
+
+    /// For the evacuation service: a deadline with a quarter to spare.
+    pub(crate) fn longer_deadline(&self) -> Advice {
+        let seconds = self.needed.as_secs();
+        let minutes = seconds.saturating_add(seconds / 4).div_ceil(60);
+        if minutes > LONGEST_MINUTES {
+            let before = "xen-migrate migrate ALL".to_string();
+            return Advice::If(msg!("you plan a shutdown"), before);
+        }
+        let path = SettingsFile::Evacuation.path();
+        Advice::Do(msg!("Set DEADLINE={}m in {}.", minutes, path))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn planned(domu: &str, size: u64, target: usize) -> Move {
+        Move {
+            domu: domu.parse().unwrap(),
+            from: "alpha".parse().unwrap(),
+            to: ["beta", "gamma"][target].parse().unwrap(),
+            target,
+            memory: size,
+            size,
+            passed_over: vec![],
+            steps: vec![],
+        }
+    }
+
+    fn late(speeds: &Speeds, moves: &[Move], seconds: u64) -> String {
+        let overrun = speeds.overrun(moves, Duration::from_secs(seconds));
+        join(overrun.iter().flat_map(|it| &it.late), " ")
+    }
+
+    /// A copy of 1000 MiB, which was all that its migration took.
+    fn measure(speeds: &mut Speeds, to: &str, wire_mib: u64, seconds: u64) {
+        let copy = MemoryCopy {
+            memory_mib: 1000,
+            wire_mib: Some(wire_mib),
+            seconds,
+        };
+        speeds.add(&to.parse().unwrap(), copy, seconds);
+    }
+
+    fn limited(rate: &str) -> Speeds {
+        Speeds::new(&[], rate.parse().ok())
+    }
+
+    #[test]
+    fn without_a_history_and_a_limit_nothing_is_foreseen() {
+        assert_eq!(late(&Speeds::default(), &[planned("db", 99_000, 0)], 1), "");
+    }
+
+    #[test]
+    fn the_small_ones_fit_and_each_target_has_its_own_time() {
+        let mut speeds = Speeds::default();
+        measure(&mut speeds, "beta", 1000, 10);
+        measure(&mut speeds, "gamma", 1000, 10);
+        let moves = [
+            planned("db", 5500, 0),
+            planned("web", 1000, 0),
+            planned("mail", 5500, 1),
+        ];
+        assert_eq!(late(&speeds, &moves, 65), "");
+        assert_eq!(late(&speeds, &moves, 60), "db");
+    }
+
+    #[test]
+    fn all_targets_share_the_limit() {
+        let moves = [planned("web", 500, 0), planned("mail", 600, 1)];
+        assert_eq!(late(&limited("10M"), &moves, 110), "");
+        assert_eq!(late(&limited("10M"), &moves, 100), "mail");
+    }
+
+    #[test]
+    fn the_limit_is_for_what_is_left_after_compression() {
+        let mut speeds = limited("10M");
+        measure(&mut speeds, "beta", 250, 5);
+        let moves = [planned("web", 2000, 0)];
+        assert_eq!(late(&speeds, &moves, 50), "");
+        assert_eq!(late(&speeds, &moves, 49), "web");
+    }
+
+    #[test]
+    fn the_steps_around_the_copy_do_not_grow_with_the_memory() {
+        let copy = MemoryCopy {
+            memory_mib: 100,
+            wire_mib: None,
+            seconds: 1,
+        };
+        let mut speeds = Speeds::default();
+        speeds.add(&"beta".parse().unwrap(), copy, 6);
+        assert_eq!(speeds.time_for(&planned("db", 10_000, 0)).as_secs(), 105);
+    }
+
+    #[test]
+    fn only_the_latest_migrations_count() {
+        let mut speeds = Speeds::default();
+        for seconds in [10; SAMPLES].into_iter().chain([5000]) {
+            measure(&mut speeds, "beta", 1000, seconds);
+        }
+        assert_eq!(speeds.time_for(&planned("web", 1000, 0)).as_secs(), 10);
+    }
+}
