@@ -159,7 +159,7 @@ impl BlockDevice {
 }
 
 /// A disk as the toolstack has it: of a running domain, or of a config file.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomainDisk {
     /// `xvda`.
     pub vdev: String,

@@ -76,12 +76,11 @@ pub(super) fn plan(
     args: &FailoverArgs,
 ) -> CommandResult<(FailoverPlan, Fleet)> {
     let name = &local.snapshot.domu;
-    let mut here =
-        inventory::survey_of(context, local.host_state.clone(), &Scope::default(), None)?;
-    here.ends = vec![local.snapshot.clone()];
     let shared = local.snapshot.shared_replicas.iter();
     let mut resources = local.facts.disks.clone();
     resources.extend(shared.clone().map(|seen| seen.replica.resource.clone()));
+    let mut here = inventory::survey_for_start(context, local.host_state.clone(), &resources)?;
+    here.ends = vec![local.snapshot.clone()];
     let request = FleetRequest {
         scopes: vec![Scope {
             domus: vec![(name.clone(), resources)],

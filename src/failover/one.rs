@@ -27,7 +27,7 @@ use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::store::history::Recording;
-use crate::host::store::{config_copies, domu_lock, domu_notes, history};
+use crate::host::store::{config_copies, domu_lock, domu_notes, history, parsed_configs};
 use crate::migration::replicas::{self, Repair};
 use crate::migration::session::{self, Session};
 use crate::msg;
@@ -90,6 +90,9 @@ fn attempt(
     let us = hostname::host(system)?;
     let mut session = Session::start(context, &us, domu, &format!("xen-migrate failover {domu}"))?;
     let host_state = session::host_state(context)?;
+    if cause == StartCause::FailoverOfHost {
+        host_state.configs.adopt(parsed_configs::read(system));
+    }
     let here = host_state.snapshot_to_permit(system, domu, &[]);
     let copies = local_copies(&here).map_err(|refusal| refusal.failure(domu, &args.dead))?;
     if copies == LocalCopies::AlreadyRunning {

@@ -20,9 +20,12 @@ use crate::failover::overlooked;
 use crate::fleet::{self, FleetRequest, KnownNames, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
+use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
+use crate::host::store::parsed_configs;
 use crate::migration::recover;
 use crate::migration::replicas;
+use crate::migration::session;
 use crate::msg;
 use crate::system::{To, WorkerEvent, quoted};
 use std::collections::HashMap;
@@ -46,7 +49,9 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
 fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
     let console = context.console;
     let all_dead = named_dead(args, dead);
-    let fleet = ask_about(context, &all_dead)?;
+    let host_state = session::host_state(context)?;
+    let configs = host_state.configs.clone();
+    let fleet = ask_from(context, host_state, &all_dead)?;
     let us = &fleet.here.host;
     let cluster = ClusterDomus::started_after_fencing(context.system);
     let left_out = Orphans::of(&fleet.named(&args.except), &all_dead);
@@ -121,7 +126,9 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
             accept_old_data: !accepted.is_empty(),
             ..args.clone()
         };
+        parsed_configs::save(context.system, &configs.parsed());
         exit = start(context, args, dead, us, &ready, all);
+        parsed_configs::remove(context.system);
         // A start may have been refused because the host has answered.
         if exit == Exit::Done || args.dry_run || are_still_silent(context, &declaration.hosts) {
             let declared = declare_with_reason(context, args, us, &declaration);
@@ -313,7 +320,16 @@ fn are_still_silent(context: Context<'_>, hosts: &[HostName]) -> bool {
 
 /// Asks all hosts, and refuses if a dead one shows a sign of life.
 fn ask_about(context: Context<'_>, dead: &[HostName]) -> CommandResult<Fleet> {
-    let here = inventory::survey(context, &Scope::default(), None)?;
+    ask_from(context, session::host_state(context)?, dead)
+}
+
+/// The same after a look at this host.
+fn ask_from(
+    context: Context<'_>,
+    host_state: HostState,
+    dead: &[HostName],
+) -> CommandResult<Fleet> {
+    let here = inventory::survey_of(context, host_state, &Scope::default(), None)?;
     let request = FleetRequest::about(&here, &[], WithoutKey::CallAnyway);
     let mut fleet = fleet::ask(context.system, here, &request, dead);
     if let Some(host) = dead.first() {

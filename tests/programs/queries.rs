@@ -37,6 +37,33 @@ fn the_look_costs_the_same_for_few_and_for_many() {
     assert_eq!(events(4), events(40));
 }
 
+/// All guests are down meanwhile, so each further one must cost no more than the one before.
+#[test]
+fn the_failover_of_a_host_grows_linearly() {
+    let events = |count: u32| {
+        let lab = Lab::new(3);
+        for host in [A, B] {
+            lab.host(host, DrbdVersion::V84, Toolstack::Xl);
+        }
+        for minor in 1..=count {
+            let domu = format!("guest-{minor}");
+            lab.resource(&domu, minor, &[A, B]);
+            lab.domu(&domu, 64, &[&format!("drbd:{domu},xvda,w")], &[A, B]);
+            lab.start(A, &domu);
+        }
+        lab.exchange_keys();
+        lab.perform(&Action::PowerOff(A.into()), None);
+        lab.pass(60_000);
+        let command = format!("xen-migrate failover ALL --host {A} --reason burnt --yes");
+        let ran = lab.run(B, &command.split(' ').collect::<Vec<_>>());
+        let all_started = format!("{count} of {count} domUs");
+        assert!(ran.out.contains(&all_started), "{}{}", ran.out, ran.err);
+        ran.events.end - ran.events.start
+    };
+    let [few, more, most] = [4, 8, 12].map(events);
+    assert_eq!(more - few, most - more);
+}
+
 /// How many configs the toolstacks have parsed so far.
 fn configs_read(lab: &Lab) -> u64 {
     let journal = lab.journal();

@@ -8,6 +8,7 @@ pub(crate) mod settings;
 pub use crate::core::domu_config::disks::{DrbdUse, resolve};
 pub(crate) use crate::core::domu_config::disks::{is_directory, is_drbd_device, left_out};
 use crate::core::needs::Needs;
+use serde::{Deserialize, Serialize};
 
 use crate::core::domu_config::settings::Settings;
 use crate::core::xen::DomainDisk;
@@ -18,7 +19,7 @@ pub(crate) const BOOT_FOLDER: &str = "/etc/xen/drbd-auto";
 /// The configs that peers have sent.
 pub(crate) const COPIES: &str = "/var/lib/xen-migrate/configs";
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomuConfig {
     /// Not checked yet.
     pub name: String,

@@ -4,6 +4,7 @@ use crate::core::domu_config::{COPIES, DomuConfig};
 use crate::core::plain_text;
 use crate::core::protocol::hex;
 use crate::core::xen::Toolstack;
+use crate::host::store::parsed_configs::ParsedConfigs;
 use crate::system::{Call, CallError, Output, System};
 use crate::xen::parse::xm_config;
 use crate::xen::{self, ConfigError};
@@ -93,6 +94,24 @@ impl ConfigReader {
             (file, config)
         };
         files.into_iter().map(read).collect()
+    }
+
+    /// Everything that the toolstack has accepted so far.
+    pub(crate) fn parsed(&self) -> ParsedConfigs {
+        let mut parsed = ParsedConfigs::new();
+        for (digest, config) in self.0.borrow().iter() {
+            if let Ok(config) = config {
+                parsed.insert(digest.clone(), config.clone());
+            }
+        }
+        parsed
+    }
+
+    /// Takes over what another process has read.
+    pub(crate) fn adopt(&self, parsed: ParsedConfigs) {
+        for (digest, config) in parsed {
+            self.0.borrow_mut().insert(digest, Ok(config));
+        }
     }
 
     pub(super) fn has(&self, file: &ConfigText) -> bool {

@@ -39,6 +39,27 @@ pub(crate) fn survey_of(
     scope: &Scope,
     asker: Option<&HostName>,
 ) -> Result<Inventory, LookError> {
+    survey_with_metadata(context, host_state, scope, asker, |_| true)
+}
+
+/// All domUs, for the start of one. DRBD's metadata costs a program for each disk, so it is read only
+/// for the `disks` of that domU.
+pub(crate) fn survey_for_start(
+    context: Context<'_>,
+    host_state: HostState,
+    disks: &[ResourceName],
+) -> Result<Inventory, LookError> {
+    let is_wanted = |name: &ResourceName| disks.contains(name);
+    survey_with_metadata(context, host_state, &Scope::default(), None, is_wanted)
+}
+
+fn survey_with_metadata(
+    context: Context<'_>,
+    host_state: HostState,
+    scope: &Scope,
+    asker: Option<&HostName>,
+    is_wanted: impl Fn(&ResourceName) -> bool,
+) -> Result<Inventory, LookError> {
     let system = context.system;
     let mut configs = host_state.all_configs(system).to_vec();
     let users = users_of_disks(&host_state, &configs, scope);
@@ -60,12 +81,13 @@ pub(crate) fn survey_of(
     };
     let peers = peers(&host_state);
     let stalled = resyncs::watch(system, &host_state.drbd.replicas);
-    let dead_hosts = host_state.drbd.still_dead(system, mine);
+    let has_metadata = |name: &ResourceName| mine(name) && is_wanted(name);
+    let dead_hosts = host_state.drbd.still_dead(system, has_metadata);
     let mut taken_over = host_state.taken_over(system).clone();
     taken_over.retain(|domu, _| asked(domu));
     let resources = host_state.drbd.replicas.iter().map(|it| &it.resource);
     let ahead = resources
-        .filter(|name| mine(name) && host_state.drbd.is_newest(system, name))
+        .filter(|name| has_metadata(name) && host_state.drbd.is_newest(system, name))
         .cloned()
         .collect();
     let is_shared = |name: &ResourceName| configs.iter().any(|it| it.shared.contains(name));

@@ -12,6 +12,7 @@ pub(crate) mod history;
 pub(crate) mod last_migration;
 pub(crate) mod maintenance;
 pub(crate) mod migrate_tab;
+pub(crate) mod parsed_configs;
 pub(crate) mod resyncs;
 pub(crate) mod rewritten_uuids;
 pub(crate) mod settings;
