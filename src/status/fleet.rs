@@ -6,7 +6,8 @@ use super::report::ProblemReport;
 use super::table::{self, StatusLine};
 use crate::cli::status::StatusArgs;
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::fleet::{DiskOnHost, Domu, Fleet, Location};
+use crate::core::fleet::{DiskOnHost, Domu, DomuProblem, Fleet, Location, Severity};
+use crate::core::names::DomuName;
 use crate::fleet::ask_all;
 use crate::host::context::Context;
 use crate::msg;
@@ -19,7 +20,10 @@ pub(super) fn run(
     report: &mut ProblemReport,
 ) -> CommandResult {
     let named = super::named(&args.domus)?;
-    let fleet = ask_all(context, &named)?;
+    let mut fleet = ask_all(context, &named)?;
+    if needs_confirming(&fleet, &named) {
+        fleet = ask_all(context, &named)?;
+    }
     let domus = fleet.domus_with(&named);
     let missing = MissingHosts::new(context.system, &fleet, &domus);
     *report = problems(&fleet, &domus, &missing);
@@ -50,6 +54,17 @@ pub(super) fn run(
         Exit::Usage
     } else {
         report.exit(args)
+    })
+}
+
+/// The hosts are not seen in the same moment. A domU that migrates meanwhile seems to run on both, or
+/// on neither. Only a domU that runs twice is worth waiting for a silent host again.
+fn needs_confirming(fleet: &Fleet, named: &[DomuName]) -> bool {
+    fleet.domus_with(named).iter().any(|domu| {
+        let is_critical =
+            |it: &DomuProblem| it.problem.severity(&domu.state()) == Severity::Critical;
+        matches!(domu.location, Location::Twice(_))
+            || (fleet.is_complete() && domu.problems().iter().any(is_critical))
     })
 }
 
