@@ -8,6 +8,11 @@ use std::fmt;
 /// Where libxl puts a network card without `bridge=`.
 pub(crate) const DEFAULT_BRIDGE: &str = "xenbr0";
 
+/// The bridge in `BRIDGE[.VLAN][:TRUNK:TRUNK]`, which is how `vif-openvswitch` reads `bridge=`.
+pub(crate) fn open_vswitch_bridge(value: &str) -> &str {
+    value.split(['.', ':']).next().unwrap_or_default()
+}
+
 /// The program that manages domains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

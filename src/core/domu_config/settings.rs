@@ -5,6 +5,7 @@
 
 use crate::core::message::Message;
 use crate::core::names::HostName;
+use crate::core::xen::open_vswitch_bridge;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -73,7 +74,8 @@ impl Settings {
             .collect();
         cards.iter().any(|card| {
             let named = self.0.get(&format!("vif {card} bridge"));
-            named.is_none_or(|named| named == bridge)
+            // xl.conf may choose the script, so the config does not show whether it is Open vSwitch's.
+            named.is_none_or(|named| named == bridge || open_vswitch_bridge(named) == bridge)
         })
     }
 

@@ -112,13 +112,21 @@ fn is_read_only(system: &dyn System, path: &str) -> bool {
     options.is_some_and(|options| options.split(',').any(|word| word == "ro"))
 }
 
-/// Whether no space is left even for root, who may use the reserved blocks as well.
 fn is_full(system: &dyn System, path: &str) -> bool {
     let output = system.run(&Call::new("df", ["-P", path]).within(Duration::from_secs(10)));
-    let text = output.map_or(String::new(), |output| output.stdout);
-    let columns = text.lines().nth(1).unwrap_or_default().split_whitespace();
+    output.is_ok_and(|output| shows_no_space(&output.stdout))
+}
+
+/// Whether no space is left even for root, who may use more than `df` calls available. ext4 keeps
+/// 2 % of its blocks from root too, up to 16 MiB.
+fn shows_no_space(df: &str) -> bool {
+    const MOST_KEPT_KIB: u64 = 17 * 1024;
+    let columns = df.lines().nth(1).unwrap_or_default().split_whitespace();
     let numbers: Vec<u64> = columns.skip(1).map_while(|n| n.parse().ok()).collect();
-    matches!(numbers[..], [size, used, ..] if size > 0 && size == used)
+    let [size, used, 0] = numbers[..] else {
+        return false;
+    };
+    size > 0 && size.saturating_sub(used) <= MOST_KEPT_KIB.min(size / 100 * 3)
 }
 
 fn idle_bridges(bridges: &Bridges) -> Vec<String> {
@@ -132,5 +140,27 @@ fn parameter(system: &dyn System, path: &str) -> Option<bool> {
         "Y" | "1" => Some(true),
         "N" | "0" => Some(false),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::shows_no_space;
+
+    #[test]
+    fn a_file_system_is_full_when_root_cannot_write() {
+        for (figures, is_full) in [
+            ("57300 55992 0 100%", true),
+            ("57300 57300 0 100%", true),
+            ("20466256 20449872 0 100%", true),
+            // Only the blocks that are reserved for root are left.
+            ("57300 53000 0 100%", false),
+            ("20466256 20000000 0 100%", false),
+            ("57300 56900 400 99%", false),
+            ("0 0 0 -", false),
+        ] {
+            let df = format!("Filesystem 1024-blocks Used Available\n/dev/sda1 {figures} /");
+            assert_eq!(shows_no_space(&df), is_full, "{figures}");
+        }
     }
 }

@@ -16,7 +16,7 @@ pub(crate) mod tests;
 pub mod xm_config;
 
 use crate::core::needs::Needs;
-use crate::core::xen::DomainDisk;
+use crate::core::xen::{DomainDisk, open_vswitch_bridge};
 use crate::system::shortened;
 
 /// What was not understood, for a message.
@@ -59,8 +59,7 @@ fn add_bridge(bridges: &mut Vec<String>, bridge: &str, script: &str, backend: &s
     let script = script.rsplit('/').next().unwrap_or_default();
     let bridge = match script {
         _ if !matches!(backend, "" | "0" | "Domain-0") => return,
-        // `BRIDGE[.VLAN][:TRUNK:TRUNK]` (vif-openvswitch).
-        "vif-openvswitch" => bridge.split(['.', ':']).next().unwrap_or_default(),
+        "vif-openvswitch" => open_vswitch_bridge(bridge),
         _ if script.is_empty() || script.starts_with("vif-bridge") => bridge,
         _ => return,
     };
