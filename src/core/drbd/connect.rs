@@ -38,13 +38,21 @@ pub(crate) struct LinkEnd {
     written: Option<u64>,
     /// It has no disk on purpose.
     is_diskless: bool,
-    /// `None`: unknown, or the resource needs none. One that is down comes up without a quorum.
-    has_quorum: Option<bool>,
+    /// `None`: the resource needs none, or the end was not seen.
+    quorum: Option<QuorumState>,
     /// Its metadata shows that it has begun no data generation without an absent peer.
     has_only_waited: bool,
     /// Those of all its connections. DRBD connects only ends that agree on them, so it is enough
     /// that one end tells.
     policies: Vec<SplitBrainPolicies>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum QuorumState {
+    Held,
+    Lost,
+    /// The resource is down. It comes up without a quorum, and may have one before the handshake.
+    Down,
 }
 
 /// The proof that [`may_connect`] has agreed.
@@ -121,10 +129,11 @@ fn check_policies(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusa
 
 fn check_quorum(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusal> {
     // Beside an end with a quorum, one that was not seen may have none.
-    let is_outvoted = matches!(
-        (loser.has_quorum, winner.has_quorum),
-        (Some(false), Some(true) | None) | (None, Some(true))
-    );
+    let is_outvoted = match loser.quorum {
+        Some(QuorumState::Held) => false,
+        Some(QuorumState::Lost | QuorumState::Down) => winner.quorum != Some(QuorumState::Lost),
+        None => winner.quorum == Some(QuorumState::Held),
+    };
     // DRBD does not overwrite a Primary.
     let can_lose = loser.role != Role::Primary && loser.may_have_changes();
     // A side without a generation of its own has no part in a split brain.
@@ -202,6 +211,18 @@ pub(crate) fn commands<'a>(
     commands.join("; ")
 }
 
+impl QuorumState {
+    fn of(file: &Configured, replica: &Replica) -> QuorumState {
+        if !replica.is_up() {
+            QuorumState::Down
+        } else if file.lacks_quorum(replica) {
+            QuorumState::Lost
+        } else {
+            QuorumState::Held
+        }
+    }
+}
+
 impl LinkEnd {
     /// The end on the host of this snapshot, of its connection to another host.
     pub(crate) fn of(end: &DomuSnapshot, name: &ResourceName, towards: &HostName) -> LinkEnd {
@@ -242,7 +263,7 @@ impl LinkEnd {
             role: Role::Unknown,
             written: None,
             is_diskless: false,
-            has_quorum: None,
+            quorum: None,
             has_only_waited: false,
             policies: Vec::new(),
         }
@@ -262,9 +283,7 @@ impl LinkEnd {
                 .filter(|_| replica.strange.is_none())
                 .and_then(|peer| replica.written_without(peer)),
             is_diskless: file.has_no_disk_at_all(),
-            has_quorum: file
-                .quorum
-                .then(|| replica.is_up() && !file.lacks_quorum(replica)),
+            quorum: file.quorum.then(|| QuorumState::of(file, replica)),
             has_only_waited: replica
                 .data_generation
                 .as_ref()
@@ -306,7 +325,7 @@ impl LinkEnd {
             resource: self.resource.clone(),
             loser: self.host.clone(),
             danger,
-            needs_quorum: self.has_quorum.is_some() || winner.has_quorum.is_some(),
+            needs_quorum: self.quorum.is_some() || winner.quorum.is_some(),
         }
     }
 }

@@ -64,7 +64,7 @@ fn only_a_person_gives_up_changes_and_a_policy_outranks_that() {
 #[test]
 fn changes_without_a_quorum_do_not_meet_a_side_that_has_one() {
     let (mut lone, mut other) = (end(Secondary, Some(4)), end(Primary, Some(0)));
-    (lone.has_quorum, other.has_quorum) = (Some(false), Some(true));
+    (lone.quorum, other.quorum) = (Some(QuorumState::Lost), Some(QuorumState::Held));
     assert!(may_connect(&other, &lone, Intent::Join).is_err());
     assert!(may_connect(&other, &end(Unknown, None), Intent::Join).is_err());
     lone.written = Some(0);
