@@ -16,7 +16,7 @@ use crate::core::drbd::{Disk, verify};
 use crate::core::fleet::problem_advice::attach_and_compare;
 use crate::core::lifecycle::notes::AbandonedData;
 use crate::core::lock_holder::HolderState;
-use crate::core::names::{DomuName, HostName, unique};
+use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::network::{self, Bridges, LostUplink};
 use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::core::status_file::{MigrationState, StatusRow};
@@ -219,10 +219,9 @@ impl<'a> Domu<'a> {
             let disk = on.disk(name)?;
             connect::may_adjust(disk.file?, Some(disk.replica)).err()
         });
-        let would_bridge_a_split = problem.resource_to_attach().is_some_and(|name| {
-            let mut replicas = self.disks().filter(|disk| disk.name() == name);
-            replicas.any(|disk| disk.links.len() > 1 && disk.replica.is_standalone())
-        });
+        let would_bridge_a_split = problem
+            .resource_to_attach()
+            .is_some_and(|name| self.has_failed_disk_between_sides(name));
         DomuProblem {
             connect_refusal,
             would_bridge_a_split,
@@ -231,6 +230,16 @@ impl<'a> Domu<'a> {
             toolstack: on.toolstack,
             problem,
         }
+    }
+
+    /// Two replicas are apart, and a failed disk may be connected to both.
+    fn has_failed_disk_between_sides(&self, name: &ResourceName) -> bool {
+        let replicas = || self.disks().filter(|disk| disk.name() == name);
+        let has_one_side = |disk: &DiskOnHost<'_>| {
+            disk.has_failed() && disk.links.iter().filter(|it| it.is_connected()).count() < 2
+        };
+        replicas().any(|disk| disk.links.len() > 1 && disk.replica.is_standalone())
+            && !replicas().any(has_one_side)
     }
 
     fn running_twice(&self) -> Problem {

@@ -3,7 +3,7 @@
 //! DRBD does not record who has ended a connection. So every StandAlone link counts that no
 //! migration accounts for.
 
-use crate::core::fleet::{Domu, DomuOnHost, DrbdLink};
+use crate::core::fleet::{Domu, DomuOnHost};
 use crate::core::names::{HostName, ResourceName};
 
 impl<'a> Domu<'a> {
@@ -32,13 +32,11 @@ fn is_kept_apart(standby: &DomuOnHost<'_>, other: &DomuOnHost<'_>, name: &Resour
     let out = ours.links.iter().find(|it| it.may_lead_to(other.host));
     let back = theirs.links.iter().find(|it| it.may_lead_to(standby.host));
     let written = out.and_then(|link| ours.replica.written_without(link.peer?));
-    // A migration between two others does not make a third host leave both of them.
-    let has_left_all = ours.links.len() > 1 && ours.links.iter().all(DrbdLink::is_standalone);
     out.into_iter().chain(back).any(|link| link.is_standalone())
         && written == Some(0)
         && !theirs.is_diskless()
         && !has_open_migration(standby)
-        && (has_left_all || !has_open_migration(other))
+        && !has_open_migration(other)
 }
 
 /// Whether the state file has an unfinished migration, which may have disconnected any host.

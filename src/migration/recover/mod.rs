@@ -13,8 +13,9 @@ use crate::cli::common::Verbosity;
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::fleet::{Domu, DomuOnHost};
+use crate::core::fleet::{Domu, DomuOnHost, Problem};
 use crate::core::history::Operation;
+use crate::core::message::{Message, ToMessage};
 use crate::core::migrate_tab;
 use crate::core::migration::outcome::Outcome;
 use crate::core::migration::split_brain::{self, Split};
@@ -394,6 +395,25 @@ fn is_in_order(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> bool {
     is_true && here.copies.iter().all(is_plain) && there.is_none_or(is_alone)
 }
 
+fn only_stopped(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+) -> Message {
+    let whole = Domu::of_several(here, there);
+    if let Some(old) = whole.old_data() {
+        let problem = Problem::StoppedOnOldData(old.clone());
+        let note = whole.seen_on(whole.here(), problem).note(&here.host);
+        let advice = Message::join(note.advice.iter().map(Advice::to_message), "\n  ");
+        return msg!("{}: {}\n  {}", here.domu, note.what, advice);
+    }
+    msg!(
+        "{}: nothing to recover, but it is stopped.\n  {}",
+        here.domu,
+        context.advice(&here.start_advice(), &here.host)
+    )
+}
+
 fn nothing_to_recover(
     session: &Session<'_>,
     here: &DomuSnapshot,
@@ -416,11 +436,9 @@ fn nothing_to_recover(
                 let name = &copy.domain.name;
                 msg!("{} is paused on {}.\n  {}", name, snapshot.host, unpause)
             }
-            None if here.is_at_home() && here.is_stopped_everywhere() => msg!(
-                "{}: nothing to recover, but it is stopped.\n  {}",
-                here.domu,
-                context.advice(&here.start_advice(), &here.host)
-            ),
+            None if here.is_at_home() && here.is_stopped_everywhere() => {
+                only_stopped(context, here, there)
+            }
             None if session.changed.get() => msg!("{}: nothing else to recover.", here.domu),
             None => msg!("{}: nothing to recover.", here.domu),
         });
@@ -473,10 +491,7 @@ fn settle(
         }
     }
     let has_thirds = here.replicas.iter().any(|it| it.replica.peers.len() > 1);
-    if has_thirds
-        && is_cleaned_up(&outcome)
-        && third_replicas::connect(&mut session, &migration, extent)?
-    {
+    if has_thirds && is_cleaned_up(&outcome) && third_replicas::connect(&mut session, &migration)? {
         outcome = session.settle(&migration, false)?;
     }
     // A replacement of the peer knows nothing of the migration, so nothing is pending for it.

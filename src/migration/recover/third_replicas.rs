@@ -3,7 +3,6 @@
 //! DRBD passes `allow-two-primaries` on to them. A host of the migration that boots has the options
 //! of drbd.conf again, and DRBD refuses that connection on both sides.
 
-use super::Extent;
 use crate::core::action::{Action, Step};
 use crate::core::drbd::connect::{Intent, LinkEnd, may_connect};
 use crate::core::exit::CommandResult;
@@ -22,11 +21,7 @@ pub(super) const HANDSHAKE: Duration = Duration::from_secs(5);
 
 /// Call this when both hosts of the migration have their options back. Returns whether a host has
 /// connected. One that refuses or does not answer is reported with the outcome.
-pub(super) fn connect(
-    session: &mut Session<'_>,
-    migration: &Migration,
-    extent: Extent,
-) -> CommandResult<bool> {
+pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> CommandResult<bool> {
     let here = session.look_here()?;
     if here
         .replicas
@@ -63,12 +58,11 @@ pub(super) fn connect(
         let third = RemoteHost::new(context.system, &session.us, &host);
         // It may have an older release, which connects whatever comes of it.
         let seen = third.look(&session.domu, std::slice::from_ref(resource));
+        let ends = [&here, &there];
         let is_wanted = |seen: &DomuSnapshot| {
-            extent == Extent::Everything || !may_be_backup(seen, resource, [&here, &there])
+            !may_be_backup(seen, resource, ends) && may_join(seen, resource, ends)
         };
-        if seen.is_ok_and(|seen| is_wanted(&seen) && may_join(&seen, resource, [&here, &there]))
-            && third.act(&session.domu, &actions).is_ok()
-        {
+        if seen.as_ref().is_ok_and(is_wanted) && third.act(&session.domu, &actions).is_ok() {
             context.step(msg!("  {}: {}", host, actions[1].message()));
             has_connected = true;
             // The hosts of the migration may be StandAlone towards it. A failure shows in the outcome.
@@ -83,8 +77,8 @@ pub(super) fn connect(
     Ok(has_connected)
 }
 
-/// The operator may have disconnected it. The boot of one host of the migration parts it from that
-/// host alone.
+/// It has left both hosts, and not because it has the options of the migration. So the operator has
+/// disconnected it, and it takes a `recover` of its own.
 fn may_be_backup(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot; 2]) -> bool {
     let Some(seen) = third.replica(name) else {
         return false;
@@ -93,7 +87,7 @@ fn may_be_backup(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot
         let links = seen.links_towards(&end.host);
         links.iter().all(DrbdLink::is_standalone)
     };
-    !seen.configured.has_no_disk_at_all() && ends.iter().all(is_apart_from)
+    !seen.is_open() && !seen.configured.has_no_disk_at_all() && ends.iter().all(is_apart_from)
 }
 
 fn may_join(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot; 2]) -> bool {
