@@ -22,7 +22,15 @@ pub(super) fn run(
     let named = super::named(&args.domus)?;
     let mut fleet = ask_all(context, &named)?;
     if needs_confirming(&fleet, &named) {
-        fleet = ask_all(context, &named)?;
+        // What a host has shown stands until it shows something else.
+        let has_lost_none = |again: &Fleet| {
+            let mut answered = fleet.inventories().into_iter();
+            answered.all(|first| again.has_answered(&first.host))
+        };
+        fleet = ask_all(context, &named)
+            .ok()
+            .filter(has_lost_none)
+            .unwrap_or(fleet);
     }
     let domus = fleet.domus_with(&named);
     let missing = MissingHosts::new(context.system, &fleet, &domus);
