@@ -136,6 +136,7 @@ fn fleet(seed: u64) -> (Vec<PlacementRequest>, Vec<Target>) {
                 from: host(8),
                 memory: memory + 8,
                 size: memory,
+                is_late: false,
                 hosts: order.iter().map(choice).collect(),
             }
         })

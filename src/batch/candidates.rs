@@ -48,6 +48,25 @@ impl Candidates {
         plan.left.extend(self.no_route.iter().cloned());
         plan
     }
+
+    /// Takes the migrations out of the plan that cannot end before the deadline, as long as a domU
+    /// that can is to be migrated or waited for. `given_up`: what is not tried again.
+    pub(super) fn put_off_late(&self, plan: &mut Plan, given_up: &BTreeSet<(DomuName, HostName)>) {
+        let late: BTreeSet<&DomuName> = self
+            .requests
+            .iter()
+            .filter_map(|request| request.is_late.then_some(&request.domu))
+            .collect();
+        if late.is_empty() {
+            return;
+        }
+        let possible = self.plan(given_up).moves;
+        let possible = possible.iter().map(|planned| &planned.domu);
+        let mut waiting = possible.chain(self.delays.iter().map(|delay| &delay.domu));
+        if waiting.any(|domu| !late.contains(domu)) {
+            plan.moves.retain(|planned| !late.contains(&planned.domu));
+        }
+    }
 }
 
 /// `ignored`: the checks that the domU's entry ignores.
@@ -63,6 +82,7 @@ pub(super) fn request(
         from: source.host.clone(),
         memory: if is_exempt { 0 } else { memory },
         size: source.memory(),
+        is_late: false,
         hosts,
     }
 }

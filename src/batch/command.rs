@@ -82,6 +82,9 @@ pub(crate) fn run(
     not_cancelled(context)?;
 
     run.begin_evacuated(&plan);
+    if request.is_shutdown() {
+        candidates.put_off_late(&mut plan, &run.tried);
+    }
     let mut progress = BatchProgress::new(context, plan.moves.len(), not_tried);
     let ran = if request.is_shutdown() {
         run.evacuate(&plan, &mut progress)

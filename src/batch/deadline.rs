@@ -1,8 +1,9 @@
 //! What a run for several domUs knows of its deadline.
 
+use crate::batch::request::BatchRequest;
 use crate::batch::run::Run;
-use crate::core::batch::Plan;
 use crate::core::batch::deadline::{self, Speeds};
+use crate::core::batch::{PlacementRequest, Plan};
 use crate::core::settings::SettingsFile;
 use crate::host::store::{history, settings};
 use crate::msg;
@@ -22,19 +23,32 @@ impl Run<'_> {
     }
 
     /// Nothing is known of a cold move, which copies no memory, or of what another host sends.
-    pub(super) fn speeds(&self, plan: &Plan) -> Speeds {
-        let is_sent_from_here = plan.moves.iter().all(|it| it.from == self.here.host);
-        if self.request.flags().cold || !is_sent_from_here {
+    pub(super) fn speeds(&self) -> Speeds {
+        if self.request.flags().cold || matches!(self.request, BatchRequest::Reverse(_)) {
             return Speeds::default();
         }
         history::speeds(self.context.system, self.context.wire)
+    }
+
+    /// Marks the domUs that cannot reach any of their hosts in the time that is left.
+    pub(super) fn mark_late(&self, requests: &mut [PlacementRequest]) {
+        let now = self.context.system.clock();
+        let left = self.context.until.map(|until| until.saturating_sub(now));
+        let Some(left) = left.or_else(|| self.deadline()) else {
+            return;
+        };
+        let speeds = self.speeds();
+        for request in requests {
+            let mut hosts = request.hosts.iter();
+            request.is_late = hosts.all(|to| speeds.time_for(&to.host, request.size) > left);
+        }
     }
 
     pub(super) fn warn_of_overrun(&self, plan: &Plan) {
         let Some(deadline) = self.deadline() else {
             return;
         };
-        let Some(overrun) = self.speeds(plan).overrun(&plan.moves, deadline) else {
+        let Some(overrun) = self.speeds().overrun(&plan.moves, deadline) else {
             return;
         };
         let selection = self.request.selection();

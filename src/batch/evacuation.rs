@@ -88,7 +88,8 @@ impl Run<'_> {
                 break;
             };
             // A host that was not tried yet is better than a second attempt.
-            let plan = candidates.plan(&self.tried);
+            let mut plan = candidates.plan(&self.tried);
+            candidates.put_off_late(&mut plan, &failed.given_up());
             if !plan.moves.is_empty() {
                 return Ok(Some(plan));
             }
@@ -103,7 +104,8 @@ impl Run<'_> {
                     delay.why
                 ));
             }
-            let plan = candidates.plan(&failed.given_up());
+            let mut plan = candidates.plan(&failed.given_up());
+            candidates.put_off_late(&mut plan, &failed.given_up());
             if has_paused && !plan.moves.is_empty() {
                 return Ok(Some(plan));
             }

@@ -107,9 +107,7 @@ impl Run<'_> {
             let mut choices: Vec<Choice> = hosts.iter().map(to).collect();
             choices.sort_by_key(|choice| peers.may_go_down(&choice.host));
             if args.shutdown {
-                // A running domU takes its config along, and a lost uplink may come back.
-                overlook(&mut choices, |it| it.check == Check::Config);
-                overlook(&mut choices, |it| it.is_for_uplink);
+                make_do(&mut choices);
                 candidates.delays.extend(delays(&source, &choices, &peers));
             }
             let memory = needed.unwrap_or_else(|| source.memory_needed());
@@ -117,19 +115,25 @@ impl Run<'_> {
                 .requests
                 .push(request(&source, memory, choices, &options.ignored));
         }
+        self.mark_late(&mut candidates.requests);
         candidates.emptied = peers.emptied();
         candidates.targets = peers.targets;
         Ok(candidates)
     }
 }
 
-/// For a shutdown: if no host is in order, one with such an objection is better than being stopped.
-fn overlook(choices: &mut [Choice], is_bearable: impl Fn(&Objection) -> bool) {
-    if choices.iter().any(|choice| choice.objections.is_empty()) {
-        return;
-    }
+/// At a shutdown, a host with another config or without an uplink is better than being stopped: a
+/// running domU takes its config along, and an uplink may come back. Such hosts are tried last.
+fn make_do(choices: &mut [Choice]) {
+    let is_for_config = |objection: &Objection| objection.check == Check::Config;
+    choices.sort_by_key(|choice| {
+        let lacks_uplink = choice.objections.iter().any(|it| it.is_for_uplink);
+        (lacks_uplink, choice.objections.iter().any(is_for_config))
+    });
     for choice in choices {
-        choice.objections.retain(|it| !is_bearable(it));
+        choice
+            .objections
+            .retain(|it| !it.is_for_uplink && !is_for_config(it));
     }
 }
 

@@ -29,7 +29,7 @@ impl Run<'_> {
         }
         let mut queues = plan.queues(request.jobs());
         let wire = self.wire_options(plan);
-        let deadline = context.until.map(|until| (until, self.speeds(plan)));
+        let deadline = context.until.map(|until| (until, self.speeds()));
         // The indices in `plan.moves`, in the order of the workers.
         let mut begun: Vec<usize> = Vec::new();
         let mut on_event = |event: WorkerEvent<'_>| match event {
@@ -41,7 +41,10 @@ impl Run<'_> {
                 let next = match &deadline {
                     Some((until, speeds)) => {
                         let left = until.saturating_sub(context.system.clock());
-                        queues.begin_smallest(|next| speeds.time_for(&plan.moves[next]) <= left)?
+                        queues.begin_smallest(|next| {
+                            let planned = &plan.moves[next];
+                            speeds.time_for(&planned.to, planned.size) <= left
+                        })?
                     }
                     None => queues.begin()?,
                 };

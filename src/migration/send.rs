@@ -203,7 +203,8 @@ fn send_live(
         context.err(failure.text.clone());
     }
     recording.note_pause(progress.pause);
-    if sent.is_ok() {
+    // A limit that was typed for this once says nothing about later migrations.
+    if sent.is_ok() && context.wire.bwlimit.is_none() {
         recording.note_copy(progress.copy_of(here.memory()));
     }
     let is_wanted = sent.as_ref().is_err_and(|failure| failure.is_wanted);

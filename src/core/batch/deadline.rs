@@ -82,35 +82,35 @@ impl Speeds {
         }
     }
 
-    /// How long a migration takes by itself. Zero if nothing is known.
-    pub(crate) fn time_for(&self, planned: &Move) -> Duration {
-        let copy = self.scaled(planned, |copy| copy.seconds).unwrap_or(0);
-        let copy = Duration::from_secs(copy).max(self.time_at_limit(planned));
-        let others = self.samples(planned).iter().map(|it| it.other_seconds);
+    /// How long a migration of `size` MiB takes by itself. Zero if nothing is known.
+    pub(crate) fn time_for(&self, to: &HostName, size: u64) -> Duration {
+        let copy = self.scaled(to, size, |copy| copy.seconds).unwrap_or(0);
+        let copy = Duration::from_secs(copy).max(self.time_at_limit(to, size));
+        let others = self.samples(to).iter().map(|it| it.other_seconds);
         copy.saturating_add(Duration::from_secs(others.min().unwrap_or(0)))
     }
 
     /// How long it takes up all of the bandwidth limit.
-    fn time_at_limit(&self, planned: &Move) -> Duration {
-        let wire_mib = self.scaled(planned, |copy| copy.wire_mib.unwrap_or(copy.memory_mib));
-        let bytes = wire_mib.unwrap_or(planned.size).saturating_mul(1 << 20);
+    fn time_at_limit(&self, to: &HostName, size: u64) -> Duration {
+        let wire_mib = self.scaled(to, size, |copy| copy.wire_mib.unwrap_or(copy.memory_mib));
+        let bytes = wire_mib.unwrap_or(size).saturating_mul(1 << 20);
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
         self.bwlimit
             .map_or(Duration::ZERO, |limit| limit.time_for(bytes))
     }
 
-    /// A figure of the earlier copies to the same host, for as much memory as this domU has.
-    fn scaled(&self, planned: &Move, figure: impl Fn(&MemoryCopy) -> u64) -> Option<u64> {
+    /// A figure of the earlier copies to the same host, scaled to `size` MiB.
+    fn scaled(&self, to: &HostName, size: u64, figure: impl Fn(&MemoryCopy) -> u64) -> Option<u64> {
         let (mut sum, mut memory_mib) = (0_u64, 0_u64);
-        for EarlierMigration { copy, .. } in self.samples(planned) {
+        for EarlierMigration { copy, .. } in self.samples(to) {
             sum = sum.saturating_add(figure(copy));
             memory_mib = memory_mib.saturating_add(copy.memory_mib);
         }
-        sum.saturating_mul(planned.size).checked_div(memory_mib)
+        sum.saturating_mul(size).checked_div(memory_mib)
     }
 
-    fn samples(&self, planned: &Move) -> &[EarlierMigration] {
-        let found = self.measured.iter().find(|it| it.to.same_host(&planned.to));
+    fn samples(&self, to: &HostName) -> &[EarlierMigration] {
+        let found = self.measured.iter().find(|it| it.to.same_host(to));
         found.map_or(&[], |measured| &measured.samples)
     }
 
@@ -126,9 +126,10 @@ impl Speeds {
             needed: Duration::ZERO,
         };
         for planned in moves {
-            at_limit = at_limit.saturating_add(self.time_at_limit(planned));
+            let (to, size) = (&planned.to, planned.size);
+            at_limit = at_limit.saturating_add(self.time_at_limit(to, size));
             let end = busy_until.entry(planned.target).or_default();
-            *end = end.saturating_add(self.time_for(planned)).max(at_limit);
+            *end = end.saturating_add(self.time_for(to, size)).max(at_limit);
             if *end > deadline {
                 overrun.late.push(planned.domu.clone());
             }
@@ -241,7 +242,10 @@ mod tests {
         };
         let mut speeds = Speeds::default();
         speeds.add(&"beta".parse().unwrap(), copy, 6);
-        assert_eq!(speeds.time_for(&planned("db", 10_000, 0)).as_secs(), 105);
+        assert_eq!(
+            speeds.time_for(&"beta".parse().unwrap(), 10_000).as_secs(),
+            105
+        );
     }
 
     #[test]
@@ -250,6 +254,9 @@ mod tests {
         for seconds in [10; SAMPLES].into_iter().chain([5000]) {
             measure(&mut speeds, "beta", 1000, seconds);
         }
-        assert_eq!(speeds.time_for(&planned("web", 1000, 0)).as_secs(), 10);
+        assert_eq!(
+            speeds.time_for(&"beta".parse().unwrap(), 1000).as_secs(),
+            10
+        );
     }
 }

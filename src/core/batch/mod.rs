@@ -30,6 +30,8 @@ pub struct PlacementRequest {
     pub memory: u64,
     /// The memory that is copied, in MiB.
     pub size: u64,
+    /// No migration of it is expected to end before the deadline.
+    pub is_late: bool,
     /// The hosts that it may migrate to, the preferred one first.
     pub hosts: Vec<Choice>,
 }
@@ -96,6 +98,7 @@ impl Plan {
             let hosts = request.hosts.iter();
             Need {
                 size: request.memory,
+                comes_last: request.is_late,
                 hosts: hosts.map(|c| allowed(c).then_some(c.target)).collect(),
             }
         };
@@ -235,6 +238,7 @@ mod tests {
             from: "alpha".parse().unwrap(),
             memory,
             size: memory,
+            is_late: false,
             hosts: hosts.iter().map(choice).collect(),
         }
     }

@@ -8,6 +8,8 @@ use std::cmp::Reverse;
 pub(crate) struct Need {
     /// The memory that it needs.
     pub size: u64,
+    /// It gets only the memory that the others leave.
+    pub comes_last: bool,
     /// The hosts of its list, the preferred one first: indices in `free`. `None`: it may not migrate
     /// there.
     pub hosts: Vec<Option<usize>>,
@@ -19,7 +21,7 @@ pub(crate) fn assign(needs: &[Need], free: &[u64]) -> Vec<Option<usize>> {
     // A domU with few hosts to choose from comes first, of several the largest.
     let mut order: Vec<usize> = (0..needs.len()).collect();
     let choices = |n: &usize| needs[*n].hosts.iter().flatten().count();
-    order.sort_by_key(|n| (choices(n), Reverse(needs[*n].size)));
+    order.sort_by_key(|n| (needs[*n].comes_last, choices(n), Reverse(needs[*n].size)));
     let mut free = free.to_vec();
     let mut places = vec![None; needs.len()];
     for n in order {
@@ -78,6 +80,7 @@ mod tests {
     fn need(size: u64, hosts: &[usize]) -> Need {
         Need {
             size,
+            comes_last: false,
             hosts: hosts.iter().copied().map(Some).collect(),
         }
     }

@@ -395,6 +395,7 @@ fn all_at_once(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
                 from: here.host.clone(),
                 memory: here.memory_needed(),
                 size: here.memory(),
+                is_late: false,
                 hosts,
             });
         }
