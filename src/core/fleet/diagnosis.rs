@@ -17,7 +17,6 @@ use crate::core::fleet::problem_advice::attach_and_compare;
 use crate::core::lifecycle::notes::AbandonedData;
 use crate::core::lock_holder::HolderState;
 use crate::core::names::{DomuName, HostName, ResourceName, unique};
-use crate::core::network::{self, Bridges, LostUplink};
 use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::shared::{SharedSplit, how_to_prepare};
@@ -119,29 +118,6 @@ impl<'a> Domu<'a> {
     pub(crate) fn old_data(&self) -> Option<&'a AbandonedData> {
         let mut snapshots = self.hosts.iter().filter_map(|on| on.snapshot);
         snapshots.find_map(|snapshot| snapshot.old_data.first())
-    }
-
-    /// The bridges among `used` on which the domU has no uplink on that host.
-    pub(crate) fn lost_uplinks(&self, on: &DomuOnHost<'a>, used: &[String]) -> Vec<LostUplink> {
-        let Some(bridges) = on.bridges else {
-            return Vec::new();
-        };
-        // On a host without its disks, the name may be that of an unrelated bridge.
-        let standbys = self.hosts.iter().filter(|other| other.has_any_part());
-        let others: Vec<&Bridges> = standbys.filter_map(|other| other.bridges).collect();
-        network::lost_uplinks(used, bridges, &others)
-    }
-
-    fn without_uplink(&self, on: &DomuOnHost<'a>) -> Vec<Problem> {
-        let Some(snapshot) = on.snapshot.filter(|_| on.running().is_some()) else {
-            return Vec::new();
-        };
-        let used = snapshot.bridges_used.iter().as_slice();
-        let lost = self.lost_uplinks(on, used);
-        let is_cut_off = lost.len() == used.len();
-        lost.into_iter()
-            .map(|lost| Problem::NoUplink { lost, is_cut_off })
-            .collect()
     }
 
     /// Each shared resource whose sides have gone separate ways.

@@ -46,6 +46,7 @@ mod standby;
 mod state_column;
 mod takeover;
 mod trail;
+mod uplinks;
 mod write_reach;
 
 #[cfg(test)]

@@ -1,0 +1,31 @@
+//! The bridges on which a domU cannot be reached, by what all of its hosts show.
+
+use super::location::Domu;
+use super::on_host::DomuOnHost;
+use super::problem::Problem;
+use crate::core::network::{self, Bridges, LostUplink};
+
+impl<'a> Domu<'a> {
+    /// The bridges among `used` on which the domU has no uplink on that host.
+    pub(crate) fn lost_uplinks(&self, on: &DomuOnHost<'a>, used: &[String]) -> Vec<LostUplink> {
+        let Some(bridges) = on.bridges else {
+            return Vec::new();
+        };
+        // On a host without its disks, the name may be that of an unrelated bridge.
+        let standbys = self.hosts.iter().filter(|other| other.has_any_part());
+        let others: Vec<&Bridges> = standbys.filter_map(|other| other.bridges).collect();
+        network::lost_uplinks(used, bridges, &others)
+    }
+
+    pub(super) fn without_uplink(&self, on: &DomuOnHost<'a>) -> Vec<Problem> {
+        let Some(snapshot) = on.snapshot.filter(|_| on.running().is_some()) else {
+            return Vec::new();
+        };
+        let used = snapshot.bridges_used.iter().as_slice();
+        let lost = self.lost_uplinks(on, used);
+        let is_cut_off = lost.len() == used.len();
+        lost.into_iter()
+            .map(|lost| Problem::NoUplink { lost, is_cut_off })
+            .collect()
+    }
+}
