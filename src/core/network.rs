@@ -91,7 +91,7 @@ impl LostUplink {
         if self.uplink == Uplink::Absent {
             msg!("bridge {} has no network card on {}", self.bridge, host)
         } else {
-            msg!("the uplink of bridge {} is down on {}", self.bridge, host)
+            msg!("the uplink of {} is down on {}", self.bridge, host)
         }
     }
 

@@ -19,7 +19,7 @@ on b 'ip link add bond0 up master guestbr type bond miimon 0 && ip link add cabl
 	ip link set cable master bond0 && sleep 2 && cat /sys/class/net/bond0/operstate'
 gives 0 up
 on a 'xen-migrate migrate web'
-gives 3 "the uplink of bridge guestbr is down on dom0-b"
+gives 3 "the uplink of guestbr is down on dom0-b"
 on b 'ip link set switch up && sleep 2'
 on a 'xen-migrate migrate web --dry-run'
 gives 0
@@ -42,6 +42,6 @@ say "--- the domU loses its uplink; its own port is none"
 on a 'xen-migrate status --fleet --exit-code'
 gives 0
 on a 'pkill -f /root/echo-clien[t]; ip link set xenbr0.20 down; xen-migrate status --exit-code'
-gives 1 "the uplink of bridge guestbr is down on dom0-a"
+gives 1 "the uplink of guestbr is down on dom0-a"
 on a 'ip link set xenbr0.20 nomaster; xen-migrate status --fleet --exit-code'
 gives 1 "bridge guestbr has no network card on dom0-a"
