@@ -24,6 +24,10 @@ pub fn holds(game: &Game<'_>, condition: &str, host: &str, context: [&str; 2]) -
         of_hosts(fleet, &pattern, host, &named)
             .or_else(|| of_domu(fleet, &pattern, named.first().unwrap_or(&host), domu?))
     })
+    .or_else(|| {
+        let (first, second) = condition.split_once(", and ")?;
+        Some(holds(game, first, host, context)? & holds(game, second, host, context)?)
+    })
 }
 
 fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<bool> {
@@ -116,7 +120,11 @@ fn of_domu(fleet: &Fleet, pattern: &str, host: &str, domu: &Domu) -> Option<bool
             .filter(|on| is_unknown(on))
             .all(|on| !truth::is_on(fleet, on)),
         "the disk of HOST is sound" => !truth::is_behind(fleet, domu, host),
-        "the disk has been replaced" => fleet.replica(host, domu.name).is_some_and(|it| it.blank),
+        // A blank disk has no changes, whichever host wrote last.
+        "the disk has been replaced"
+        | "this host has no changes that you need, and the disk has been replaced" => {
+            fleet.replica(host, domu.name).is_some_and(|it| it.blank)
+        }
         "its data is not newer" => fleet.read_beat(host, domu.name, 0, domu.name) == last_write,
         "its disks stay disconnected" => copies
             .iter()

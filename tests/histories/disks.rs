@@ -57,8 +57,13 @@ pub fn replace_all(game: &mut Game<'_>) -> Verdict {
             game.play(format!("replace disk {host} {}", domu.name))?;
             let status = game.run(typed_on, "xen-migrate status --fleet")?;
             operator::follow_only(game, &status, "the disk has been replaced")?;
-            // Lost connections come first, and the advice about the disk after them.
-            let is_connected = game.truth(|fleet| truth::is_connected_to_all(fleet, domu, host));
+            // Lost connections come first, also one between its two peers, and the advice about
+            // the disk after them.
+            let is_connected = game.truth(|fleet| {
+                let mut hosts = domu.hosts.iter();
+                truth::is_connected_to_all(fleet, domu, host)
+                    && !hosts.any(|on| truth::is_standalone(fleet, domu, on))
+            });
             if is_connected && game.truth(|fleet| truth::has_failed_disk(fleet, domu, host)) {
                 let what = format!("no advice attaches the new disk of {}", domu.name);
                 return fail(Rule::Advice, what, &[&status]);
