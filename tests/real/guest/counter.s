@@ -65,14 +65,17 @@ write_block:
 	jc print
 	ret
 
-# The text at %si, up to a zero.
-print:	mov $SERIAL, %dx
-1:	lodsb
-	test %al, %al
-	jz 2f
-	out %al, %dx
-	jmp 1b
-2:	ret
+# The text at %si, up to a zero. Xen hands a string instruction to qemu as one request, and suspends the domU only between requests.
+# Byte by byte, a migration could leave half of the line in each Dom0's log.
+print:	mov %si, %di
+	xor %al, %al
+	mov $-1, %cx
+	repne scasb
+	not %cx
+	dec %cx
+	mov $SERIAL, %dx
+	rep outsb
+	ret
 
 prefix:	.ascii "beat "
 failed:	.asciz "WRITE FAILED\n"
