@@ -6,7 +6,7 @@
 
 use crate::system::Access;
 use crate::system::real::RealSystem;
-use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Stat, Uid};
+use rustix::fs::{AtFlags, FileType, Gid, MemfdFlags, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, DirBuilder, File};
@@ -30,15 +30,27 @@ pub(crate) fn read(path: &Path, is_kernel_file: bool) -> io::Result<Vec<u8>> {
     if !is_kernel_file && !file.metadata()?.is_file() {
         return Err(refused("not a plain file, not read"));
     }
+    read_limited(file, LARGEST)
+}
+
+/// Reads to the end, unless that is more than `limit` bytes away.
+pub(crate) fn read_limited(source: impl Read, limit: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    file.take(LARGEST + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > LARGEST {
+    source.take(limit + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > limit {
         return Err(io::Error::new(
             ErrorKind::FileTooLarge,
-            format!("larger than {} MiB, not read", LARGEST / 1024 / 1024),
+            format!("larger than {} MiB, not read", limit / 1024 / 1024),
         ));
     }
     Ok(bytes)
+}
+
+/// A file without a name that holds these bytes. Unlike a pipe, it needs no writer that waits.
+pub(crate) fn in_memory(bytes: &[u8]) -> io::Result<File> {
+    let file = File::from(rustix::fs::memfd_create("input", MemfdFlags::CLOEXEC)?);
+    file.write_all_at(bytes, 0)?;
+    Ok(file)
 }
 
 /// Opening another kind of device can act on it, so the kind is looked at first.

@@ -181,6 +181,12 @@ pub trait System {
     /// of [`System::list`] and [`System::replace`] do not name the path.
     fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
 
+    /// Reads standard input to its end. More than `limit` bytes are an error.
+    fn read_input(&self, limit: usize) -> io::Result<Vec<u8>> {
+        let _ = limit;
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// The mode and owner of a file. Symbolic links are followed.
     fn access(&self, path: &Path) -> io::Result<Access> {
         let _ = path;
@@ -368,12 +374,14 @@ pub struct QuietAfter {
 }
 
 /// The standard input of a program.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input {
     /// `/dev/null`.
     Nothing,
     /// It inherits stdin, stdout and stderr of this process (`xl migrate-receive`).
     Inherited,
+    /// These bytes.
+    Bytes(Vec<u8>),
 }
 
 impl Call {

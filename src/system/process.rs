@@ -5,6 +5,7 @@
 //! program that another thread starts at the same time would inherit it too, and hold the lock as
 //! long as it runs. So [`spawn`] lets only one thread of this process start a program at a time.
 
+use crate::system::files;
 use crate::system::real::{RealSystem, now};
 use crate::system::running::{self, MOST_OUTPUT, Running};
 use crate::system::service;
@@ -170,12 +171,17 @@ pub(crate) fn command(real: &RealSystem, call: &Call) -> Result<Command, CallErr
         .env("PATH", path)
         .env("LC_ALL", "C")
         .env_remove("LANGUAGE");
-    if call.stdin == Input::Nothing {
-        // In a process group of its own it does not get the SIGINT of Ctrl-C: this process does,
-        // and ends it or lets it finish. With inherited streams (`xl migrate-receive`) it stays in
-        // this group, as it would be without this program.
-        command.stdin(Stdio::null()).process_group(0);
-    }
+    let input = match &call.stdin {
+        Input::Nothing => Stdio::null(),
+        Input::Bytes(bytes) => files::in_memory(bytes)
+            .map_err(|why| not_started(call, &why))?
+            .into(),
+        // `xl migrate-receive` stays in this process group, as it would without this program.
+        Input::Inherited => return Ok(command),
+    };
+    // In a process group of its own it does not get the SIGINT of Ctrl-C: this process does, and
+    // ends it or lets it finish.
+    command.stdin(input).process_group(0);
     Ok(command)
 }
 

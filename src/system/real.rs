@@ -179,6 +179,10 @@ impl System for RealSystem {
             .unwrap_or_else(|| format!("/proc/{}/exe", std::process::id()))
     }
 
+    fn read_input(&self, limit: usize) -> io::Result<Vec<u8>> {
+        files::read_limited(io::stdin().lock(), limit as u64)
+    }
+
     fn read_xenstore(&self, keys: &[String]) -> Option<Vec<String>> {
         xenstore::read(&self.at(Path::new(xenstore::SOCKET)), keys)
     }

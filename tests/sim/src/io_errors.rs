@@ -107,6 +107,10 @@ impl System for WithErrors<'_> {
         }
     }
 
+    fn read_input(&self, limit: usize) -> io::Result<Vec<u8>> {
+        self.system.read_input(limit)
+    }
+
     fn replace(&self, path: &Path, text: &[u8]) -> io::Result<()> {
         if let Some((host, bad, kind, after)) = &mut self.errors.0.borrow_mut().unwritable
             && path == Path::new(bad)

@@ -33,6 +33,8 @@ pub struct SimSystem<'a> {
     pid: Pid,
     /// The migration whose stream is this process's standard input and output.
     stream: Option<usize>,
+    /// Its standard input otherwise.
+    input: &'a [u8],
     /// The watcher of the `xl migrate` that started this process through ssh.
     upstream: Option<&'a dyn Watching>,
     /// The watcher of the ssh connection on which this process runs, which reads its standard
@@ -51,6 +53,7 @@ impl<'a> SimSystem<'a> {
             host: host.to_string(),
             pid,
             stream: None,
+            input: &[],
             upstream: None,
             reader: None,
             out: RefCell::default(),
@@ -62,6 +65,11 @@ impl<'a> SimSystem<'a> {
     /// Sets the language of the operator who started this process.
     pub(crate) fn with_language(mut self, language: Rc<Language>) -> SimSystem<'a> {
         self.language = language;
+        self
+    }
+
+    pub(crate) fn with_input(mut self, input: &'a [u8]) -> SimSystem<'a> {
+        self.input = input;
         self
     }
 
@@ -176,6 +184,10 @@ impl<'a> SimSystem<'a> {
                     host: &self.host,
                     caller: self.pid,
                     stream: if inherited { self.stream } else { None },
+                    input: match &call.stdin {
+                        Input::Bytes(bytes) => bytes,
+                        Input::Nothing | Input::Inherited => &[],
+                    },
                     watch: Some(watcher),
                     upstream: self.upstream,
                     relay,
@@ -437,6 +449,13 @@ impl System for SimSystem<'_> {
             Some(names) => Ok(names),
             None => self.lab.with(|f| f.host(&self.host).files.list(&folder)),
         }
+    }
+
+    fn read_input(&self, limit: usize) -> io::Result<Vec<u8>> {
+        if self.input.len() > limit {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        Ok(self.input.to_vec())
     }
 
     fn replace(&self, path: &Path, text: &[u8]) -> io::Result<()> {

@@ -90,6 +90,8 @@ pub struct Ctx<'a> {
     pub caller: Pid,
     /// The migration to which its standard input and output belong.
     pub stream: Option<usize>,
+    /// Its standard input, if that is no stream.
+    pub input: &'a [u8],
     /// The watcher of this program.
     pub watch: Option<&'a dyn Watching>,
     /// The watcher of the `xl migrate` that started it through ssh.
@@ -108,6 +110,7 @@ impl<'a> Ctx<'a> {
         Ctx {
             lab,
             host,
+            input: &[],
             caller,
             stream,
             watch: None,

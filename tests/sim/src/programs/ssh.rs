@@ -289,6 +289,7 @@ pub fn as_process(
     };
     let system = SimSystem::new(ctx.lab, there, pid)
         .on_stream(ctx.stream, upstream)
+        .with_input(ctx.input)
         .with_reader(reader);
     let ended = ctx.lab.catch_kill(pid, || {
         ctx.lab
