@@ -10,7 +10,7 @@ set -euf
 NAMES="xen-migrate xen-drbd-auto migrate2"
 INIT=xen-drbd-auto
 EVACUATE=xen-drbd-evacuate
-UNITS="$INIT.service $EVACUATE.service xen-drbd-return.service xen-drbd-metrics.service xen-drbd-metrics.timer"
+UNITS="$INIT.service $EVACUATE.service xen-drbd-return.service xen-drbd-metrics.service xen-drbd-metrics.timer xen-drbd-sync.service xen-drbd-sync.timer"
 SCRIPT=/etc/xen/scripts/block-drbd
 SCRIPT_MARK="# block-drbd of xen-drbd."
 
@@ -309,6 +309,7 @@ install_all() {
 	fi
 	say "To start domUs at boot:  systemctl enable $unit"
 	say "  without systemd:       update-rc.d $INIT defaults"
+	say "    and in /etc/crontab: * * * * * root $PREFIX/bin/xen-migrate check --sync-only"
 	say "To evacuate at shutdown: systemctl enable --now $EVACUATE"
 	say "  without systemd:       update-rc.d $EVACUATE defaults && service $EVACUATE start"
 	say "For Prometheus:          systemctl enable --now xen-drbd-metrics.timer"

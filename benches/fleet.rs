@@ -289,6 +289,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
     Inventory {
         marks: Default::default(),
         damaged_marks: Default::default(),
+        lists: Default::default(),
         may_go_down: false,
         taken_over: Default::default(),
         stalled: Default::default(),

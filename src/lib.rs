@@ -21,6 +21,7 @@ pub mod messages;
 pub mod migration;
 mod pacemaker;
 pub mod peer;
+mod standby;
 mod start;
 mod status;
 pub mod system;

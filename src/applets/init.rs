@@ -1,9 +1,10 @@
 //! `xen-migrate init`: proposes entries of migrate-tab.txt for the domUs that run here, with the
-//! hosts that have their disks.
+//! hosts that have their disks. A host that has lost its files gets them back from its standbys.
 
 use crate::cli::xen_migrate::InitArgs;
 use crate::core::advice::Advice;
-use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::command::OwnCommand;
+use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::NoAnswer;
 use crate::core::inventory::Scope;
 use crate::core::message::Message;
@@ -17,6 +18,7 @@ use crate::host::observe::inventory;
 use crate::migration::session;
 use crate::msg;
 use crate::peer::ssh;
+use crate::standby::restore::{self, Restoration};
 use crate::system::To;
 
 const HEAD: &str = "# <domu>     <host>[,<host>...]  <options of xl migrate or xm migrate>\n";
@@ -43,6 +45,18 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let host_state = host_state.for_many(system);
     let mut lines: Vec<String> = Vec::new();
     let mut peers: Vec<HostName> = Vec::new();
+    let restoration = restore::find(system, &host_state, &fleet);
+    for (domu, home) in &restoration.given_up {
+        context.err(msg!(
+            "{} is not restored: {} has an entry for it.",
+            domu,
+            home
+        ));
+    }
+    for (domu, lost) in &restoration.entries {
+        lines.push(entry(domu, &lost.hosts, &lost.options.join(" ")));
+    }
+    domus.retain(|domu| !restoration.entries.contains_key(domu));
     for domu in &domus {
         let snapshot = host_state.snapshot(system, domu, &[], Purpose::General)?;
         let hosts = snapshot.hosts_with_all_disks();
@@ -68,7 +82,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
             console.advise(To::Err, &text, &[bring], 2);
             continue;
         }
-        let line = entry(domu, &hosts);
+        let line = entry(domu, &hosts, "--live");
         // After a failover, a second home here would keep the domU from going back.
         let is_silent = |host: &&HostName| fleet.no_answer(host).is_some_and(NoAnswer::is_silence);
         if let Some(host) = hosts.iter().find(is_silent) {
@@ -96,13 +110,14 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
             console.tell(To::Err, &text);
         }
     }
+    restore_configs(context, args, &restoration)?;
     if lines.is_empty() {
         console.tell(To::Out, &msg!("Nothing to add to {}.", migrate_tab::PATH));
         return Ok(Exit::Done);
     }
     lines.iter().for_each(|line| console.say(To::Out, line));
     if !args.write {
-        let write = Advice::Fix("xen-migrate init --write".to_string());
+        let write = OwnCommand::Init.fix();
         let text = msg!("These entries are missing in {}.", migrate_tab::PATH);
         console.advise(To::Err, &text, &[write], 2);
         return Ok(Exit::Done);
@@ -116,12 +131,38 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
         .iter()
         .filter(|_| is_new)
         .map(|peer| next(format!("xen-migrate setup {peer} --install")));
-    let check = next("xen-migrate check --sync".to_string());
+    // The list of domUs is sent now, if there is a key.
+    let check = next(
+        if is_new {
+            OwnCommand::Sync
+        } else {
+            OwnCommand::Check
+        }
+        .to_string(),
+    );
     let steps: Vec<Advice> = setup.chain([check]).collect();
     console.advise(To::Err, &msg!("Next:"), &steps, 2);
     Ok(Exit::Done)
 }
 
-fn entry(domu: &DomuName, hosts: &[HostName]) -> String {
-    format!("{domu:<12} {}  --live", join(hosts, ","))
+fn restore_configs(
+    context: Context<'_>,
+    args: &InitArgs,
+    restoration: &Restoration,
+) -> CommandResult<()> {
+    if args.write {
+        restoration.write_configs(context).map_err(failed)?;
+    } else if !restoration.configs.is_empty() {
+        let domus = join(restoration.configs.keys(), ", ");
+        let text = msg!("These domUs have their current config elsewhere: {}", domus);
+        context
+            .console
+            .advise(To::Err, &text, &[OwnCommand::Init.fix()], 2);
+    }
+    Ok(())
+}
+
+fn entry(domu: &DomuName, hosts: &[HostName], options: &str) -> String {
+    let line = format!("{domu:<12} {}  {options}", join(hosts, ","));
+    line.trim_end().to_string()
 }

@@ -12,6 +12,8 @@ pub(super) fn unit(name: Option<&str>) -> Option<String> {
         "xen-drbd-return.service" => include_str!("../../debian/xen-drbd-return.service"),
         "xen-drbd-metrics.service" => include_str!("../../debian/xen-drbd-metrics.service"),
         "xen-drbd-metrics.timer" => include_str!("../../debian/xen-drbd-metrics.timer"),
+        "xen-drbd-sync.service" => include_str!("../../debian/xen-drbd-sync.service"),
+        "xen-drbd-sync.timer" => include_str!("../../debian/xen-drbd-sync.timer"),
         "xen-drbd-evacuate" => return evacuation_script(),
         _ => return None,
     };

@@ -25,7 +25,7 @@ use crate::host::observe::inspect::{self, HostState, Purpose};
 use crate::host::observe::{details, generations, hostname, reachability};
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
 use crate::host::store::history::Recording;
-use crate::host::store::{config_copies, dead_hosts, maintenance, migrate_tab, status_file};
+use crate::host::store::{dead_hosts, maintenance, migrate_tab, status_file};
 use crate::lifecycle;
 use crate::migration::reverse;
 use crate::migration::send;
@@ -33,6 +33,7 @@ use crate::migration::{receive, recover};
 use crate::msg;
 use crate::peer::lines;
 use crate::peer::{Answer, Pong};
+use crate::standby;
 use crate::system::console::Redirected;
 use crate::system::{Call, Console, To};
 use std::time::Duration;
@@ -78,7 +79,10 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2) -> i32 {
     let who = peer.as_ref().map_or("?", HostName::as_str);
     let shown = protocol::without_config(&request.to_string());
     let shown: String = shown.chars().take(protocol::LONGEST).collect();
-    system.log(&format!("migrate2: {who} asks: {shown}"));
+    // A list is logged if it has changed.
+    if request.kind != RequestKind::TakeList {
+        system.log(&format!("migrate2: {who} asks: {shown}"));
+    }
     let is_stream = matches!(request.kind, RequestKind::Receive { .. });
     let context = Context {
         asked_by: peer.as_ref(),
@@ -150,8 +154,18 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
             lifecycle::serve::answer(context, peer, &domu, &request)?
         }
         (RequestKind::Keep { domu, text }, Some(peer)) => {
-            config_copies::keep(context, peer, &domu, text)?;
+            standby::configs::keep_from_older_peer(context, peer, &domu, text)?;
             Answer::Ended(0)
+        }
+        (RequestKind::TakeConfig { domu, length }, Some(peer)) => {
+            standby::configs::keep_from_input(context, peer, &domu, length)?;
+            Answer::Ended(0)
+        }
+        (RequestKind::TakeList, Some(peer)) => {
+            Answer::ListReceipt(standby::receive::answer(context, peer)?)
+        }
+        (RequestKind::ReturnList, Some(peer)) => {
+            Answer::List(Box::new(standby::receive::stored_list(system, peer)))
         }
         (RequestKind::Recover { domu }, Some(_)) => {
             ended_as(context, recover::known(context, &domu))

@@ -9,10 +9,25 @@ use crate::core::start::StartCause;
 use crate::failover;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
+use crate::standby;
 use crate::start::single;
 use crate::system::To;
 
 pub(crate) fn run(context: Context<'_>, verb: &XenDrbdAutoVerb) -> CommandResult<i32> {
+    let code = run_verb(context, verb)?;
+    if matches!(
+        verb,
+        XenDrbdAutoVerb::Start { .. }
+            | XenDrbdAutoVerb::Restart(_)
+            | XenDrbdAutoVerb::Reload
+            | XenDrbdAutoVerb::ForceReload
+    ) {
+        standby::send::after_command(context);
+    }
+    Ok(code)
+}
+
+fn run_verb(context: Context<'_>, verb: &XenDrbdAutoVerb) -> CommandResult<i32> {
     match verb {
         XenDrbdAutoVerb::Start {
             domu: Some(domu),

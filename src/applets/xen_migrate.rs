@@ -6,7 +6,7 @@ use crate::applets::{init, maintenance, migrate2, ping, setup};
 use crate::cli::migrate::{DomuWord, Migrate};
 use crate::cli::status::{CheckFormat, StatusColumns};
 use crate::cli::xen_migrate::XenMigrateVerb;
-use crate::core::exit::CommandResult;
+use crate::core::exit::{CommandResult, Exit};
 use crate::core::settings::SettingsFile;
 use crate::host::context::Context;
 use crate::host::store::settings;
@@ -14,7 +14,7 @@ use crate::lifecycle;
 use crate::migration::recover;
 use crate::status::nagios::{self, PluginOutput};
 use crate::status::{check, where_is};
-use crate::{batch, failover, status};
+use crate::{batch, failover, standby, status};
 
 pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<i32> {
     if let Some(output) = as_plugin(context, verb) {
@@ -26,6 +26,7 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Check(args) if args.replace_config => {
             lifecycle::replace_config::run(context, &args.domus)
         }
+        XenMigrateVerb::Check(args) if args.sync_only => standby::send::by_timer(context),
         XenMigrateVerb::Check(args) => check::run(context, args),
         XenMigrateVerb::Where(args) => where_is::run(context, args),
         XenMigrateVerb::Migrate(asked) => {
@@ -54,7 +55,23 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Setup(args) => setup::run(context, args),
         XenMigrateVerb::Migrate2(args) => return Ok(migrate2::serve(context, args)),
     }?;
+    if exit != Exit::Refused && changes_the_list(verb) {
+        standby::send::after_command(context);
+    }
     Ok(exit.code())
+}
+
+/// Whether the verb can change which domUs this host keeps. A migration does not: a domU that is away
+/// stays in the list of its home. `forget` changes the standbys' lists by itself.
+fn changes_the_list(verb: &XenMigrateVerb) -> bool {
+    match verb {
+        XenMigrateVerb::Start(_) | XenMigrateVerb::Stop(_) => true,
+        XenMigrateVerb::Init(args) => args.write,
+        XenMigrateVerb::Rebalance(args) => !args.dry_run,
+        // `failover ALL` sends the list when all its domUs run.
+        XenMigrateVerb::Failover(args) => !args.dry_run && !args.only_up_to_date,
+        _ => false,
+    }
 }
 
 /// `None`: without `-o nagios`.

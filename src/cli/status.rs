@@ -149,6 +149,9 @@ pub struct CheckArgs {
     /// Bring the peers up to date: send configs, and tell them of stop and start
     #[arg(long)]
     pub sync: bool,
+    /// Only send the list of domUs to the standbys that lack it; for a timer or cron
+    #[arg(long, conflicts_with_all = ["domus", "peer", "sync", "json", "output", "replace_config"])]
+    pub sync_only: bool,
     /// Replace the config on this host by the one that --sync has sent; keeps a backup
     #[arg(long, requires = "domus", conflicts_with_all = ["sync", "peer", "json"])]
     pub replace_config: bool,

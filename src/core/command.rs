@@ -11,6 +11,9 @@ pub(crate) const REASON_PLACEHOLDER: &str = "...";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OwnCommand<'a> {
     Check,
+    Sync,
+    Init,
+    ReplaceConfig(&'a DomuName),
     Where(&'a DomuName),
     Start(&'a DomuName),
     /// It also takes back a `stop`.
@@ -62,6 +65,11 @@ impl fmt::Display for OwnCommand<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             OwnCommand::Check => write!(f, "xen-migrate check"),
+            OwnCommand::Sync => write!(f, "xen-migrate check --sync"),
+            OwnCommand::Init => write!(f, "xen-migrate init --write"),
+            OwnCommand::ReplaceConfig(domu) => {
+                write!(f, "xen-migrate check {domu} --replace-config")
+            }
             OwnCommand::Where(domu) => write!(f, "xen-migrate where {domu}"),
             OwnCommand::Start(domu) => write!(f, "xen-drbd-auto start {domu}"),
             OwnCommand::StartStopped(domu) => write!(f, "xen-migrate start {domu}"),

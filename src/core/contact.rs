@@ -40,6 +40,8 @@ pub(crate) enum Ability {
     /// It tells the data generations of resources with three or more disks, and notes the one that
     /// a dead host had.
     DataGenerations,
+    /// It takes lists of domUs, and configs on standard input.
+    Lists,
 }
 
 /// How a host sends a domU.
@@ -84,7 +86,7 @@ impl Release {
             | Ability::MigrationWithoutThirds
             | Ability::MaxPause
             | Ability::SharedDisks => Release::V0_3,
-            Ability::DataGenerations => Release::Current,
+            Ability::DataGenerations | Ability::Lists => Release::Current,
         };
         self >= since
     }

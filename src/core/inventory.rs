@@ -12,6 +12,7 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::network::Bridges;
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
+use crate::core::standby::list::ReceivedLists;
 use crate::core::status_file::{Moment, StatusRow};
 use crate::core::storage::DiskUser;
 use crate::core::xen::{Domain, Toolstack};
@@ -122,6 +123,9 @@ pub struct Inventory {
     /// Releases before 0.4.0 do not send them.
     #[serde(default, skip_serializing_if = "Bridges::is_empty")]
     pub bridges: Bridges,
+    /// The lists that other hosts have sent here, with the domUs that were asked for.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub lists: ReceivedLists,
     /// `None`: not asked for.
     #[serde(default)]
     pub health: Option<Box<Health>>,
@@ -136,6 +140,9 @@ pub struct HostProblem {
     /// The command that solves it, typed on that host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fix: Option<String>,
+    /// That command helps only under this condition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub condition: Option<Message>,
     /// A domU may be down.
     #[serde(rename = "critical")]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -319,6 +326,9 @@ impl Inventory {
         self.rows.extend(more.rows);
         self.taken_over.extend(more.taken_over);
         self.configs.extend(more.configs);
+        for (host, list) in more.lists {
+            self.lists.entry(host).or_default().domus.extend(list.domus);
+        }
         self.listed.extend(more.listed);
         self.domains.extend(more.domains);
         self.replicas.extend(more.replicas);

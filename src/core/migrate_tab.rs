@@ -54,6 +54,13 @@ pub struct Table {
     pub missing: bool,
 }
 
+impl TableEntry {
+    /// Whether the entry makes `us` the domU's home. One that names `us` was copied from the home.
+    pub(crate) fn is_own(&self, us: &HostName) -> bool {
+        !self.hosts.iter().any(|host| host.same_host(us))
+    }
+}
+
 impl Table {
     /// The host of the table that may be meant by a name that it does not have.
     pub(crate) fn meant_host(&self, typed: &HostName) -> Option<Advice> {

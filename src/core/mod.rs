@@ -44,6 +44,7 @@ pub mod names;
 pub(crate) mod needs;
 pub mod network;
 pub mod pause;
+pub mod placement;
 pub mod plain_text;
 #[cfg(test)]
 pub(crate) mod property;
@@ -52,6 +53,7 @@ pub(crate) mod rename;
 pub(crate) mod settings;
 pub(crate) mod similar;
 pub mod snapshot;
+pub mod standby;
 pub mod start;
 pub mod status_file;
 pub mod storage;

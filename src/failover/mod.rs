@@ -4,6 +4,7 @@
 //! [`crate::core::failover`] decides whether it may.
 
 mod abandoned;
+mod by_lists;
 mod declare;
 mod facts;
 mod one;

@@ -1,6 +1,7 @@
 //! The failover of one domU: the checks, the question, the start, and the state files afterwards.
 
 use super::abandoned;
+use super::by_lists;
 use super::declare::declare;
 use super::facts::{self, LocalLook};
 use super::start::{self, StartResult};
@@ -20,18 +21,20 @@ use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migration::cleanup;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join, unique};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::snapshot::{DiskSeen, DomuSnapshot};
 use crate::core::start::{DiskDoubt, StartCause, local_disks};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::store::history::Recording;
+use crate::host::store::parsed_configs::ConfigCache;
 use crate::host::store::{config_copies, domu_lock, domu_notes, history, parsed_configs};
 use crate::migration::replicas::{self, Repair};
 use crate::migration::session::{self, Session};
 use crate::msg;
 use crate::peer::RemoteHost;
+use crate::standby;
 use crate::start::{doubts, single, takeover};
 use crate::system::console::Redirected;
 use crate::system::{SleepEnd, To};
@@ -91,7 +94,9 @@ fn attempt(
     let mut session = Session::start(context, &us, domu, &format!("xen-migrate failover {domu}"))?;
     let host_state = session::host_state(context)?;
     if cause == StartCause::FailoverOfHost {
-        host_state.configs.adopt(parsed_configs::read(system));
+        host_state
+            .configs
+            .adopt(parsed_configs::read(system, ConfigCache::Failover));
     }
     let here = host_state.snapshot_to_permit(system, domu, &[]);
     let copies = local_copies(&here).map_err(|refusal| refusal.failure(domu, &args.dead))?;
@@ -99,6 +104,7 @@ fn attempt(
         tell_already_running(context, &here);
         return Ok(AttemptEnd::AlreadyRunning);
     }
+    standby::copies::make_if_missing(system, &host_state, domu);
     let planned = single::find_config(context, &host_state, domu)
         .map_err(|failure| on_another_host(context, domu).unwrap_or(failure))?;
     let local = LocalLook::new(context, host_state, &planned, cause).with_options(args);
@@ -127,6 +133,9 @@ fn attempt(
         for lost in whole.lost_uplinks(whole.here(), &planned.config.bridges) {
             let text = msg!("Warning: {}: {}", domu, lost.in_words(&us));
             console.advise(To::Err, &text, &[lost.advice()], 2);
+        }
+        if let Some(text) = by_lists::other_disks_warning(&whole) {
+            console.tell(To::Err, &text);
         }
         if let Some(origin) = config_copies::origin(context, domu, &planned.path) {
             console.tell(To::Err, &origin);
@@ -185,6 +194,9 @@ fn attempt(
         let as_error = |_, line: &str| console.say(To::Err, line);
         let console = &Redirected::new(console, &as_error);
         takeover::follow(Context { console, ..context }, &whole, &us, &lost);
+        if planned.disks.iter().any(DiskSeen::is_local) {
+            domu_notes::accept_local_disks(system, domu);
+        }
     }
     if !cause.is_for_cluster() && !plan.by_force.is_empty() {
         let declaration = Declaration {

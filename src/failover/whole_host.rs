@@ -1,6 +1,7 @@
 //! `failover ALL --host HOST`: starts every domU of a dead host that can start here, after one
 //! question, and saves that the host is dead.
 
+use super::by_lists;
 use super::declare::declare;
 use crate::autostart::pause::StartPause;
 use crate::cli::xen_migrate::FailoverArgs;
@@ -16,19 +17,21 @@ use crate::core::fleet::{Domu, Fleet, Orphan, Orphans, Problem};
 use crate::core::inventory::Scope;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join, unique};
+use crate::core::standby::selection::SkipReason;
 use crate::failover::overlooked;
 use crate::fleet::{self, FleetRequest, KnownNames, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
-use crate::host::store::parsed_configs;
+use crate::host::store::config_copies;
+use crate::host::store::parsed_configs::{self, ConfigCache};
 use crate::migration::recover;
 use crate::migration::replicas;
 use crate::migration::session;
 use crate::msg;
+use crate::standby;
 use crate::system::{To, WorkerEvent, quoted};
-use std::collections::HashMap;
 use std::slice;
 
 /// Each failover logs in to every other host, and sshd there refuses more than ten logins at once
@@ -49,7 +52,10 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
 fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
     let console = context.console;
     let all_dead = named_dead(args, dead);
-    let host_state = session::host_state(context)?;
+    let mut host_state = session::host_state(context)?;
+    if standby::copies::make_missing(context.system, &host_state) {
+        host_state = host_state.known().look(context.system)?;
+    }
     let configs = host_state.configs.clone();
     let fleet = ask_from(context, host_state, &all_dead)?;
     let us = &fleet.here.host;
@@ -78,6 +84,7 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
     }
     let declaration = Declaration::of_whole_hosts(&fleet, silent, &ours, &orphans);
     tell_kept_off(context, args, &orphans);
+    tell_skipped(context, args, us, &orphans);
     warn_of_stopped(context, &declaration);
     for doubt in unique(
         doubts(&fleet, &all_dead)
@@ -86,14 +93,19 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
     ) {
         context.warn(doubt);
     }
-    let is_overlooked = overlooked::tell(context, args, &fleet, &all_dead, &domus);
+    let is_overlooked = overlooked::tell(context, args, &fleet, &all_dead, &domus)
+        | by_lists::tell_without_config(context, args, &fleet, &all_dead);
     let at_best = if is_overlooked {
         Exit::Partly
     } else {
         Exit::Done
     };
     if orphans.is_empty() && clustered.is_empty() {
-        let text = if !has_left_out && orphans.kept_off.is_empty() && !is_overlooked {
+        let text = if !has_left_out
+            && orphans.kept_off.is_empty()
+            && orphans.skipped.is_empty()
+            && !is_overlooked
+        {
             msg!(
                 "Nothing to start: no domU of {} is down.",
                 join(&all_dead, ", ")
@@ -117,23 +129,29 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
     let takes_uncertain = args.accept_old_data || console.is_attended() && !args.yes;
     let accepted = if takes_uncertain { &uncertain[..] } else { &[] };
     let mut ready = [&ready_on(&orphans, us), accepted].concat();
-    let all = orphans.to_start.len() + orphans.maybe_kept_off.len();
-    sort_as_at_boot(&mut ready, &fleet);
+    let all = orphans.missed();
+    by_lists::sort_as_at_boot(&mut ready, &fleet);
     let mut exit = Exit::Partly;
     if !ready.is_empty() {
+        if let Some(text) = by_lists::guess_warning(&orphans, &ready, &all_dead) {
+            context.warn(text);
+        }
         confirm(context, args, dead, &fleet, &ready, accepted)?;
         let args = &FailoverArgs {
             accept_old_data: !accepted.is_empty(),
             ..args.clone()
         };
-        parsed_configs::save(context.system, &configs.parsed());
+        parsed_configs::save(context.system, ConfigCache::Failover, &configs.parsed());
         exit = start(context, args, dead, us, &ready, all);
-        parsed_configs::remove(context.system);
+        parsed_configs::remove(context.system, ConfigCache::Failover);
         // A start may have been refused because the host has answered.
         if exit == Exit::Done || args.dry_run || are_still_silent(context, &declaration.hosts) {
             let declared = declare_with_reason(context, args, us, &declaration);
             if exit == Exit::Done {
                 exit = declared;
+            } else if exit == Exit::Refused && !args.dry_run && !declaration.hosts.is_empty() {
+                // A refusal would promise that nothing has changed.
+                exit = Exit::Partly;
             }
         }
         if exit == Exit::Done && ready.len() < all {
@@ -353,17 +371,6 @@ fn ready_on(orphans: &Orphans, host: &HostName) -> Vec<DomuName> {
         .collect()
 }
 
-/// By the names of their config files on this host.
-fn sort_as_at_boot(domus: &mut [DomuName], fleet: &Fleet) {
-    let file_names: HashMap<&DomuName, Option<&str>> = fleet
-        .here
-        .configs
-        .iter()
-        .map(|config| (&config.domu, config.path.rsplit('/').next()))
-        .collect();
-    domus.sort_by_key(|domu| file_names.get(domu).copied());
-}
-
 fn confirm(
     context: Context<'_>,
     args: &FailoverArgs,
@@ -415,8 +422,36 @@ fn tell_kept_off(context: Context<'_>, args: &FailoverArgs, orphans: &Orphans) {
     }
 }
 
-/// The failover of one domU, with the options that were typed.
+fn tell_skipped(context: Context<'_>, args: &FailoverArgs, us: &HostName, orphans: &Orphans) {
+    for (Orphan { domu, start_on, .. }, reason) in &orphans.skipped {
+        let host = start_on.as_ref().unwrap_or(us);
+        let text = msg!("{} is not started: {}", domu, reason.in_words());
+        let mut advice = Vec::new();
+        if !matches!(reason, SkipReason::OtherDisks(_)) {
+            advice.push(failover_of(args, domu, msg!("it should run")));
+        } else if host == us && config_copies::has_offer(context.system, domu) {
+            advice.push(OwnCommand::ReplaceConfig(domu).fix());
+            advice.push(Advice::Then(failover_command(args, domu)));
+        } else {
+            advice.push(Advice::Do(msg!(
+                "Put a config with the right disks into /etc/xen."
+            )));
+            advice.push(Advice::Then(failover_command(args, domu)));
+        }
+        let advice: Vec<_> = advice
+            .into_iter()
+            .map(|it| it.on(host).read_on(us))
+            .collect();
+        context.console.advise(To::Out, &text, &advice, 2);
+    }
+}
+
 fn failover_of(args: &FailoverArgs, domu: &DomuName, condition: Message) -> Advice {
+    Advice::If(condition, failover_command(args, domu))
+}
+
+/// The failover of one domU, with the options that were typed.
+fn failover_command(args: &FailoverArgs, domu: &DomuName) -> String {
     // Of several dead hosts, it must name each.
     let host = args.host.as_ref().filter(|_| !args.dead.is_empty());
     let command = OwnCommand::Failover {
@@ -424,7 +459,7 @@ fn failover_of(args: &FailoverArgs, domu: &DomuName, condition: Message) -> Advi
         dead: &host.map_or_else(Vec::new, |host| named_dead(args, host)),
         reason: Some(&quoted(args.reason.trim())),
     };
-    command.when(condition)
+    command.to_string()
 }
 
 /// After a power failure these are all domUs, so they get one command together.

@@ -71,6 +71,7 @@ pub(super) fn unusable_configs(
                     path
                 ),
                 fix: None,
+                condition: None,
                 is_critical: true,
             });
         }

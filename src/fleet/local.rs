@@ -17,6 +17,7 @@ use crate::host::context::Context;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::{self, HostState, LookError, Purpose};
 use crate::host::observe::inventory;
+use crate::host::store::domu_lists;
 use crate::msg;
 use crate::system::{SleepEnd, System};
 use std::collections::{BTreeMap, HashSet};
@@ -176,18 +177,22 @@ impl LocalStatus {
             .collect()
     }
 
-    pub(crate) fn unusable_boot_configs(&self, system: &dyn System) -> Vec<HostProblem> {
-        boot_domus::unusable_configs(system, &self.host_state, &self.names)
+    /// The configs from which nothing can start at boot, and those that a standby lacks.
+    pub(crate) fn config_problems(&self, system: &dyn System) -> Vec<HostProblem> {
+        let mut problems = boot_domus::unusable_configs(system, &self.host_state, &self.names);
+        problems.extend(domu_lists::problems(system));
+        problems
     }
 
     /// Those that belong to no domU.
     fn host_problems(&self, system: &dyn System) -> Vec<HostProblem> {
-        let mut problems = self.unusable_boot_configs(system);
+        let mut problems = self.config_problems(system);
         for split in self.stray_replicas(system) {
             problems.push(HostProblem {
                 resource: Some(split.resource),
                 what: split.what,
                 fix: Some(OwnCommand::RecoverAll.to_string()),
+                condition: None,
                 is_critical: false,
             });
         }
@@ -196,6 +201,7 @@ impl LocalStatus {
                 resource: None,
                 what: msg!("{} line {}: {}", migrate_tab::PATH, fault.line, fault.what),
                 fix: None,
+                condition: None,
                 is_critical: false,
             });
         }
@@ -272,6 +278,7 @@ pub(crate) fn survey(
                     replica.resource
                 ),
                 fix: None,
+                condition: None,
                 is_critical: false,
             });
         }

@@ -19,7 +19,7 @@ use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
 use crate::host::context::Context;
 use crate::host::store::autostart_files;
 use crate::host::store::history::Recording;
-use crate::host::store::{config_copies, domu_notes, status_file};
+use crate::host::store::{config_copies, domu_lists, domu_notes, status_file};
 use crate::lifecycle::{LockedDomu, peer, refuse_if_busy};
 use crate::migration::{self, session, verbosity};
 use crate::system::{System, quoted};
@@ -217,6 +217,7 @@ pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<()
     if needs_recovery(here) {
         return Err(msg!("its last migration is not recovered"));
     }
+    domu_lists::forget(system, domu)?;
     config_copies::remove_all(system, domu)?;
     status_file::update(system, |file| file.forget(domu))?;
     if own_config(here).is_none() {

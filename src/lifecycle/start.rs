@@ -3,15 +3,17 @@
 
 use crate::cli::lifecycle::StartArgs;
 use crate::core::action::Action;
+use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location};
 use crate::core::names::DomuName;
 use crate::core::start::StartCause;
 use crate::core::status_file::MigrationState;
 use crate::host::context::Context;
-use crate::host::store::{config_copies, domu_notes, status_file};
+use crate::host::store::{domu_notes, status_file};
 use crate::lifecycle::{LockedDomu, marks, peer};
 use crate::migration::verbosity;
+use crate::standby;
 use crate::start::peers::Peers;
 use crate::start::single;
 use crate::{fleet, msg};
@@ -62,20 +64,21 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     Ok(Exit::Done)
 }
 
-/// From its home to the hosts that need a copy.
+/// From its home to the hosts that need a copy, and take no list.
 fn send_config(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
     let Some(here) = domu.here().snapshot.filter(|here| here.is_at_home()) else {
         return;
     };
     for there in domu.hosts[1..].iter().filter_map(|on| on.snapshot) {
         let address = fleet.address_of(&there.host);
-        if domu
-            .here()
-            .disks
-            .iter()
-            .all(|disk| disk.may_be_on(&there.host))
+        if !there.contact().has(Ability::Lists)
+            && domu
+                .here()
+                .disks
+                .iter()
+                .all(|disk| disk.may_be_on(&there.host))
             && let Err(error) =
-                config_copies::send_to(context.system, here, &mut there.clone(), address)
+                standby::configs::send_to(context.system, here, &mut there.clone(), address)
         {
             context.warn(msg!("Warning: {}", error.message()));
         }

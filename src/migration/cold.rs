@@ -21,11 +21,12 @@ use crate::core::status_file::{MigrationState, StatusRow};
 use crate::host::act::shutdown::{OnSignal, end_guest, release_disks};
 use crate::host::context::Context;
 use crate::host::store::history::Recording;
-use crate::host::store::{config_copies, shutdown_list};
+use crate::host::store::shutdown_list;
 use crate::migration::session::Session;
 use crate::migration::{checks, cold_steps, events, move_not_cancelled, send};
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
+use crate::standby;
 use crate::start::takeover;
 use crate::system::To;
 use std::time::Duration;
@@ -174,7 +175,7 @@ fn copy_config(
     how: &MigrateFlags,
 ) -> CommandResult<()> {
     let (context, to) = (session.context, &migration.to);
-    config_copies::send_to(context.system, source, &mut target.clone(), to)?;
+    standby::configs::send_to(context.system, source, &mut target.clone(), to)?;
     let (here, there) = send::look(session, Transfer::Cold)?;
     let there = there.transpose()?;
     let mut found = precheck::objections(&here, there.as_ref(), migration, &how.ignore);

@@ -17,7 +17,7 @@ use crate::host::observe::details;
 use crate::host::observe::inspect::KnownHost;
 use crate::host::store::caps;
 use crate::host::store::history::Recording;
-use crate::host::store::{config_copies, last_migration, shutdown_list};
+use crate::host::store::{last_migration, shutdown_list};
 use crate::migration::progress::Progress;
 use crate::migration::session::{SeenHosts, Session, Settled};
 use crate::migration::transfer::{TransferFailure, TransferOrder};
@@ -27,6 +27,7 @@ use crate::migration::{
 };
 use crate::msg;
 use crate::peer::PeerError;
+use crate::standby;
 use crate::system::{SleepEnd, To};
 use std::time::Duration;
 
@@ -145,7 +146,7 @@ pub(super) fn send_seen(
     events::begin(context, &here, to);
     // Older versions do not take a copy of the domU's config.
     if let Some(there) = &mut there
-        && config_copies::send(context.system, &here, there).is_err()
+        && standby::configs::send(context.system, &here, there).is_err()
         && let (None, Some(ours)) = (there.config.found(), here.config.found())
         && !precheck::ignored_checks(&here, Some(there), ignored).contains(&Check::Config)
     {

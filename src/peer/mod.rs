@@ -6,6 +6,7 @@
 
 mod follow;
 pub(crate) mod lines;
+mod lists;
 pub(crate) mod other_addresses;
 mod release;
 pub(crate) mod retry;
@@ -26,6 +27,7 @@ use crate::core::needs::{Details, Inquiry};
 use crate::core::protocol;
 use crate::core::protocol::{LONGEST, Request, RequestKind, without_place};
 use crate::core::snapshot::{DomuSnapshot, PROTOCOL};
+use crate::core::standby::list::{ListReceipt, ListTransfer};
 use crate::msg;
 use crate::peer::ssh::Trouble;
 use crate::system::{Call, CallError, Console, ExitStatus, Output, SleepEnd, System, shortened};
@@ -52,6 +54,10 @@ pub enum Answer {
     Absences(Vec<PeerAbsence>),
     /// To `outdate`: the state of the data afterwards.
     Data(DataState),
+    /// To `take-list`. `None`: this host takes no lists.
+    ListReceipt(Option<ListReceipt>),
+    /// To `return-list`.
+    List(Box<ListTransfer>),
     /// To `do`.
     Done {
         /// The actions that were done.
@@ -351,7 +357,7 @@ impl<'a> RemoteHost<'a> {
         kind: RequestKind,
         work: &mut dyn FnMut(),
     ) -> Result<DomuSnapshot, PeerError> {
-        match self.ask_beside(kind, 90, work)? {
+        match self.ask_by(&self.call(kind, 90), work)? {
             Answer::Look(snapshot) if &snapshot.domu == domu => {
                 self.release.set(Some(snapshot.contact().release));
                 Ok(snapshot.received())
@@ -534,15 +540,6 @@ impl<'a> RemoteHost<'a> {
         }
     }
 
-    /// Stores a copy of a domU's config on the peer.
-    pub(crate) fn keep_config(&self, domu: &DomuName, text: Vec<u8>) -> Result<(), PeerError> {
-        let domu = domu.clone();
-        match self.ask(RequestKind::Keep { domu, text }, 30)? {
-            Answer::Ended(0) => Ok(()),
-            other => Err(self.unexpected(&other)),
-        }
-    }
-
     /// Migrates a domU back to the peer, its home. Returns the exit code.
     pub fn reverse(&self, console: &dyn Console, domu: &DomuName) -> Result<i32, PeerError> {
         let kind = RequestKind::Reverse { domu: domu.clone() };
@@ -556,21 +553,15 @@ impl<'a> RemoteHost<'a> {
     }
 
     fn ask(&self, kind: RequestKind, seconds: u64) -> Result<Answer, PeerError> {
-        self.ask_beside(kind, seconds, &mut || ())
+        self.ask_by(&self.call(kind, seconds), &mut || ())
     }
 
     /// Repeats the request for 20 seconds if the connection is lost, which is safe for looks and
     /// actions. If the peer then refuses it, it may have been done the first time, so the first
     /// error is returned. `work` goes on meanwhile.
-    fn ask_beside(
-        &self,
-        kind: RequestKind,
-        seconds: u64,
-        work: &mut dyn FnMut(),
-    ) -> Result<Answer, PeerError> {
-        let call = self.call(kind, seconds);
+    fn ask_by(&self, call: &Call, work: &mut dyn FnMut()) -> Result<Answer, PeerError> {
         let until = self.system.clock() + Duration::from_secs(20);
-        let mut answer = retry::run_beside(self.system, &call, work);
+        let mut answer = retry::run_beside(self.system, call, work);
         let mut lost = None;
         loop {
             match (self.read(answer), lost) {
@@ -584,7 +575,7 @@ impl<'a> RemoteHost<'a> {
                 (Err(new), Some(error)) if new.fault == PeerFault::Refused => return Err(error),
                 (answer, _) => return answer,
             }
-            answer = retry::run(self.system, &call);
+            answer = retry::run(self.system, call);
         }
     }
 

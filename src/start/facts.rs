@@ -1,11 +1,9 @@
 //! Collects what this host knows about a domU, and has it decided.
 
 use crate::core::autostart::diary::Diary;
-use crate::core::domu_config::COPIES;
 use crate::core::names::DomuName;
 use crate::core::snapshot::copy_name;
-use crate::core::start::{self, Decision, PeerAnswers, Permit, Residence, StartCause, StartFacts};
-use crate::core::status_file::MigrationState;
+use crate::core::start::{self, Decision, PeerAnswers, Permit, StartCause, StartFacts};
 use crate::core::storage::{all_resources_of, shared_resources_of};
 use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
@@ -88,7 +86,7 @@ impl<'a> WantedStart<'a> {
             cause: self.cause,
             domu,
             disks: &self.planned.disks,
-            residence: residence(host_state, self.planned),
+            placement: host_state.placement(system, domu, Some(&self.planned.path)),
             copies,
             row: host_state.status_file.row(domu),
             mark: domu_notes::read(system, domu).map(|notes| notes.mark),
@@ -131,19 +129,4 @@ pub(crate) fn copies<'a>(host_state: &'a HostState, domu: &DomuName) -> Vec<&'a 
         .iter()
         .filter(|d| copy_name(domu, &d.name).is_some())
         .collect()
-}
-
-fn residence(host_state: &HostState, planned: &PlannedStart) -> Residence {
-    let (us, domu) = (&host_state.host, &planned.domu);
-    // An entry that names this host was copied from the home.
-    let entry = host_state.table.entry(domu);
-    let is_listed = entry.is_some_and(|entry| !entry.hosts.iter().any(|host| host.same_host(us)));
-    let row = host_state.status_file.row(domu);
-    if is_listed || row.is_some_and(|row| row.state == MigrationState::Visiting) {
-        Residence::Here
-    } else if entry.is_some() || planned.path.starts_with(COPIES) {
-        Residence::Standby
-    } else {
-        Residence::Unknown
-    }
 }

@@ -17,6 +17,7 @@ use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::protocol::scope_word;
 use crate::core::settings::SettingsFile;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::standby::delivery::SyncCause;
 use crate::core::status_file::{MigrationState, Moment};
 use crate::core::wire::options::WireOptions;
 use crate::fleet::{self, FleetRequest, LocalStatus, WithoutKey};
@@ -25,10 +26,11 @@ use crate::host::observe::conflicts;
 use crate::host::observe::details::Inquiries;
 use crate::host::observe::inspect::{HostState, LookError, Purpose};
 use crate::host::observe::inventory;
-use crate::host::store::{config_copies, history, settings, status_file};
+use crate::host::store::{history, settings, status_file};
 use crate::migration::{route, session};
 use crate::msg;
 use crate::peer::ssh;
+use crate::standby;
 use crate::status::json;
 use crate::system::To;
 use serde::Serialize;
@@ -70,6 +72,7 @@ pub(super) fn look(
     add_disks_of_peers(context, &host_state, &mut here, &asked)?;
     if args.sync {
         sync(context, &mut here, &mut asked);
+        send_lists(context, args, &domus);
     }
     add_details(context, &mut here, &mut asked);
     let checked = domus.len();
@@ -271,14 +274,24 @@ fn for_each_migration(
     }
 }
 
-/// Brings the peers up to date.
+fn send_lists(context: Context<'_>, args: &CheckArgs, domus: &[Wanted]) {
+    let cause = SyncCause::Operator {
+        domus: domus.iter().map(|wanted| wanted.domu.clone()).collect(),
+        peer: args.peer.clone(),
+    };
+    if let Err(why) = standby::send::sync(context, &cause) {
+        context.err(msg!("cannot send the list of domUs: {}", why));
+    }
+}
+
+/// Brings the configs and marks of the checked domUs up to date, also on a peer that takes no lists.
 fn sync(context: Context<'_>, here: &mut Inventory, asked: &mut [HostAnswer]) {
     let Some(ours) = &mut here.health else { return };
     for HostAnswer { host, answer } in asked {
         let theirs = answer.iter_mut().flat_map(|it| &mut it.health);
         for there in theirs.flat_map(|health| &mut health.ends) {
             if let Some(here) = ours.ends.iter_mut().find(|it| it.domu == there.domu)
-                && let Err(why) = config_copies::sync(context.system, here, there, host)
+                && let Err(why) = standby::configs::sync(context.system, here, there, host)
             {
                 context
                     .console

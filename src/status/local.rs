@@ -41,7 +41,7 @@ pub(super) fn run(
     let mut of_configs = Vec::new();
     if named.is_empty() {
         add_unlisted_resources(system, &status, report);
-        of_configs = status.unusable_boot_configs(system);
+        of_configs = status.config_problems(system);
     }
     for problem in &of_configs {
         report.add_of_host(&here.host, problem, &here.host);

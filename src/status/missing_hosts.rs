@@ -84,6 +84,16 @@ impl<'a> MissingHosts<'a> {
         }
         let orphans = self.all_orphans(dead);
         advice.extend(self.places(&orphans.to_start));
+        for (orphan, reason) in &orphans.skipped {
+            if reason.may_be_missed() {
+                let text = msg!(
+                    "{} would not be started: {}",
+                    orphan.domu,
+                    reason.in_words()
+                );
+                advice.push(Advice::Do(text));
+            }
+        }
         let us = &self.fleet.here.host;
         for command in self.commands(dead, &orphans) {
             advice.push(command.read_on(us));
@@ -128,6 +138,10 @@ impl<'a> MissingHosts<'a> {
             except: &[],
             reason: None,
         };
+        if orphans.skipped.iter().any(|(_, why)| why.may_be_missed()) {
+            // It says what each of them needs.
+            return vec![failover_all.when(msg!("{} is dead", dead))];
+        }
         if startable.iter().all(|(orphan, _)| orphan.disk.is_some()) {
             let condition = msg!("{} is dead and its last writes may be lost", dead);
             let mut commands = Vec::new();

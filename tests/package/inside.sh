@@ -106,6 +106,7 @@ story_installed_nothing_runs() {
 	ls /etc/rc2.d/S*xen-drbd-auto /etc/rc0.d/K*xen-drbd-auto
 	# For the next boot.
 	[ -L /etc/systemd/system/multi-user.target.wants/xen-drbd-auto.service ] || fail "the unit is enabled"
+	[ -L /etc/systemd/system/timers.target.wants/xen-drbd-sync.timer ] || fail "the standbys get the list of domUs"
 	[ ! -e /etc/systemd/system/timers.target.wants/xen-drbd-metrics.timer ] || fail "the timer is the operator's choice"
 	# And so is what happens to his domUs when the Dom0 goes down.
 	for unit in xen-drbd-evacuate xen-drbd-return; do

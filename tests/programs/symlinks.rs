@@ -16,12 +16,14 @@ use xen_drbd::applets::NAMES;
 
 const EXE: &str = env!("CARGO_BIN_EXE_xen-drbd");
 
-const UNITS: [&str; 5] = [
+const UNITS: [&str; 7] = [
     "xen-drbd-auto.service",
     "xen-drbd-evacuate.service",
     "xen-drbd-return.service",
     "xen-drbd-metrics.service",
     "xen-drbd-metrics.timer",
+    "xen-drbd-sync.service",
+    "xen-drbd-sync.timer",
 ];
 
 /// An empty file system for a host, with a space in its path.

@@ -16,7 +16,7 @@ const LAYERS: [&[&str]; 12] = [
     &["pacemaker"],
     &["batch", "failover", "hotplug", "lifecycle", "status"],
     &["migration", "autostart"],
-    &["start"],
+    &["standby", "start"],
     &["fleet"],
     &["host"],
     &["xen", "drbd", "peer"],

@@ -5,8 +5,9 @@ use crate::core::fleet::{NoAnswerKind, Testimony};
 use crate::core::inventory::Reachability;
 use crate::core::migration::testing::disk;
 use crate::core::migration::testing::{copy, pair, row};
+use crate::core::placement::Placement;
 use crate::core::snapshot::CopyName;
-use crate::core::start::{PeerAnswers, Residence, StartCause, StartFacts, may_start};
+use crate::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 use crate::core::status_file::MigrationState;
 use FailoverRefusal as Refusal;
 
@@ -20,7 +21,7 @@ fn local_for(fleet: &Fleet, cause: StartCause, ours: &[ResourceName]) -> LocalFa
             cause,
             domu: &web(),
             disks: &[disk(Some("r0"))],
-            residence: Residence::Here,
+            placement: Placement::AT_HOME,
             copies: vec![],
             row: None,
             mark: Ok(None),

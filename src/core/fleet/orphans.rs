@@ -1,12 +1,14 @@
 //! Which domUs a dead host leaves behind, and where each can start.
 
+use super::hosts::{Fleet, Reach};
 use super::links::DrbdLink;
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost, has_left, has_never_run};
 use crate::core::drbd::{Configured, Disk};
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, has_host};
+use crate::core::names::{DomuName, HostName, add_host, has_host};
+use crate::core::standby::selection::{Selection, SelectionFacts, SkipReason, select};
 use crate::core::status_file::MigrationState;
 use crate::msg;
 use serde::Serialize;
@@ -24,6 +26,10 @@ pub(crate) struct Orphans {
     pub kept_off: Vec<(DomuName, StopMark)>,
     /// It may have stopped them: a host cannot read their mark, for this reason.
     pub maybe_kept_off: Vec<(Orphan, Message)>,
+    /// The lists of the dead hosts speak against starting them.
+    pub skipped: Vec<(Orphan, SkipReason)>,
+    /// Those of `to_start` that are only there because a config names the disks of a dead host.
+    pub guessed: Vec<DomuName>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -69,10 +75,14 @@ impl Orphans {
             {
                 let hosts = vec![host.clone()];
                 orphans.elsewhere.push((domu.name.clone(), hosts));
-            } else if was_sent || home.is_none() {
-                orphans.to_start.push(domu.orphan());
+            } else if was_sent {
+                orphans.add_wanted(domu);
+            } else if home.is_none() {
+                orphans.add_homeless(domu);
             } else if domu.is_awaited() {
                 awaited.push(domu.orphan());
+            } else if others.is_empty() && domu.was_kept_by_dead_host() {
+                orphans.add_wanted(domu);
             } else if others.is_empty() {
                 orphans.stopped_at_home.push(domu.orphan());
             } else {
@@ -83,10 +93,47 @@ impl Orphans {
         orphans
     }
 
+    /// Adds a domU whose home has not answered.
+    fn add_homeless(&mut self, domu: &Domu<'_>) {
+        let orphan = domu.orphan();
+        let is_wanted_here = domu.hosts.iter().any(|on| {
+            on.is_awaited || on.has_config_for_boot || on.takeover.is_some() || on.row.is_some()
+        });
+        if is_wanted_here {
+            return self.add_wanted(domu);
+        }
+        match domu.selection(orphan.start_on.as_ref()) {
+            Selection::Skip(reason) => self.skipped.push((orphan, reason)),
+            Selection::Guess => {
+                self.guessed.push(domu.name.clone());
+                self.to_start.push(orphan);
+            }
+            Selection::Start => self.to_start.push(orphan),
+        }
+    }
+
+    /// Adds a domU that a living host wants to run. The lists can only speak against its disks.
+    fn add_wanted(&mut self, domu: &Domu<'_>) {
+        let orphan = domu.orphan();
+        match domu.selection(orphan.start_on.as_ref()) {
+            Selection::Skip(reason @ SkipReason::OtherDisks(_)) if !domu.is_taken_over() => {
+                self.skipped.push((orphan, reason));
+            }
+            _ => self.to_start.push(orphan),
+        }
+    }
+
+    /// How many domUs are down that may have been running.
+    pub(crate) fn missed(&self) -> usize {
+        let skipped = self.skipped.iter().filter(|(_, why)| why.may_be_missed());
+        self.to_start.len() + self.maybe_kept_off.len() + skipped.count()
+    }
+
     pub(crate) fn names(&self) -> impl Iterator<Item = &DomuName> {
         let startable = self.to_start.iter().chain(&self.stopped_at_home);
         startable
             .chain(self.maybe_kept_off.iter().map(|(orphan, _)| orphan))
+            .chain(self.skipped.iter().map(|(orphan, _)| orphan))
             .map(|orphan| &orphan.domu)
             .chain(self.elsewhere.iter().map(|(domu, _)| domu))
     }
@@ -97,8 +144,9 @@ impl Orphans {
             || self.stopped_at_home.iter().any(|it| it.domu == *domu)
     }
 
+    /// Whether no domU is down that may be wanted.
     pub(crate) fn is_empty(&self) -> bool {
-        self.names().next().is_none()
+        self.missed() == 0 && self.stopped_at_home.is_empty() && self.elsewhere.is_empty()
     }
 }
 
@@ -122,6 +170,50 @@ impl Orphan {
 }
 
 impl Domu<'_> {
+    /// What the lists on a host say about it; `None`: on this host.
+    pub(crate) fn selection(&self, host: Option<&HostName>) -> Selection {
+        let host = host.unwrap_or(self.here().host);
+        let mut inventories = self.fleet.into_iter().flat_map(Fleet::inventories);
+        let (Some(inventory), Some(on)) = (inventories.find(|it| it.host == *host), self.on(host))
+        else {
+            return Selection::Guess;
+        };
+        let Some(config) = inventory.config(&self.name) else {
+            return Selection::Guess;
+        };
+        let mut absent = Vec::new();
+        for link in on.links().filter(|link| !link.is_diskless) {
+            // A `floating` peer can be any host.
+            let unnamed = inventory.lists.keys().filter(|_| link.hosts.is_empty());
+            for host in link.hosts.iter().chain(unnamed) {
+                if self.reach(host) != Reach::Answered {
+                    add_host(&mut absent, host);
+                }
+            }
+        }
+        let resources: Vec<_> = config.all_resources().cloned().collect();
+        let mut own_resources = config.resources.clone();
+        own_resources.retain(|name| !config.read_only.contains(name));
+        select(SelectionFacts {
+            domu: &self.name,
+            resources: &resources,
+            own_resources: &own_resources,
+            lists: &inventory.lists,
+            absent: &absent,
+        })
+    }
+
+    /// A dead host has run it in place of its home. A list that is not kept current may be from before
+    /// the domU went home.
+    fn was_kept_by_dead_host(&self) -> bool {
+        let inventories = self.fleet.into_iter().flat_map(Fleet::inventories);
+        let mut lists = inventories.flat_map(|inventory| &inventory.lists);
+        lists.any(|(host, list)| {
+            let is_kept = list.kept(&self.name).is_some_and(|it| it.should_run);
+            is_kept && list.is_kept_current && self.reach(host) != Reach::Answered
+        })
+    }
+
     /// Its home waits to start it, or the host that it is visiting does.
     fn is_awaited(&self) -> bool {
         self.hosts

@@ -54,6 +54,7 @@ fn survey(end: DomuSnapshot) -> Inventory {
     Inventory {
         marks: Default::default(),
         damaged_marks: Default::default(),
+        lists: Default::default(),
         may_go_down: false,
         taken_over: Default::default(),
         stalled: Default::default(),

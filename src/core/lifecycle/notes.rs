@@ -17,6 +17,9 @@ pub struct DomuNotes {
     pub config: Option<ReceivedConfig>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub takeover: Option<Takeover>,
+    /// Since that takeover, the domU has run on the disks that this host has outside DRBD.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_accepted_local_disks: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub abandoned: Vec<AbandonedData>,
 }

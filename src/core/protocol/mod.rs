@@ -88,11 +88,20 @@ pub enum RequestKind {
     Settle {
         domu: DomuName,
     },
-    /// Keep a copy of the domU's config.
+    /// Keep a copy of the domU's config. Releases before 0.4.0 send this.
     Keep {
         domu: DomuName,
         text: Vec<u8>,
     },
+    /// Keep a copy of the config on standard input, which has so many bytes.
+    TakeConfig {
+        domu: DomuName,
+        length: usize,
+    },
+    /// Take the peer's list of domUs from standard input.
+    TakeList,
+    /// Reply with the list of domUs that the peer has sent.
+    ReturnList,
     /// Migrate a domU back here, to its home.
     Reverse {
         domu: DomuName,
@@ -210,6 +219,9 @@ impl fmt::Display for Request {
             RequestKind::Reverse { domu } => format!("reverse {domu}"),
             RequestKind::Recover { domu } => format!("recover {domu}"),
             RequestKind::Keep { domu, text } => format!("keep {domu} {}", hex(text)),
+            RequestKind::TakeConfig { domu, length } => format!("take-config {domu} {length}"),
+            RequestKind::TakeList => "take-list".to_string(),
+            RequestKind::ReturnList => "return-list".to_string(),
             RequestKind::Receive { what, words } => match what {
                 None => return write!(f, "xl{}", all(words)),
                 Some(Coming {
@@ -341,6 +353,8 @@ fn kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
     };
     match (verb, words) {
         ("ping", []) => Some(RequestKind::Ping),
+        ("take-list", []) => Some(RequestKind::TakeList),
+        ("return-list", []) => Some(RequestKind::ReturnList),
         ("looks", [_, ..]) => meant(words).map(|domus| RequestKind::Looks { domus }),
         // No domU can have this name.
         ("survey", ["@health", words @ ..]) => scope(words, true),
@@ -393,6 +407,10 @@ fn of_domu(verb: &str, domu: DomuName, words: &[&str]) -> Option<RequestKind> {
         ("keep", [text]) => {
             let text = bytes(text)?;
             RequestKind::Keep { domu, text }
+        }
+        ("take-config", [length]) => {
+            let length = length.parse().ok()?;
+            RequestKind::TakeConfig { domu, length }
         }
         ("receive", _) => receive(domu, words)?,
         _ => return None,

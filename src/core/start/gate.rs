@@ -8,12 +8,13 @@ use crate::core::lifecycle::notes::StopMark;
 use crate::core::lock_holder::Holder;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::placement::Placement;
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, Promoter, resources_of};
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::replicas::{self, demote};
 use crate::core::start::{
-    Decision, DiskDoubt, Evidence, LeftAlone, Residence, StartCause, absent, doubts, elsewhere,
-    local_disks, shared,
+    Decision, DiskDoubt, Evidence, LeftAlone, StartCause, absent, doubts, elsewhere, local_disks,
+    shared, visit,
 };
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::{self, shared_resources_of};
@@ -27,7 +28,7 @@ pub struct StartFacts<'a> {
     pub domu: &'a DomuName,
     /// Those of the config that will boot.
     pub disks: &'a [DiskSeen],
-    pub residence: Residence,
+    pub placement: Placement,
     /// The domains on this host that have the domU's name, or one of its names during a migration.
     pub copies: Vec<&'a Domain>,
     pub row: Option<&'a StatusRow>,
@@ -131,7 +132,7 @@ fn finds_nothing_against(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
         return Err(off);
     }
     let permit = permit?;
-    if let Some(decision) = elsewhere::objection(facts) {
+    if let Some(decision) = elsewhere::objection(facts).or_else(|| visit::objection(facts)) {
         return Err(decision);
     }
     let wrong_disk = doubts::objection(facts)

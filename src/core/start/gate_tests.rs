@@ -2,6 +2,7 @@ use super::*;
 use crate::core::drbd::{ConfiguredPeer, ConfiguredVolume, UNNAMED, Volume};
 use crate::core::drbd::{Connection, Disk, Peer, Replication, testing};
 use crate::core::message::ToMessage;
+use crate::core::placement::{Home, Placement};
 use crate::core::snapshot::Promoter;
 use crate::core::status_file::Moment;
 use crate::core::xen::DomainState;
@@ -71,7 +72,7 @@ struct Situation {
     configured: Vec<Configured>,
     trust_quorum: bool,
     cause: StartCause,
-    residence: Residence,
+    placement: Placement,
     mark: Result<Option<StopMark>, Message>,
     answers: PeerAnswers,
     busy: Option<Holder>,
@@ -88,7 +89,7 @@ fn healthy_domu() -> Situation {
         configured: vec![file("r0"), file("r1"), file("other")],
         trust_quorum: false,
         cause: StartCause::Boot,
-        residence: Residence::Here,
+        placement: Placement::AT_HOME,
         mark: Ok(None),
         answers: PeerAnswers::default(),
         busy: None,
@@ -108,7 +109,7 @@ fn decided(situation: &Situation) -> Decision {
         configured: &situation.configured,
         trust_quorum: situation.trust_quorum,
         cause: situation.cause,
-        residence: situation.residence,
+        placement: situation.placement.clone(),
         mark: situation.mark.clone(),
         answers: &situation.answers,
         dead_peers: &[],
@@ -581,28 +582,26 @@ fn a_standby_does_not_start_on_its_own_copy_of_a_disk_outside_drbd() {
         ..asked.clone()
     };
     let cases = [
-        (StartCause::Boot, Residence::Here, &silent, "claim"),
-        (StartCause::Boot, Residence::Unknown, &asked, "claim"),
-        (StartCause::Boot, Residence::Unknown, &silent, "wait"),
-        (StartCause::Boot, Residence::Standby, &asked, "wait"),
-        (StartCause::Operator, Residence::Standby, &asked, "wait"),
-        (
-            StartCause::FailoverOfHost,
-            Residence::Unknown,
-            &asked,
-            "wait",
-        ),
-        (StartCause::Failover, Residence::Standby, &asked, "claim"),
-        (StartCause::Cluster, Residence::Standby, &asked, "claim"),
+        (StartCause::Boot, Home::Here, &silent, "claim"),
+        (StartCause::Boot, Home::Unknown, &asked, "claim"),
+        (StartCause::Boot, Home::Unknown, &silent, "wait"),
+        (StartCause::Boot, Home::Elsewhere, &asked, "wait"),
+        (StartCause::Operator, Home::Elsewhere, &asked, "wait"),
+        (StartCause::FailoverOfHost, Home::Unknown, &asked, "wait"),
+        (StartCause::Failover, Home::Elsewhere, &asked, "claim"),
+        (StartCause::Cluster, Home::Elsewhere, &asked, "claim"),
     ];
-    for (cause, residence, answers, word) in cases {
+    for (cause, home, answers, word) in cases {
         let situation = Situation {
             cause,
-            residence,
+            placement: Placement {
+                home,
+                ..Placement::UNKNOWN
+            },
             answers: answers.clone(),
             ..healthy_domu()
         };
-        assert_eq!(decided(&situation).word(), word, "{cause:?}, {residence:?}");
+        assert_eq!(decided(&situation).word(), word, "{cause:?}, {home:?}");
     }
 }
 

@@ -13,10 +13,11 @@ use crate::core::drbd::{Configured, Connection, Replica, Role};
 use crate::core::lock_holder::Holder;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::DomuName;
+use crate::core::placement::Placement;
 use crate::core::snapshot::{DiskSeen, Promoter};
 use crate::core::start::claim::Proof;
 use crate::core::start::{Decision, DiskDoubt, StartFacts};
-use crate::core::start::{PeerAnswers, Residence, StartCause, may_start};
+use crate::core::start::{PeerAnswers, StartCause, may_start};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::ShutdownReason;
 use crate::msg;
@@ -110,7 +111,7 @@ fn start(facts: &AttachFacts<'_>) -> Attach {
         cause: StartCause::Hotplug,
         domu: facts.domu,
         disks: &[disk],
-        residence: Residence::Unknown,
+        placement: Placement::UNKNOWN,
         copies: vec![],
         row: facts.row,
         mark: Ok(None),

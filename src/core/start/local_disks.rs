@@ -6,25 +6,16 @@ use crate::core::message::Message;
 use crate::core::migrate_tab;
 use crate::core::migration::precheck::{Check, ignored_checks};
 use crate::core::names::HostName;
+use crate::core::placement::Home;
 use crate::core::snapshot::DiskSeen;
 use crate::core::start::{Evidence, StartCause, StartFacts};
 use crate::core::storage::all_resources_of;
 use crate::msg;
 
-/// What this host's own files say about where the domU belongs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Residence {
-    /// The table has it as a domU of this host, or it has migrated here.
-    Here,
-    /// Its config is a copy that its home has sent.
-    Standby,
-    Unknown,
-}
-
 /// Why the domU must not start on what this host has of its disks outside DRBD.
 pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Evidence> {
     let disk = facts.disks.iter().find(|disk| disk.is_local())?;
-    if facts.residence == Residence::Here {
+    if facts.placement.has_local_data() {
         return None;
     }
     let domu = facts.domu;
@@ -61,7 +52,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Evidence> {
         let what = msg!("{}, and its home may be {}", what, host);
         return Some(Evidence::new(what, [add_entry]));
     }
-    let is_standby = facts.residence == Residence::Standby && facts.answers.were_asked;
+    let is_standby = facts.placement.home == Home::Elsewhere && facts.answers.were_asked;
     is_standby.then(|| Evidence::new(msg!("{}, and this is not its home", what), [add_entry]))
 }
 

@@ -17,10 +17,10 @@ pub mod hotplug;
 pub(crate) mod local_disks;
 mod replicas;
 pub mod shared;
+mod visit;
 
 pub use cause::StartCause;
 pub use decision::{Decision, LeftAlone};
 pub use doubts::DiskDoubt;
 pub use evidence::Evidence;
 pub use gate::{PeerAnswers, Permit, StartFacts, decide, may_start};
-pub use local_disks::Residence;

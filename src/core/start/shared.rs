@@ -19,9 +19,7 @@ use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot};
 use crate::core::start::claim::Proof;
 use crate::core::start::replicas::{self, StartObjection};
-use crate::core::start::{
-    Decision, Evidence, LeftAlone, Residence, StartCause, StartFacts, absent,
-};
+use crate::core::start::{Decision, Evidence, LeftAlone, StartCause, StartFacts, absent};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::shared::{SharedSplit, how_to_prepare, how_to_promote, unnamed_hosts};
 use crate::core::storage::{DiskKind, DiskUse, DiskUser, Exclusive, only_in, shared_resources_of};
@@ -439,7 +437,7 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence
     let keeps_it = |there: &&DomuSnapshot| {
         there.is_visited()
             || there.takeover().is_some()
-            || facts.residence != Residence::Here && there.is_at_home()
+            || !facts.placement.is_own_or_visitor() && there.is_at_home()
     };
     let there = facts.answers.seen.iter().find(keeps_it)?;
     if there.copies.is_empty()

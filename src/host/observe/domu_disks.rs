@@ -52,14 +52,14 @@ impl HostState {
 
     /// The disks in the config of a domU that does not run. Errors in them matter only when it is
     /// started: see [`HostState::planned_disk`].
-    pub(super) fn standby_disks(&self, system: &dyn System, disks: &[DomainDisk]) -> Vec<DiskSeen> {
+    pub(crate) fn standby_disks(&self, system: &dyn System, disks: &[DomainDisk]) -> Vec<DiskSeen> {
         let mut disks = self.present_disks(system, disks);
         self.mark_missing(system, &mut disks);
         disks
     }
 
     /// The same, where a disk that is not there counts as one outside DRBD.
-    pub(super) fn present_disks(&self, system: &dyn System, disks: &[DomainDisk]) -> Vec<DiskSeen> {
+    pub(crate) fn present_disks(&self, system: &dyn System, disks: &[DomainDisk]) -> Vec<DiskSeen> {
         let seen = |disk: &DomainDisk| {
             let used = disk.drbd_use().ok()?;
             let resource = domu_config::resolve(&used, &self.drbd.files.resources);

@@ -382,7 +382,7 @@ impl HostState {
     }
 
     /// Up to Xen 4.4, `xl list -l` prints the name that a domain was created with, so they go by their ids.
-    pub(super) fn domains_with_disks(
+    pub(crate) fn domains_with_disks(
         &self,
         system: &dyn System,
     ) -> impl Iterator<Item = (&Domain, &[DiskSeen])> {

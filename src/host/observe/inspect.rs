@@ -14,6 +14,7 @@ use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::needs::Offers;
 use crate::core::network::Bridges;
 use crate::core::snapshot::{DiskSeen, copy_name};
+use crate::core::standby::list::{DomuList, ReceivedLists};
 use crate::core::status_file::{PATH, StatusFile};
 use crate::core::storage::DiskUser;
 use crate::core::xen::{Domain, Toolstack};
@@ -106,6 +107,8 @@ pub(crate) struct HostState {
     /// The names in `/etc/xen/drbd-auto`.
     pub(super) boot_files: Rc<OnceCell<Vec<String>>>,
     pub(super) taken_over: Rc<OnceCell<BTreeMap<DomuName, Takeover>>>,
+    pub(super) own_list: Rc<OnceCell<DomuList>>,
+    pub(super) received_lists: Rc<OnceCell<ReceivedLists>>,
     pub(super) info: Rc<OnceCell<xen::Info>>,
     pub(super) offers: OnceCell<Offers>,
     bridges: Rc<OnceCell<Bridges>>,
@@ -236,6 +239,8 @@ impl KnownHost {
             all_configs: Rc::default(),
             boot_files: Rc::default(),
             taken_over: Rc::default(),
+            own_list: Rc::default(),
+            received_lists: Rc::default(),
             fqdn: Rc::default(),
             offers: OnceCell::new(),
             bridges: Rc::default(),

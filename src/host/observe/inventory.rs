@@ -93,6 +93,14 @@ fn survey_with_metadata(
     let is_shared = |name: &ResourceName| configs.iter().any(|it| it.shared.contains(name));
     let guests_apart = host_state.guests_apart(system, is_shared);
     let bridges = host_state.bridges(system).clone();
+    let mut lists = host_state.received_lists(system).clone();
+    for list in lists.values_mut() {
+        list.domus.retain(|domu, _| asked(domu));
+        // Only the host that keeps a list needs the versions of its configs.
+        for listed in list.domus.values_mut() {
+            listed.config = None;
+        }
+    }
     let HostState {
         mut domains,
         mut drbd,
@@ -133,6 +141,7 @@ fn survey_with_metadata(
         left_out: vec![],
         disk_users: vec![],
         bridges,
+        lists,
         working,
         receiving,
         waiting,

@@ -21,6 +21,7 @@ pub(crate) mod hotplug_script;
 pub(crate) mod inspect;
 pub(crate) mod inventory;
 pub(crate) mod lvm;
+mod placement;
 pub(crate) mod reachability;
 mod shared_resources;
 mod takeovers;

@@ -52,7 +52,7 @@ impl HostState {
             || system.lock_holder(&domu_lock::lock_name(domu)).is_some()
     }
 
-    fn is_written_elsewhere(&self, system: &dyn System, domu: &DomuName) -> bool {
+    pub(crate) fn is_written_elsewhere(&self, system: &dyn System, domu: &DomuName) -> bool {
         let (_, disks) = self.config(system, domu);
         resources_of(disks.iter().filter(|disk| disk.writable))
             .into_iter()

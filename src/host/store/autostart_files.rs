@@ -6,14 +6,16 @@ use crate::core::domu_config::DomuConfig;
 use crate::core::file_error::{printable, quoted};
 use crate::core::message::Message;
 use crate::core::names::DomuName;
+use crate::core::placement::AtBoot;
 use crate::core::snapshot::DiskSeen;
+use crate::core::standby::selection::start_order;
 use crate::core::xen::Toolstack;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
 use crate::system::{Console, System, To};
 use crate::xen::{self, ConfigError, XenError};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io::ErrorKind;
 use std::path::Path;
 
@@ -80,8 +82,8 @@ pub(crate) fn copy_config(
 pub(crate) type NamedConfig = (String, Result<PlannedStart, ConfigError>);
 
 /// Reads all configs in the folder, in the order of their names. Backup files of editors and
-/// packages are left out. A missing folder counts as empty. The configs of the domUs that were taken
-/// over from a dead host follow, with their paths as names.
+/// packages are left out. A missing folder counts as empty. The other domUs that start at boot here
+/// follow, with the paths of their configs as names.
 pub(crate) fn configs(
     system: &dyn System,
     host_state: &HostState,
@@ -101,16 +103,42 @@ pub(crate) fn configs(
         }
     }
     let mut configs: Vec<NamedConfig> = files.into_iter().zip(found).collect();
-    for domu in host_state.taken_over(system).keys() {
-        if !first.contains_key(domu)
-            && let Some(config) = host_state.config(system, domu).0
-            && !config.path.starts_with(FOLDER)
-        {
-            let planned = planned(system, host_state, &config.path);
-            configs.push((config.path, planned));
-        }
+    for path in other_boot_configs(system, host_state, &first) {
+        let planned = planned(system, host_state, &path);
+        configs.push((path, planned));
     }
     Ok(configs)
+}
+
+/// The configs outside the folder that start at boot, in the order of their homes: those of domUs that
+/// were taken over, are visiting, or have their new home here.
+fn other_boot_configs(
+    system: &dyn System,
+    host_state: &HostState,
+    in_folder: &HashMap<DomuName, String>,
+) -> Vec<String> {
+    let lists = host_state.received_lists(system);
+    let mut domus: BTreeSet<&DomuName> = host_state.taken_over(system).keys().collect();
+    for domu in lists.values().flat_map(|list| list.domus.keys()) {
+        if host_state.status_file.row(domu).is_some() || host_state.table.entry(domu).is_some() {
+            domus.insert(domu);
+        }
+    }
+    let mut found = Vec::new();
+    for domu in domus {
+        if !in_folder.contains_key(domu)
+            && let Some(config) = host_state.config(system, domu).0
+            && !config.path.starts_with(FOLDER)
+            && host_state
+                .placement(system, domu, Some(&config.path))
+                .at_boot
+                != AtBoot::No
+        {
+            found.push((start_order(lists, domu, domu.as_str()), config.path));
+        }
+    }
+    found.sort();
+    found.into_iter().map(|(_, path)| path).collect()
 }
 
 /// The names of the config files in the folder.

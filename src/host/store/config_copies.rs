@@ -1,30 +1,22 @@
-//! Keeps the config of a domU up to date on its peers: without it, they could not start the domU.
+//! The configs that peers have sent. Without one, this host could not start a peer's domU.
 //!
 //! The copies have a directory of their own, which is searched last, so a file of the operator takes
 //! precedence. Beside such a file, a config that arrives is no copy: it waits under another name
 //! for `check --replace-config`.
 
-use crate::core::asked::Asked;
-use crate::core::contact::Ability;
 use crate::core::domu_config::COPIES;
-use crate::core::lifecycle::configs::{self, ConfigUpdate};
 use crate::core::lifecycle::notes::ReceivedConfig;
-use crate::core::lifecycle::permission::permit_config;
-use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
-use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::domu_configs::ConfigText;
-use crate::host::observe::inspect;
 use crate::host::store::domu_notes;
 use crate::msg;
-use crate::peer::{PeerError, RemoteHost};
 use crate::system::System;
 use std::path::Path;
 
-fn copy_path(domu: &DomuName) -> String {
+pub(crate) fn copy_path(domu: &DomuName) -> String {
     format!("{COPIES}/{domu}.cfg")
 }
 
@@ -37,28 +29,71 @@ fn hidden_path(domu: &DomuName) -> String {
     format!("{}.hidden", copy_path(domu))
 }
 
-/// Writes the config that a peer has sent.
-pub(crate) fn keep(
-    context: Context<'_>,
+/// Writes the config that a peer has sent as a copy.
+pub(crate) fn save_copy(
+    system: &dyn System,
     peer: &HostName,
     domu: &DomuName,
     bytes: Vec<u8>,
 ) -> Result<(), Message> {
-    let system = context.system;
-    let host_state = inspect::host_state(system, context.toolstack)?;
-    let (ours, disks) = host_state.config(system, domu);
-    permit_config(&host_state.snapshot_with_disks(system, domu, &disks), peer)?;
-    let (path, outdated) = if ours.is_some_and(|config| !config.is_copy()) {
-        (offer_path(domu), copy_path(domu))
-    } else {
-        (copy_path(domu), offer_path(domu))
-    };
-    system.replace(Path::new(&path), &bytes)?;
-    system.remove(Path::new(&outdated))?;
+    let path = copy_path(domu);
+    save(
+        system,
+        peer,
+        domu,
+        ConfigText { path, bytes },
+        &offer_path(domu),
+    )
+}
+
+/// Writes the config that a peer has sent beside a file of the operator.
+pub(crate) fn save_offer(
+    system: &dyn System,
+    peer: &HostName,
+    domu: &DomuName,
+    bytes: Vec<u8>,
+) -> Result<(), Message> {
+    let path = offer_path(domu);
+    save(
+        system,
+        peer,
+        domu,
+        ConfigText { path, bytes },
+        &copy_path(domu),
+    )
+}
+
+pub(crate) fn has_copy(system: &dyn System, domu: &DomuName) -> bool {
+    system.access(Path::new(&copy_path(domu))).is_ok()
+}
+
+/// Whether a config waits for `check --replace-config`.
+pub(crate) fn has_offer(system: &dyn System, domu: &DomuName) -> bool {
+    system.access(Path::new(&offer_path(domu))).is_ok()
+}
+
+/// Removes a config that has waited for `check --replace-config`, and is no longer the peer's.
+pub(crate) fn remove_offer(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
+    if !has_offer(system, domu) {
+        return Ok(());
+    }
+    system.remove(Path::new(&offer_path(domu)))?;
+    domu_notes::update(system, domu, |notes| notes.config = None)
+}
+
+fn save(
+    system: &dyn System,
+    peer: &HostName,
+    domu: &DomuName,
+    text: ConfigText,
+    outdated: &str,
+) -> Result<(), Message> {
+    system.replace(Path::new(&text.path), &text.bytes)?;
+    system.remove(Path::new(outdated))?;
     let received = ReceivedConfig {
         from: peer.clone(),
         since: Moment::from(system.now()),
-        digest: ConfigText { path, bytes }.digest(),
+        digest: text.digest(),
     };
     domu_notes::update(system, domu, |notes| notes.config = Some(received))
 }
@@ -108,90 +143,4 @@ pub(crate) fn origin(context: Context<'_>, domu: &DomuName, path: &str) -> Optio
             domu
         ),
     })
-}
-
-/// Sends the config to a peer, if it needs a copy.
-pub(crate) fn send(
-    system: &dyn System,
-    here: &DomuSnapshot,
-    there: &mut DomuSnapshot,
-) -> Result<(), PeerError> {
-    let host = there.host.clone();
-    send_to(system, here, there, &host)
-}
-
-/// The same for a peer that is reached by the name `host`.
-pub(crate) fn send_to(
-    system: &dyn System,
-    here: &DomuSnapshot,
-    there: &mut DomuSnapshot,
-    host: &HostName,
-) -> Result<(), PeerError> {
-    if here.copies_config_to(there)
-        && let Some(ours) = transmit(system, here, host)?
-    {
-        there.config = Asked::Yes(Some(ConfigSeen {
-            path: copy_path(&here.domu),
-            ..ours.clone()
-        }));
-    }
-    Ok(())
-}
-
-/// Returns the config that was sent; `None` if it is gone since the snapshot.
-fn transmit<'a>(
-    system: &dyn System,
-    here: &'a DomuSnapshot,
-    host: &HostName,
-) -> Result<Option<&'a ConfigSeen>, PeerError> {
-    let Some(ours) = here.config.found() else {
-        return Ok(None);
-    };
-    let Ok(text) = system.read(Path::new(&ours.path)) else {
-        return Ok(None);
-    };
-    RemoteHost::new(system, &here.host, host).keep_config(&here.domu, text)?;
-    Ok(Some(ours))
-}
-
-/// `check --sync` for one domU and one peer: its config, and whether it is kept off. Both snapshots
-/// follow the changes.
-pub(crate) fn sync(
-    system: &dyn System,
-    here: &mut DomuSnapshot,
-    there: &mut DomuSnapshot,
-    host: &HostName,
-) -> Result<(), Message> {
-    let (peer, domu) = (RemoteHost::new(system, &here.host, host), here.domu.clone());
-    let told = |error: PeerError| error.message();
-    match configs::update(here, there) {
-        Some(ConfigUpdate::Copy) => send_to(system, here, there, host).map_err(told)?,
-        Some(ConfigUpdate::Offer) => {
-            let sent = transmit(system, here, host).map_err(told)?;
-            there.notes.get_or_insert_default().config = sent.map(|ours| ReceivedConfig {
-                from: here.host.clone(),
-                since: Moment::from(system.now()),
-                digest: ours.digest.clone(),
-            });
-        }
-        Some(ConfigUpdate::Hide) => {
-            peer.lifecycle(&domu, &LifecycleRequest::HideConfig)
-                .map_err(told)?;
-            there.config = Asked::Yes(None);
-        }
-        None => {}
-    }
-
-    if let Some(mark) = there.mark().filter(|mark| mark.replaces(here.mark())) {
-        domu_notes::save_mark(system, &domu, mark)?;
-        here.notes.get_or_insert_default().mark = Some(mark.clone());
-        domu_notes::end_visit(system, here)?;
-    } else if let Some(mark) = here.mark().filter(|mark| mark.replaces(there.mark()))
-        && there.contact().has(Ability::Lifecycle)
-    {
-        peer.lifecycle(&domu, &LifecycleRequest::Mark(mark.clone()))
-            .map_err(told)?;
-        there.notes.get_or_insert_default().mark = Some(mark.clone());
-    }
-    Ok(())
 }

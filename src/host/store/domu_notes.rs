@@ -74,7 +74,19 @@ pub(crate) fn take_over(
 /// Forgets a failover, because the domU runs on another host now.
 /// If this fails, the domU is only looked at once more at boot.
 pub(crate) fn end_takeover(system: &dyn System, domu: &DomuName) {
-    if let Err(why) = update(system, domu, |notes| notes.takeover = None) {
+    let end = |notes: &mut DomuNotes| {
+        notes.takeover = None;
+        notes.has_accepted_local_disks = false;
+    };
+    if let Err(why) = update(system, domu, end) {
+        system.log(&why.english());
+    }
+}
+
+/// Notes that a domU that was taken over runs on the disks that this host has outside DRBD.
+pub(crate) fn accept_local_disks(system: &dyn System, domu: &DomuName) {
+    let accept = |notes: &mut DomuNotes| notes.has_accepted_local_disks = notes.takeover.is_some();
+    if let Err(why) = update(system, domu, accept) {
         system.log(&why.english());
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod brief_lock;
 pub(crate) mod caps;
 pub(crate) mod config_copies;
 pub(crate) mod dead_hosts;
+pub(crate) mod domu_lists;
 pub(crate) mod domu_lock;
 pub(crate) mod domu_notes;
 pub(crate) mod history;

@@ -1,28 +1,45 @@
-//! The configs that `failover ALL` has had the toolstack read, kept for the failovers that it runs.
-//! Each of those needs all configs, and would otherwise start a program for every one.
+//! Keeps what the toolstack has read in the configs, because it takes a program for each file.
 
 use crate::core::domu_config::DomuConfig;
 use crate::system::System;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-const PATH: &str = "/run/xen-migrate/parsed-configs.json";
+/// Whom the parsed configs are kept for.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum ConfigCache {
+    /// The failovers that one `failover ALL` runs.
+    Failover,
+    /// The lists of domUs, until the next boot.
+    Lists,
+}
+
+impl ConfigCache {
+    fn path(self) -> &'static Path {
+        Path::new(match self {
+            ConfigCache::Failover => "/run/xen-migrate/parsed-configs.json",
+            ConfigCache::Lists => "/run/xen-migrate/listed-configs.json",
+        })
+    }
+}
 
 /// By the digests of their files, so an entry does not apply to a file that was edited since.
 pub(crate) type ParsedConfigs = BTreeMap<String, DomuConfig>;
 
-/// Without the file, the failovers only take longer.
-pub(crate) fn save(system: &dyn System, configs: &ParsedConfigs) {
-    if let Ok(text) = serde_json::to_vec(configs) {
-        let _ = system.replace(Path::new(PATH), &text);
+/// Without the file, its readers only take longer.
+pub(crate) fn save(system: &dyn System, cache: ConfigCache, configs: &ParsedConfigs) {
+    if let Ok(text) = serde_json::to_vec(configs)
+        && !system.read(cache.path()).is_ok_and(|old| old == text)
+    {
+        let _ = system.replace(cache.path(), &text);
     }
 }
 
-pub(crate) fn read(system: &dyn System) -> ParsedConfigs {
-    let bytes = system.read(Path::new(PATH)).unwrap_or_default();
+pub(crate) fn read(system: &dyn System, cache: ConfigCache) -> ParsedConfigs {
+    let bytes = system.read(cache.path()).unwrap_or_default();
     serde_json::from_slice(&bytes).unwrap_or_default()
 }
 
-pub(crate) fn remove(system: &dyn System) {
-    let _ = system.remove(Path::new(PATH));
+pub(crate) fn remove(system: &dyn System, cache: ConfigCache) {
+    let _ = system.remove(cache.path());
 }

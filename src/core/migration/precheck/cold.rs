@@ -12,8 +12,9 @@ use crate::core::message::Message;
 use crate::core::migration::precheck::{self, Check, Checks, Objection, fix_that};
 use crate::core::migration::{Migration, Transfer, thirds};
 use crate::core::names::ResourceName;
+use crate::core::placement::Placement;
 use crate::core::snapshot::{BootSeen, DiskSeen, DomuSnapshot, resources_of};
-use crate::core::start::{PeerAnswers, Residence, StartCause, StartFacts, may_start};
+use crate::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::{self, DiskKind};
 use crate::core::xen::Toolstack;
@@ -375,7 +376,7 @@ impl Checks<'_> {
             cause,
             domu: &host.domu,
             disks,
-            residence: Residence::Unknown,
+            placement: Placement::UNKNOWN,
             copies: vec![],
             row: Some(row),
             mark: Ok(None),

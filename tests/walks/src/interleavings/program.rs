@@ -13,12 +13,13 @@ use xen_drbd::core::autostart::diary::{Diary, LookResult};
 use xen_drbd::core::drbd::{Configured, ConfiguredPeer, ConfiguredVolume, Options};
 use xen_drbd::core::message::Message;
 use xen_drbd::core::names::{DomuName, ResourceName};
+use xen_drbd::core::placement::Placement;
 use xen_drbd::core::snapshot::{DiskSeen, Promoter};
 use xen_drbd::core::start::claim::{
     ClaimStep, Proof, Stands, fenced, has_runtime_options, holds, stands,
 };
 use xen_drbd::core::start::{Decision, StartFacts, decide};
-use xen_drbd::core::start::{PeerAnswers, Residence, StartCause};
+use xen_drbd::core::start::{PeerAnswers, StartCause};
 use xen_drbd::core::status_file::Moment;
 use xen_drbd::core::xen::{BlockDevice, Domain, DomainState};
 use xen_drbd::drbd::argv;
@@ -246,7 +247,7 @@ impl SystemState {
             trust_quorum: false,
             dead_peers: &[],
             cause: StartCause::Boot,
-            residence: Residence::Here,
+            placement: Placement::AT_HOME,
             mark: Ok(None),
             answers: &PeerAnswers::default(),
             doubts: &[],

@@ -6,8 +6,9 @@ use serde_json::{Value, from_value, json};
 use std::collections::HashMap;
 use std::sync::Mutex;
 use xen_drbd::core::drbd::{Configured, Replica};
+use xen_drbd::core::placement::Placement;
 use xen_drbd::core::start::claim::{Proof, holds, lost_no_peer};
-use xen_drbd::core::start::{PeerAnswers, Residence, StartCause, StartFacts, may_start};
+use xen_drbd::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 use xen_drbd::core::status_file::{MigrationState, Moment, StatusRow};
 
 const NAMES: [&str; 3] = ["dom0-alpha", "dom0-beta", "dom0-gamma"];
@@ -96,7 +97,7 @@ impl Decisions {
             cause: row.map_or(StartCause::Boot, |_| cause),
             domu: &WEB,
             disks: &*DISKS,
-            residence: Residence::Here,
+            placement: Placement::AT_HOME,
             copies: vec![],
             row,
             mark: Ok(None),

@@ -7,8 +7,9 @@ use std::sync::Mutex;
 use xen_drbd::core::dead_host::{BitmapUuids, DeadPeer};
 use xen_drbd::core::drbd::generation::VolumeUuids;
 use xen_drbd::core::drbd::{Configured, Replica};
+use xen_drbd::core::placement::Placement;
 use xen_drbd::core::start::claim::{Proof, holds};
-use xen_drbd::core::start::{PeerAnswers, Residence, StartCause, StartFacts, may_start};
+use xen_drbd::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 
 /// The numbers of two data generations; 0 is none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -52,7 +53,7 @@ impl Decisions {
                 cause: StartCause::Boot,
                 domu: &WEB,
                 disks: &*DISKS,
-                residence: Residence::Here,
+                placement: Placement::AT_HOME,
                 copies: vec![],
                 row: None,
                 mark: Ok(None),

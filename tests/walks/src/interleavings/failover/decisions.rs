@@ -9,10 +9,11 @@ use xen_drbd::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPl
 use xen_drbd::core::fleet::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, Testimony};
 use xen_drbd::core::inventory::{Inventory, Reachability};
 use xen_drbd::core::names::HostName;
+use xen_drbd::core::placement::Placement;
 use xen_drbd::core::start;
 use xen_drbd::core::start::StartFacts;
 use xen_drbd::core::start::claim::{Proof, holds, lost_no_peer};
-use xen_drbd::core::start::{PeerAnswers, Residence, StartCause};
+use xen_drbd::core::start::{PeerAnswers, StartCause};
 
 const NAMES: [&str; 3] = ["dom0-alpha", "dom0-beta", "dom0-gamma"];
 
@@ -164,7 +165,7 @@ fn local_facts(here: &Inventory) -> LocalFacts {
             trust_quorum: false,
             dead_peers: &[],
             cause: StartCause::Failover,
-            residence: Residence::Here,
+            placement: Placement::AT_HOME,
             mark: Ok(None),
             answers: &PeerAnswers::default(),
             doubts: &[],

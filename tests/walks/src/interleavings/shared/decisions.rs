@@ -5,8 +5,9 @@ use serde_json::{Value, from_value, json};
 use std::collections::HashMap;
 use std::sync::Mutex;
 use xen_drbd::core::drbd::{Configured, Replica};
+use xen_drbd::core::placement::Placement;
 use xen_drbd::core::snapshot::{DiskSeen, DomuSnapshot};
-use xen_drbd::core::start::{PeerAnswers, Residence, StartCause, StartFacts, may_start};
+use xen_drbd::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 use xen_drbd::core::status_file::{MigrationState, Moment, StatusRow};
 
 /// What one host has said.
@@ -52,7 +53,7 @@ fn decide(cause: StartCause, first: &Round, second: &Round) -> bool {
         cause,
         domu: &WEB,
         disks: &[disk()],
-        residence: Residence::Here,
+        placement: Placement::AT_HOME,
         copies: vec![],
         row: row.as_ref(),
         mark: Ok(None),

@@ -1,0 +1,62 @@
+//! Decides what a standby takes from a list. It keeps whatever the sender does not know of.
+
+use super::list::{DomuList, ListReceipt, ListTransfer, ListedDomu};
+use crate::core::names::DomuName;
+
+/// The list to store, and what the sender is told.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Accepted {
+    pub list: DomuList,
+    pub receipt: ListReceipt,
+}
+
+/// Merges a list into the one that the same host had sent before. `refused`: the domUs whose
+/// configs are not taken. `denied`: those of them that the sender may not describe.
+pub(crate) fn accept(
+    stored: &DomuList,
+    transfer: &ListTransfer,
+    denied: &[DomuName],
+    refused: Vec<(DomuName, String)>,
+) -> Accepted {
+    let mut list = stored.clone();
+    let mut receipt = ListReceipt::default();
+    list.is_kept_current = transfer.list.is_kept_current;
+    for (domu, new) in transfer.list.all_kept() {
+        let old = stored.kept(domu);
+        if old.is_none() && denied.contains(domu) {
+            continue;
+        }
+        let mut new = new.clone();
+        if refused.iter().any(|(name, _)| name == domu) {
+            // The disks in use still count: they keep a failover from booting the old config.
+            new.config = old.and_then(|old| old.config.clone());
+        } else if let Some(old) = old
+            && is_rolled_back(old, &new)
+            && !transfer.confirmed.contains(domu)
+        {
+            new.config.clone_from(&old.config);
+            new.resources.clone_from(&old.resources);
+            receipt.newer.push(domu.clone());
+        }
+        list.domus.insert(domu.clone(), new);
+    }
+    for domu in &transfer.gone {
+        if let Some(listed) = list.domus.get_mut(domu) {
+            listed.is_removed = true;
+        }
+    }
+    for (domu, listed) in list.all_kept() {
+        if listed.config.is_some() && transfer.list.kept(domu).is_none() {
+            receipt.unmentioned.push(domu.clone());
+        }
+    }
+    receipt.refused = refused;
+    Accepted { list, receipt }
+}
+
+fn is_rolled_back(old: &ListedDomu, new: &ListedDomu) -> bool {
+    match (&old.config, &new.config) {
+        (Some(old), Some(new)) => !new.follows(old),
+        _ => false,
+    }
+}

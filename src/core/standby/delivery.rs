@@ -1,0 +1,151 @@
+//! Decides when a host sends its list to a standby, and what `status` says if that has failed.
+
+use super::list::{DomuList, ListReceipt};
+use crate::core::command::OwnCommand;
+use crate::core::inventory::HostProblem;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, join};
+use crate::core::status_file::Moment;
+use crate::msg;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// After so many seconds the timer sends an unchanged list again: the standby may have lost it.
+const RESEND_AFTER: u64 = 15 * 60;
+
+/// Why the lists are sent.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum SyncCause {
+    /// `check --sync-only`, which runs every minute.
+    Timer,
+    /// A command may have changed the list.
+    Command,
+    /// `check --sync`: the operator confirms the configs of these domUs.
+    Operator {
+        domus: Vec<DomuName>,
+        peer: Option<HostName>,
+    },
+}
+
+/// This host's own list, and what each standby has of it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct OwnList {
+    pub list: DomuList,
+    pub deliveries: BTreeMap<HostName, Delivery>,
+    /// The hosts that have ever taken the list.
+    pub takers: BTreeSet<HostName>,
+}
+
+/// The last attempt to send the list to one host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Delivery {
+    /// The digest of what was sent.
+    pub digest: String,
+    pub at: Moment,
+    pub result: DeliveryResult,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum DeliveryResult {
+    Received(ListReceipt),
+    /// The host has an older release, or `xm`.
+    TakesNoList,
+    Failed(String),
+    /// A host that only drbd.conf names has never answered. It need not have a key or this program.
+    NoStandby,
+}
+
+/// Whether the list with this digest has to be sent now.
+pub(crate) fn is_due(
+    last: Option<&Delivery>,
+    digest: &str,
+    cause: &SyncCause,
+    now: Moment,
+) -> bool {
+    let Some(last) = last.filter(|last| last.digest == digest) else {
+        return true;
+    };
+    let is_complete = match &last.result {
+        DeliveryResult::Received(receipt) => *receipt == ListReceipt::default(),
+        DeliveryResult::TakesNoList | DeliveryResult::NoStandby => true,
+        DeliveryResult::Failed(_) => false,
+    };
+    match cause {
+        SyncCause::Operator { .. } => true,
+        SyncCause::Command => !is_complete,
+        SyncCause::Timer => !is_complete || now.0.abs_diff(last.at.0) >= RESEND_AFTER,
+    }
+}
+
+impl OwnList {
+    /// What the standbys lack.
+    pub(crate) fn problems(&self) -> Vec<HostProblem> {
+        let mut problems = Vec::new();
+        for (host, delivery) in &self.deliveries {
+            match &delivery.result {
+                DeliveryResult::Received(receipt) => add_problems(&mut problems, host, receipt),
+                DeliveryResult::Failed(why) => {
+                    let what = msg!("cannot send the list of domUs to {}: {}", host, why);
+                    problems.push(HostProblem {
+                        condition: Some(msg!("{} is reachable again", host)),
+                        ..problem(what, Some(OwnCommand::Sync))
+                    });
+                }
+                DeliveryResult::TakesNoList | DeliveryResult::NoStandby => {}
+            }
+        }
+        problems
+    }
+
+    /// Whether an entry names the host, or it has taken the list before.
+    pub(crate) fn is_standby(&self, host: &HostName) -> bool {
+        let entries = self.list.all_kept().flat_map(|(_, listed)| &listed.entry);
+        let mut hosts = entries.flat_map(|entry| &entry.hosts);
+        self.takers.contains(host) || hosts.any(|listed| listed.same_host(host))
+    }
+}
+
+/// The problem of a timer that cannot even derive or save the list.
+pub(crate) fn timer_problem(why: &str) -> HostProblem {
+    let what = msg!("cannot send the list of domUs: {}", why);
+    HostProblem {
+        condition: Some(msg!("that is resolved")),
+        ..problem(what, Some(OwnCommand::Sync))
+    }
+}
+
+fn add_problems(problems: &mut Vec<HostProblem>, host: &HostName, receipt: &ListReceipt) {
+    if !receipt.unmentioned.is_empty() {
+        let domus = join(&receipt.unmentioned, ", ");
+        let what = msg!(
+            "{} has domUs of this host that are missing here: {}",
+            host,
+            domus
+        );
+        problems.push(problem(what, Some(OwnCommand::Init)));
+    }
+    for domu in &receipt.newer {
+        let what = msg!(
+            "{} has a newer config of {}, as after a restore of this host",
+            host,
+            domu
+        );
+        problems.push(problem(what, Some(OwnCommand::Init)));
+    }
+    for (domu, why) in &receipt.refused {
+        let what = msg!("{} cannot take over {}: {}", host, domu, why);
+        problems.push(problem(what, None));
+    }
+}
+
+fn problem(what: Message, fix: Option<OwnCommand<'_>>) -> HostProblem {
+    HostProblem {
+        resource: None,
+        what,
+        fix: fix.map(|command| command.to_string()),
+        condition: None,
+        is_critical: false,
+    }
+}

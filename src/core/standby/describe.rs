@@ -1,0 +1,173 @@
+//! Derives what a host's own list says of a domU, from what the host shows and what the list said
+//! before. What cannot be read stays as it was.
+
+use super::list::{ConfigVersion, ListedDomu, ListedEntry};
+use crate::core::lifecycle::notes::StopMark;
+use crate::core::names::ResourceName;
+use crate::core::placement::{AtBoot, Placement, Stay};
+
+/// What this host shows of a domU.
+#[derive(Debug, Clone)]
+pub(crate) struct ListFacts {
+    pub placement: Placement,
+    pub entry: Reading<ListedEntry>,
+    pub config: Reading<ConfigFile>,
+    pub presence: Presence,
+    pub mark: Option<StopMark>,
+    /// The list of another host has an entry for it.
+    pub has_other_home: bool,
+    /// The list of another host has it, with or without an entry.
+    pub is_listed_elsewhere: bool,
+}
+
+/// The result of looking for something in the operator's files.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Reading<T> {
+    Found(T),
+    Missing,
+    Unreadable,
+}
+
+/// The config from which a domU would start here.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ConfigFile {
+    pub digest: String,
+    pub resources: Vec<ResourceName>,
+    /// A peer has sent it.
+    pub is_copy: bool,
+}
+
+/// Where a domU is, as far as this host can tell alone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Presence {
+    /// It has a domain here with these DRBD resources. `None`: its disks could not be read.
+    Here(Option<Vec<ResourceName>>),
+    /// Another host is Primary for it.
+    UsedElsewhere,
+    NotSeen,
+}
+
+/// The new record of a domU; `None` if the list has nothing to say about it.
+pub(crate) fn describe(previous: Option<&ListedDomu>, facts: &ListFacts) -> Option<ListedDomu> {
+    if facts.placement.stay == Stay::Visitor && !facts.placement.is_taken_over {
+        return visitor(previous, facts).or_else(|| previous.map(removed));
+    }
+    let kept = previous.filter(|listed| !listed.is_removed && !listed.is_visitor);
+    let entry = match &facts.entry {
+        Reading::Found(entry) => Some(entry.clone()),
+        Reading::Missing => None,
+        Reading::Unreadable => kept.and_then(|listed| listed.entry.clone()),
+    };
+    let entry = entry.filter(|_| facts.placement.stay != Stay::Visitor);
+    let mut listed = ListedDomu {
+        entry,
+        in_use: disks_in_use(kept, facts),
+        mark: facts.mark.clone(),
+        is_visitor: false,
+        is_removed: false,
+        ..previous.cloned().unwrap_or_default()
+    };
+    update_config(&mut listed, facts);
+    if listed.resources.is_empty() || !is_kept_here(kept.is_some(), &listed, facts) {
+        return previous.map(removed);
+    }
+    listed.should_run = listed.starts_at_boot
+        || matches!(facts.presence, Presence::Here(_))
+        || facts.placement.stay == Stay::Away
+        || facts.presence == Presence::UsedElsewhere && listed.entry.is_some();
+    Some(listed)
+}
+
+fn removed(listed: &ListedDomu) -> ListedDomu {
+    ListedDomu {
+        is_removed: true,
+        ..listed.clone()
+    }
+}
+
+/// The record of a visitor that runs here. Its home lists all but the disks that it uses now.
+fn visitor(previous: Option<&ListedDomu>, facts: &ListFacts) -> Option<ListedDomu> {
+    let Presence::Here(resources) = &facts.presence else {
+        return None;
+    };
+    let known = previous.filter(|listed| listed.is_visitor && !listed.is_removed);
+    let in_use = resources.as_ref().or(known.map(|listed| &listed.in_use))?;
+    (!in_use.is_empty()).then(|| ListedDomu {
+        should_run: true,
+        resources: in_use.clone(),
+        in_use: in_use.clone(),
+        is_visitor: true,
+        ..ListedDomu::default()
+    })
+}
+
+fn disks_in_use(kept: Option<&ListedDomu>, facts: &ListFacts) -> Vec<ResourceName> {
+    match &facts.presence {
+        Presence::Here(Some(resources)) => resources.clone(),
+        // It may get other disks there.
+        Presence::UsedElsewhere => Vec::new(),
+        Presence::NotSeen if facts.placement.stay == Stay::Away => Vec::new(),
+        Presence::Here(None) | Presence::NotSeen => {
+            kept.map(|listed| listed.in_use.clone()).unwrap_or_default()
+        }
+    }
+}
+
+/// `listed` has the previous config, and the disks that are in use now.
+fn update_config(listed: &mut ListedDomu, facts: &ListFacts) {
+    let Reading::Found(config) = &facts.config else {
+        if listed.resources.is_empty() {
+            listed.resources.clone_from(&listed.in_use);
+        }
+        listed.starts_at_boot &= facts.config == Reading::Unreadable;
+        return;
+    };
+    if let Some(file) = &facts.placement.file {
+        listed.file.clone_from(file);
+    }
+    listed.starts_at_boot = facts.placement.at_boot == AtBoot::Yes;
+    if may_be_cut_short(config, listed, &facts.presence) {
+        return;
+    }
+    listed.resources.clone_from(&config.resources);
+    // A host that runs the domU for its home must not spread a config of its own.
+    let is_passed_on = match (listed.entry.is_some(), config.is_copy) {
+        (true, false) => true,
+        (true, true) | (false, false) => !facts.has_other_home,
+        (false, true) => false,
+    };
+    let version = ConfigVersion::after(listed.config.as_ref(), &config.digest);
+    listed.config = is_passed_on.then_some(version);
+}
+
+/// The file has only some of the disks that it had, or none, and no start has confirmed that.
+fn may_be_cut_short(config: &ConfigFile, listed: &ListedDomu, presence: &Presence) -> bool {
+    if config.resources.is_empty() {
+        return *presence != Presence::Here(Some(Vec::new()));
+    }
+    let has_no_new_disk = config.resources.iter().all(|it| listed.in_use.contains(it));
+    let is_dropped =
+        |name: &ResourceName| listed.resources.contains(name) && !config.resources.contains(name);
+    has_no_new_disk && listed.in_use.iter().any(is_dropped)
+}
+
+fn is_kept_here(was_kept: bool, listed: &ListedDomu, facts: &ListFacts) -> bool {
+    let (has_config, has_own_file) = match &facts.config {
+        Reading::Found(config) => (true, !config.is_copy),
+        Reading::Unreadable => (true, true),
+        Reading::Missing => (false, false),
+    };
+    if facts.placement.is_taken_over && has_config {
+        return true;
+    }
+    match (facts.placement.stay, &facts.presence) {
+        (Stay::Visitor | Stay::PassedOn, _) => false,
+        (Stay::Away, _) | (_, Presence::Here(_)) => true,
+        _ if !has_config => false,
+        _ if was_kept => listed.entry.is_some() || has_own_file && !facts.has_other_home,
+        // The table of a standby can have an entry, too, to forward a visitor.
+        (_, Presence::UsedElsewhere) => false,
+        _ if listed.entry.is_some() => has_own_file && !facts.has_other_home,
+        _ => listed.starts_at_boot && !facts.is_listed_elsewhere,
+    }
+}

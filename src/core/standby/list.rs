@@ -1,0 +1,153 @@
+//! The contents of a list of domUs. The names of the fields are those of the protocol and the files.
+
+use crate::core::domu_config::{BOOT_FOLDER, is_config_file_name};
+use crate::core::lifecycle::notes::StopMark;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The longest list that a standby reads, with its configs, in bytes.
+pub(crate) const LONGEST_LIST: usize = 8 * 1024 * 1024;
+
+/// The domUs that one host keeps: those whose home it is, and those that it runs for another.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DomuList {
+    pub domus: BTreeMap<DomuName, ListedDomu>,
+    /// The host looks for changes every minute. Otherwise it may have started a domU long after it
+    /// sent the list.
+    #[serde(default)]
+    pub is_kept_current: bool,
+}
+
+/// One domU in a [`DomuList`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ListedDomu {
+    /// Its entry in the table. A host that has one is its home.
+    pub entry: Option<ListedEntry>,
+    /// The name of its config file, which gives the start order.
+    pub file: String,
+    pub starts_at_boot: bool,
+    /// It runs, is away, or starts at boot. A `stop` is in `mark`.
+    pub should_run: bool,
+    /// `None`: the host has no config to pass on.
+    pub config: Option<ConfigVersion>,
+    /// The DRBD resources in its config, shared ones included.
+    pub resources: Vec<ResourceName>,
+    /// The DRBD resources that it used when it last ran there; none if it has run elsewhere since.
+    pub in_use: Vec<ResourceName>,
+    pub mark: Option<StopMark>,
+    /// The domU only visits the host, which lists it for the disks in use.
+    pub is_visitor: bool,
+    /// The host no longer keeps it. Only such a record removes a domU from a standby, so a host
+    /// that has lost its files removes nothing.
+    pub is_removed: bool,
+}
+
+/// An entry of the table, without the name of the domU.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListedEntry {
+    pub hosts: Vec<HostName>,
+    pub options: Vec<String>,
+}
+
+/// One text of a config, and the texts that it has replaced.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConfigVersion {
+    /// SHA-256 in hex.
+    pub digest: String,
+    /// The beginnings of earlier digests, the newest last. A host that was restored from a backup
+    /// does not know the later ones, and so cannot replace them.
+    #[serde(default)]
+    pub replaces: Vec<String>,
+}
+
+/// The texts of configs in hex, by their digests.
+pub type ConfigTexts = BTreeMap<String, String>;
+
+/// A list on its way to a standby, or back to a host that has lost its files.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ListTransfer {
+    pub list: DomuList,
+    pub configs: ConfigTexts,
+    /// The domUs that were removed, or that are no longer shared with this standby.
+    pub gone: Vec<DomuName>,
+    /// The domUs for which an operator has said that the sender's config is the right one.
+    pub confirmed: Vec<DomuName>,
+}
+
+/// What a standby has not taken from a list.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ListReceipt {
+    /// The domUs of which it has a config that the sender does not know.
+    pub newer: Vec<DomuName>,
+    /// The domUs of earlier lists that this one does not mention.
+    pub unmentioned: Vec<DomuName>,
+    /// The domUs that it has refused, each with the reason.
+    pub refused: Vec<(DomuName, String)>,
+}
+
+/// The lists that the other hosts have sent.
+pub type ReceivedLists = BTreeMap<HostName, DomuList>;
+
+/// How many replaced configs are remembered. A standby that has missed more asks the operator.
+const REMEMBERED_CONFIGS: usize = 50;
+
+/// Enough digits of a digest to tell the configs of one domU apart.
+const SHORT_DIGEST: usize = 16;
+
+impl ConfigVersion {
+    /// The version with this digest that follows `previous`.
+    pub(crate) fn after(previous: Option<&ConfigVersion>, digest: &str) -> ConfigVersion {
+        let mut replaces = Vec::new();
+        if let Some(previous) = previous {
+            replaces.clone_from(&previous.replaces);
+            if previous.digest != digest {
+                replaces.push(previous.digest.chars().take(SHORT_DIGEST).collect());
+            }
+        }
+        replaces.drain(..replaces.len().saturating_sub(REMEMBERED_CONFIGS));
+        ConfigVersion {
+            digest: digest.to_string(),
+            replaces,
+        }
+    }
+
+    /// Whether this is the same version as `other`, or a later one.
+    pub(crate) fn follows(&self, other: &ConfigVersion) -> bool {
+        let is_other = |short: &String| other.digest.get(..SHORT_DIGEST) == Some(short);
+        self.digest == other.digest || self.replaces.iter().any(is_other)
+    }
+}
+
+impl DomuList {
+    /// The domU, unless it was removed.
+    pub(crate) fn kept(&self, domu: &DomuName) -> Option<&ListedDomu> {
+        self.domus.get(domu).filter(|listed| !listed.is_removed)
+    }
+
+    pub(crate) fn all_kept(&self) -> impl Iterator<Item = (&DomuName, &ListedDomu)> {
+        self.domus.iter().filter(|(_, listed)| !listed.is_removed)
+    }
+
+    /// Whether the host of this list is the domU's home.
+    pub(crate) fn has_entry(&self, domu: &DomuName) -> bool {
+        self.kept(domu).is_some_and(|listed| listed.entry.is_some())
+    }
+}
+
+impl ListedDomu {
+    /// Where its config belongs at its home. The file's name comes from a peer, so outside the boot
+    /// folder it is not used: `/etc/xen` has other files, too.
+    pub(crate) fn home_path(&self, domu: &DomuName) -> String {
+        if !self.starts_at_boot {
+            format!("/etc/xen/{domu}.cfg")
+        } else if is_config_file_name(&self.file) && !self.file.contains('=') {
+            format!("{BOOT_FOLDER}/{}", self.file)
+        } else {
+            format!("{BOOT_FOLDER}/{domu}.cfg")
+        }
+    }
+}

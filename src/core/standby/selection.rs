@@ -1,0 +1,139 @@
+//! Decides from the lists whether `failover ALL` starts a domU that no living host claims.
+
+use super::list::{ListedDomu, ReceivedLists};
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::msg;
+
+/// What the lists say about a domU that is down.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Selection {
+    /// A dead host would have started it.
+    Start,
+    /// No list tells, so the config here has to do.
+    Guess,
+    Skip(SkipReason),
+}
+
+/// Why a domU is not started unless the operator names it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SkipReason {
+    /// It was not running on that host, and does not start at boot.
+    NotRunning(HostName),
+    Removed(HostName),
+    /// Its disks are those of another domU, as with a rescue system or an old name.
+    DisksOf(DomuName),
+    /// That host has never listed it. It may have been started in its last minute.
+    Unlisted(HostName),
+    /// It last ran on these disks, which the config here does not have.
+    OtherDisks(Vec<ResourceName>),
+}
+
+/// A domU that is down, on the host that could start it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SelectionFacts<'a> {
+    pub domu: &'a DomuName,
+    /// All DRBD resources in its config here.
+    pub resources: &'a [ResourceName],
+    /// The resources that only this domU may use.
+    pub own_resources: &'a [ResourceName],
+    pub lists: &'a ReceivedLists,
+    /// The hosts with its disks that have not answered.
+    pub absent: &'a [HostName],
+}
+
+pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
+    let mut lists: Vec<_> = facts.lists.iter().collect();
+    lists.retain(|(host, _)| has_host(facts.absent, host));
+    let mut kept = Vec::new();
+    for (host, list) in &lists {
+        kept.extend(list.kept(facts.domu).map(|listed| (*host, *list, listed)));
+    }
+    // A host that has run the domU for its home knows more than the home.
+    kept.sort_by_key(|(_, _, listed)| (!listed.should_run, listed.entry.is_some()));
+    if let Some((host, list, listed)) = kept.first() {
+        let mut missing = Vec::new();
+        // While a domU is away, only its host knows the disks in use.
+        if let Some((_, _, last)) = kept.iter().find(|(_, _, it)| !it.in_use.is_empty()) {
+            missing = missing_disks(last, facts.resources);
+        }
+        return if !listed.should_run && list.is_kept_current {
+            Selection::Skip(SkipReason::NotRunning((*host).clone()))
+        } else if !missing.is_empty() {
+            Selection::Skip(SkipReason::OtherDisks(missing))
+        } else if listed.should_run {
+            Selection::Start
+        } else {
+            Selection::Guess
+        };
+    }
+    for (other, listed) in lists.iter().flat_map(|(_, list)| list.all_kept()) {
+        let uses = |name| listed.resources.contains(name) || listed.in_use.contains(name);
+        if listed.should_run && facts.own_resources.iter().any(uses) {
+            return Selection::Skip(SkipReason::DisksOf(other.clone()));
+        }
+    }
+    // A host without a list may have run it.
+    let has_list = |absent: &HostName| lists.iter().any(|(host, _)| host.same_host(absent));
+    if !facts.absent.iter().all(has_list) {
+        return Selection::Guess;
+    }
+    if let Some((host, _)) = lists
+        .iter()
+        .find(|(_, it)| it.domus.contains_key(facts.domu))
+    {
+        return Selection::Skip(SkipReason::Removed((*host).clone()));
+    }
+    match lists.first() {
+        Some((host, _)) if lists.iter().all(|(_, list)| list.is_kept_current) => {
+            Selection::Skip(SkipReason::Unlisted((*host).clone()))
+        }
+        _ => Selection::Guess,
+    }
+}
+
+/// The disks last in use that a config with these resources lacks. One that was only attached by
+/// hand does not count: its home would boot without it, too.
+pub(crate) fn missing_disks(listed: &ListedDomu, resources: &[ResourceName]) -> Vec<ResourceName> {
+    let has_another = resources.iter().any(|name| !listed.in_use.contains(name));
+    let mut missing = listed.in_use.clone();
+    missing.retain(|name| {
+        let is_configured = !listed.is_visitor && listed.resources.contains(name);
+        !resources.contains(name) && (has_another || is_configured)
+    });
+    missing
+}
+
+/// The key by which domUs are started: as at the boot of their home, and then the others.
+/// `local_file`: the name of the config file here.
+pub(crate) fn start_order<'a>(
+    lists: &'a ReceivedLists,
+    domu: &DomuName,
+    local_file: &'a str,
+) -> (bool, &'a str) {
+    let kept = lists.values().filter_map(|list| list.kept(domu));
+    match kept.max_by_key(|listed| listed.entry.is_some()) {
+        Some(listed) => (!listed.starts_at_boot, &listed.file),
+        None => (false, local_file),
+    }
+}
+
+impl SkipReason {
+    /// Whether the domU may have been running when its host died.
+    pub(crate) fn may_be_missed(&self) -> bool {
+        matches!(self, SkipReason::Unlisted(_) | SkipReason::OtherDisks(_))
+    }
+
+    pub(crate) fn in_words(&self) -> Message {
+        match self {
+            SkipReason::NotRunning(host) => msg!("it was not running on {}", host),
+            SkipReason::Removed(host) => msg!("it was removed from {}", host),
+            SkipReason::DisksOf(domu) => msg!("its disks are those of {}", domu),
+            SkipReason::Unlisted(host) => msg!("it is not among the domUs of {}", host),
+            SkipReason::OtherDisks(disks) => msg!(
+                "it last ran on DRBD {}, which its config here lacks",
+                join(disks, ", ")
+            ),
+        }
+    }
+}

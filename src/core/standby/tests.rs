@@ -1,0 +1,220 @@
+use super::accept::accept;
+use super::delivery::{Delivery, DeliveryResult, SyncCause, is_due};
+use super::describe::{ConfigFile, ListFacts, Presence, Reading, describe};
+use super::list::{ConfigVersion, DomuList, ListReceipt, ListTransfer, ListedDomu, ListedEntry};
+use super::selection::missing_disks;
+use crate::core::names::{DomuName, ResourceName};
+use crate::core::placement::{Placement, Stay};
+use crate::core::status_file::Moment;
+
+fn web() -> DomuName {
+    "web".parse().unwrap()
+}
+
+fn resources(names: &[&str]) -> Vec<ResourceName> {
+    names.iter().map(|name| name.parse().unwrap()).collect()
+}
+
+fn config(digit: char, disks: &[&str]) -> Reading<ConfigFile> {
+    Reading::Found(ConfigFile {
+        digest: digit.to_string().repeat(64),
+        resources: resources(disks),
+        is_copy: false,
+    })
+}
+
+/// web runs at its home on r0 and r1.
+fn running() -> ListFacts {
+    ListFacts {
+        placement: Placement::AT_HOME,
+        entry: Reading::Found(ListedEntry {
+            hosts: vec!["beta".parse().unwrap()],
+            options: vec![],
+        }),
+        config: config('1', &["r0", "r1"]),
+        presence: Presence::Here(Some(resources(&["r0", "r1"]))),
+        mark: None,
+        has_other_home: false,
+        is_listed_elsewhere: false,
+    }
+}
+
+fn after(previous: &ListedDomu, change: impl FnOnce(&mut ListFacts)) -> ListedDomu {
+    let mut facts = running();
+    change(&mut facts);
+    describe(Some(previous), &facts).unwrap()
+}
+
+fn list_of(listed: &ListedDomu) -> DomuList {
+    DomuList {
+        domus: [(web(), listed.clone())].into(),
+        is_kept_current: true,
+    }
+}
+
+fn transfer_of(listed: &ListedDomu) -> ListTransfer {
+    ListTransfer {
+        list: list_of(listed),
+        ..ListTransfer::default()
+    }
+}
+
+#[test]
+fn what_cannot_be_read_stays_as_it_was() {
+    let first = describe(None, &running()).unwrap();
+    assert_eq!(after(&first, |it| it.config = Reading::Unreadable), first);
+    assert_eq!(after(&first, |it| it.entry = Reading::Unreadable), first);
+    assert_eq!(
+        after(&first, |it| it.presence = Presence::Here(None)),
+        first
+    );
+}
+
+#[test]
+fn a_config_that_is_cut_short_does_not_replace_the_whole_one() {
+    let first = describe(None, &running()).unwrap();
+    assert_eq!(after(&first, |it| it.config = config('2', &[])), first);
+    assert_eq!(after(&first, |it| it.config = config('2', &["r0"])), first);
+    assert_eq!(after(&first, |it| it.config = Reading::Missing), first);
+    let restarted = after(&first, |it| {
+        it.config = config('2', &["r0"]);
+        it.presence = Presence::Here(Some(resources(&["r0"])));
+    });
+    assert_eq!(restarted.resources, resources(&["r0"]));
+}
+
+#[test]
+fn a_domu_is_removed_when_it_has_neither_a_config_nor_a_domain() {
+    let first = describe(None, &running()).unwrap();
+    let stopped = after(&first, |it| it.presence = Presence::NotSeen);
+    assert!(!stopped.is_removed && !stopped.should_run);
+    assert_eq!(stopped.in_use, first.in_use);
+    let removed = after(&stopped, |it| {
+        it.presence = Presence::NotSeen;
+        it.config = Reading::Missing;
+    });
+    assert!(removed.is_removed);
+    assert_eq!(after(&removed, |_| ()), first);
+}
+
+#[test]
+fn a_domu_that_is_away_has_its_config_from_its_home_and_its_disks_from_its_host() {
+    let first = describe(None, &running()).unwrap();
+    let away = after(&first, |it| {
+        it.placement.stay = Stay::Away;
+        it.presence = Presence::UsedElsewhere;
+    });
+    assert!(away.should_run && away.in_use.is_empty());
+    let mut visitor = running();
+    visitor.placement.stay = Stay::Visitor;
+    let visiting = describe(None, &visitor).unwrap();
+    assert_eq!(visiting.in_use, first.in_use);
+    assert_eq!((&visiting.entry, &visiting.config), (&None, &None));
+    let gone_home = after(&visiting, |it| it.presence = Presence::UsedElsewhere);
+    assert!(gone_home.is_removed);
+}
+
+#[test]
+fn an_entry_that_forwards_a_visitor_lists_nothing() {
+    let mut facts = running();
+    facts.presence = Presence::UsedElsewhere;
+    assert_eq!(describe(None, &facts), None);
+    facts.presence = Presence::NotSeen;
+    facts.has_other_home = true;
+    assert_eq!(describe(None, &facts), None);
+}
+
+#[test]
+fn an_edit_replaces_a_config_and_a_restore_does_not() {
+    let first = describe(None, &running()).unwrap();
+    let second = after(&first, |it| it.config = config('2', &["r0", "r1"]));
+    let undone = after(&second, |_| ());
+    let take = |stored, sent| accept(&list_of(stored), &transfer_of(sent), &[], vec![]);
+    assert_eq!(take(&first, &second).list, list_of(&second));
+    assert_eq!(take(&second, &undone).list, list_of(&undone));
+
+    let restored = take(&second, &first);
+    assert_eq!(restored.list, list_of(&second));
+    assert_eq!(restored.receipt.newer, [web()]);
+    let confirmed = ListTransfer {
+        confirmed: vec![web()],
+        ..transfer_of(&first)
+    };
+    assert_eq!(
+        accept(&list_of(&second), &confirmed, &[], vec![]).list,
+        list_of(&first)
+    );
+}
+
+#[test]
+fn only_a_domu_that_is_named_as_gone_is_removed() {
+    let stored = list_of(&describe(None, &running()).unwrap());
+    let blank = accept(&stored, &ListTransfer::default(), &[], vec![]);
+    assert_eq!(blank.list.domus, stored.domus);
+    assert_eq!(blank.receipt.unmentioned, [web()]);
+    let gone = ListTransfer {
+        gone: vec![web()],
+        ..ListTransfer::default()
+    };
+    let accepted = accept(&stored, &gone, &[], vec![]);
+    assert_eq!(accepted.list.kept(&web()), None);
+    assert_eq!(accepted.receipt, ListReceipt::default());
+}
+
+#[test]
+fn the_replaced_configs_do_not_grow_without_end() {
+    let digest = |number: u32| format!("{number:016x}").repeat(4);
+    let mut version = ConfigVersion::after(None, &digest(0));
+    for number in 1..=200 {
+        version = ConfigVersion::after(Some(&version), &digest(number));
+    }
+    assert!(version.follows(&ConfigVersion::after(None, &digest(150))));
+    assert!(!version.follows(&ConfigVersion::after(None, &digest(149))));
+}
+
+#[test]
+fn a_disk_that_was_only_attached_by_hand_is_not_missed() {
+    let listed = ListedDomu {
+        resources: resources(&["r0", "r1"]),
+        in_use: resources(&["r0", "r1", "by-hand"]),
+        ..ListedDomu::default()
+    };
+    assert_eq!(
+        missing_disks(&listed, &resources(&["r0", "r1"])),
+        resources(&[])
+    );
+    assert_eq!(
+        missing_disks(&listed, &resources(&["r0"])),
+        resources(&["r1"])
+    );
+}
+
+#[test]
+fn an_unchanged_list_is_sent_again_only_by_the_timer_and_whichever_way_the_clock_moves() {
+    let last = Delivery {
+        digest: "a".to_string(),
+        at: Moment(10_000),
+        result: DeliveryResult::Received(ListReceipt::default()),
+    };
+    let due = |digest, cause, now| is_due(Some(&last), digest, &cause, Moment(now));
+    assert!(!due("a", SyncCause::Timer, 10_060));
+    assert!(due("b", SyncCause::Timer, 10_060));
+    assert!(due("a", SyncCause::Timer, 11_000));
+    assert!(due("a", SyncCause::Timer, 9_000));
+    assert!(!due("a", SyncCause::Command, 99_000));
+}
+
+#[test]
+fn the_file_name_of_a_peer_cannot_leave_the_boot_folder() {
+    let path = |file: &str, starts_at_boot| {
+        let listed = ListedDomu {
+            file: file.to_string(),
+            starts_at_boot,
+            ..ListedDomu::default()
+        };
+        listed.home_path(&web())
+    };
+    assert_eq!(path("10-web.cfg", true), "/etc/xen/drbd-auto/10-web.cfg");
+    assert_eq!(path("../../cron.d/x", true), "/etc/xen/drbd-auto/web.cfg");
+    assert_eq!(path("xl.conf", false), "/etc/xen/web.cfg");
+}

@@ -1,0 +1,53 @@
+//! Whether a domU is still visiting this host, if only that makes it start at boot here.
+//!
+//! While this host was down, the domU may have been failed over, and since then stopped, removed or
+//! given other disks. DRBD shows none of that.
+
+use crate::core::placement::AtBoot;
+use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
+use crate::core::start::{Decision, LeftAlone, StartFacts};
+use crate::core::status_file::MigrationState;
+use crate::msg;
+
+pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
+    if facts.placement.at_boot != AtBoot::IfStillVisiting
+        || !facts.cause.heeds_stop()
+        || !facts.answers.were_asked
+    {
+        return None;
+    }
+    let row = facts.row?;
+    let home = row.home.as_ref().unwrap_or(&row.host);
+    let mut answers = facts.answers.seen.iter();
+    let Some(at_home) = answers.find(|there| there.host.same_host(home)) else {
+        return Some(Decision::wait(msg!("its home {} does not answer", home)));
+    };
+    let why = if !is_away_here(facts, at_home) {
+        msg!("its home {} does not have it as visiting here", home)
+    } else if !may_start_at_boot(at_home) {
+        msg!("its home {} does not start it at boot", home)
+    } else {
+        return None;
+    };
+    Some(Decision::Ignored(LeftAlone {
+        evidence: why.into(),
+        well: true,
+        stopped: true,
+    }))
+}
+
+/// Whether the domU is away from its home, and no other host that has answered keeps it.
+fn is_away_here(facts: &StartFacts<'_>, home: &DomuSnapshot) -> bool {
+    let has_state =
+        |there: &DomuSnapshot, state| there.row.as_ref().is_some_and(|it| it.state == state);
+    let mut others = facts.answers.seen.iter();
+    has_state(home, MigrationState::Away)
+        && !others
+            .any(|there| has_state(there, MigrationState::Visiting) || there.takeover().is_some())
+}
+
+/// A new home has only a copy of the config, and its list has told the rest.
+fn may_start_at_boot(home: &DomuSnapshot) -> bool {
+    let is_for_boot = |config: &ConfigSeen| config.is_for_boot() || config.is_copy();
+    home.config.found().is_some_and(is_for_boot)
+}

@@ -1,0 +1,81 @@
+//! What a failover says about the lists of domUs that the dead hosts had sent.
+
+use crate::cli::xen_migrate::FailoverArgs;
+use crate::core::fleet::{Domu, DomuOnHost, Fleet, Orphans};
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, has_host, join};
+use crate::core::standby::selection::{Selection, SkipReason, start_order};
+use crate::host::context::Context;
+use crate::msg;
+use std::collections::{BTreeSet, HashMap};
+
+/// Sorts domUs as the boot of their home would, or else by their config files on this host.
+pub(super) fn sort_as_at_boot(domus: &mut [DomuName], fleet: &Fleet) {
+    let mut files = HashMap::new();
+    for config in &fleet.here.configs {
+        files.insert(&config.domu, config.path.rsplit('/').next());
+    }
+    domus.sort_by_key(|domu| {
+        let file = files.get(domu).copied().flatten().unwrap_or_default();
+        start_order(&fleet.here.lists, domu, file)
+    });
+}
+
+/// The warning for those of the `ready` domUs that no list vouches for.
+pub(super) fn guess_warning(
+    orphans: &Orphans,
+    ready: &[DomuName],
+    dead: &[HostName],
+) -> Option<Message> {
+    let mut guessed = ready.to_vec();
+    guessed.retain(|domu| orphans.guessed.contains(domu));
+    (!guessed.is_empty()).then(|| {
+        msg!(
+            "No current list of {} has these, so they are a guess: {}",
+            join(dead, ", "),
+            join(guessed, ", ")
+        )
+    })
+}
+
+/// The warning for a failover by name, which starts the domU all the same.
+pub(super) fn other_disks_warning(domu: &Domu<'_>) -> Option<Message> {
+    match domu.selection(None) {
+        Selection::Skip(reason @ SkipReason::OtherDisks(_)) if !domu.is_taken_over() => {
+            Some(msg!("WARNING: {}: {}", domu.name, reason.in_words()))
+        }
+        _ => None,
+    }
+}
+
+/// Names the domUs of the dead hosts for which no host has a config. Returns whether there is one.
+pub(super) fn tell_without_config(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    fleet: &Fleet,
+    dead: &[HostName],
+) -> bool {
+    let mut wanted = BTreeSet::new();
+    for (host, list) in &fleet.here.lists {
+        let running = list.all_kept().filter(|(_, listed)| listed.should_run);
+        wanted.extend(
+            running
+                .map(|(domu, _)| domu)
+                .filter(|_| has_host(dead, host)),
+        );
+    }
+    wanted.retain(|domu| !args.except.contains(domu));
+    let mut is_any = false;
+    for domu in fleet.named(wanted) {
+        if !domu.hosts.iter().any(DomuOnHost::has_any_part) && !domu.is_kept_off() {
+            let why = msg!("no config for it on this host");
+            context.err(msg!(
+                "{} may be down, and cannot be started: {}",
+                domu.name,
+                why
+            ));
+            is_any = true;
+        }
+    }
+    is_any
+}

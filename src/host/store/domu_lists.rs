@@ -1,0 +1,175 @@
+//! The lists of domUs on this host: its own, and those that other hosts have sent.
+//!
+//! A file that cannot be read counts as missing. The next sync writes it again, and until then a
+//! failover guesses.
+
+use crate::core::inventory::HostProblem;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName};
+use crate::core::standby::delivery::{OwnList, timer_problem};
+use crate::core::standby::list::{ConfigTexts, DomuList, ReceivedLists};
+use crate::core::status_file::Moment;
+use crate::host::store::brief_lock::brief_lock;
+use crate::msg;
+use crate::system::{LockError, LockGuard, System};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::path::Path;
+use std::time::Duration;
+
+const OWN: &str = "/var/lib/xen-migrate/own-list.json";
+
+/// For each host, `HOST.list` and `HOST.configs`. The texts are apart, because few commands need them.
+const RECEIVED: &str = "/var/lib/xen-migrate/lists";
+
+/// When `check --sync-only` ran last.
+const TIMER: &str = "/run/xen-migrate/sync-timer";
+
+/// Why its last run has failed. `/var` may be the reason.
+const FAILURE: &str = "/run/xen-migrate/sync-failure";
+
+/// Within so many seconds of its last run, the timer counts as running.
+const TIMER_RUNS_WITHIN: u64 = 10 * 60;
+
+fn read<T: DeserializeOwned>(system: &dyn System, path: &str) -> Option<T> {
+    let bytes = system.read(Path::new(path)).ok()?;
+    serde_json::from_str(&String::from_utf8_lossy(&bytes)).ok()
+}
+
+/// Writes a file, unless it has this value already.
+fn write(system: &dyn System, path: &str, value: &impl Serialize) -> Result<(), Message> {
+    let text = serde_json::to_string(value)?.into_bytes();
+    if system.read(Path::new(path)).is_ok_and(|old| old == text) {
+        return Ok(());
+    }
+    let written = system.replace(Path::new(path), &text);
+    written.map_err(|why| msg!("{}: {}", path, why))
+}
+
+/// The lock for the own list. It is held while the list is sent.
+pub(crate) fn lock_own(system: &dyn System) -> Result<Box<dyn LockGuard + '_>, LockError> {
+    let limit = Duration::from_secs(10);
+    brief_lock(system, "own-list", "sending the list of domUs", limit)
+}
+
+pub(crate) fn own(system: &dyn System) -> OwnList {
+    read(system, OWN).unwrap_or_default()
+}
+
+pub(crate) fn save_own(system: &dyn System, own: &OwnList) -> Result<(), Message> {
+    write(system, OWN, own)
+}
+
+pub(crate) fn update_own(
+    system: &dyn System,
+    change: impl FnOnce(&mut OwnList),
+) -> Result<(), Message> {
+    let _lock = lock_own(system)?;
+    let mut list = own(system);
+    change(&mut list);
+    save_own(system, &list)
+}
+
+pub(crate) fn note_timer(system: &dyn System) -> Result<(), Message> {
+    write(system, TIMER, &Moment::from(system.now()))
+}
+
+/// Saves why the timer has failed; `None`: a sync has succeeded.
+pub(crate) fn note_failure(system: &dyn System, why: Option<&str>) -> Result<(), Message> {
+    match why {
+        Some(why) => write(system, FAILURE, &why),
+        None if system.access(Path::new(FAILURE)).is_ok() => Ok(system.remove(Path::new(FAILURE))?),
+        None => Ok(()),
+    }
+}
+
+/// Why a standby may lack the current list.
+pub(crate) fn problems(system: &dyn System) -> Vec<HostProblem> {
+    let mut problems = own(system).problems();
+    problems.extend(read(system, FAILURE).map(|why: String| timer_problem(&why)));
+    problems
+}
+
+pub(crate) fn is_timer_running(system: &dyn System) -> bool {
+    let now = Moment::from(system.now());
+    read(system, TIMER).is_some_and(|last: Moment| now.0.abs_diff(last.0) <= TIMER_RUNS_WITHIN)
+}
+
+/// The lock for the received lists. No peer is asked while it is held.
+pub(crate) fn lock_received(system: &dyn System) -> Result<Box<dyn LockGuard + '_>, LockError> {
+    let limit = Duration::from_secs(20);
+    brief_lock(system, "received-lists", "saving a list of domUs", limit)
+}
+
+fn list_path(host: &HostName) -> String {
+    format!("{RECEIVED}/{host}.list")
+}
+
+fn configs_path(host: &HostName) -> String {
+    format!("{RECEIVED}/{host}.configs")
+}
+
+pub(crate) fn all_received(system: &dyn System) -> ReceivedLists {
+    let mut lists = ReceivedLists::new();
+    for name in system.list(Path::new(RECEIVED)).unwrap_or_default() {
+        if let Some(Ok(host)) = name.strip_suffix(".list").map(str::parse)
+            && let Some(list) = received(system, &host)
+        {
+            lists.insert(host, list);
+        }
+    }
+    lists
+}
+
+pub(crate) fn received(system: &dyn System, host: &HostName) -> Option<DomuList> {
+    read(system, &list_path(host))
+}
+
+pub(crate) fn received_configs(system: &dyn System, host: &HostName) -> ConfigTexts {
+    read(system, &configs_path(host)).unwrap_or_default()
+}
+
+/// The caller holds [`lock_received`].
+pub(crate) fn save_received(
+    system: &dyn System,
+    host: &HostName,
+    list: &DomuList,
+    configs: &ConfigTexts,
+) -> Result<(), Message> {
+    write(system, &configs_path(host), configs)?;
+    write(system, &list_path(host), list)
+}
+
+/// Removes the list of a host that has gone back to a release without lists.
+pub(crate) fn discard_received(system: &dyn System, host: &HostName) -> Result<(), Message> {
+    for known in all_received(system).keys().filter(|it| it.same_host(host)) {
+        let _lock = lock_received(system)?;
+        system.remove(Path::new(&list_path(known)))?;
+        system.remove(Path::new(&configs_path(known)))?;
+    }
+    Ok(())
+}
+
+/// Removes a domU from the received lists, with the texts of its config. The standbys do the same, so
+/// they no longer have what this host has sent them.
+pub(crate) fn forget(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
+    if own(system).list.kept(domu).is_some() {
+        update_own(system, |own| own.deliveries.clear())?;
+    }
+    let mut hosts = all_received(system);
+    hosts.retain(|_, list| list.kept(domu).is_some());
+    for host in hosts.keys() {
+        let _lock = lock_received(system)?;
+        let mut list = received(system, host).unwrap_or_default();
+        let mut configs = received_configs(system, host);
+        if let Some(listed) = list.domus.get_mut(domu) {
+            listed.is_removed = true;
+            listed.starts_at_boot = false;
+            if let Some(config) = listed.config.take() {
+                configs.remove(&config.digest);
+            }
+        }
+        save_received(system, host, &list, &configs)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,63 @@
+//! The requests that carry configs. They go through standard input, where no other process sees them.
+
+use super::{Answer, PeerError, RemoteHost};
+use crate::core::contact::{Ability, Contact};
+use crate::core::names::DomuName;
+use crate::core::protocol::RequestKind;
+use crate::core::standby::list::{ListReceipt, ListTransfer};
+use crate::system::{Call, CallError, Input, Output};
+
+impl RemoteHost<'_> {
+    /// Sends a list of domUs.
+    pub(crate) fn list_call(&self, transfer: &ListTransfer) -> Call {
+        Call {
+            stdin: Input::Bytes(serde_json::to_vec(transfer).unwrap_or_default()),
+            ..self.call(RequestKind::TakeList, 45)
+        }
+    }
+
+    /// `None`: the peer takes no lists.
+    pub(crate) fn list_taken(
+        &self,
+        output: Result<Output, CallError>,
+    ) -> Result<Option<ListReceipt>, PeerError> {
+        match self.read(output) {
+            Ok(Answer::ListReceipt(receipt)) => Ok(receipt),
+            Ok(other) => Err(self.unexpected(&other)),
+            Err(error) if error.is_unknown_request() => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The list that the peer has of this host; `None` if it does not tell.
+    pub(crate) fn stored_list(&self) -> Option<ListTransfer> {
+        match self.ask(RequestKind::ReturnList, 30) {
+            Ok(Answer::List(transfer)) => Some(*transfer),
+            _ => None,
+        }
+    }
+
+    /// Stores a copy of a domU's config on the peer. An older one takes it only in the request.
+    pub(crate) fn keep_config(
+        &self,
+        contact: Contact,
+        domu: &DomuName,
+        text: Vec<u8>,
+    ) -> Result<(), PeerError> {
+        let domu = domu.clone();
+        let answer = if contact.has(Ability::Lists) {
+            let length = text.len();
+            let call = Call {
+                stdin: Input::Bytes(text),
+                ..self.call(RequestKind::TakeConfig { domu, length }, 30)
+            };
+            self.ask_by(&call, &mut || ())?
+        } else {
+            self.ask(RequestKind::Keep { domu, text }, 30)?
+        };
+        match answer {
+            Answer::Ended(0) => Ok(()),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! Sends and takes the config of a single domU: before a migration, and for a peer without lists.
+
+use crate::core::asked::Asked;
+use crate::core::contact::Ability;
+use crate::core::lifecycle::configs::{self, ConfigUpdate};
+use crate::core::lifecycle::notes::ReceivedConfig;
+use crate::core::lifecycle::permission::permit_config;
+use crate::core::lifecycle::request::LifecycleRequest;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName};
+use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
+use crate::core::standby::list::LONGEST_LIST;
+use crate::core::status_file::Moment;
+use crate::host::context::Context;
+use crate::host::observe::inspect;
+use crate::host::store::{config_copies, domu_lists, domu_notes};
+use crate::msg;
+use crate::peer::{PeerError, RemoteHost};
+use crate::system::System;
+use std::path::Path;
+
+/// Keeps the config that a peer sends on standard input. A broken connection can cut it short.
+pub(crate) fn keep_from_input(
+    context: Context<'_>,
+    peer: &HostName,
+    domu: &DomuName,
+    length: usize,
+) -> Result<(), Message> {
+    let bytes = context.system.read_input(LONGEST_LIST)?;
+    if bytes.len() != length {
+        return Err(msg!("the config has arrived incomplete"));
+    }
+    keep(context, peer, domu, bytes)
+}
+
+/// Keeps the config that an older release has sent. A list from before its downgrade is out of date.
+pub(crate) fn keep_from_older_peer(
+    context: Context<'_>,
+    peer: &HostName,
+    domu: &DomuName,
+    bytes: Vec<u8>,
+) -> Result<(), Message> {
+    keep(context, peer, domu, bytes)?;
+    domu_lists::discard_received(context.system, peer)
+}
+
+fn keep(
+    context: Context<'_>,
+    peer: &HostName,
+    domu: &DomuName,
+    bytes: Vec<u8>,
+) -> Result<(), Message> {
+    let system = context.system;
+    let host_state = inspect::host_state(system, context.toolstack)?;
+    let (ours, disks) = host_state.config(system, domu);
+    permit_config(&host_state.snapshot_with_disks(system, domu, &disks), peer)?;
+    if ours.is_some_and(|config| !config.is_copy()) {
+        config_copies::save_offer(system, peer, domu, bytes)
+    } else {
+        config_copies::save_copy(system, peer, domu, bytes)
+    }
+}
+
+/// Sends the config to a peer, if it needs a copy.
+pub(crate) fn send(
+    system: &dyn System,
+    here: &DomuSnapshot,
+    there: &mut DomuSnapshot,
+) -> Result<(), PeerError> {
+    let host = there.host.clone();
+    send_to(system, here, there, &host)
+}
+
+/// Like [`send`], for a peer that is reached by the name `host`.
+pub(crate) fn send_to(
+    system: &dyn System,
+    here: &DomuSnapshot,
+    there: &mut DomuSnapshot,
+    host: &HostName,
+) -> Result<(), PeerError> {
+    if here.copies_config_to(there)
+        && let Some(ours) = transmit(system, here, there, host)?
+    {
+        there.config = Asked::Yes(Some(ConfigSeen {
+            path: config_copies::copy_path(&here.domu),
+            ..ours.clone()
+        }));
+    }
+    Ok(())
+}
+
+/// Returns the config that was sent; `None` if it is gone since the snapshot.
+fn transmit<'a>(
+    system: &dyn System,
+    here: &'a DomuSnapshot,
+    there: &DomuSnapshot,
+    host: &HostName,
+) -> Result<Option<&'a ConfigSeen>, PeerError> {
+    let Some(ours) = here.config.found() else {
+        return Ok(None);
+    };
+    let Ok(text) = system.read(Path::new(&ours.path)) else {
+        return Ok(None);
+    };
+    RemoteHost::new(system, &here.host, host).keep_config(there.contact(), &here.domu, text)?;
+    Ok(Some(ours))
+}
+
+/// `check --sync` for one domU and one peer: its config, and whether it is kept off. Both snapshots
+/// follow the changes.
+pub(crate) fn sync(
+    system: &dyn System,
+    here: &mut DomuSnapshot,
+    there: &mut DomuSnapshot,
+    host: &HostName,
+) -> Result<(), Message> {
+    let (peer, domu) = (RemoteHost::new(system, &here.host, host), here.domu.clone());
+    let told = |error: PeerError| error.message();
+    match configs::update(here, there) {
+        Some(ConfigUpdate::Copy) => send_to(system, here, there, host).map_err(told)?,
+        Some(ConfigUpdate::Offer) => {
+            let sent = transmit(system, here, there, host).map_err(told)?;
+            there.notes.get_or_insert_default().config = sent.map(|ours| ReceivedConfig {
+                from: here.host.clone(),
+                since: Moment::from(system.now()),
+                digest: ours.digest.clone(),
+            });
+        }
+        Some(ConfigUpdate::Hide) => {
+            peer.lifecycle(&domu, &LifecycleRequest::HideConfig)
+                .map_err(told)?;
+            there.config = Asked::Yes(None);
+        }
+        None => {}
+    }
+
+    if let Some(mark) = there.mark().filter(|mark| mark.replaces(here.mark())) {
+        domu_notes::save_mark(system, &domu, mark)?;
+        here.notes.get_or_insert_default().mark = Some(mark.clone());
+        domu_notes::end_visit(system, here)?;
+    } else if let Some(mark) = here.mark().filter(|mark| mark.replaces(there.mark()))
+        && there.contact().has(Ability::Lifecycle)
+    {
+        peer.lifecycle(&domu, &LifecycleRequest::Mark(mark.clone()))
+            .map_err(told)?;
+        there.notes.get_or_insert_default().mark = Some(mark.clone());
+    }
+    Ok(())
+}

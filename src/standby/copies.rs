@@ -1,0 +1,76 @@
+//! Makes the copies of configs follow the operator's files, which may come and go between two lists.
+
+use crate::core::message::Message;
+use crate::core::names::DomuName;
+use crate::core::protocol;
+use crate::core::standby::list::DomuList;
+use crate::host::observe::inspect::HostState;
+use crate::host::store::{config_copies, domu_lists};
+use crate::system::System;
+
+/// Copies each listed config that this host has no file for. Returns whether a copy was made,
+/// which `host_state` may not know of.
+pub(crate) fn make_missing(system: &dyn System, host_state: &HostState) -> bool {
+    let mut is_any = false;
+    for list in host_state.received_lists(system).values() {
+        host_state.all_configs(system);
+        for (domu, _) in list.all_kept() {
+            is_any |= make_if_missing(system, host_state, domu);
+        }
+    }
+    is_any
+}
+
+/// Like [`make_missing`], for one domU.
+pub(crate) fn make_if_missing(
+    system: &dyn System,
+    host_state: &HostState,
+    domu: &DomuName,
+) -> bool {
+    let mut sources = Vec::new();
+    for (host, list) in host_state.received_lists(system) {
+        let config = list.kept(domu).and_then(|listed| listed.config.as_ref());
+        sources.extend(config.map(|config| (list.has_entry(domu), host, &config.digest)));
+    }
+    let Some((_, host, digest)) = sources.into_iter().max() else {
+        return false;
+    };
+    // At its home, the operator removes the config to remove the domU.
+    if host_state.config(system, domu).0.is_some() || is_home(host_state, domu) {
+        return false;
+    }
+    let texts = domu_lists::received_configs(system, host);
+    let Some(bytes) = texts.get(digest).and_then(|text| protocol::bytes(text)) else {
+        return false;
+    };
+    let saved = config_copies::save_copy(system, host, domu, bytes);
+    saved.inspect_err(|why| system.log(&why.english())).is_ok()
+}
+
+/// Hides the copies of the domUs whose only home this host has become, once they have a file here. A copy
+/// would start the domU again after the operator has removed that file.
+pub(super) fn hide_replaced(
+    system: &dyn System,
+    host_state: &HostState,
+    own: &DomuList,
+) -> Result<(), Message> {
+    let others = host_state.received_lists(system);
+    for (domu, listed) in own.all_kept() {
+        if listed.entry.is_some()
+            && config_copies::has_copy(system, domu)
+            && !others.values().any(|list| list.has_entry(domu))
+            && host_state
+                .config(system, domu)
+                .0
+                .is_some_and(|it| !it.is_copy())
+        {
+            config_copies::hide(system, domu)?;
+        }
+    }
+    Ok(())
+}
+
+fn is_home(host_state: &HostState, domu: &DomuName) -> bool {
+    let entry = host_state.table.entry(domu);
+    entry.is_some_and(|entry| entry.is_own(&host_state.host))
+}

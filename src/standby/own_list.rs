@@ -1,0 +1,134 @@
+//! Builds this host's list of domUs from its files, its domains and DRBD.
+
+use crate::core::domu_config::COPIES;
+use crate::core::inventory::{Config, domu_of};
+use crate::core::message::Message;
+use crate::core::names::DomuName;
+use crate::core::protocol::hex;
+use crate::core::standby::describe::{ConfigFile, ListFacts, Presence, Reading, describe};
+use crate::core::standby::list::{ConfigTexts, DomuList, ListedDomu, ListedEntry};
+use crate::core::storage::all_resources_of;
+use crate::host::observe::domu_configs::ConfigText;
+use crate::host::observe::inspect::HostState;
+use crate::host::store::{autostart_files, domu_lists, domu_notes};
+use crate::system::System;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+/// The list that follows `previous`, and the texts of the configs that could be read.
+pub(super) fn build(
+    system: &dyn System,
+    host_state: &HostState,
+    previous: &DomuList,
+) -> Result<(DomuList, ConfigTexts), Message> {
+    if !host_state.drbd.unseen.is_empty() {
+        return Err(Message::plain(host_state.drbd.unseen.join("; ")));
+    }
+    // The search for configs takes an unreadable folder for an empty one.
+    autostart_files::names(system)?;
+    let configs = host_state.all_configs(system);
+    let configs: BTreeMap<&DomuName, &Config> = configs.iter().map(|it| (&it.domu, it)).collect();
+    let mut names: BTreeSet<DomuName> = previous.domus.keys().cloned().collect();
+    names.extend(configs.keys().map(|domu| (*domu).clone()));
+    names.extend(host_state.domains.iter().filter_map(|it| domu_of(&it.name)));
+
+    let mut list = DomuList {
+        is_kept_current: domu_lists::is_timer_running(system),
+        ..DomuList::default()
+    };
+    let mut texts = ConfigTexts::new();
+    let others = host_state.received_lists(system);
+    for domu in names {
+        let before = previous.domus.get(&domu);
+        let config = configs.get(&domu).copied();
+        let path = config.map(|config| config.path.as_str());
+        let facts = ListFacts {
+            placement: host_state.placement(system, &domu, path),
+            entry: entry(host_state, &domu),
+            config: config_file(system, host_state, &domu, config, before, &mut texts),
+            presence: presence(system, host_state, &domu),
+            mark: domu_notes::read(system, &domu).ok().and_then(|it| it.mark),
+            has_other_home: others.values().any(|list| list.has_entry(&domu)),
+            is_listed_elsewhere: others.values().any(|list| list.kept(&domu).is_some()),
+        };
+        if let Some(listed) = describe(before, &facts) {
+            list.domus.insert(domu, listed);
+        }
+    }
+    Ok((list, texts))
+}
+
+fn entry(host_state: &HostState, domu: &DomuName) -> Reading<ListedEntry> {
+    let table = &host_state.table;
+    match table.entry(domu) {
+        Some(entry) if !entry.is_own(&host_state.host) => Reading::Missing,
+        Some(entry) => Reading::Found(ListedEntry {
+            hosts: entry.hosts.clone(),
+            options: entry.options.clone(),
+        }),
+        None if table.missing || table.faulty_line(domu).is_some() => Reading::Unreadable,
+        None => Reading::Missing,
+    }
+}
+
+/// Adds the text to `texts`. `config` is the first file that the toolstack accepts, which can stand
+/// behind the right one while that has an error.
+fn config_file(
+    system: &dyn System,
+    host_state: &HostState,
+    domu: &DomuName,
+    config: Option<&Config>,
+    before: Option<&ListedDomu>,
+    texts: &mut ConfigTexts,
+) -> Reading<ConfigFile> {
+    let seen = host_state.config(system, domu).0;
+    let has_error = seen.as_ref().is_some_and(|seen| seen.trouble.is_some());
+    if has_error || before.is_some_and(|it| has_lost_its_file(system, host_state, it, config)) {
+        return Reading::Unreadable;
+    }
+    let (Some(seen), Some(config)) = (seen, config) else {
+        return Reading::Missing;
+    };
+    let text = ConfigText::open(system, &config.path).ok();
+    // It may have been edited since the toolstack read it.
+    let Some(text) = text.filter(|text| text.digest() == seen.digest) else {
+        return Reading::Unreadable;
+    };
+    texts.insert(seen.digest.clone(), hex(&text.bytes));
+    Reading::Found(ConfigFile {
+        digest: seen.digest,
+        resources: config.all_resources().cloned().collect(),
+        is_copy: config.path.starts_with(COPIES),
+    })
+}
+
+/// The file from which the domU started at boot is still there, and defines no domU at all.
+fn has_lost_its_file(
+    system: &dyn System,
+    host_state: &HostState,
+    before: &ListedDomu,
+    config: Option<&Config>,
+) -> bool {
+    let path = format!("{}/{}", autostart_files::FOLDER, before.file);
+    if before.is_removed || config.is_some_and(|config| config.path == path) {
+        return false;
+    }
+    let mut parsed = host_state
+        .all_configs(system)
+        .iter()
+        .flat_map(Config::files);
+    system.read(Path::new(&path)).is_ok() && !parsed.any(|file| *file == path)
+}
+
+fn presence(system: &dyn System, host_state: &HostState, domu: &DomuName) -> Presence {
+    if host_state.has_domain(domu) {
+        let mut domains = host_state.domains_with_disks(system);
+        let found = domains.find(|(domain, _)| domain.name == domu.as_str());
+        let resources = found.map(|(_, disks)| all_resources_of(disks));
+        Presence::Here(resources.map(|names| names.into_iter().cloned().collect()))
+    } else if host_state.is_written_elsewhere(system, domu) {
+        Presence::UsedElsewhere
+    } else {
+        Presence::NotSeen
+    }
+}

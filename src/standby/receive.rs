@@ -1,0 +1,297 @@
+//! Takes the list of domUs that a peer sends, for `migrate2`.
+
+use crate::core::domu_config::DomuConfig;
+use crate::core::domu_config::settings::Settings;
+use crate::core::lifecycle::permission::{permit, permit_config};
+use crate::core::lifecycle::request::LifecycleRequest;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::protocol;
+use crate::core::standby::accept::{Accepted, accept};
+use crate::core::standby::list::{
+    ConfigTexts, DomuList, LONGEST_LIST, ListReceipt, ListTransfer, ListedDomu,
+};
+use crate::core::storage::{all_resources_of, only_in};
+use crate::core::xen::Toolstack;
+use crate::host::context::Context;
+use crate::host::observe::domu_configs::ConfigText;
+use crate::host::observe::inspect::{self, HostState};
+use crate::host::store::parsed_configs::{self, ConfigCache};
+use crate::host::store::{config_copies, domu_lists, domu_notes};
+use crate::msg;
+use crate::system::System;
+use std::collections::BTreeMap;
+use std::path::Path;
+
+/// Where the toolstack reads a config before it is accepted.
+const INCOMING: &str = "/run/xen-migrate/incoming";
+
+/// A config that has arrived, and that the toolstack accepts.
+struct NewConfig {
+    bytes: Vec<u8>,
+    parsed: DomuConfig,
+}
+
+/// Reads the list from standard input. `None`: this host takes no lists.
+pub(crate) fn answer(
+    context: Context<'_>,
+    peer: &HostName,
+) -> Result<Option<ListReceipt>, Message> {
+    let system = context.system;
+    let input = system.read_input(LONGEST_LIST)?;
+    // The error of the parser could quote a config.
+    let transfer: ListTransfer = serde_json::from_str(&String::from_utf8_lossy(&input))
+        .map_err(|_| msg!("the list of domUs is incomplete or damaged"))?;
+    let _lock = domu_lists::lock_received(system)?;
+    let host_state = inspect::host_state(system, context.toolstack)?;
+    if host_state.toolstack == Toolstack::Xm {
+        return Ok(None);
+    }
+    if let Some(why) = host_state.drbd.files_unseen() {
+        return Err(Message::plain(why));
+    }
+    host_state
+        .configs
+        .adopt(parsed_configs::read(system, ConfigCache::Lists));
+    host_state.all_configs(system);
+    let standby = Standby {
+        system,
+        host_state: &host_state,
+        peer,
+        stored: domu_lists::received(system, peer).unwrap_or_default(),
+    };
+    let receipt = standby.take(&transfer)?;
+    parsed_configs::save(system, ConfigCache::Lists, &host_state.configs.parsed());
+    Ok(Some(receipt))
+}
+
+/// This host, as the standby of one peer.
+struct Standby<'a> {
+    system: &'a dyn System,
+    host_state: &'a HostState,
+    peer: &'a HostName,
+    /// The list that the peer had sent before.
+    stored: DomuList,
+}
+
+impl Standby<'_> {
+    fn take(&self, transfer: &ListTransfer) -> Result<ListReceipt, Message> {
+        let mut refused = Vec::new();
+        let mut wanted = Vec::new();
+        for (domu, listed) in transfer.list.all_kept() {
+            match self.check_permission(domu, listed) {
+                Ok(()) => wanted.extend(self.wanted_text(domu, listed, &transfer.configs)),
+                Err(why) => refused.push((domu.clone(), why.english())),
+            }
+        }
+        let denied: Vec<DomuName> = refused.iter().map(|(domu, _)| domu.clone()).collect();
+        let mut configs = BTreeMap::new();
+        for (domu, config) in self.parse(wanted)? {
+            match config {
+                Ok(config) => drop(configs.insert(domu, config)),
+                Err(why) => refused.push((domu, why.english())),
+            }
+        }
+        let Accepted { list, receipt } = accept(&self.stored, transfer, &denied, refused);
+        // The list is saved last, so that the next sync repeats whatever a crash has left out.
+        for (domu, config) in configs {
+            if !receipt.newer.contains(&domu) {
+                self.install(&domu, config)?;
+            }
+        }
+        for (domu, _) in self.stored.all_kept() {
+            if list.kept(domu).is_none() {
+                self.hide_copy(domu)?;
+            }
+        }
+        for (domu, listed) in list.all_kept() {
+            self.save_mark(domu, listed)?;
+        }
+        domu_lists::save_received(self.system, self.peer, &list, &self.texts(&list, transfer))?;
+        if list != self.stored {
+            let count = list.all_kept().count();
+            let line = format!(
+                "migrate2: {} has sent a new list ({count} domUs)",
+                self.peer
+            );
+            self.system.log(&line);
+        }
+        Ok(receipt)
+    }
+
+    /// A peer may describe only a domU whose disks it shares, by the list and by the config here.
+    fn check_permission(&self, domu: &DomuName, listed: &ListedDomu) -> Result<(), Message> {
+        if listed.resources.is_empty() {
+            return Err(msg!("it has no DRBD disk"));
+        }
+        self.check_shared(listed.resources.iter())?;
+        let (_, disks) = self.host_state.config(self.system, domu);
+        let here = self
+            .host_state
+            .snapshot_with_disks(self.system, domu, &disks);
+        permit_config(&here, self.peer)
+    }
+
+    fn check_shared<'n>(
+        &self,
+        resources: impl Iterator<Item = &'n ResourceName>,
+    ) -> Result<(), Message> {
+        for name in resources {
+            let file = self.host_state.drbd.file(name);
+            if !file.is_some_and(|file| file.has_host(self.peer) || file.is_floating()) {
+                return Err(msg!(
+                    "its drbd.conf has no resource {} with {}",
+                    name,
+                    self.peer
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// The text of the config, if it is new or this host has none.
+    fn wanted_text(
+        &self,
+        domu: &DomuName,
+        listed: &ListedDomu,
+        texts: &ConfigTexts,
+    ) -> Option<(DomuName, Vec<u8>)> {
+        let digest = &listed.config.as_ref()?.digest;
+        let known = self.stored.kept(domu).and_then(|it| it.config.as_ref());
+        let is_known = known.is_some_and(|known| known.digest == *digest);
+        if is_known && self.host_state.config(self.system, domu).0.is_some() {
+            return None;
+        }
+        Some((domu.clone(), protocol::bytes(texts.get(digest)?)?))
+    }
+
+    /// Has the toolstack read these configs, side by side.
+    fn parse(
+        &self,
+        texts: Vec<(DomuName, Vec<u8>)>,
+    ) -> Result<BTreeMap<DomuName, Result<NewConfig, Message>>, Message> {
+        let (mut domus, mut files) = (Vec::new(), Vec::new());
+        for (domu, bytes) in texts {
+            let path = format!("{INCOMING}/{domu}.cfg");
+            let written = self.system.replace(Path::new(&path), &bytes);
+            written.map_err(|why| msg!("{}: {}", path, why))?;
+            domus.push(domu);
+            files.push(ConfigText { path, bytes });
+        }
+        let read = self
+            .host_state
+            .configs
+            .read(self.system, Toolstack::Xl, files);
+        let mut configs = BTreeMap::new();
+        for (domu, (file, parsed)) in domus.into_iter().zip(read) {
+            self.system.remove(Path::new(&file.path))?;
+            let config = match parsed {
+                Ok(parsed) => self.check_config(&domu, &parsed).map(|()| NewConfig {
+                    bytes: file.bytes,
+                    parsed,
+                }),
+                // The error can quote a password.
+                Err(_) => Err(msg!("its xl does not accept the config")),
+            };
+            configs.insert(domu, config);
+        }
+        Ok(configs)
+    }
+
+    /// The config must be what the list says that it is.
+    fn check_config(&self, domu: &DomuName, config: &DomuConfig) -> Result<(), Message> {
+        if config.name != domu.as_str() {
+            return Err(msg!("the config is that of another domU"));
+        }
+        let disks = self.host_state.present_disks(self.system, &config.disks);
+        self.check_shared(all_resources_of(&disks).into_iter())
+    }
+
+    fn install(&self, domu: &DomuName, new: NewConfig) -> Result<(), Message> {
+        let system = self.system;
+        let (ours, disks) = self.host_state.config(system, domu);
+        let Some(ours) = ours else {
+            return config_copies::save_copy(system, self.peer, domu, new.bytes);
+        };
+        if !ours.is_copy() {
+            return self.offer(domu, ours.settings.as_ref(), new);
+        }
+        // After a takeover, the copy may be all that tells where the newest data is.
+        let new_disks = self.host_state.standby_disks(system, &new.parsed.disks);
+        let has_other_disks = only_in(&disks, &new_disks).next().is_some();
+        let is_same = system
+            .read(Path::new(&ours.path))
+            .is_ok_and(|it| it == new.bytes);
+        if is_same || has_other_disks && self.host_state.taken_over(system).contains_key(domu) {
+            return Ok(());
+        }
+        config_copies::save_copy(system, self.peer, domu, new.bytes)
+    }
+
+    /// Beside a file of the operator, a config that differs waits for `check --replace-config`.
+    fn offer(
+        &self,
+        domu: &DomuName,
+        ours: Option<&Settings>,
+        new: NewConfig,
+    ) -> Result<(), Message> {
+        if ours == Some(&new.parsed.settings) {
+            return config_copies::remove_offer(self.system, domu);
+        }
+        config_copies::save_offer(self.system, self.peer, domu, new.bytes)
+    }
+
+    /// Hides the copy that the peer had sent of a domU that it no longer keeps, unless a host needs it.
+    fn hide_copy(&self, domu: &DomuName) -> Result<(), Message> {
+        let (system, host_state) = (self.system, self.host_state);
+        let placement = host_state.placement(system, domu, None);
+        let mut lists = host_state.received_lists(system).iter();
+        let is_needed = host_state.own_list(system).kept(domu).is_some()
+            || placement.is_taken_over
+            || host_state.has_domain(domu)
+            || host_state.status_file.row(domu).is_some()
+            || lists.any(|(host, list)| host != self.peer && list.kept(domu).is_some());
+        let sent = domu_notes::read(system, domu).ok().and_then(|it| it.config);
+        if is_needed || !sent.is_some_and(|sent| sent.from.same_host(self.peer)) {
+            return Ok(());
+        }
+        config_copies::hide(system, domu)
+    }
+
+    /// Catches up on a `stop` or `start`, as far as the peer could have asked for it.
+    fn save_mark(&self, domu: &DomuName, listed: &ListedDomu) -> Result<(), Message> {
+        let system = self.system;
+        let Some(mark) = listed.mark.as_ref().filter(|mark| mark.is_well_formed()) else {
+            return Ok(());
+        };
+        let (_, disks) = self.host_state.config(system, domu);
+        let here = self.host_state.snapshot_with_disks(system, domu, &disks);
+        let request = LifecycleRequest::Mark(mark.clone());
+        if mark.replaces(here.mark()) && permit(&request, &here, self.peer).is_ok() {
+            domu_notes::save_mark(system, domu, mark)?;
+        }
+        Ok(())
+    }
+
+    /// The texts of the configs in the list, for a host that has lost its own.
+    fn texts(&self, list: &DomuList, transfer: &ListTransfer) -> ConfigTexts {
+        let stored = domu_lists::received_configs(self.system, self.peer);
+        let mut texts = ConfigTexts::new();
+        for config in list.all_kept().flat_map(|(_, listed)| &listed.config) {
+            let digest = &config.digest;
+            if let Some(text) = transfer.configs.get(digest).or(stored.get(digest)) {
+                texts.insert(digest.clone(), text.clone());
+            }
+        }
+        texts
+    }
+}
+
+/// The list that the peer has sent, with its configs.
+pub(crate) fn stored_list(system: &dyn System, peer: &HostName) -> ListTransfer {
+    ListTransfer {
+        list: domu_lists::received(system, peer).unwrap_or_default(),
+        configs: domu_lists::received_configs(system, peer),
+        ..ListTransfer::default()
+    }
+}

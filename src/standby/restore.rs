@@ -1,0 +1,248 @@
+//! Gets entries and configs back from the standbys, for `init` on a host that was replaced or
+//! restored, and on the new home of a domU. No file of the operator is overwritten.
+
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
+use crate::core::contact::Ability;
+use crate::core::fleet::Fleet;
+use crate::core::inventory::Inventory;
+use crate::core::message::Message;
+use crate::core::migrate_options;
+use crate::core::migrate_tab;
+use crate::core::names::{DomuName, HostName, has_host};
+use crate::core::placement::AtBoot;
+use crate::core::protocol;
+use crate::core::standby::list::{ListTransfer, ListedDomu, ListedEntry};
+use crate::core::xen::Toolstack;
+use crate::host::context::Context;
+use crate::host::observe::inspect::HostState;
+use crate::host::store::domu_lists;
+use crate::msg;
+use crate::peer::RemoteHost;
+use crate::system::{System, To};
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::path::Path;
+
+/// Where the newer config of a standby is put, for the operator to compare.
+const FROM_STANDBYS: &str = "/var/lib/xen-migrate/from-standbys";
+
+/// What this host lacks of its own domUs.
+#[derive(Debug, Default)]
+pub(crate) struct Restoration {
+    pub entries: BTreeMap<DomuName, ListedEntry>,
+    pub configs: BTreeMap<DomuName, RestoredConfig>,
+    /// The former domUs of this host, each with its new home.
+    pub given_up: BTreeMap<DomuName, HostName>,
+    /// The records that this host's own list has lost.
+    records: BTreeMap<DomuName, ListedDomu>,
+}
+
+/// A config file that is to be created.
+#[derive(Debug)]
+pub(crate) struct RestoredConfig {
+    path: String,
+    bytes: Vec<u8>,
+    /// The older file of the operator, beside which it is only offered.
+    older: Option<String>,
+}
+
+/// Asks the hosts that have answered for the lists that this one had sent them.
+pub(crate) fn find(system: &dyn System, host_state: &HostState, fleet: &Fleet) -> Restoration {
+    let mut found = Restoration::default();
+    if host_state.toolstack == Toolstack::Xm {
+        return found;
+    }
+    let own = domu_lists::own(system);
+    let mut standbys = fleet.inventories().split_off(1);
+    standbys.retain(|standby| standby.release().has(Ability::Lists));
+    for host in standbys.iter().map(|it| fleet.address_of(&it.host)) {
+        let peer = RemoteHost::new(system, &host_state.host, host);
+        let transfer = peer.stored_list().unwrap_or_default();
+        for (domu, listed) in transfer.list.all_kept() {
+            let ours = own.list.domus.get(domu);
+            // What this host remembers and no longer has was removed on purpose.
+            let is_newer = match (ours.and_then(|it| it.config.as_ref()), &listed.config) {
+                (_, None) => false,
+                (None, Some(_)) => true,
+                (Some(ours), Some(theirs)) => !ours.follows(theirs),
+            };
+            if !is_shared(host_state, host, listed) {
+                continue;
+            }
+            if host_state.table.entry(domu).is_none()
+                && let Some(home) = other_home(fleet, domu)
+            {
+                if ours.is_none() && listed.config.is_some() {
+                    found.give_up(domu, listed, home);
+                }
+                continue;
+            }
+            if ours.is_none() && listed.config.is_some() {
+                found.records.entry(domu.clone()).or_insert(listed.clone());
+            }
+            if is_newer {
+                found.add_config(system, host_state, domu, listed, &transfer);
+            }
+            if ours.is_none() || host_state.table.missing {
+                found.add_entry(host_state, domu, listed);
+            }
+        }
+    }
+    found.add_copies_of_own_domus(system, host_state);
+    found
+}
+
+fn is_shared(host_state: &HostState, host: &HostName, listed: &ListedDomu) -> bool {
+    let mut files = listed.resources.iter().map(|it| host_state.drbd.file(it));
+    !listed.resources.is_empty()
+        && files.all(|file| file.is_some_and(|it| it.has_host(host) || it.is_floating()))
+}
+
+/// Another host whose table has the domU as its own.
+fn other_home<'a>(fleet: &'a Fleet, domu: &DomuName) -> Option<&'a HostName> {
+    let is_home = |host: &&Inventory| {
+        let mut entries = host.listed.iter();
+        entries.any(|entry| entry.domu == *domu && !has_host(&entry.hosts, &host.host))
+    };
+    let home = fleet.inventories().into_iter().skip(1).find(is_home)?;
+    Some(&home.host)
+}
+
+fn has_other_home(system: &dyn System, host_state: &HostState, domu: &DomuName) -> bool {
+    let mut lists = host_state.received_lists(system).values();
+    lists.any(|list| list.has_entry(domu))
+}
+
+impl Restoration {
+    /// Creates the configs, and takes back the records. So this host knows the domUs as its own
+    /// although they run elsewhere, and its next edits replace what the standbys have.
+    pub(crate) fn write_configs(&self, context: Context<'_>) -> Result<(), Message> {
+        let mut records = self.records.clone();
+        for (domu, config) in &self.configs {
+            let written = config.write(context, domu);
+            if let Err(why) = &written {
+                context.err(msg!("Warning: {}", why));
+            }
+            if written.is_err() || config.older.is_some() {
+                records.remove(domu);
+            }
+        }
+        if records.is_empty() {
+            return Ok(());
+        }
+        domu_lists::update_own(context.system, |own| own.list.domus.extend(records))
+    }
+
+    /// The next list tells the standbys that the domU is no longer this host's.
+    fn give_up(&mut self, domu: &DomuName, listed: &ListedDomu, home: &HostName) {
+        let removed = ListedDomu {
+            is_removed: true,
+            ..listed.clone()
+        };
+        self.records.insert(domu.clone(), removed);
+        self.given_up.insert(domu.clone(), home.clone());
+    }
+
+    fn add_entry(&mut self, host_state: &HostState, domu: &DomuName, listed: &ListedDomu) {
+        let table = &host_state.table;
+        if table.entry(domu).is_some() || table.faulty_line(domu).is_some() {
+            return;
+        }
+        let Some(mut entry) = listed.entry.clone().filter(|it| !it.hosts.is_empty()) else {
+            return;
+        };
+        // Some options name a program or a file, and these come from a peer.
+        if !are_harmless(&entry.options) {
+            entry.options = vec!["--live".to_string()];
+        }
+        self.entries.entry(domu.clone()).or_insert(entry);
+    }
+
+    fn add_config(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        domu: &DomuName,
+        listed: &ListedDomu,
+        transfer: &ListTransfer,
+    ) {
+        let digest = listed.config.as_ref().map(|config| &config.digest);
+        let text = digest.and_then(|digest| transfer.configs.get(digest));
+        let Some(bytes) = text.and_then(|text| protocol::bytes(text)) else {
+            return;
+        };
+        let ours = host_state.config(system, domu).0.filter(|it| !it.is_copy());
+        let (path, older) = match ours {
+            Some(ours) if Some(&ours.digest) == digest => return,
+            Some(ours) => (format!("{FROM_STANDBYS}/{domu}.cfg"), Some(ours.path)),
+            None => (listed.home_path(domu), None),
+        };
+        let config = RestoredConfig { path, bytes, older };
+        self.configs.entry(domu.clone()).or_insert(config);
+    }
+
+    /// The home of a domU needs a file that the operator can edit.
+    fn add_copies_of_own_domus(&mut self, system: &dyn System, host_state: &HostState) {
+        for entry in &host_state.table.entries {
+            let domu = &entry.domu;
+            let Some(copy) = host_state.config(system, domu).0.filter(|it| it.is_copy()) else {
+                continue;
+            };
+            let placement = host_state.placement(system, domu, Some(&copy.path));
+            let is_kept = host_state.own_list(system).has_entry(domu);
+            if !is_kept || has_other_home(system, host_state, domu) {
+                continue;
+            }
+            let listed = ListedDomu {
+                file: placement.file.unwrap_or_default(),
+                starts_at_boot: placement.at_boot == AtBoot::Yes,
+                ..ListedDomu::default()
+            };
+            if let Ok(bytes) = system.read(Path::new(&copy.path)) {
+                self.configs.entry(domu.clone()).or_insert(RestoredConfig {
+                    path: listed.home_path(domu),
+                    bytes,
+                    older: None,
+                });
+            }
+        }
+    }
+}
+
+fn are_harmless(options: &[String]) -> bool {
+    let line = format!("domu host {}", options.join(" "));
+    let table = migrate_tab::parse(&line);
+    let is_one_entry = matches!(&table.entries[..], [entry] if entry.options == options);
+    let checked = migrate_options::check(Toolstack::Xl, options);
+    is_one_entry && checked.is_ok_and(|it| !it.own_transport && it.config.is_none())
+}
+
+impl RestoredConfig {
+    fn write(&self, context: Context<'_>, domu: &DomuName) -> Result<(), Message> {
+        let (system, path) = (context.system, Path::new(&self.path));
+        let is_free = system
+            .read(path)
+            .is_err_and(|why| why.kind() == ErrorKind::NotFound);
+        if self.older.is_none() && !is_free {
+            return Err(msg!(
+                "{} exists already, and is not the config of {}",
+                self.path,
+                domu
+            ));
+        }
+        let written = system.replace(path, &self.bytes);
+        written.map_err(|why| msg!("{}: {}", self.path, why))?;
+        let Some(older) = &self.older else {
+            context.out(msg!("Created {}.", self.path));
+            return Ok(());
+        };
+        let text = msg!("A standby has a newer config of {}: {}", domu, self.path);
+        let advice = [
+            Advice::Do(msg!("Compare it with {}, and correct that file.", older)),
+            OwnCommand::Sync.when(msg!("the config here is right")),
+        ];
+        context.console.advise(To::Err, &text, &advice, 2);
+        Ok(())
+    }
+}

@@ -1,0 +1,239 @@
+//! Sends this host's list of domUs to its standbys.
+//!
+//! Only hosts that DRBD is connected to are called, so no time is lost on a dead one.
+
+use super::{copies, own_list};
+use crate::core::drbd::Configured;
+use crate::core::exit::{CommandResult, Exit, failed};
+use crate::core::fleet::links;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
+use crate::core::protocol::hex;
+use crate::core::standby::delivery::{Delivery, DeliveryResult, OwnList, SyncCause, is_due};
+use crate::core::standby::list::{ConfigTexts, DomuList, ListTransfer, ListedDomu};
+use crate::core::status_file::Moment;
+use crate::core::xen::Toolstack;
+use crate::host::context::Context;
+use crate::host::observe::inspect::{self, HostState};
+use crate::host::observe::{hostname, inventory};
+use crate::host::store::domu_lists;
+use crate::host::store::parsed_configs::{self, ConfigCache};
+use crate::msg;
+use crate::peer::{RemoteHost, ssh};
+use crate::system::{System, To};
+use sha2::{Digest, Sha256};
+
+/// `check --sync-only`. It runs every minute, so without a terminal it says a problem only once.
+pub(crate) fn by_timer(context: Context<'_>) -> CommandResult {
+    let system = context.system;
+    domu_lists::note_timer(system).map_err(failed)?;
+    let known = domu_lists::problems(system);
+    if let Err(why) = sync(context, &SyncCause::Timer) {
+        domu_lists::note_failure(system, Some(&why.english())).map_err(failed)?;
+    }
+    let problems = domu_lists::problems(system);
+    for problem in &problems {
+        if context.console.is_attended() || !known.contains(problem) {
+            context.console.tell(To::Err, &problem.what);
+        }
+    }
+    Ok(if problems.is_empty() {
+        Exit::Done
+    } else {
+        Exit::Failed
+    })
+}
+
+/// After a command has done its work. A failure does not change its result; `status` reports it.
+pub(crate) fn after_command(context: Context<'_>) {
+    if !context.stopping()
+        && let Err(why) = sync(context, &SyncCause::Command)
+    {
+        let text = msg!("cannot send the list of domUs: {}", why);
+        context.system.log(&text.english());
+    }
+}
+
+/// Brings the own list up to date, and sends it where that is due.
+pub(crate) fn sync(context: Context<'_>, cause: &SyncCause) -> Result<(), Message> {
+    derive_and_send(context, cause)?;
+    domu_lists::note_failure(context.system, None)
+}
+
+fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Message> {
+    let system = context.system;
+    if !ssh::has_key(system, &hostname::host(system)?) {
+        return Ok(());
+    }
+    let _lock = domu_lists::lock_own(system)?;
+    let host_state = inspect::host_state(system, context.toolstack)?;
+    // `xm` runs a config as a program, so none is sent or taken.
+    if host_state.toolstack == Toolstack::Xm {
+        return Ok(());
+    }
+    let mut own = domu_lists::own(system);
+    let standbys = connected_standbys(&host_state);
+    // A host that was away gets the list again when it is back.
+    own.deliveries.retain(|host, _| standbys.contains(host));
+    if standbys.is_empty() {
+        return domu_lists::save_own(system, &own);
+    }
+    host_state
+        .configs
+        .adopt(parsed_configs::read(system, ConfigCache::Lists));
+    let (list, texts) = own_list::build(system, &host_state, &own.list)?;
+    parsed_configs::save(system, ConfigCache::Lists, &host_state.configs.parsed());
+    own.list = list;
+    copies::make_missing(system, &host_state);
+    copies::hide_replaced(system, &host_state, &own.list)?;
+    // Before anything is sent: a standby must not get a config that this host could forget.
+    domu_lists::save_own(system, &own)?;
+    deliver(system, &host_state, &standbys, &mut own, &texts, cause)?;
+    domu_lists::save_own(system, &own)
+}
+
+/// The hosts with a connected disk, and those of the table that drbd.conf has under another name.
+fn connected_standbys(host_state: &HostState) -> Vec<HostName> {
+    let drbd = &host_state.drbd;
+    let mut hosts = Vec::new();
+    let mut is_any_connected = false;
+    for replica in &drbd.replicas {
+        for link in links(replica, drbd.file(&replica.resource)) {
+            is_any_connected |= link.is_connected();
+            if let Some(host) = link.connected_disk() {
+                add_host(&mut hosts, table_name(host_state, host));
+            }
+        }
+    }
+    for host in host_state.table.entries.iter().flat_map(|it| &it.hosts) {
+        if is_any_connected && !is_in_drbd_conf(host_state, host) {
+            add_host(&mut hosts, host);
+        }
+    }
+    hosts.retain(|host| !host.same_host(&host_state.host));
+    hosts
+}
+
+/// The name by which the table calls a host, for which ssh is set up.
+fn table_name<'a>(host_state: &'a HostState, host: &'a HostName) -> &'a HostName {
+    let mut listed = host_state.table.entries.iter().flat_map(|it| &it.hosts);
+    listed.find(|it| it.same_host(host)).unwrap_or(host)
+}
+
+fn is_in_drbd_conf(host_state: &HostState, host: &HostName) -> bool {
+    let files = &host_state.drbd.files.resources;
+    files.iter().any(|file| file.has_host(host))
+}
+
+/// A transfer that is due.
+struct DueTransfer<'a> {
+    peer: RemoteHost<'a>,
+    transfer: ListTransfer,
+    digest: String,
+}
+
+fn deliver(
+    system: &dyn System,
+    host_state: &HostState,
+    standbys: &[HostName],
+    own: &mut OwnList,
+    texts: &ConfigTexts,
+    cause: &SyncCause,
+) -> Result<(), Message> {
+    let now = Moment::from(system.now());
+    let mut due = Vec::new();
+    for host in standbys {
+        let mut transfer = transfer_for(host_state, host, &own.list, texts);
+        // A standby keeps the list under the sender's name, which can change.
+        let sent = serde_json::to_vec(&(&host_state.host, &transfer))?;
+        let digest = hex(&Sha256::digest(sent));
+        if let SyncCause::Operator { domus, peer } = cause {
+            if peer.as_ref().is_some_and(|peer| !peer.same_host(host)) {
+                continue;
+            }
+            transfer.confirmed.clone_from(domus);
+        }
+        if is_due(own.deliveries.get(host), &digest, cause, now) {
+            let peer = RemoteHost::new(system, &host_state.host, host);
+            due.push(DueTransfer {
+                peer,
+                transfer,
+                digest,
+            });
+        }
+    }
+    let calls: Vec<_> = due
+        .iter()
+        .map(|it| it.peer.list_call(&it.transfer))
+        .collect();
+    for (sent, output) in due
+        .into_iter()
+        .zip(system.run_all(&calls, inventory::AT_ONCE))
+    {
+        let host = &sent.peer.host;
+        let result = match sent.peer.list_taken(output) {
+            Ok(Some(mut receipt)) => {
+                // A host that has two names here gets a part of the list under each.
+                let is_unknown = |domu: &DomuName| !own.list.domus.contains_key(domu);
+                receipt.unmentioned.retain(is_unknown);
+                own.takers.insert(host.clone());
+                DeliveryResult::Received(receipt)
+            }
+            Ok(None) => {
+                domu_lists::discard_received(system, host)?;
+                DeliveryResult::TakesNoList
+            }
+            Err(error) if own.is_standby(host) => DeliveryResult::Failed(error.reason()),
+            Err(_) => DeliveryResult::NoStandby,
+        };
+        let delivery = Delivery {
+            digest: sent.digest,
+            at: now,
+            result,
+        };
+        own.deliveries.insert(host.clone(), delivery);
+    }
+    Ok(())
+}
+
+/// The part of the list that concerns one host. Configs can have passwords, so it gets no others.
+fn transfer_for(
+    host_state: &HostState,
+    host: &HostName,
+    list: &DomuList,
+    texts: &ConfigTexts,
+) -> ListTransfer {
+    let is_named = is_in_drbd_conf(host_state, host);
+    let mut transfer = ListTransfer::default();
+    // Otherwise it gets only the domUs whose entries name it, and has to guess the others.
+    transfer.list.is_kept_current = list.is_kept_current && is_named;
+    for (domu, listed) in &list.domus {
+        let is_shared = if is_named {
+            has_all_disks(host_state, host, listed)
+        } else {
+            listed
+                .entry
+                .iter()
+                .any(|entry| has_host(&entry.hosts, host))
+        };
+        if is_shared && !listed.is_removed {
+            transfer.list.domus.insert(domu.clone(), listed.clone());
+            if let Some(config) = &listed.config
+                && let Some(text) = texts.get(&config.digest)
+            {
+                transfer.configs.insert(config.digest.clone(), text.clone());
+            }
+        } else if is_named || listed.is_removed {
+            transfer.gone.push(domu.clone());
+        }
+    }
+    transfer
+}
+
+fn has_all_disks(host_state: &HostState, host: &HostName, listed: &ListedDomu) -> bool {
+    let has_disk = |file: &Configured| {
+        file.is_floating() || file.peer_on(host).is_some_and(|peer| !peer.diskless)
+    };
+    let has = |name: &ResourceName| host_state.drbd.file(name).is_some_and(has_disk);
+    listed.resources.iter().all(has)
+}
