@@ -2,6 +2,7 @@
 //! truth. README.md says what must hold, and how to play more of them.
 
 mod caps;
+mod chores;
 mod conditions;
 mod deaths;
 mod disks;
@@ -55,8 +56,16 @@ type History = (Vec<Step>, Site);
 
 fn main() {
     let trials = seeds().map(|seed| Trial::test(format!("history-{seed}"), move || test(seed)));
-    let shared = seeds().map(|seed| Trial::test(format!("shared-{seed}"), move || on_shared(seed)));
-    let conclusion = libtest_mimic::run(&Arguments::from_args(), trials.chain(shared).collect());
+    let mut trials: Vec<Trial> = trials.collect();
+    for seed in seeds() {
+        trials.push(unshrunk(format!("shared-{seed}"), move || {
+            shared::play(seed)
+        }));
+        trials.push(unshrunk(format!("chores-{seed}"), move || {
+            chores::play(seed)
+        }));
+    }
+    let conclusion = libtest_mimic::run(&Arguments::from_args(), trials);
     if env::var_os("HISTORIES").is_some() {
         situations::print();
     }
@@ -115,13 +124,16 @@ fn test(seed: u64) -> Result<(), Failed> {
     }
 }
 
-fn on_shared(seed: u64) -> Result<(), Failed> {
-    let Some(failed) = shared::play(seed) else {
-        return Ok(());
-    };
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("shared-{seed}.txt"));
-    fs::write(&path, failed.scenario())?;
-    Err(format!("{}\n  in {}", failed.failure.kind(), path.display()).into())
+/// A history whose failure is written as it is.
+fn unshrunk(name: String, play: impl Fn() -> Option<FailedHistory> + Send + 'static) -> Trial {
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}.txt"));
+    Trial::test(name, move || {
+        let Some(failed) = play() else {
+            return Ok(());
+        };
+        fs::write(&path, failed.scenario())?;
+        Err(format!("{}\n  in {}", failed.failure.kind(), path.display()).into())
+    })
 }
 
 /// A history up to a failure.
