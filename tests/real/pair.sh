@@ -165,7 +165,7 @@ rest() {
 			sed -i "s/allow-two-primaries.*/allow-two-primaries no;/; /fencing/d; s/192.0.2.3:/192.0.2.2:/" /etc/drbd.d/r[01].res
 			for r in r0 r1; do drbdadm secondary $r; drbdadm adjust $r; done
 			# Started by a boot it counts as active until it is stopped, also when it has long ended.
-			systemctl stop xen-drbd-auto.service
+			systemctl stop xen-drbd-auto.service xen-drbd-sync.timer
 			# This reloads systemd several times, which takes most of a minute here.
 			if compgen -G "/etc/rc2.d/S*drbd*" || compgen -G "/etc/systemd/system/*.wants/*drbd*"; then
 				systemctl -q disable drbd.service xen-drbd-auto.service
