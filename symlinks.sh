@@ -233,6 +233,14 @@ add_script() {
 	fi
 }
 
+# Frees a path: what is there becomes PATH.~1~, or gets the next free number.
+set_aside() {
+	is_there "$1" || return 0
+	number=1
+	while is_there "$1.~$number~"; do number=$((number + 1)); done
+	mv -- "$1" "$1.~$number~"
+}
+
 replace_script() {
 	case $executable in
 	*/bin/xen-drbd) ;;
@@ -242,7 +250,8 @@ replace_script() {
 	if [ -d "$script" ]; then refuse "$script is a folder: move it away"; fi
 	stop_if_refused
 	if is_there "$script" && ! script_is_ours; then
-		cp -PpT --backup=numbered -- "$script" "$old_script"
+		set_aside "$old_script"
+		cp -Pp -- "$script" "$old_script"
 		say "kept       $old_script (to undo: xen-drbd restore-block-drbd)"
 	fi
 	put_script
@@ -255,7 +264,7 @@ restore_script() {
 	fi
 	is_there "$old_script" || refuse "there is no $old_script to put back"
 	stop_if_refused
-	mv -fT -- "$old_script" "$script"
+	mv -f -- "$old_script" "$script"
 	say "restored   $script"
 }
 

@@ -986,3 +986,38 @@ fn another_block_drbd_is_replaced_only_on_request_and_comes_back() {
         assert_eq!(text == "theirs", is_theirs, "{verb}");
     }
 }
+
+#[test]
+#[ignore = "needs busybox"]
+fn busybox_has_all_that_the_script_needs() {
+    let dest = DestDir::new();
+    let tools = tempfile::tempdir().unwrap();
+    let mut install = Command::new("busybox");
+    install.args(["--install", "-s"]).arg(tools.path());
+    assert!(install.status().unwrap().success());
+    let run = |verb: &str, from: &Path| {
+        let mut command = dest.command(&[verb, "--from", from.to_str().unwrap()]);
+        // `sh` is found there as well.
+        let output = command.env("PATH", tools.path()).output().unwrap();
+        let is_clean = output.status.success() && output.stderr.is_empty();
+        assert!(is_clean, "{verb}: {output:?}");
+    };
+    let script = hotplug_script(&dest);
+    let installed = dest.bin("xen-drbd");
+    for verb in ["install", "install", "status"] {
+        run(verb, Path::new(EXE));
+    }
+    // Each upgrade of drbd-utils may bring a script of its own.
+    for theirs in ["first", "second", "third"] {
+        fs::write(&script, theirs).unwrap();
+        run("replace-block-drbd", &installed);
+    }
+    run("restore-block-drbd", &installed);
+    run("uninstall", Path::new(EXE));
+    let text = |ending: &str| fs::read_to_string(script.with_extension(ending)).unwrap();
+    assert_eq!(
+        ["before-xen-drbd.~1~", "before-xen-drbd.~2~", ""].map(text),
+        ["first", "second", "third"]
+    );
+    assert!(!installed.exists());
+}

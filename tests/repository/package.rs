@@ -223,8 +223,8 @@ fn the_init_script_sends_away_only_at_a_shutdown_and_only_when_it_was_started() 
     let text = read(INIT)
         .replace("/usr/bin/", &format!("{folder}/"))
         .replace("/run/", &format!("{folder}/"));
-    // Without sysvinit this file does not exist.
-    write(&script, &text.replace(". /lib/lsb/init-functions", ""));
+    // As on a host without LSB's functions.
+    write(&script, &text.replace("/lib/lsb/", &format!("{folder}/")));
     let run = |action: &str, level: Option<&str>| {
         let mut command = Command::new("/bin/sh");
         command.arg(&script).arg(action).env_remove("RUNLEVEL");
