@@ -36,6 +36,13 @@
       changed_when: false
       check_mode: false
 
+    # check leaves out the domUs that are not on DRBD, and those of Pacemaker.
+    - name: Check that the host can be emptied
+      ansible.builtin.command: xen-migrate migrate ALL --dry-run
+      throttle: 1
+      changed_when: false
+      check_mode: false
+
 - name: Patch and reboot one host at a time
   hosts: "{{ dom0s | default('all') }}"
   become: true
@@ -77,6 +84,11 @@
         update_cache: true
         upgrade: safe
       tags: upgrade
+
+    # A peer's disk may have failed during the upgrade, so that its domUs now depend on this host.
+    - name: Make sure that no domU needs this host
+      ansible.builtin.command: xen-migrate migrate ALL --reason 'rolling reboot'
+      changed_when: false
 
     - name: Reboot
       ansible.builtin.reboot:
