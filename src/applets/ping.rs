@@ -2,12 +2,13 @@
 
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::login;
 use crate::core::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::store::{dead_hosts, migrate_tab};
 use crate::msg;
-use crate::peer::{PeerError, RemoteHost, ssh};
+use crate::peer::{PeerError, Pong, RemoteHost, failed_login, ssh};
 use crate::system::{System, To};
 
 /// The name of this host. Fails if `peer` is this host.
@@ -31,19 +32,56 @@ pub(super) fn with_meant_host(system: &dyn System, host: &HostName, error: PeerE
 }
 
 pub(crate) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
-    let (system, console) = (context.system, context.console);
+    let system = context.system;
     let us = this_host(system, host)?;
-    let text = msg!("PING from {} ...", hostname::fqdn(system, &us));
-    console.tell(To::Out, &text);
+    announce(context, &us);
     if !ssh::has_key(system, &us) {
         let text = msg!("there is no migration key {}", ssh::key(&us));
         let setup = Advice::Fix(format!("xen-migrate setup {host}"));
         return Err(Failure::new(Exit::Unreachable, text).advise(setup));
     }
     let answer = RemoteHost::new(system, &us, host).ping();
-    let there = answer.map_err(|error| with_meant_host(system, host, error))?;
+    report(context, &us, host, answer)
+}
+
+pub(super) fn announce(context: Context<'_>, us: &HostName) {
+    let text = msg!("PING from {} ...", hostname::fqdn(context.system, us));
+    context.console.tell(To::Out, &text);
+}
+
+/// The failure of a ping, with its cause as far as this host can find it.
+fn explained(system: &dyn System, us: &HostName, host: &HostName, error: PeerError) -> Failure {
+    if error.is_denial() {
+        let facts = failed_login::facts(&RemoteHost::new(system, us, host));
+        if let Some(obstacle) = login::obstacle(&facts) {
+            let failure = Failure::new(Exit::Unreachable, error.message());
+            let mut note = obstacle.note(host);
+            if obstacle.needs_line() {
+                let show_line = format!("xen-migrate setup {host}");
+                note.advice.push(Advice::See(show_line));
+            }
+            return failure.explain(note);
+        }
+    }
+    let wrong_port = failed_login::wrong_port(system, host, &error);
+    let failure = with_meant_host(system, host, error);
+    match wrong_port {
+        Some(note) => failure.explain(note),
+        None => failure,
+    }
+}
+
+/// Prints the answer to a ping, unless it is missing or comes from the wrong host.
+pub(super) fn report(
+    context: Context<'_>,
+    us: &HostName,
+    host: &HostName,
+    answer: Result<Pong, PeerError>,
+) -> CommandResult {
+    let (system, console) = (context.system, context.console);
+    let there = answer.map_err(|error| explained(system, us, host, error))?;
     let is_address = host.as_str().parse::<std::net::IpAddr>().is_ok();
-    let wrong = if there.host == us {
+    let wrong = if there.host == *us {
         Some(msg!("{} leads to this host", host))
     } else if !is_address && !there.host.same_host(host) && there.fqdn != host.as_str() {
         // A migration there would be refused for the same reason.
@@ -53,7 +91,9 @@ pub(crate) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
     };
     if let Some(text) = wrong {
         let check = msg!("Check its address: getent hosts {}", host);
-        return Err(Failure::new(Exit::Refused, text).advise(Advice::Do(check)));
+        let second_name = login::for_second_name(host, &there.host).filter(|_| there.host != *us);
+        let advice = second_name.unwrap_or(Advice::Do(check));
+        return Err(Failure::new(Exit::Refused, text).advise(advice));
     }
     dead_hosts::note_alive(system, host, "it answers");
     console.tell(To::Out, &msg!("PONG from {} ...", there.fqdn));

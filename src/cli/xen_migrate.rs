@@ -314,8 +314,8 @@ pub struct Setup {
     /// Put the line into authorized_keys on the peer, over root's own ssh
     #[arg(long)]
     pub install: bool,
-    /// The address that the peer sees us come from, where it cannot be found out
-    #[arg(long, value_name = "ADDRESS", value_parser = address)]
+    /// The addresses that the peer sees us come from, with commas between them (default: one for each route to it)
+    #[arg(long, value_name = "ADDRESS", value_parser = addresses)]
     pub from: Option<String>,
     /// Where xen-migrate is on the peer (default: where it is here, in a folder `bin`; else /usr/local/bin/xen-migrate)
     #[arg(long, value_name = "FILE", value_parser = program)]
@@ -332,10 +332,15 @@ fn ignored(word: &str) -> Result<Ignored, BadValue> {
     word.parse().map_err(BadValue)
 }
 
-fn address(word: &str) -> Result<String, BadValue> {
-    word.parse::<std::net::IpAddr>()
-        .map(|a| a.to_string())
-        .map_err(|_| BadValue(msg!("an IP address is expected")))
+/// The value of `from=` in authorized_keys: IP addresses with commas between them, and no patterns.
+pub(crate) fn addresses(list: &str) -> Result<String, BadValue> {
+    let mut addresses = Vec::new();
+    for word in list.split(',') {
+        let address = word.parse::<std::net::IpAddr>();
+        let address = address.map_err(|_| BadValue(msg!("an IP address is expected")))?;
+        addresses.push(address.to_string());
+    }
+    Ok(addresses.join(","))
 }
 
 /// The path is written into `command="…"` without quotes, and a shell reads it, so it has plain

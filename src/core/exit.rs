@@ -1,6 +1,6 @@
 //! Every exit code (docs/reference.md, "Exit codes").
 
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, Note};
 use crate::core::message::{Message, ToMessage};
 use crate::msg;
 
@@ -61,6 +61,12 @@ impl Failure {
     pub(crate) fn advise(mut self, advice: Advice) -> Failure {
         self.text += msg!("\n  {}", advice);
         self
+    }
+
+    /// Adds a cause and its advice, each on a line of its own.
+    pub(crate) fn explain(mut self, note: Note) -> Failure {
+        self.text += msg!("\n  {}", note.what);
+        note.advice.into_iter().fold(self, Failure::advise)
     }
 }
 

@@ -7,6 +7,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::file_error::{self, Fault};
+use crate::core::login;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::core::plain_text;
@@ -240,7 +241,10 @@ fn hosts<'a>(
             // The state file and the peer know the host by its name, and a domU does not return
             // from a host that is unknown there.
             Ok(host) if host.is_address() => {
-                let expected = msg!("the Dom0's name, as its own `hostname` says it");
+                let expected = msg!(
+                    "the Dom0's name, as its own `hostname` says it; set its address in {}",
+                    login::CONFIG
+                );
                 fault(at, msg!("{} is an address", host), expected);
             }
             Ok(host) => hosts.push((at, host)),

@@ -36,6 +36,7 @@ pub(crate) mod history;
 pub mod inventory;
 pub(crate) mod lifecycle;
 pub mod lock_holder;
+pub(crate) mod login;
 pub mod message;
 pub(crate) mod migrate_options;
 pub mod migrate_tab;

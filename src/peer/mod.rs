@@ -4,12 +4,15 @@
 //! comes on standard error. Any other text on standard output (from a `.bashrc`, say) is an error,
 //! because it would get into the memory stream of a migration.
 
+pub(crate) mod addresses;
+pub(crate) mod failed_login;
 mod follow;
 pub(crate) mod lines;
 mod lists;
 pub(crate) mod other_addresses;
 mod release;
 pub(crate) mod retry;
+pub(crate) mod root_login;
 pub(crate) mod ssh;
 
 use crate::core::absence::PeerAbsence;
@@ -165,6 +168,11 @@ impl PeerError {
     /// up, or from this one.
     pub(crate) fn is_silence(&self) -> bool {
         matches!(self.fault, PeerFault::Unreachable(trouble) if trouble.is_silence())
+    }
+
+    /// The peer's sshd does not let the key in.
+    pub(crate) fn is_denial(&self) -> bool {
+        self.fault == PeerFault::Unreachable(Trouble::NotAuthorised)
     }
 
     /// The same request may succeed a moment later.

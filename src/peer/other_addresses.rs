@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 /// The configs of root's own ssh.
-const ROOT_CONFIGS: [&str; 2] = ["/root/.ssh/config", "/etc/ssh/ssh_config"];
+pub(super) const ROOT_CONFIGS: [&str; 2] = ["/root/.ssh/config", "/etc/ssh/ssh_config"];
 
 /// The name server may have died with the host. A name that takes longer is left to ssh.
 const LOOKUP_TIME: Duration = Duration::from_secs(1);

@@ -4,15 +4,14 @@
 //! forwarding, host keys are checked, and a dead connection is noticed within 15 seconds.
 
 use crate::core::advice::Advice;
+use crate::core::login::USUAL_PORT;
 use crate::core::names::HostName;
 use crate::core::protocol::without_place;
 use crate::msg;
 use crate::system::{Call, System};
 use std::path::Path;
 
-/// ssh's config file (`ssh -F`). The operator may create it, for another port or the addresses of a
-/// migration network. Without it ssh reads none.
-pub(crate) const CONFIG: &str = "/root/.ssh/xen-migrate.config";
+pub(crate) use crate::core::login::CONFIG;
 
 const KNOWN_HOSTS: &str = "/root/.ssh/known_hosts";
 
@@ -175,6 +174,8 @@ pub(crate) struct SshRoute {
     /// `HostName`: the name or address that ssh connects to.
     pub host: Option<String>,
     port: Option<u16>,
+    /// `HostKeyAlias`: the peer's name in known_hosts.
+    alias: Option<String>,
     /// `BindAddress`: the address that ssh connects from.
     pub bind: Option<String>,
     /// Through another host or a program, whose address the peer sees.
@@ -200,7 +201,19 @@ pub(super) fn route_in(system: &dyn System, config: &str, peer: &HostName) -> Op
 
 impl SshRoute {
     pub(super) fn port(&self) -> u16 {
-        self.port.unwrap_or(22)
+        self.port.unwrap_or(USUAL_PORT)
+    }
+
+    /// The options that lead another ssh to the same sshd.
+    pub(super) fn options(&self) -> Vec<String> {
+        let mut options = vec![format!("Port={}", self.port())];
+        if let Some(host) = &self.host {
+            options.push(format!("HostName={host}"));
+        }
+        if let Some(alias) = &self.alias {
+            options.push(format!("HostKeyAlias={alias}"));
+        }
+        options
     }
 
     /// Whether ssh connects straight to the address, from the one that the kernel chooses.
@@ -221,6 +234,7 @@ impl SshRoute {
         SshRoute {
             host: value("hostname"),
             port: value("port").and_then(|port| port.parse().ok()),
+            alias: value("hostkeyalias"),
             bind: value("bindaddress"),
             relayed,
         }
@@ -439,6 +453,7 @@ mod tests {
         let route = SshRoute {
             host: Some("192.0.2.7".into()),
             port: Some(2222),
+            alias: None,
             bind: Some("192.0.2.1".into()),
             relayed: false,
         };

@@ -5,6 +5,7 @@ use crate::core::drbd::DrbdVersion;
 use crate::core::fleet::HostAnswer;
 use crate::core::health::{Finding, HostFacts, KeyState, Level, hotplug};
 use crate::core::inventory::{Health, Inventory};
+use crate::core::login;
 use crate::core::message::Message;
 use crate::core::migrate_tab;
 use crate::core::names::{HostName, join};
@@ -114,7 +115,8 @@ pub(crate) fn peer(facts: &HostFacts<'_>, one: &HostAnswer, found: &mut Vec<Find
     }
     if !host.is_address() && !inventory.host.same_host(host) {
         let what = msg!("answers as {}", inventory.host);
-        found.push(Finding::fault(host, "name", what, getent));
+        let advice = login::for_second_name(host, &inventory.host).unwrap_or(getent);
+        found.push(Finding::fault(host, "name", what, advice));
     }
     let Some(health) = inventory.health.as_deref() else {
         let what = msg!("has another version of xen-migrate");

@@ -14,6 +14,7 @@
 
 mod dom0;
 mod hostile;
+mod managed_site;
 mod moves;
 mod ping;
 mod setup;

@@ -224,6 +224,24 @@ fn the_peers_key_is_let_in_here_as_well() {
 
 #[test]
 #[ignore = "needs root and OpenSSH"]
+fn authorized_keys_here_may_be_a_link() {
+    let fleet = pair_with_home("ROOT/root");
+    let (alpha, beta) = (fleet.alpha(), fleet.beta());
+    let _own = OwnSsh::new(&fleet);
+    alpha.write("/root/.ssh/managed", "");
+    let link = alpha.at("/root/.ssh/authorized_keys");
+    std::os::unix::fs::symlink("managed", &link).unwrap();
+    beta.write_program("there", &format!("exec {} \"$@\"", beta.command_line()));
+    let there = beta.bin.join("there").display().to_string();
+    let setup = ["setup", "dom0-beta", "--install", "--program", &there];
+    let ran = alpha.xen_migrate(&setup).code(0);
+    let keys = alpha.read("/root/.ssh/managed");
+    assert!(keys.contains(&beta.public()), "{ran:?}");
+    assert!(link.is_symlink());
+}
+
+#[test]
+#[ignore = "needs root and OpenSSH"]
 fn installed_over_roots_own_ssh() {
     // On the peer, ~ is below its root directory.
     let fleet = pair_with_home("ROOT/root");

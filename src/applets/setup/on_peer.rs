@@ -1,0 +1,77 @@
+//! Installs this host's key on the peer.
+
+use super::again;
+use crate::cli::xen_migrate::Setup;
+use crate::core::exit::{Exit, Failure, failed};
+use crate::core::message::Message;
+use crate::host::context::Context;
+use crate::msg;
+use crate::peer::root_login::RootLogin;
+use crate::system::{Input, To};
+use std::time::Duration;
+
+/// Exit code of the script of [`install`]: the line exists. Neither a shell nor ssh uses this
+/// number.
+const ALREADY_THERE: i32 = 42;
+
+/// Exit code of the script of [`install`]: the key exists with other options, in a line that the
+/// script has printed.
+const OTHER_OPTIONS: i32 = 43;
+
+/// Adds the line on the peer with root's own ssh, unless it exists. Other lines are not changed.
+///
+/// ssh inherits our standard streams and our process group, so that it can ask for a password, a
+/// passphrase, or about a host key: in a group of its own it would be stopped by SIGTTOU
+/// (termios(3)). So only its exit code tells the result.
+pub(super) fn install(
+    context: Context<'_>,
+    args: &Setup,
+    root: &RootLogin<'_>,
+    line: &str,
+    public: &str,
+) -> Result<(), Failure> {
+    let system = context.system;
+    let peer = &args.host;
+    let again = again(args);
+    if line.contains('\'') {
+        return Err(failed(msg!(
+            "the key's comment has a quote in it\n  Add the line by hand: {}",
+            again
+        )));
+    }
+    // sshd uses the first line with a key, so a second one with other options would have no effect.
+    let key: Vec<&str> = public.split(' ').take(2).collect();
+    let key = key.join(" ");
+    let script = format!(
+        "umask 077; line='{line}'; mkdir -p \"$HOME/.ssh\" && cd \"$HOME/.ssh\" && touch authorized_keys || exit 1; \
+         if grep -qxF -e \"$line\" authorized_keys; then exit {ALREADY_THERE}; fi; \
+         if grep -v '^[[:space:]]*#' authorized_keys | grep -F -e '{key}' >&2; then exit {OTHER_OPTIONS}; fi; \
+         {{ [ ! -s authorized_keys ] || [ -z \"$(tail -c1 authorized_keys)\" ] || echo; printf '%s\\n' \"$line\"; }} >> authorized_keys"
+    );
+    let mut call = root.call(&script).within(Duration::from_secs(300));
+    call.stdin = Input::Inherited;
+    let output = system
+        .run(&call)
+        .map_err(|e| Failure::new(Exit::Unreachable, e.to_string()))?;
+    match output.code() {
+        Some(0) => context.console.tell(To::Out, &msg!("Key installed on {}.", peer)),
+        Some(ALREADY_THERE) => {
+            context.console.tell(To::Out, &msg!("Key already installed on {}.", peer));
+        }
+        Some(OTHER_OPTIONS) => context.console.tell(
+            To::Err,
+            &msg!("Warning: {} has this key already, with other options (the line above). No changes made.\n  \
+                 If the test below fails, change that line to: {}", peer, Message::command(line)),
+        ),
+        code => {
+            let (exit, what) = match code {
+                Some(255) | None => (Exit::Unreachable, format!("root's own ssh to {peer} did not work")),
+                Some(_) => (Exit::Failed, format!("on {peer} the line could not be written to /root/.ssh/authorized_keys")),
+            };
+            let text =
+                format!("{what} ({}, see above)\n  Add the line by hand: {again}", output.ended);
+            return Err(Failure::new(exit, text));
+        }
+    }
+    Ok(())
+}

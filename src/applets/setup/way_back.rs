@@ -1,0 +1,143 @@
+//! Creates the peer's key and installs it here. This needs a login as root on the peer without a
+//! password.
+
+use super::{program, program_here};
+use crate::cli::xen_migrate::{Setup, addresses};
+use crate::core::advice::{Advice, Note};
+use crate::core::login::{self, AUTHORIZED_KEYS};
+use crate::core::message::Message;
+use crate::core::names::HostName;
+use crate::host::act::add_lines::add_lines;
+use crate::host::context::Context;
+use crate::msg;
+use crate::peer::failed_login;
+use crate::peer::root_login::RootLogin;
+use crate::system::{System, To};
+use std::io;
+use std::path::Path;
+
+/// Why the peer cannot log in here, or may not.
+enum NoWayBack {
+    /// Root could not run xen-migrate on the peer.
+    NotAsked,
+    NotWritten(io::Error),
+    /// The line is in place, and does not work.
+    Denied(String),
+}
+
+/// Installs the peer's key, or tells what is left to do.
+pub(super) fn install(context: Context<'_>, args: &Setup, root: &RootLogin<'_>, us: &HostName) {
+    let peer = &args.host;
+    let Err(why) = install_key_of_peer(context, args, root, us) else {
+        return;
+    };
+    let mut text = msg!("{} cannot log in here yet.", peer);
+    // On the peer, this command shows the line that is missing here.
+    let mut advice = vec![Advice::Fix(format!("xen-migrate setup {us}")).on(peer)];
+    match why {
+        NoWayBack::NotAsked => {
+            text = msg!("Whether {} can log in here is not known.", peer);
+            advice = vec![Advice::See(format!("xen-migrate ping {us}")).on(peer)];
+        }
+        NoWayBack::NotWritten(why) => text += msg!("\n  {}: {}", AUTHORIZED_KEYS, why),
+        NoWayBack::Denied(line) => {
+            if let Some(note) = obstacle_here(context.system, us, line) {
+                text += msg!("\n  {}", note.what);
+                advice = note.advice;
+            }
+        }
+    }
+    context.console.advise(To::Err, &text, &advice, 2);
+}
+
+/// What in the settings of this host's sshd keeps the peer's line from working.
+fn obstacle_here(system: &dyn System, us: &HostName, line: String) -> Option<Note> {
+    let obstacle = login::obstacle_in(&failed_login::sshd_here(system)?)?;
+    let mut note = obstacle.note(us);
+    if obstacle.needs_line() {
+        note.advice.push(Advice::Do(Message::command(line)));
+    }
+    Some(note)
+}
+
+fn install_key_of_peer(
+    context: Context<'_>,
+    args: &Setup,
+    root: &RootLogin<'_>,
+    us: &HostName,
+) -> Result<(), NoWayBack> {
+    let (system, peer) = (context.system, &args.host);
+    let ask = |verb: &str| {
+        let output = root.ask(&format!("{} {verb} {us}", program(args)));
+        output.ok_or(NoWayBack::NotAsked)
+    };
+    if ask("ping")?.ok() {
+        return Ok(());
+    }
+    send_host_key(system, root, us);
+    let said = ask("setup")?.stdout;
+    let line = said.lines().find_map(|line| line_for_here(line, peer));
+    let line = line.ok_or(NoWayBack::NotAsked)?;
+    // sshd follows a symbolic link, which must stay one.
+    let file = system.resolve(Path::new(AUTHORIZED_KEYS));
+    let file = file.unwrap_or_else(|_| AUTHORIZED_KEYS.to_string());
+    add_lines(system, &file, "", std::slice::from_ref(&line)).map_err(NoWayBack::NotWritten)?;
+    if !ask("ping")?.ok() {
+        return Err(NoWayBack::Denied(line));
+    }
+    let text = msg!("Key of {} installed here.", peer);
+    context.console.tell(To::Out, &text);
+    Ok(())
+}
+
+/// Adds this host's key to the peer's known_hosts. Without it, ssh there would ask a question.
+fn send_host_key(system: &dyn System, root: &RootLogin<'_>, us: &HostName) {
+    let host_key = system.read(Path::new("/etc/ssh/ssh_host_ed25519_key.pub"));
+    if let Some((kind, key)) = plain_key(&String::from_utf8_lossy(&host_key.unwrap_or_default())) {
+        let line = format!("{us} {kind} {key}");
+        root.ask(&format!(
+            "ssh-keygen -F {us} >&2 || echo '{line}' >>\"$HOME/.ssh/known_hosts\""
+        ));
+    }
+}
+
+/// Type and key, if they have no characters that are special to a shell or to sshd.
+fn plain_key(public: &str) -> Option<(&str, &str)> {
+    let mut words = public.split_whitespace();
+    let (kind, key) = (words.next()?, words.next()?);
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "+/=-".contains(c);
+    let mut letters = kind.chars().chain(key.chars());
+    letters.all(is_plain).then_some((kind, key))
+}
+
+/// Rebuilds the line that `setup` prints on the peer from its addresses, name and key, so that the
+/// peer cannot choose what its key may run here.
+fn line_for_here(line: &str, peer: &HostName) -> Option<String> {
+    let (from, rest) = line.strip_prefix("from=\"")?.split_once('"')?;
+    let from = addresses(from).ok()?;
+    let (command, public) = rest.rsplit_once("\" ")?;
+    let name: HostName = command.rsplit_once(" --peer ")?.1.parse().ok()?;
+    let (kind, key) = plain_key(public)?;
+    let program = program_here();
+    name.same_host(peer).then(|| {
+        format!(
+            "from=\"{from}\",restrict,command=\"{program} migrate2 --peer {name}\" {kind} {key} xen-migrate@{name}"
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_peer_may_name_several_addresses_but_no_pattern() {
+        let rebuilt = |from: &str| {
+            let line = format!("from=\"{from}\",restrict,command=\"x --peer b\" ssh-ed25519 AAAA");
+            line_for_here(&line, &"b".parse().unwrap())
+        };
+        let line = rebuilt("2001:db8::2,192.0.2.2").unwrap();
+        assert!(line.starts_with("from=\"2001:db8::2,192.0.2.2\",restrict,"));
+        assert_eq!(rebuilt("192.0.2.2,*"), None);
+    }
+}

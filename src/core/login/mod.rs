@@ -1,0 +1,241 @@
+//! Why the migration key cannot log in to a peer.
+//!
+//! sshd answers "Permission denied" whatever its reason is. So `setup` and `ping` collect
+//! [`LoginFacts`] after a failure, and [`obstacle`] tells the causes apart.
+
+pub(crate) mod sshd;
+pub(crate) mod trace;
+
+use crate::core::advice::{Advice, Note};
+use crate::core::names::HostName;
+use crate::msg;
+use sshd::SshdSettings;
+use std::net::IpAddr;
+use trace::KeyVerdict;
+
+/// ssh's config file (`ssh -F`). The operator may create it, for another port or the addresses of a
+/// migration network. Without it ssh reads none.
+pub(crate) const CONFIG: &str = "/root/.ssh/xen-migrate.config";
+
+/// Where `setup` installs a key.
+pub(crate) const AUTHORIZED_KEYS: &str = "/root/.ssh/authorized_keys";
+
+pub(crate) const USUAL_PORT: u16 = 22;
+
+/// What is known after a peer has denied the login.
+#[derive(Debug, Default)]
+pub(crate) struct LoginFacts {
+    pub verdict: KeyVerdict,
+    /// The address from which this host has connected.
+    pub source: Option<IpAddr>,
+    /// The peer knows the key over IPv6 after a denial over IPv4, or the other way round.
+    pub is_known_over_other_family: bool,
+    /// The peer's own settings, if root could ask for them.
+    pub sshd_there: Option<SshdSettings>,
+    /// This host's settings. The hosts of a site usually have the same.
+    pub sshd_here: Option<SshdSettings>,
+}
+
+/// A reason for a denied login that the line in authorized_keys cannot remove.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum LoginObstacle {
+    RootForbidden,
+    SecondMethod,
+    /// `from=` lacks this address.
+    AddressNotListed(IpAddr),
+    /// sshd reads root's keys from this file instead.
+    OtherKeyFile(String),
+    /// The same is true of this host, and the peer's settings are not known.
+    OtherKeyFileHere(String),
+}
+
+pub(crate) fn obstacle(facts: &LoginFacts) -> Option<LoginObstacle> {
+    match facts.verdict {
+        KeyVerdict::KnownButDenied => return Some(LoginObstacle::RootForbidden),
+        KeyVerdict::NotEnough => return Some(LoginObstacle::SecondMethod),
+        KeyVerdict::Accepted => return None,
+        KeyVerdict::Unknown => {}
+    }
+    if facts.is_known_over_other_family {
+        return facts.source.map(LoginObstacle::AddressNotListed);
+    }
+    if let Some(there) = &facts.sshd_there {
+        return obstacle_in(there);
+    }
+    let file = facts.sshd_here.as_ref()?.other_key_file.clone()?;
+    Some(LoginObstacle::OtherKeyFileHere(file))
+}
+
+/// What keeps a key in [`AUTHORIZED_KEYS`] from working with these settings.
+pub(crate) fn obstacle_in(sshd: &SshdSettings) -> Option<LoginObstacle> {
+    if sshd.forbids_root {
+        return Some(LoginObstacle::RootForbidden);
+    }
+    sshd.other_key_file.clone().map(LoginObstacle::OtherKeyFile)
+}
+
+impl LoginObstacle {
+    /// Whether the line for authorized_keys must be added or changed.
+    pub(crate) fn needs_line(&self) -> bool {
+        !matches!(
+            self,
+            LoginObstacle::RootForbidden | LoginObstacle::SecondMethod
+        )
+    }
+
+    /// `host` is the one that denies the login.
+    pub(crate) fn note(&self, host: &HostName) -> Note {
+        match self {
+            LoginObstacle::RootForbidden => Note::new(
+                msg!("sshd on {} does not let root log in.", host),
+                [in_sshd_config("PermitRootLogin forced-commands-only")],
+            ),
+            LoginObstacle::SecondMethod => Note::new(
+                msg!("sshd on {} asks root for more than a key.", host),
+                [in_sshd_config("AuthenticationMethods publickey")],
+            ),
+            LoginObstacle::AddressNotListed(address) => Note::new(
+                msg!(
+                    "{} knows the key, but not from {}.",
+                    host,
+                    address.to_string()
+                ),
+                [Advice::Do(msg!(
+                    "Add that address to from= in the key's line there."
+                ))],
+            ),
+            LoginObstacle::OtherKeyFile(file) => Note::new(
+                msg!(
+                    "sshd on {} reads root's keys from {} (AuthorizedKeysFile).",
+                    host,
+                    file
+                ),
+                [Advice::Do(msg!("Put the key's line into that file."))],
+            ),
+            LoginObstacle::OtherKeyFileHere(file) => Note::new(
+                msg!(
+                    "sshd on this host reads root's keys from {} (AuthorizedKeysFile).",
+                    file
+                ),
+                [Advice::Do(msg!(
+                    "Put the key's line into that file on {}, unless its sshd differs.",
+                    host
+                ))],
+            ),
+        }
+    }
+}
+
+fn in_sshd_config(setting: &str) -> Advice {
+    Advice::Do(msg!("Set {} in its sshd_config, and reload sshd.", setting))
+}
+
+/// Where to find the reason for a denial that has no known obstacle.
+pub(crate) fn unexplained(peer: &HostName, source: Option<IpAddr>) -> Note {
+    let what = match source {
+        Some(address) => msg!(
+            "If the line is there, its from= must have {}. sshd logs any other reason.",
+            address.to_string()
+        ),
+        None => msg!("If the line is there already, sshd logs why it is not accepted."),
+    };
+    let log = Advice::See("journalctl -n 20 -t sshd -t sshd-session".to_string());
+    Note::new(what, [log.on(peer)])
+}
+
+/// The ports that are known after a connection to a peer has failed.
+#[derive(Debug)]
+pub(crate) struct KnownPorts {
+    pub tried: u16,
+    /// That of root's own ssh config for the peer.
+    pub of_root: Option<u16>,
+    /// Those of this host's sshd.
+    pub here: Vec<u16>,
+}
+
+/// Why the port may be wrong. `is_refused`: the peer is up, and nothing listens there.
+pub(crate) fn wrong_port(peer: &HostName, ports: &KnownPorts, is_refused: bool) -> Option<Note> {
+    let set = |port: u16| Advice::Do(msg!("Set Port {} for {} in {}.", port, peer, CONFIG));
+    if let Some(port) = ports.of_root.filter(|port| *port != ports.tried) {
+        let what = msg!(
+            "Port {} was tried, but root's own ssh uses port {}.",
+            ports.tried,
+            port
+        );
+        return Some(Note::new(what, [set(port)]));
+    }
+    if ports.tried == USUAL_PORT
+        && !ports.here.contains(&USUAL_PORT)
+        && let Some(&port) = ports.here.first()
+    {
+        let what = msg!(
+            "Port {} was tried, but sshd on this host uses port {}.",
+            ports.tried,
+            port
+        );
+        return Some(Note::new(what, [set(port)]));
+    }
+    let what = msg!(
+        "Port {} was tried. Another one can be set in {}.",
+        ports.tried,
+        CONFIG
+    );
+    is_refused.then(|| Note::new(what, None))
+}
+
+/// The advice for a name such as `dom0-beta-drbd`, which stands for another network of `real`.
+pub(crate) fn for_second_name(typed: &HostName, real: &HostName) -> Option<Advice> {
+    let short = real.as_str().split('.').next()?;
+    let rest = typed.as_str().strip_prefix(short)?;
+    rest.starts_with(['-', '_', '.']).then(|| {
+        Advice::Do(msg!(
+            "Call it {}, and set HostName {} for it in {}.",
+            real,
+            typed,
+            CONFIG
+        ))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn host(name: &str) -> HostName {
+        name.parse().unwrap()
+    }
+
+    #[test]
+    fn the_settings_of_the_peer_outrank_those_of_this_host() {
+        let elsewhere = SshdSettings::read("authorizedkeysfile /etc/ssh/keys/%u\n", "/root");
+        let mut facts = LoginFacts {
+            sshd_here: Some(elsewhere),
+            ..LoginFacts::default()
+        };
+        let guess = LoginObstacle::OtherKeyFileHere("/etc/ssh/keys/root".into());
+        assert_eq!(obstacle(&facts), Some(guess));
+        facts.sshd_there = Some(SshdSettings::default());
+        assert_eq!(obstacle(&facts), None);
+    }
+
+    #[test]
+    fn a_silent_peer_has_a_wrong_port_only_if_another_is_known() {
+        let mut ports = KnownPorts {
+            tried: 22,
+            of_root: None,
+            here: vec![2222, 22],
+        };
+        assert_eq!(wrong_port(&host("b"), &ports, false), None);
+        ports.here.pop();
+        let note = wrong_port(&host("b"), &ports, false).unwrap();
+        assert!(note.what.english().contains("port 2222"), "{note:?}");
+    }
+
+    #[test]
+    fn only_a_longer_form_of_its_name_is_a_second_name() {
+        for (typed, is_second) in [("xen1-drbd", true), ("xen10", false), ("xen2", false)] {
+            let advice = for_second_name(&host(typed), &host("xen1.example.net"));
+            assert_eq!(advice.is_some(), is_second, "{typed}");
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! What `ssh -v` shows of a login (`sshconnect.c`, `sshconnect2.c`).
+
+use std::net::IpAddr;
+
+/// What sshd has made of the key.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum KeyVerdict {
+    /// It has no line for the key and this address, or was not reached.
+    #[default]
+    Unknown,
+    /// It has such a line. It looks at `PermitRootLogin` only afterwards.
+    KnownButDenied,
+    /// It wants a second key, a password or a code as well.
+    NotEnough,
+    Accepted,
+}
+
+impl KeyVerdict {
+    pub(crate) fn of(trace: &str) -> KeyVerdict {
+        let has = |words: &str| trace.contains(words);
+        // sshd is asked about the public half alone, before the private half has to sign.
+        let cannot_sign = has("signing failed") || has("do not match") || has("Load key ");
+        if has("with partial success") {
+            KeyVerdict::NotEnough
+        } else if has("Authenticated to ") {
+            KeyVerdict::Accepted
+        } else if has("Server accepts key") && !cannot_sign {
+            KeyVerdict::KnownButDenied
+        } else {
+            KeyVerdict::Unknown
+        }
+    }
+}
+
+/// The last address that ssh has tried, which is the one that has answered.
+pub(crate) fn connected_address(trace: &str) -> Option<IpAddr> {
+    let (_, attempt) = trace.rsplit_once("debug1: Connecting to ")?;
+    let (_, rest) = attempt.split_once('[')?;
+    rest.split_once(']')?.0.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_whose_halves_differ_is_not_the_fault_of_sshd() {
+        let known = "debug1: Server accepts key: k ED25519 SHA256:x explicit\n";
+        assert_eq!(KeyVerdict::of(known), KeyVerdict::KnownButDenied);
+        let unsigned =
+            format!("{known}identity_sign: private key k contents do not match public\n");
+        assert_eq!(KeyVerdict::of(&unsigned), KeyVerdict::Unknown);
+    }
+}

@@ -1,0 +1,64 @@
+//! The addresses from which this host connects to a peer.
+
+use crate::core::names::{HostName, unique};
+use crate::peer::ssh;
+use crate::system::{Call, System};
+use std::net::IpAddr;
+
+/// Why those addresses are not known.
+#[derive(Debug)]
+pub(crate) enum NoSource {
+    /// This name of the peer does not resolve.
+    NoAddress(String),
+    Other(String),
+}
+
+/// The address that the ssh config binds to, or else the source of the route to each address of the
+/// peer. ssh tries them all, and takes the first at which an sshd listens.
+pub(crate) fn sources(system: &dyn System, peer: &HostName) -> Result<Vec<IpAddr>, NoSource> {
+    let route = ssh::route(system, peer).unwrap_or_default();
+    if route.relayed {
+        let why = format!("{} has us go through another host", ssh::CONFIG);
+        return Err(NoSource::Other(why));
+    }
+    if let Some(bound) = route.bind.and_then(|bind| bind.parse().ok()) {
+        return Ok(vec![bound]);
+    }
+    let name = route.host.unwrap_or_else(|| peer.to_string());
+    let mut sources = Vec::new();
+    let mut failure = NoSource::NoAddress(name.clone());
+    for address in resolve(system, &name)? {
+        match source_towards(system, address) {
+            Ok(source) => sources.push(source),
+            Err(why) => failure = NoSource::Other(why),
+        }
+    }
+    if sources.is_empty() {
+        return Err(failure);
+    }
+    Ok(unique(sources))
+}
+
+fn resolve(system: &dyn System, name: &str) -> Result<Vec<IpAddr>, NoSource> {
+    if let Ok(address) = name.parse() {
+        return Ok(vec![address]);
+    }
+    let found = system.run(&Call::new("getent", ["ahosts", name]));
+    let found = found.map_err(|error| NoSource::Other(error.to_string()))?;
+    let lines = found.stdout.lines();
+    let addresses = lines.filter_map(|line| line.split_whitespace().next()?.parse().ok());
+    Ok(unique(addresses))
+}
+
+fn source_towards(system: &dyn System, address: IpAddr) -> Result<IpAddr, String> {
+    let call = Call::new("ip", ["-o", "route", "get", &address.to_string()]);
+    let route = system.run(&call).map_err(|error| error.to_string())?;
+    let mut words = route.stdout.split_whitespace().skip_while(|w| *w != "src");
+    match words.nth(1).and_then(|word| word.parse::<IpAddr>().ok()) {
+        Some(source) if source.is_loopback() && !address.is_loopback() => {
+            Err("the route is the loopback".to_string())
+        }
+        Some(source) => Ok(source),
+        None => Err(format!("ip route get {address}: {}", route.stderr.trim())),
+    }
+}

@@ -1,0 +1,84 @@
+//! Collects the facts from which [`crate::core::login`] tells why a login has failed.
+//!
+//! That takes further logins, so only `setup` and `ping` do it.
+
+use crate::core::advice::Note;
+use crate::core::login::sshd::SshdSettings;
+use crate::core::login::trace::{KeyVerdict, connected_address};
+use crate::core::login::{self, KnownPorts, LoginFacts, USUAL_PORT};
+use crate::core::names::HostName;
+use crate::peer::other_addresses::ROOT_CONFIGS;
+use crate::peer::ssh::{self, Trouble};
+use crate::peer::{PeerError, PeerFault, RemoteHost, addresses};
+use crate::system::{Call, System};
+use std::net::IpAddr;
+use std::path::Path;
+
+const SSHD_CONFIG: &str = "/etc/ssh/sshd_config";
+
+/// What this host can find out by itself after a peer has denied the key.
+pub(crate) fn facts(remote: &RemoteHost<'_>) -> LoginFacts {
+    let trace = trace_of_ping(remote, &[]);
+    let mut facts = LoginFacts {
+        verdict: KeyVerdict::of(&trace),
+        sshd_here: sshd_here(remote.system),
+        ..LoginFacts::default()
+    };
+    let Some(address) = connected_address(&trace) else {
+        return facts;
+    };
+    let sources = addresses::sources(remote.system, &remote.host).unwrap_or_default();
+    let (same_family, other_family): (Vec<IpAddr>, Vec<IpAddr>) = sources
+        .into_iter()
+        .partition(|source| source.is_ipv4() == address.is_ipv4());
+    if let [only] = same_family[..] {
+        facts.source = Some(only);
+    }
+    if facts.verdict == KeyVerdict::Unknown && !other_family.is_empty() {
+        let family = if address.is_ipv4() { "-6" } else { "-4" };
+        let verdict = KeyVerdict::of(&trace_of_ping(remote, &[family]));
+        facts.is_known_over_other_family = verdict != KeyVerdict::Unknown;
+    }
+    facts
+}
+
+/// What `ssh -v` prints for a ping with these further options.
+fn trace_of_ping(remote: &RemoteHost<'_>, options: &[&str]) -> String {
+    let mut call = remote.ping_call();
+    let first = ["-v"].iter().chain(options).map(ToString::to_string);
+    call.args = first.chain(call.args).collect();
+    let output = remote.system.run(&call);
+    output.map(|it| it.stderr).unwrap_or_default()
+}
+
+/// The settings of this host's sshd for root.
+pub(crate) fn sshd_here(system: &dyn System) -> Option<SshdSettings> {
+    system.read(Path::new(SSHD_CONFIG)).ok()?;
+    let config = system.real_path(SSHD_CONFIG);
+    let call = Call::new("sshd", ["-T", "-f", &config, "-C", "user=root,host=,addr="]);
+    let output = system.run(&call).ok().filter(|output| output.ok())?;
+    Some(SshdSettings::read(
+        &output.stdout,
+        &system.real_path("/root"),
+    ))
+}
+
+/// Why the port may be the reason for this error.
+pub(crate) fn wrong_port(system: &dyn System, peer: &HostName, error: &PeerError) -> Option<Note> {
+    let PeerFault::Unreachable(trouble @ (Trouble::NoSession | Trouble::Unreachable)) = error.fault
+    else {
+        return None;
+    };
+    let mut routes_of_root = ROOT_CONFIGS
+        .into_iter()
+        .filter_map(|config| ssh::route_in(system, config, peer))
+        .filter(|route| !route.relayed);
+    let ports = KnownPorts {
+        tried: ssh::route(system, peer).unwrap_or_default().port(),
+        of_root: routes_of_root
+            .find(|route| route.port() != USUAL_PORT)
+            .map(|route| route.port()),
+        here: sshd_here(system).unwrap_or_default().ports,
+    };
+    login::wrong_port(peer, &ports, trouble == Trouble::NoSession)
+}

@@ -1,0 +1,73 @@
+//! Root's own ssh to a peer, with root's keys and config. Only `setup --install` uses it.
+
+use crate::core::login::sshd::SshdSettings;
+use crate::core::names::HostName;
+use crate::peer::printable;
+use crate::peer::ssh::{self, Trouble};
+use crate::system::{Call, Output, System};
+use std::time::Duration;
+
+/// Prints root's home directory, and then the settings of sshd for this very connection.
+const SHOW_SETTINGS: &str = "echo \"home $HOME\"; PATH=$PATH:/usr/sbin:/sbin; \
+    set -- $SSH_CONNECTION; sshd -T -C \"user=root,host=$1,addr=$1,laddr=$3,lport=$4\"";
+
+/// The way by which root logs in to a peer.
+pub(crate) struct RootLogin<'a> {
+    system: &'a dyn System,
+    peer: &'a HostName,
+    /// Options that replace the route of root's own config.
+    route: Vec<String>,
+}
+
+impl<'a> RootLogin<'a> {
+    /// Takes the address and port of [`ssh::CONFIG`] if root's own config leads nowhere, so that
+    /// they need not be in two files.
+    pub(crate) fn to(system: &'a dyn System, peer: &'a HostName) -> RootLogin<'a> {
+        let mut login = RootLogin {
+            system,
+            peer,
+            route: Vec::new(),
+        };
+        if let Some(route) = ssh::route(system, peer)
+            && login.leads_nowhere()
+        {
+            login.route = route.options();
+        }
+        login
+    }
+
+    fn leads_nowhere(&self) -> bool {
+        let stderr = self.ask("true").map(|output| output.stderr);
+        let trouble = Trouble::of(&stderr.unwrap_or_default());
+        trouble.is_some_and(|it| it.is_silence() || it == Trouble::NoSession)
+    }
+
+    /// The call for a shell command. ssh may ask for a password.
+    pub(crate) fn call(&self, command: &str) -> Call {
+        self.call_with(&[], command)
+    }
+
+    /// Runs a shell command, if root can log in without being asked anything.
+    pub(crate) fn ask(&self, command: &str) -> Option<Output> {
+        let call = self.call_with(&["-o", "BatchMode=yes"], command);
+        self.system.run(&call.within(Duration::from_secs(60))).ok()
+    }
+
+    fn call_with(&self, options: &[&str], command: &str) -> Call {
+        let mut words = vec!["-n", "-T", "-x", "-a", "-l", "root"];
+        words.extend(["-o", "ConnectTimeout=10"]);
+        words.extend(options);
+        for option in &self.route {
+            words.extend(["-o", option]);
+        }
+        words.extend(["--", self.peer.as_str(), command]);
+        Call::new("ssh", words)
+    }
+
+    pub(crate) fn sshd_settings(&self) -> Option<SshdSettings> {
+        let output = self.ask(SHOW_SETTINGS).filter(Output::ok)?;
+        let shown = printable(&output.stdout);
+        let home = shown.lines().find_map(|line| line.strip_prefix("home "))?;
+        Some(SshdSettings::read(&shown, home))
+    }
+}
