@@ -2,6 +2,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::inventory::Config;
+use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::msg;
 use serde::{Deserialize, Serialize};
@@ -13,6 +14,12 @@ pub(crate) const SAVE: &str = "XENDOMAINS_SAVE";
 /// The setting with the folder of the configs that are started at boot.
 pub(crate) const AUTO: &str = "XENDOMAINS_AUTO";
 
+/// The setting with the options of a last `xl shutdown`. If it is empty, that is left out.
+pub(crate) const SHUTDOWN_ALL: &str = "XENDOMAINS_SHUTDOWN_ALL";
+
+/// The folder of the administrator's scripts that OpenRC runs at boot and at shutdown.
+pub(crate) const OPENRC_LOCAL: &str = "/etc/local.d";
+
 pub(crate) const USUAL_AUTO_FOLDER: &str = "/etc/xen/auto";
 
 /// What xendomains does on a host.
@@ -22,6 +29,63 @@ pub struct XendomainsSeen {
     pub saving_set_in: Option<String>,
     /// The domUs that it starts at boot.
     pub starts: BTreeMap<DomuName, AutoFix>,
+    /// Why it does not shut the domUs down with the host. Older releases do not tell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_shutdown: Option<NoShutdown>,
+}
+
+/// Why the domUs lose their power when their host shuts down.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NoShutdown {
+    /// The service is off, and this command enables it.
+    Disabled(String),
+    /// The settings in this file leave our domUs out.
+    Settings(String),
+    /// The script of Alpine and Gentoo stops only the domUs that it starts.
+    OpenRc,
+}
+
+/// The settings that tell Xen's own script which domUs to shut down. Debian's script has none.
+#[derive(Debug, Default)]
+pub(crate) struct StopSettings<'a> {
+    pub auto_only: Option<&'a str>,
+    pub shutdown: Option<&'a str>,
+    pub shutdown_all: Option<&'a str>,
+}
+
+impl StopSettings<'_> {
+    /// Whether a domU that is not in the folder of xendomains goes on running (`stop` in
+    /// `xendomains.in`). A file with none of these settings is Debian's.
+    pub(crate) fn leave_domus_out(&self) -> bool {
+        let is_last_step_off = self.shutdown_all.is_none_or(str::is_empty);
+        is_last_step_off && (self.auto_only == Some("true") || self.shutdown == Some(""))
+    }
+}
+
+impl NoShutdown {
+    /// What is wrong, and how to correct it.
+    pub(crate) fn in_words(&self) -> (Message, Advice) {
+        let left_out = msg!("xendomains does not shut the domUs down with the host");
+        match self {
+            NoShutdown::Disabled(command) => (
+                msg!("xendomains is off, so nothing shuts the domUs down with the host"),
+                Advice::Fix(command.clone()),
+            ),
+            NoShutdown::Settings(file) => {
+                let setting = format!("{SHUTDOWN_ALL}=\"-a -w\"");
+                (left_out, Advice::Do(msg!("Set {} in {}.", setting, file)))
+            }
+            NoShutdown::OpenRc => {
+                let advice = msg!(
+                    "Run {} from an executable file {}.",
+                    "xl shutdown --all --wait",
+                    format!("{OPENRC_LOCAL}/xen.stop")
+                );
+                (left_out, Advice::Do(advice))
+            }
+        }
+    }
 }
 
 /// How to keep xendomains from starting a domU.

@@ -3,9 +3,9 @@
 use crate::core::health::{Finding, HostFacts};
 use crate::core::inventory::{Config, Health, Inventory};
 use crate::core::message::Message;
-use crate::core::names::{ResourceName, join};
+use crate::core::names::{HostName, ResourceName, join};
 use crate::core::snapshot::{DomuSnapshot, Promoter};
-use crate::core::xendomains::{SAVE, XendomainsSeen, clear_setting};
+use crate::core::xendomains::{NoShutdown, SAVE, XendomainsSeen, clear_setting};
 use crate::msg;
 
 const REPLACE: &str = "xen-drbd replace-block-drbd";
@@ -88,6 +88,7 @@ pub(super) fn xendomains(
         let fix = clear_setting(SAVE, file);
         found.push(Finding::warning(host, "xendomains", what, fix));
     }
+    found.extend(no_shutdown(facts, host, seen));
     let is_on_drbd = |config: &&Config| config.all_resources().next().is_some();
     for config in inventory.configs.iter().filter(is_on_drbd) {
         let Some(fix) = seen.starts.get(&config.domu) else {
@@ -107,4 +108,16 @@ pub(super) fn xendomains(
         let fix = fix.advice().on(host).read_on(&facts.here.host);
         found.push(Finding::warning(host, "auto", what, fix));
     }
+}
+
+fn no_shutdown(facts: &HostFacts<'_>, host: &HostName, seen: &XendomainsSeen) -> Option<Finding> {
+    let why = seen.no_shutdown.as_ref()?;
+    // It must not be enabled while it would save or start domUs, which has a warning of its own.
+    let would_harm = seen.saving_set_in.is_some() || !seen.starts.is_empty();
+    if would_harm && matches!(why, NoShutdown::Disabled(_)) {
+        return None;
+    }
+    let (what, advice) = why.in_words();
+    let advice = advice.on(host).read_on(&facts.here.host);
+    Some(Finding::warning(host, "xendomains", what, advice))
 }

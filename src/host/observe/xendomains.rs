@@ -5,10 +5,12 @@ use crate::core::inventory::Config;
 use crate::core::settings::shell_value;
 use crate::core::xendomains::{AUTO, AutoFix, SAVE, USUAL_AUTO_FOLDER, XendomainsSeen};
 use crate::host::observe::config_search::is_named_after;
+use crate::host::observe::guest_shutdown;
 use crate::system::{System, quoted};
 use std::path::Path;
 
-const SETTINGS_FILES: [&str; 2] = ["/etc/default/xendomains", "/etc/sysconfig/xendomains"];
+pub(super) const SETTINGS_FILES: [&str; 2] =
+    ["/etc/default/xendomains", "/etc/sysconfig/xendomains"];
 
 /// The settings of xendomains, and the files that it acts on at boot.
 #[derive(Debug, Default)]
@@ -51,6 +53,7 @@ impl Xendomains {
         let save = self.save.as_ref().filter(|it| !it.value.is_empty());
         let mut seen = XendomainsSeen {
             saving_set_in: save.map(|it| it.file.to_string()),
+            no_shutdown: guest_shutdown::why_none(system),
             ..XendomainsSeen::default()
         };
         for path in &self.configs {

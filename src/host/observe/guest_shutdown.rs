@@ -1,0 +1,73 @@
+//! Whether anything shuts the domUs down with this host. That is the job of xendomains.
+
+use crate::core::settings::shell_value;
+use crate::core::xendomains::{NoShutdown, OPENRC_LOCAL, SHUTDOWN_ALL, StopSettings};
+use crate::host::observe::conflicts::starts_at_boot;
+use crate::host::observe::xendomains::SETTINGS_FILES;
+use crate::system::System;
+use std::path::Path;
+
+const SERVICE: &str = "xendomains";
+
+/// Only Debian's script uses this program. That script shuts all domUs down, whatever is set.
+const DEBIAN_HELPER: &str = "xen-init-list";
+
+/// `None`: they are shut down, or this host does not show how.
+pub(super) fn why_none(system: &dyn System) -> Option<NoShutdown> {
+    // Pacemaker stops its own domUs.
+    if starts_at_boot(system, &["pacemaker"]) == Some(true) {
+        return None;
+    }
+    let script = text(system, "/etc/init.d/xendomains").unwrap_or_default();
+    if script.starts_with("#!/sbin/openrc-run") || script.starts_with("#!/sbin/runscript") {
+        return (!has_local_shutdown(system)).then_some(NoShutdown::OpenRc);
+    }
+    let (file, settings) = SETTINGS_FILES
+        .into_iter()
+        .find_map(|file| Some((file, text(system, file)?)))?;
+    if let Some(command) = command_to_enable(system) {
+        return Some(NoShutdown::Disabled(command));
+    }
+    let stop = StopSettings {
+        auto_only: shell_value(&settings, "XENDOMAINS_AUTO_ONLY"),
+        shutdown: shell_value(&settings, "XENDOMAINS_SHUTDOWN"),
+        shutdown_all: shell_value(&settings, SHUTDOWN_ALL),
+    };
+    if stop.leave_domus_out() && !script.contains(DEBIAN_HELPER) {
+        return Some(NoShutdown::Settings(file.to_string()));
+    }
+    None
+}
+
+/// `None`: the service is enabled, or the init system is not known.
+fn command_to_enable(system: &dyn System) -> Option<String> {
+    let mut links = Vec::new();
+    for folder in ["/etc/rc2.d", "/etc/rc3.d"] {
+        links.extend(system.list(Path::new(folder)).unwrap_or_default());
+    }
+    links.retain(|link| link.ends_with(SERVICE));
+    // systemd also starts an init script that has such a link.
+    if links.iter().any(|link| link.starts_with('S')) {
+        return None;
+    }
+    match starts_at_boot(system, &[SERVICE]) {
+        Some(false) => Some(format!("systemctl enable {SERVICE}")),
+        None if !links.is_empty() => Some(format!("update-rc.d {SERVICE} enable")),
+        _ => None,
+    }
+}
+
+/// Whether one of the administrator's scripts for OpenRC shuts domUs down.
+fn has_local_shutdown(system: &dyn System) -> bool {
+    let names = system.list(Path::new(OPENRC_LOCAL)).unwrap_or_default();
+    names
+        .iter()
+        .filter(|name| name.ends_with(".stop"))
+        .filter_map(|name| text(system, &format!("{OPENRC_LOCAL}/{name}")))
+        .any(|script| script.contains("xl shutdown"))
+}
+
+fn text(system: &dyn System, path: &str) -> Option<String> {
+    let bytes = system.read(Path::new(path)).ok()?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
+}
