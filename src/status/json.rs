@@ -368,6 +368,10 @@ fn on_missing_host(domu: &Domu<'_>) -> Option<Note> {
         return Some(Note::new(msg!("its host is unreachable"), None));
     };
     Some(match domu.reach(host) {
+        _ if domu.state() == DomuState::Unknown && domu.misses_only_tiebreakers() => Note::new(
+            msg!("its tiebreaker {} is unreachable", host),
+            [Advice::failover_if_dead(host, &domu.name)],
+        ),
         _ if domu.is_shown_by_drbd() => Note::new(msg!("running on {}, as DRBD shows", host), None),
         Reach::ReachedBy(other) => Note::new(msg!("on {}, which {} can reach", host, other), None),
         _ => Note::new(

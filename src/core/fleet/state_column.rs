@@ -2,7 +2,7 @@
 
 use super::hosts::Reach;
 use super::location::{Domu, Location};
-use crate::core::names::HostName;
+use crate::core::names::{HostName, has_host};
 use crate::core::table_cell::{Color, TableCell};
 use crate::core::xen::DomainState;
 use crate::msg;
@@ -49,6 +49,7 @@ impl Domu<'_> {
             Location::Unknown(_) | Location::Stopped | Location::NotFound if self.is_kept_off() => {
                 DomuState::Off
             }
+            Location::Unknown(_) if self.misses_only_tiebreakers() => DomuState::Unknown,
             Location::Unknown(hosts) => self.state_on_one_of(hosts),
             Location::Stopped => DomuState::Stopped,
             Location::NotFound => DomuState::NotFound,
@@ -94,6 +95,21 @@ impl Domu<'_> {
         } else {
             DomuState::Unknown
         }
+    }
+
+    /// The hosts that may run it unseen have no disk of it, and neither its entry nor a state file
+    /// names one. That keeps it from starting, but is no reason to show it on such a host.
+    pub(crate) fn misses_only_tiebreakers(&self) -> bool {
+        let Some(entry) = self.home().and_then(|home| self.on(home)?.listed) else {
+            return false;
+        };
+        let is_named = |host: &HostName| {
+            has_host(entry, host) || self.rows().any(|row| row.host.same_host(host))
+        };
+        let links = self.suspect_links();
+        !links.is_empty()
+            && links.iter().all(|link| link.is_diskless)
+            && !self.suspects().iter().any(is_named)
     }
 
     /// The column HOST.
