@@ -100,7 +100,11 @@ pub(super) fn blocked(disk: &DiskOnHost<'_>) -> Option<Problem> {
     let name = disk.name().clone();
     if disk.lacks_quorum() {
         let missing = disk.links.iter().filter(|link| !link.is_connected());
-        return Some(Problem::NoQuorum(name, missing.map(PeerName::of).collect()));
+        return Some(Problem::NoQuorum {
+            resource: name,
+            missing: missing.map(PeerName::of).collect(),
+            is_shared: disk.is_shared,
+        });
     }
     Some(Problem::Suspended(name, disk.suspension()?.clone()))
 }

@@ -161,7 +161,11 @@ pub enum Problem {
         is_replicated: bool,
     },
     /// With the hosts that are not connected.
-    NoQuorum(ResourceName, Vec<PeerName>),
+    NoQuorum {
+        resource: ResourceName,
+        missing: Vec<PeerName>,
+        is_shared: bool,
+    },
     Suspended(ResourceName, Suspension),
     ResyncStalled(ResourceName, Moment),
     /// drbd.conf(5), `on-congestion pull-ahead`: DRBD copies the rest when the guest writes less.
@@ -312,7 +316,7 @@ impl Problem {
     pub(crate) fn is_hang(&self) -> bool {
         matches!(
             self,
-            Problem::NoQuorum(..)
+            Problem::NoQuorum { .. }
                 | Problem::Suspended(..)
                 | Problem::NoDiskReached(..)
                 | Problem::ResyncStalled(..)
@@ -522,7 +526,9 @@ impl DomuProblem {
             Problem::PeerDiskFailed { peer, .. } => {
                 msg!("not replicated, its disk on {} failed", peer.called)
             }
-            Problem::NoQuorum(name, _) => msg!("cannot write: DRBD {} has lost its quorum", name),
+            Problem::NoQuorum { resource: name, .. } => {
+                msg!("cannot write: DRBD {} has lost its quorum", name)
+            }
             Problem::Suspended(name, Suspension::Unexplained) => {
                 msg!("hangs: DRBD {} has suspended I/O", name)
             }

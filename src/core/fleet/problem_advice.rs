@@ -188,16 +188,20 @@ impl DomuProblem {
                 )),
                 Advice::rescue_failed_disk(name, &self.host),
             ],
-            Problem::NoQuorum(_, missing) if missing.is_empty() => vec![look],
-            Problem::NoQuorum(_, missing) => {
+            Problem::NoQuorum { missing, .. } if missing.is_empty() => vec![look],
+            Problem::NoQuorum {
+                missing, is_shared, ..
+            } => {
                 let hosts = join(missing.iter().map(|peer| &peer.called), ", ");
-                vec![
-                    Advice::Do(msg!("Restore the connection to {}.", hosts)),
-                    Advice::Do(msg!(
+                let mut advice = vec![Advice::Do(msg!("Restore the connection to {}.", hosts))];
+                // A failover promotes no shared resource, so it cannot bring the quorum back.
+                if !is_shared {
+                    advice.push(Advice::Do(msg!(
                         "If that cannot be done, destroy the domU, and start it with a failover."
-                    )),
-                    look,
-                ]
+                    )));
+                }
+                advice.push(look);
+                advice
             }
             Problem::Suspended(name, Suspension::User) => vec![Advice::If(
                 msg!("no snapshot is being taken"),

@@ -51,7 +51,7 @@ impl Problem {
             | Problem::ResyncSourceLost(_)
             | Problem::OnlyDiskAway(..)
             | Problem::OnlyOlderDisk(..)
-            | Problem::NoQuorum(..)
+            | Problem::NoQuorum { .. }
             | Problem::Suspended(..)
             | Problem::NoUplink {
                 is_cut_off: true, ..
