@@ -3,7 +3,7 @@
 use crate::core::advice::Advice;
 use crate::core::drbd::connect;
 use crate::core::drbd::policies::SplitBrainPolicies;
-use crate::core::drbd::{Configured, ConfiguredPeer, DrbdVersion, Role, verify};
+use crate::core::drbd::{Configured, ConfiguredPeer, DrbdVersion, Fencing, Role, verify};
 use crate::core::health::{Finding, HostFacts, Level};
 use crate::core::inventory::{AfterSplitBrain, Health, Inventory};
 use crate::core::message::Message;
@@ -17,6 +17,7 @@ pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         let before = found.len();
         in_force(facts, inventory, health, found);
         in_the_files(inventory, health, found);
+        shared_without_fencing(inventory, health, found);
         fencing_without_helper(inventory, health, found);
         split_brain(inventory, health, found);
         linstor(inventory, health, found);
@@ -186,10 +187,7 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
     }
     if let Some(names) = those(&own, |r| can_split(&r.configured)) {
         let what = msg!("no fencing (split brain): {}", names);
-        let section = match health.generation {
-            Some(DrbdVersion::V9) => "net",
-            _ => "disk",
-        };
+        let section = fencing_section(health);
         // drbdadm rejects a second section of the same name.
         let advice = in_drbd_conf(
             health,
@@ -197,6 +195,45 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
         );
         found.push(Finding::warning(host, "fencing", what, advice));
     }
+}
+
+/// The section of drbd.conf that has the option `fencing`.
+fn fencing_section(health: &Health) -> &'static str {
+    match health.generation {
+        Some(DrbdVersion::V9) => "net",
+        _ => "disk",
+    }
+}
+
+fn shared_without_fencing(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
+    let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
+    // While the hosts are apart, the advice could reconnect a split brain.
+    let connected = shared.filter(|seen| seen.replica.is_connected());
+    let unfenced = connected.filter(|seen| both_go_on_writing(&seen.configured));
+    let names = unique(unfenced.map(|seen| &seen.replica.resource));
+    if names.is_empty() {
+        return;
+    }
+    let what = msg!(
+        "two Primaries without fencing (split brain): {}",
+        join(names, " ")
+    );
+    let change = msg!(
+        "Add a fence-peer handler that switches the peer off, and set fencing resource-and-stonith; in the {} section",
+        fencing_section(health)
+    );
+    let advice = in_drbd_conf(health, change);
+    found.push(Finding::warning(&inventory.host, "fencing", what, advice));
+}
+
+/// Whether two Primaries both write on when their link fails. `resource-only` prevents no more than
+/// a promotion, and a quorum stops at least one of them.
+fn both_go_on_writing(file: &Configured) -> bool {
+    let is_unfenced = |peer: &ConfiguredPeer| {
+        let options = peer.options.as_ref().unwrap_or(&file.options);
+        !peer.diskless && options.two_primaries && options.fencing != Fencing::Stonith
+    };
+    !file.quorum && file.peers.iter().any(is_unfenced)
 }
 
 /// With `usermode_helper=disabled` DRBD 9 takes the handler for successful, so `primary --force`
