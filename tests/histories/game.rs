@@ -121,8 +121,25 @@ impl<'a> Game<'a> {
 
     /// Plays a line of a scenario that is not a command.
     pub fn play(&mut self, line: impl Into<String>) -> Verdict {
-        self.perform(line.into());
+        let line = line.into();
+        let is_wait = line.starts_with("wait ");
+        self.perform(line);
+        if is_wait && self.lab.planned() == 0 {
+            self.repeat_failed_syncs();
+        }
         self.judge_safety(None)
+    }
+
+    /// The simulator has no timers. Where a list of domUs has not arrived, the one that sends it again
+    /// is run by hand. `chores` runs it every minute.
+    fn repeat_failed_syncs(&mut self) {
+        for host in self.hosts_on() {
+            let own = self.lab.file(host, "/var/lib/xen-migrate/own-list.json");
+            let failure = self.lab.file(host, "/run/xen-migrate/sync-failure");
+            if failure.is_some() || own.is_some_and(|text| text.contains("\"failed\"")) {
+                self.perform(format!("{host}$ xen-migrate check --sync-only"));
+            }
+        }
     }
 
     pub fn run(&mut self, host: &str, command: &str) -> Verdict<Ran> {
