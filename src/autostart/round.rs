@@ -56,7 +56,7 @@ pub(crate) struct Round {
     pub save_error: Option<Message>,
 }
 
-/// Runs a round. The caller holds the [`lock`]. `all`: it checks all domUs in the config folder, not
+/// Runs a round. The caller holds the lock. `all`: it checks all domUs in the config folder, not
 /// only those without a final result. `known` is from an earlier round.
 pub(crate) fn run(
     context: Context<'_>,

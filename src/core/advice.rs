@@ -36,10 +36,11 @@ impl Advice {
     /// For a domU that was migrated to `host`, and runs nowhere. `xen-drbd-auto start` would not
     /// correct the state files.
     pub(crate) fn start_after_stop_on(host: &HostName, domu: &DomuName) -> Advice {
+        let reason = format!("'stopped on {host}'");
         let command = OwnCommand::Failover {
             domu,
             dead: &[],
-            reason: Some(&format!("'stopped on {host}'")),
+            reason: Some(&reason),
         };
         command.when(msg!("{} should run", domu))
     }

@@ -1,7 +1,7 @@
 //! Runs `drbdadm` and `drbdsetup` of DRBD 8.3, 8.4 and 9, and reads `/proc/drbd`.
 //!
 //! * [`argv`]: the commands with their time limits.
-//! * [`events2`], [`proc_drbd`], [`dump_xml`], [`show`] and [`command_error`]: parsers of what the
+//! * [`events2`], [`mod@proc_drbd`], [`dump_xml`], [`show`] and [`command_error`]: parsers of what the
 //!   programs print, each from text to the types of `core/drbd.rs`.
 //!
 //! The syntax depends on the version of the kernel module, not of the tools, so callers ask for

@@ -209,11 +209,12 @@ fn warn_of_absent(
             "Warning: {} is absent too, and does not count as dead here. Starts will wait for it.",
             host
         );
+        let reason = quoted(args.reason.trim());
         let again = OwnCommand::FailoverAll {
             host: dead,
             dead: &[&args.dead[..], slice::from_ref(host)].concat(),
             except: &args.except,
-            reason: Some(&quoted(args.reason.trim())),
+            reason: Some(&reason),
         };
         let advice = again.when(msg!("{} is dead", host));
         context.console.advise(To::Warning, &text, &[advice], 2);
@@ -237,11 +238,12 @@ fn warn_of_survivors(
             host,
             join(&declaration.hosts, ", ")
         );
+        let reason = quoted(args.reason.trim());
         let again = OwnCommand::FailoverAll {
             host: dead,
             dead: &args.dead,
             except: &args.except,
-            reason: Some(&quoted(args.reason.trim())),
+            reason: Some(&reason),
         };
         let advice = again.fix().on(host);
         context.console.advise(To::Warning, &text, &[advice], 2);
@@ -454,10 +456,11 @@ fn failover_of(args: &FailoverArgs, domu: &DomuName, condition: Message) -> Advi
 fn failover_command(args: &FailoverArgs, domu: &DomuName) -> String {
     // Of several dead hosts, it must name each.
     let host = args.host.as_ref().filter(|_| !args.dead.is_empty());
+    let reason = quoted(args.reason.trim());
     let command = OwnCommand::Failover {
         domu,
         dead: &host.map_or_else(Vec::new, |host| named_dead(args, host)),
-        reason: Some(&quoted(args.reason.trim())),
+        reason: Some(&reason),
     };
     command.to_string()
 }
@@ -475,11 +478,12 @@ fn tell_uncertain(
         us,
         join(domus, ", ")
     );
+    let reason = quoted(args.reason.trim());
     let again = OwnCommand::FailoverAll {
         host: dead,
         dead: &args.dead,
         except: &args.except,
-        reason: Some(&quoted(args.reason.trim())),
+        reason: Some(&reason),
     };
     let command = format!("{again} --accept-old-data");
     let advice = Advice::If(msg!("the last writes may be lost"), command);
@@ -497,11 +501,12 @@ fn tell_the_rest(
     told: &[DomuName],
 ) {
     let (console, us) = (context.console, &fleet.here.host);
+    let reason = quoted(args.reason.trim());
     let failover_all = OwnCommand::FailoverAll {
         host: dead,
         dead: &args.dead,
         except: &args.except,
-        reason: Some(&quoted(args.reason.trim())),
+        reason: Some(&reason),
     };
     for inventory in &fleet.inventories()[1..] {
         let (host, ready) = (&inventory.host, ready_on(orphans, &inventory.host));

@@ -59,7 +59,7 @@ pub(crate) fn create<'a>(
     results.collect()
 }
 
-/// A start that has begun. Until [`create`] does the rest, the disks are Primary on this host only.
+/// A start that has begun. Until [`create()`] does the rest, the disks are Primary on this host only.
 pub(crate) struct Claim<'a> {
     system: &'a dyn System,
     host_state: HostState,

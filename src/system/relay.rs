@@ -1,5 +1,5 @@
 //! Runs a receiving `xl` between the standard streams of this process, see
-//! [`System::relay`](crate::system::System::relay).
+//! [`System::relay`].
 //!
 //! Only the headers of the memory stream are read. The kernel moves the memory itself from one pipe
 //! to the other (splice(2)).

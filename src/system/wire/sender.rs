@@ -1,5 +1,5 @@
 //! The source's end of the wire: runs ssh for `xl migrate`, see
-//! [`System::send_stream`](crate::system::System::send_stream).
+//! [`System::send_stream`].
 //!
 //! One thread takes the memory stream from xl to ssh. The other takes the answers back, and watches
 //! ssh and the signals. Each direction ends for xl when it ends for ssh.
