@@ -6,10 +6,11 @@ use crate::cli::common::Everywhere;
 use crate::cli::drbd_handler::DrbdHandlerCli;
 use crate::cli::resource_agent::ResourceAgentCli;
 use crate::cli::send_stream::{self, SendStreamCli};
+use crate::cli::verb_groups;
 use crate::cli::xen_drbd_auto::{XenDrbdAutoCli, XenDrbdAutoVerb};
 use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
 use crate::core::file_error::printable;
-use crate::messages::{Language, help, usage};
+use crate::messages::{Language, help, overview, usage};
 use crate::msg;
 use crate::status::nagios::{self, PluginOutput};
 use crate::system::{To, shortened};
@@ -171,6 +172,13 @@ fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<
         command = help::translated(command, &|text| {
             language.translation(text).map(str::to_string)
         });
+    }
+    if let Some(groups) = verb_groups::of(command.get_name()) {
+        command = if args.is_empty() || args.iter().any(|word| word == "-h") {
+            overview::short(command, groups, language)
+        } else {
+            overview::full(command, groups, language)
+        };
     }
     // Global options are in the help of the applet, and not again in the help of each verb.
     if args.first().is_some_and(|word| !word.starts_with('-')) {

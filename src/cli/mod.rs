@@ -8,5 +8,6 @@ pub(crate) mod migrate;
 pub(crate) mod resource_agent;
 pub mod send_stream;
 pub(crate) mod status;
+pub(crate) mod verb_groups;
 pub mod xen_drbd_auto;
 pub mod xen_migrate;

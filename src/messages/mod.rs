@@ -6,6 +6,7 @@
 pub mod help;
 pub(crate) mod layout;
 pub(crate) mod locale;
+pub(crate) mod overview;
 pub(crate) mod po;
 mod stored;
 pub(crate) mod usage;

@@ -4,12 +4,15 @@
 mod advice;
 mod operator;
 
+use clap::CommandFactory;
 use libtest_mimic::{Arguments, Failed, Trial};
 use sim::script::{self, Played};
 use sim::{DiskForm, Lab};
 use similar::TextDiff;
 use std::fs;
 use std::path::{Path, PathBuf};
+use xen_drbd::cli::xen_drbd_auto::XenDrbdAutoCli;
+use xen_drbd::cli::xen_migrate::XenMigrateCli;
 use xen_drbd::core::drbd::DrbdVersion;
 use xen_drbd::core::xen::Toolstack;
 
@@ -146,17 +149,15 @@ fn lines_fit_a_terminal() -> Result<(), Failed> {
         }
     }
     let lab = Lab::pair(DrbdVersion::V84, Toolstack::Xl, DiskForm::Script);
-    for program in ["xen-migrate", "xen-drbd-auto"] {
+    for command in [XenMigrateCli::command(), XenDrbdAutoCli::command()] {
+        let program = command.get_name();
         let help = lab.run("dom0-alpha", &[program, "--help"]).out;
         help.lines().for_each(|line| measure(program, line));
-        let verbs = help.lines().skip_while(|line| *line != "Commands:").skip(1);
-        let verbs = verbs.take_while(|line| !line.is_empty());
-        for verb in verbs.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()) {
-            if !verb.is_empty() && verb != "help" {
-                let help = lab.run("dom0-alpha", &[program, verb, "--help"]).out;
-                assert!(help.contains("Usage:"), "{program} {verb}: {help}");
-                help.lines().for_each(|line| measure(verb, line));
-            }
+        let verbs = command.get_subcommands().filter(|verb| !verb.is_hide_set());
+        for verb in verbs.map(|verb| verb.get_name()) {
+            let help = lab.run("dom0-alpha", &[program, verb, "--help"]).out;
+            assert!(help.contains("Usage:"), "{program} {verb}: {help}");
+            help.lines().for_each(|line| measure(verb, line));
         }
     }
     match wide.is_empty() {

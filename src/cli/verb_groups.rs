@@ -1,0 +1,55 @@
+//! The verbs of each applet, grouped by task for its help.
+
+/// A heading, and the verbs below it.
+pub(crate) type VerbGroup = (&'static str, &'static [&'static str]);
+
+const XEN_MIGRATE: &[VerbGroup] = &[
+    ("Inspect:", &["status", "where", "check", "history"]),
+    (
+        "Migrate:",
+        &["migrate", "reverse", "rebalance", "maintenance"],
+    ),
+    ("Start and stop:", &["start", "stop", "forget"]),
+    ("After a failure:", &["recover", "failover"]),
+    ("Set up:", &["init", "setup", "ping"]),
+    ("Internal:", &["migrate2"]),
+];
+
+const XEN_DRBD_AUTO: &[VerbGroup] = &[
+    ("Inspect:", &["status", "explain"]),
+    (
+        "Start and stop:",
+        &["start", "stop", "restart", "reload", "force-reload"],
+    ),
+    ("After a failure:", &["force-start"]),
+];
+
+/// The groups of an applet, unless it has too few verbs for that.
+pub(crate) fn of(applet: &str) -> Option<&'static [VerbGroup]> {
+    match applet {
+        "xen-migrate" => Some(XEN_MIGRATE),
+        "xen-drbd-auto" => Some(XEN_DRBD_AUTO),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::xen_drbd_auto::XenDrbdAutoCli;
+    use crate::cli::xen_migrate::XenMigrateCli;
+    use clap::CommandFactory;
+
+    #[test]
+    fn every_verb_is_in_one_group() {
+        for command in [XenMigrateCli::command(), XenDrbdAutoCli::command()] {
+            let groups = of(command.get_name()).unwrap();
+            let mut grouped: Vec<&str> = groups.iter().flat_map(|it| it.1).copied().collect();
+            let shown = command.get_subcommands().filter(|it| !it.is_hide_set());
+            let mut verbs: Vec<&str> = shown.map(|it| it.get_name()).collect();
+            grouped.sort();
+            verbs.sort();
+            assert_eq!(grouped, verbs);
+        }
+    }
+}

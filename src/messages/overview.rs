@@ -1,0 +1,86 @@
+//! Lays out the help of an applet: its verbs grouped by task, in full for `--help` and on one screen
+//! for `-h`.
+
+use crate::cli::verb_groups::VerbGroup;
+use crate::messages::{Language, layout};
+use crate::msg;
+use clap::Command;
+
+/// How much `-h` shows of the text below the options: the heading and four examples.
+const EXAMPLE_LINES: usize = 5;
+
+/// The beginning of both forms, as a template of clap.
+const HEAD: &str = "{about}\n\n{usage-heading} {usage}\n\n";
+
+/// The command with the help of `--help`: each verb with its description, then all options.
+pub(crate) fn full(command: Command, groups: &[VerbGroup], language: &Language) -> Command {
+    let names = groups.iter().flat_map(|(_, verbs)| *verbs);
+    let width = names.map(|name| name.len()).max().unwrap_or(0);
+    let mut template = HEAD.to_string();
+    for (heading, verbs) in groups {
+        template += &format!("{}\n", translated(heading, language));
+        for verb in verbs.iter().filter_map(|it| command.find_subcommand(it)) {
+            let description = layout::fit_cell(&description(verb), width + 4);
+            template += &format!("  {:width$}  {description}\n", verb.get_name());
+        }
+        template += "\n";
+    }
+    template += "Options:\n{options}{after-help}";
+    command.help_template(template)
+}
+
+/// The command with the help of `-h`: a line for each group and a few examples. Its verbs show only
+/// their options.
+pub(crate) fn short(command: Command, groups: &[VerbGroup], language: &Language) -> Command {
+    let applet = command.get_name().to_string();
+    let width = |(heading, _): &VerbGroup| translated(heading, language).chars().count();
+    let width = groups.iter().map(width).max().unwrap_or(0);
+    let mut template = HEAD.to_string();
+    for (heading, verbs) in groups {
+        let heading = translated(heading, language);
+        template += &format!("{heading:width$}  {}\n", verbs.join(", "));
+    }
+    template += "\n";
+    let below = command.get_after_help().cloned().unwrap_or_default();
+    for line in below.to_string().lines().take(EXAMPLE_LINES) {
+        template += &format!("{line}\n");
+    }
+    template += &format!("\n{}", pointer(&applet, language));
+    command.help_template(template).mut_subcommands(|verb| {
+        let name = format!("{applet} {}", verb.get_name());
+        verb.after_help(pointer(&name, language))
+    })
+}
+
+fn description(verb: &Command) -> String {
+    let mut text = verb.get_about().cloned().unwrap_or_default().to_string();
+    for alias in verb.get_visible_aliases() {
+        text += &format!(" [alias: {alias}]");
+    }
+    text
+}
+
+/// The last line of `-h`.
+fn pointer(command: &str, language: &Language) -> String {
+    language.text(&msg!("More: {} --help", command))
+}
+
+fn translated<'a>(heading: &'a str, language: &'a Language) -> &'a str {
+    language.translation(heading).unwrap_or(heading)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::verb_groups;
+
+    #[test]
+    fn every_heading_has_its_french() {
+        let french = Language::french();
+        for applet in ["xen-migrate", "xen-drbd-auto"] {
+            for (heading, _) in verb_groups::of(applet).unwrap() {
+                assert!(french.translation(heading).is_some(), "{heading}");
+            }
+        }
+    }
+}
