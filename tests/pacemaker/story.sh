@@ -9,8 +9,9 @@ LIMIT=300
 # The simulated hosts.
 real=
 
+# Without the sandbox, because DRBD's handlers must reach the namespaces of the cluster.
 lab() {
-	"$built/examples/lab" --tool "$built/xen-drbd" --dir "$dir/hosts" "$@"
+	"$built/examples/lab" --no-sandbox --tool "$built/xen-drbd" --dir "$dir/hosts" "$@"
 }
 
 fail() {
@@ -112,7 +113,7 @@ boot() {
 
 # Without waiting for the others.
 boots() {
-	[ ! -e "$dir/hosts/hosts/$1" ] || lab power on "$1" >/dev/null
+	[ ! -e "$dir/hosts/hosts/$1" ] || lab power on --no-service "$1" >/dev/null
 	./cluster boot "$1"
 }
 

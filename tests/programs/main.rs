@@ -10,6 +10,7 @@ mod completion;
 mod french;
 mod help;
 mod lab;
+mod lab_sandbox;
 mod older_peer;
 mod processes;
 mod queries;

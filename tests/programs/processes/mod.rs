@@ -623,7 +623,7 @@ fn the_lab_is_worked_by_hand() {
     lab(&["pass", "30"]);
     lab(&["power", "off", "beta"]);
     assert!(lab(&["status"]).contains("dom0-beta  OFF"));
-    assert!(lab(&["power", "on", "beta"]).contains("no init script was run"));
+    assert!(lab(&["power", "on", "--no-service", "beta"]).contains("no init script was run"));
     lab(&["pass", "30"]);
     lab(&["plan", "--at", "web:memory50", "interrupt", "alpha"]);
     assert!(lab(&["plan"]).contains("at web:memory50: interrupt dom0-alpha\n"));

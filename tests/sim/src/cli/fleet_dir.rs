@@ -1,6 +1,6 @@
 //! Chooses the directory of the hosts: the one given, the one used last, or a new one.
 
-use crate::cli::{Fault, as_fault, build, presets};
+use crate::cli::{Fault, presets};
 use sim::processes::Folder;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -52,13 +52,6 @@ fn create(dir: &Path, tool: Option<&Path>) -> Result<Folder, Fault> {
         "lab: created three hosts with eight domUs in {}",
         folder.dir().display()
     );
-    Ok(folder)
-}
-
-/// The same for a subcommand that runs programs: links to both executables are renewed first.
-pub fn folder_to_run(given: Option<&Path>, tool: Option<&Path>) -> Result<Folder, Fault> {
-    let folder = folder(given, tool)?;
-    as_fault(folder.renew_links(&build::programs(tool)?))?;
     Ok(folder)
 }
 

@@ -1,14 +1,19 @@
 //! The command line of `lab`.
 
+pub mod boot;
 pub mod build;
 pub mod drbd_conf;
 pub mod faults;
 pub mod fleet_dir;
+pub mod namespace;
 pub mod presets;
+pub mod read_only;
+pub mod sandbox;
 pub mod shell;
 pub mod status;
 pub mod tour;
 
+use crate::cli::shell::{Login, Sandbox};
 use clap::{Parser, Subcommand};
 use sim::processes::Folder;
 use sim::{Action, Lab};
@@ -29,8 +34,40 @@ struct Cli {
     /// The xen-drbd executable to use
     #[arg(long, global = true, value_name = "FILE")]
     tool: Option<PathBuf>,
+    /// Let commands on a host change the real files of this machine
+    #[arg(long, global = true)]
+    no_sandbox: bool,
+    /// This process was started in new namespaces, to enter the sandbox
+    #[arg(long, hide = true)]
+    in_namespaces: bool,
     #[command(subcommand)]
     verb: Option<Verb>,
+}
+
+impl Cli {
+    fn sandbox(&self) -> Sandbox {
+        if self.no_sandbox {
+            Sandbox::Off
+        } else if self.in_namespaces {
+            Sandbox::Enter
+        } else {
+            Sandbox::IfPossible
+        }
+    }
+
+    /// Prepares to run programs on a host. The links to both executables are renewed, because they
+    /// may have moved.
+    fn login(&self, host: &str) -> Result<Login, Fault> {
+        let folder = fleet_dir::folder(self.dir.as_deref(), self.tool.as_deref())?;
+        let programs = build::programs(self.tool.as_deref())?;
+        as_fault(folder.renew_links(&programs))?;
+        Ok(Login {
+            host: named(&folder, host)?,
+            folder,
+            programs,
+            sandbox: self.sandbox(),
+        })
+    }
 }
 
 const EXAMPLES: &str = "\
@@ -38,8 +75,6 @@ Examples (in a clone, lab stands for: cargo run --example lab --):
   lab                              a demo on three hosts, about a minute
   lab shell dom0-alpha             a prompt there; try: xen-migrate status
   lab run dom0-beta xl list        one command there
-  lab run dom0-alpha nano etc/xen/migrate-tab.txt
-                                   its files: without the first slash
   lab status                       everything from above, as no host sees it
   lab cut dom0-alpha dom0-beta 30  no packet passes for 30 simulated seconds
   lab power off dom0-beta          and power on boots it again
@@ -103,6 +138,9 @@ enum Verb {
         way: String,
         /// The host
         host: String,
+        /// With on: do not run xen-drbd-auto start
+        #[arg(long)]
+        no_service: bool,
     },
     /// Replace a host with a new machine: its files and disks are lost
     Replace {
@@ -173,14 +211,8 @@ fn perform(cli: &Cli) -> Result<ExitCode, Fault> {
                 as_fault(folder.hosts())?[0]
             );
         }
-        Verb::Shell { host } => {
-            let folder = fleet_dir::folder_to_run(given, tool)?;
-            return Err(shell::shell(&folder, &named(&folder, host)?));
-        }
-        Verb::Run { host, command } => {
-            let folder = fleet_dir::folder_to_run(given, tool)?;
-            return Err(shell::run(&folder, &named(&folder, host)?, command));
-        }
+        Verb::Shell { host } => return Err(cli.login(host)?.shell()),
+        Verb::Run { host, command } => return Err(cli.login(host)?.run(command)),
         Verb::Status => print!("{}", status::fleet(&folder()?)?),
         Verb::Cut {
             a,
@@ -210,17 +242,25 @@ fn perform(cli: &Cli) -> Result<ExitCode, Fault> {
                 Action::Mend(named(&folder, a)?, named(&folder, b)?),
             )?;
         }
-        Verb::Power { way, host } => {
+        Verb::Power {
+            way,
+            host,
+            no_service,
+        } => {
             let folder = folder()?;
             let host = named(&folder, host)?;
-            println!(
-                "{}",
-                as_fault(if way == "on" {
-                    folder.power_on(&host)
+            if way == "off" {
+                println!("{}", as_fault(folder.power_off(&host))?);
+            } else if *no_service {
+                println!("{}", as_fault(folder.power_on(&host))?);
+            } else {
+                let action = Action::Boot(host.clone());
+                if boot::booted_during(&folder, |lab| lab.perform(&action, None))?.is_empty() {
+                    println!("{host} is on already");
                 } else {
-                    folder.power_off(&host)
-                })?
-            );
+                    boot::run_service(&folder, &host, tool, cli.sandbox())?;
+                }
+            }
         }
         Verb::Replace { host } => {
             let folder = folder()?;
@@ -252,8 +292,11 @@ fn perform(cli: &Cli) -> Result<ExitCode, Fault> {
         }
         Verb::Pass { seconds } => {
             let folder = folder()?;
-            as_fault(folder.with(|lab| lab.pass(seconds * 1000)))?;
-            as_fault(folder.run_handlers())?
+            let booted = boot::booted_during(&folder, |lab| lab.pass(seconds * 1000))?;
+            as_fault(folder.run_handlers())?;
+            for host in booted {
+                boot::run_service(&folder, &host, tool, cli.sandbox())?;
+            }
         }
         Verb::Plan(plan) => faults::run(&folder()?, plan)?,
     }
