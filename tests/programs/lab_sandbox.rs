@@ -128,6 +128,14 @@ fn a_host_that_is_switched_on_starts_its_domus() {
     pair.lab(&["plan", "--in", "60", "power-on", "alpha"]);
     pair.lab(&["pass", "61"]);
     assert_eq!(pair.hosts_of_web(), ["dom0-alpha"]);
+
+    // By its path: by name, a missing link would run the real program.
+    let reboot = pair.folder.bin("dom0-alpha").join("reboot");
+    let mut command = pair
+        .folder
+        .command("dom0-alpha", &[reboot.to_str().unwrap()]);
+    succeeds(&mut command);
+    assert_eq!(pair.hosts_of_web(), ["dom0-alpha"]);
 }
 
 /// The daemon and the later command are in two sandboxes.

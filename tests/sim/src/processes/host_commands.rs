@@ -31,10 +31,7 @@ const HOST_COMMANDS: [(&str, &str); 22] = [
         "invoke-rc.d",
         "xen-drbd-auto start, stop and status are typed as they are",
     ),
-    (
-        "update-rc.d",
-        "nothing starts by itself in the lab: after a boot, xen-drbd-auto start",
-    ),
+    ("update-rc.d", "every boot runs xen-drbd-auto start"),
     (
         "fuser",
         "`lab status` shows who runs where, and xen-migrate status who is at work on a domU",
@@ -73,6 +70,9 @@ enum Power {
 
 /// How long a reboot takes, in simulated milliseconds.
 const BOOT_TIME: u64 = 60_000;
+
+/// How long DRBD has to find its peers before the boot service runs, in simulated milliseconds.
+const CONNECT_TIME: u64 = 10_000;
 
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     HOST_COMMANDS.iter().map(|(name, _)| *name)
@@ -136,7 +136,14 @@ fn refused(host: &str, name: &str, args: &[&str], instead: &str) -> Printed {
 fn reboot(folder: &Folder, host: &str) -> io::Result<String> {
     let off = folder.power_off(host)?;
     folder.with(|lab| lab.pass(BOOT_TIME))?;
-    Ok(format!("{off}\n{}", folder.power_on(host)?))
+    folder.power_on(host)?;
+    folder.with(|lab| lab.pass(CONNECT_TIME))?;
+    let service = folder.command(host, &["xen-drbd-auto", "start"]).output()?;
+    let printed = [service.stdout, service.stderr].concat();
+    Ok(format!(
+        "{off}\n{host} has booted, and runs xen-drbd-auto start\n{}",
+        String::from_utf8_lossy(&printed).trim_end()
+    ))
 }
 
 impl Folder {
