@@ -49,6 +49,19 @@ impl Candidates {
         plan
     }
 
+    /// Adds a domU behind the others. If it cannot migrate beside them, it is set apart.
+    pub(super) fn add_if_it_fits(&mut self, mut request: PlacementRequest) {
+        let domu = request.domu.clone();
+        // The placement leaves these out first.
+        request.is_late = true;
+        self.requests.push(request);
+        let mut left = Plan::make(&self.requests, &self.targets).left.into_iter();
+        if let Some(left) = left.find(|left| left.domu == domu) {
+            self.requests.pop();
+            self.apart.push(left);
+        }
+    }
+
     /// Takes the migrations out of the plan that cannot end before the deadline, as long as a domU
     /// that can is to be migrated or waited for. `given_up`: what is not tried again.
     pub(super) fn put_off_late(&self, plan: &mut Plan, given_up: &BTreeSet<(DomuName, HostName)>) {

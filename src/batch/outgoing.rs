@@ -64,6 +64,9 @@ impl Run<'_> {
             hosts.iter().map(move |host| (host.clone(), meant.clone()))
         });
         let mut peers = PeerSnapshots::look(context, us, wanted);
+        if args.shutdown {
+            peers.give_up_on_dead(here.drbd.called_dead(context.system));
+        }
         if ignored.contains(&Check::Memory) {
             peers.targets.iter_mut().for_each(|t| t.free = None);
         }

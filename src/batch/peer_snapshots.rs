@@ -2,9 +2,10 @@
 
 use crate::core::advice::Advice;
 use crate::core::batch::{Choice, Target, obstacle};
+use crate::core::dead_host::DeadHost;
 use crate::core::migration::precheck;
 use crate::core::migration::precheck::Objection;
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::observe::inventory;
@@ -22,6 +23,8 @@ struct AskedPeer {
     answer: Result<Vec<DomuSnapshot>, Objection>,
     /// It did not answer, but may do so later: it is not a matter of keys or versions.
     may_answer_later: bool,
+    /// It did not react at all.
+    is_silent: bool,
     /// The index in [`PeerSnapshots::targets`].
     target: usize,
 }
@@ -52,6 +55,7 @@ impl PeerSnapshots {
         for (host, _) in domus {
             let answer = answers.next();
             let may_answer_later = matches!(&answer, Some(Err(error)) if is_temporary(error));
+            let is_silent = matches!(&answer, Some(Err(error)) if error.is_silence());
             let answer = match answer {
                 Some(answer) => answer.map_err(|error| error.objection()),
                 None => Err(precheck::no_key(&host)),
@@ -71,6 +75,7 @@ impl PeerSnapshots {
                 host,
                 answer,
                 may_answer_later,
+                is_silent,
                 target,
             });
         }
@@ -91,6 +96,19 @@ impl PeerSnapshots {
         let found = snapshots.iter().find(|snapshot| &snapshot.domu == domu);
         let unreachable = || Objection::unreachable(msg!("{} is unreachable", host), ping(host));
         found.cloned().ok_or_else(unreachable)
+    }
+
+    /// No answer is expected from the silent hosts that count as dead, here or on a host that has answered.
+    pub(super) fn give_up_on_dead(&mut self, said_here: Vec<DeadHost>) {
+        let answers = self.peers.iter().flat_map(|peer| &peer.answer).flatten();
+        let said_there = answers.flat_map(|there| &there.dead_hosts);
+        let said = said_here.iter().chain(said_there);
+        let dead: Vec<HostName> = said.map(|word| word.host.clone()).collect();
+        for peer in &mut self.peers {
+            if peer.is_silent && has_host(&dead, &peer.host) {
+                peer.may_answer_later = false;
+            }
+        }
     }
 
     /// Whether the objections to a migration to this host may all go away by themselves.

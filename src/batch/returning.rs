@@ -5,7 +5,7 @@ use crate::batch::peer_snapshots::PeerSnapshots;
 use crate::batch::run::Run;
 use crate::core::advice::Advice;
 use crate::core::batch::{PlacementRequest, Target};
-use crate::core::fleet::{Leads, Trail};
+use crate::core::fleet::{DomuOnHost, Leads, Trail};
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::names::{DomuName, HostName};
@@ -203,6 +203,8 @@ impl Run<'_> {
                 candidates.apart.push(left(domu, us, not_seen(domu)));
             }
         }
+        let taken_over = self.add_taken_over(&elsewhere, candidates)?;
+        elsewhere.retain(|domu| !taken_over.contains(domu));
         let all = msg!("they should run at home");
         let advice = match &elsewhere[..] {
             [only] => reverse(only),
@@ -214,6 +216,41 @@ impl Run<'_> {
             candidates.apart.push(left(domu, us, o));
         }
         Ok(())
+    }
+
+    /// Adds those of these domUs that another host keeps in place of this one, and returns them. One that
+    /// cannot come back yet does not hold up those that have migrated from here.
+    fn add_taken_over(
+        &self,
+        domus: &[&DomuName],
+        candidates: &mut Candidates,
+    ) -> Result<Vec<DomuName>, LookError> {
+        let us = &self.here.host;
+        let entries = domus.iter().filter_map(|domu| self.here.table.entry(domu));
+        let wanted: Vec<(&HostName, &DomuName)> = entries
+            .flat_map(|entry| entry.hosts.iter().map(|host| (host, &entry.domu)))
+            .collect();
+        if wanted.is_empty() {
+            return Ok(Vec::new());
+        }
+        let meant = wanted
+            .iter()
+            .map(|&(host, domu)| (host.clone(), (domu.clone(), vec![])));
+        let peers = PeerSnapshots::look(self.context, us, meant);
+        let (mut found, mut sources) = (Vec::new(), Vec::new());
+        for (host, domu) in wanted {
+            if let Ok(there) = peers.snapshot(host, domu)
+                && DomuOnHost::of(&there).runs_in_place_of(us)
+                && !found.contains(domu)
+            {
+                found.push(domu.clone());
+                sources.push((host.clone(), there));
+            }
+        }
+        for request in self.requests_to_return(sources)? {
+            candidates.add_if_it_fits(request);
+        }
+        Ok(found)
     }
 }
 

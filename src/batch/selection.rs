@@ -66,11 +66,19 @@ impl Run<'_> {
         let selected = self.selected();
         // `migrate ALL` says of each running domU that it stays.
         let is_all = which.all() && matches!(self.request, BatchRequest::Migrate(_));
+        // `reverse ALL` looks for each domU of the table that is not here.
+        let is_sought = |domu: &DomuName| {
+            matches!(self.request, BatchRequest::Reverse(args) if which.all() && !args.evacuated)
+                && self.here.table.entry(domu).is_some()
+                && !self.here.has_domain(domu)
+        };
         fleet::check_except(
             context,
             &which.except,
             KnownNames::Here(&self.here),
-            |domu| selected.contains(domu) || is_all && self.here.has_domain(domu),
+            |domu| {
+                selected.contains(domu) || is_sought(domu) || is_all && self.here.has_domain(domu)
+            },
         )
     }
 

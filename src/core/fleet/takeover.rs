@@ -107,4 +107,11 @@ impl DomuOnHost<'_> {
     pub(crate) fn is_home_by_table(&self) -> bool {
         self.lists_as_own() && self.is_home()
     }
+
+    /// The domU runs here since a takeover from that host, or from an unknown one, and the table here
+    /// does not claim it.
+    pub(crate) fn runs_in_place_of(&self, home: &HostName) -> bool {
+        let is_from_there = |it: &Takeover| it.home.as_ref().is_none_or(|it| it.same_host(home));
+        self.running().is_some() && self.takeover.is_some_and(is_from_there) && !self.lists_as_own()
+    }
 }
