@@ -27,13 +27,31 @@ pub(crate) fn find(ends: &[DomuSnapshot]) -> Vec<Reunion> {
     let mut found = Vec::new();
     for (n, one) in ends.iter().enumerate() {
         for other in &ends[n + 1..] {
-            let mut apart: Vec<&ReplicaSeen> = ends[0].replicas.iter().collect();
-            apart.retain(|seen| is_either_standalone(&seen.replica.resource, one, other));
-            let all = of_all(&apart, one, other).or_else(|| of_all(&apart, other, one));
-            found.extend(all.unwrap_or_default());
+            let mut own: Vec<&ReplicaSeen> = ends[0].replicas.iter().collect();
+            own.retain(|seen| is_either_standalone(&seen.replica.resource, one, other));
+            let shared = ends[0].shared_replicas.iter().filter(|seen| {
+                ends[0].replica(&seen.replica.resource).is_none() && is_pair_apart(seen, one, other)
+            });
+            let all: Vec<&ReplicaSeen> = own.iter().copied().chain(shared).collect();
+            let either_way =
+                |apart| of_all(apart, one, other).or_else(|| of_all(apart, other, one));
+            found.extend(
+                either_way(&all)
+                    .or_else(|| either_way(&own))
+                    .unwrap_or_default(),
+            );
         }
     }
     found
+}
+
+/// A shared resource of only these two hosts is StandAlone. The bitmap covers all its guests.
+fn is_pair_apart(ours: &ReplicaSeen, one: &DomuSnapshot, other: &DomuSnapshot) -> bool {
+    let name = &ours.replica.resource;
+    let mut sides = [one, other]
+        .into_iter()
+        .filter_map(|end| end.any_replica(name));
+    ours.configured.peers.len() == 1 && sides.any(|seen| seen.replica.is_standalone())
 }
 
 fn of_all(
@@ -50,7 +68,7 @@ fn of_all(
 /// The reunion for one resource, which this host shows as `ours`.
 fn of(ours: &ReplicaSeen, keeper: &DomuSnapshot, taker: &DomuSnapshot) -> Option<Reunion> {
     let name = &ours.replica.resource;
-    let (kept, taken) = (keeper.replica(name)?, taker.replica(name)?);
+    let (kept, taken) = (keeper.any_replica(name)?, taker.any_replica(name)?);
     kept.peer_towards(&taker.host)?;
     // A third host that is Primary may write to the taker at any moment.
     let is_on_other_side = taken.replica.peer_is_primary() && !kept.replica.peer_is_primary();

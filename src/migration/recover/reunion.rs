@@ -91,7 +91,7 @@ fn act(session: &Session<'_>, host: &HostName, action: Action) -> bool {
 
 fn has_worked(reunion: &Reunion, ends: &[DomuSnapshot]) -> bool {
     let taker = ends.iter().find(|end| end.host == reunion.taker);
-    let seen = taker.and_then(|end| end.replica(&reunion.resource));
+    let seen = taker.and_then(|end| end.any_replica(&reunion.resource));
     seen.is_some_and(|seen| is_connected(seen, &reunion.keeper))
 }
 
