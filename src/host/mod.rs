@@ -3,4 +3,5 @@
 pub(crate) mod act;
 pub mod context;
 pub(crate) mod observe;
+pub(crate) mod outlived_disks;
 pub(crate) mod store;

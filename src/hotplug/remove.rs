@@ -4,6 +4,7 @@ use crate::core::message::Message;
 use crate::core::start::hotplug::may_restart;
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
+use crate::host::outlived_disks;
 use crate::hotplug::caller::XlProcess;
 use crate::hotplug::reservation::{self, Reservation, ReservedFor};
 use crate::hotplug::resource::LockedResource;
@@ -21,6 +22,14 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
     let (resource, minor) = LockedResource::of_disk(system, &backend.target, None)?;
     if !resource.is_primary() {
         return Ok(());
+    }
+    if backend.domid != 0 {
+        outlived_disks::note(
+            system,
+            resource.drbd.generation,
+            &resource.file,
+            &resource.replica,
+        );
     }
     if let Some(purpose) = needed_again(&resource, backend, minor) {
         let reserved = Reservation::new(system, purpose, minor, backend.mode);

@@ -2,11 +2,12 @@
 
 use crate::core::autostart::diary::Diary;
 use crate::core::names::DomuName;
-use crate::core::snapshot::copy_name;
+use crate::core::snapshot::{copy_name, resources_of};
 use crate::core::start::{self, Decision, PeerAnswers, Permit, StartCause, StartFacts};
 use crate::core::storage::{all_resources_of, shared_resources_of};
 use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
+use crate::host::outlived_disks;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::{domu_lock, domu_notes};
 use crate::start::doubts;
@@ -95,6 +96,7 @@ impl<'a> WantedStart<'a> {
             configured: &host_state.drbd.files.resources,
             trust_quorum: self.trust_quorum,
             dead_peers: &dead_peers,
+            outlived: &outlived_disks::find(system, drbd, &resources_of(&self.planned.disks)),
             doubts: &doubts,
             local_users: &local_users,
             busy,

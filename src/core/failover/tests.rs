@@ -31,6 +31,7 @@ fn local_for(fleet: &Fleet, cause: StartCause, ours: &[ResourceName]) -> LocalFa
             trust_quorum: false,
             dead_peers: &[],
             doubts: &[],
+            outlived: &[],
             local_users: &[],
             busy: None,
             unseen: &[],

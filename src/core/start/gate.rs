@@ -11,6 +11,7 @@ use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::placement::Placement;
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, Promoter, resources_of};
 use crate::core::start::claim::{self, Proof};
+use crate::core::start::outlived::OutlivedDisk;
 use crate::core::start::replicas::{self, demote};
 use crate::core::start::{
     Decision, DiskDoubt, Evidence, LeftAlone, StartCause, absent, doubts, elsewhere, local_disks,
@@ -45,6 +46,8 @@ pub struct StartFacts<'a> {
     pub trust_quorum: bool,
     /// The peers of its disks that an operator has called dead.
     pub dead_peers: &'a [DeadPeer],
+    /// The failed disks of peers that its guest has outlived here.
+    pub outlived: &'a [OutlivedDisk],
     /// The guests of this host, if the domU is on a shared resource.
     pub local_users: &'a [storage::DiskUser],
     /// What speaks against its disks, whatever DRBD says of them.

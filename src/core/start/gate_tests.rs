@@ -114,6 +114,7 @@ fn decided(situation: &Situation) -> Decision {
         answers: &situation.answers,
         dead_peers: &[],
         doubts: &[],
+        outlived: &[],
         local_users: &[],
         busy: situation.busy.clone(),
         unseen: &situation.unseen,

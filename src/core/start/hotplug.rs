@@ -121,6 +121,7 @@ fn start(facts: &AttachFacts<'_>) -> Attach {
         trust_quorum: facts.trust_quorum,
         dead_peers: facts.dead_peers,
         doubts: facts.doubts,
+        outlived: &[],
         local_users: &[],
         busy: facts.busy.clone(),
         unseen: facts.errors,

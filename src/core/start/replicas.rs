@@ -11,7 +11,7 @@ use crate::core::message::Message;
 use crate::core::names::{ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::{self, Proof};
-use crate::core::start::{StartCause, StartFacts, absent, shared};
+use crate::core::start::{StartCause, StartFacts, absent, outlived, shared};
 use crate::msg;
 
 /// A reason against a start, and what to do about it.
@@ -296,6 +296,7 @@ pub(super) fn objection_to_data(
     // The guest of a cold move has just run on these data, so a failed disk has none that are newer.
     if !facts.cause.is_cold_move()
         && let Some((peer, volume)) = replica.uncompared()
+        && !outlived::is_older(facts, replica, file)
     {
         let what = msg!(
             "disk {} on {} is {}, its data may be newer",

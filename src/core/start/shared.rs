@@ -1,7 +1,7 @@
 //! The start of a domU on a shared resource.
 //!
 //! DRBD only has to show that the data here is the current one. That no other host has the domU, each of
-//! them has to say itself. This host asks while it holds the domU's lock, and keeps the lock until the
+//! them has to say itself, unless it is [idle](super::idle_peer). This host asks while it holds the domU's lock, and keeps the lock until the
 //! domain exists. So of two hosts that start it together, at least one finds the other's lock or its
 //! domain.
 //!
@@ -19,7 +19,9 @@ use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot};
 use crate::core::start::claim::Proof;
 use crate::core::start::replicas::{self, StartObjection};
-use crate::core::start::{Decision, Evidence, LeftAlone, StartCause, StartFacts, absent};
+use crate::core::start::{
+    Decision, Evidence, LeftAlone, StartCause, StartFacts, absent, idle_peer,
+};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::shared::{SharedSplit, how_to_prepare, how_to_promote, unnamed_hosts};
 use crate::core::storage::{DiskKind, DiskUse, DiskUser, Exclusive, only_in, shared_resources_of};
@@ -272,7 +274,9 @@ fn must_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
     }
     if link.is_connected() {
         // A Secondary does not run it. If it is promoted and starts it, it asks here.
-        return !(link.is_secondary() && (link.is_diskless || cause.is_cold_move()));
+        let needs_no_more =
+            link.is_diskless || cause.is_cold_move() || idle_peer::is_idle(facts, link);
+        return !(link.is_secondary() && needs_no_more);
     }
     // A guest on a host without a disk goes on when the link is back.
     link.is_diskless && !cause.is_failover() && !cause.is_cold_move()

@@ -6,6 +6,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::xen::ShutdownReason;
 use crate::host::act::{actions, cap};
 use crate::host::context::Context;
+use crate::host::outlived_disks;
 use crate::{msg, xen};
 use std::time::Duration;
 
@@ -29,6 +30,14 @@ pub(crate) fn shut_down(
     on_signal: OnSignal,
 ) -> Result<(), Message> {
     if end_guest(context, here, timeout, on_signal)? {
+        for seen in &here.replicas {
+            outlived_disks::note(
+                context.system,
+                here.generation,
+                &seen.configured,
+                &seen.replica,
+            );
+        }
         release_disks(context, here)?;
     }
     Ok(())

@@ -386,6 +386,7 @@ impl Checks<'_> {
             trust_quorum: false,
             dead_peers: &[],
             doubts: &[],
+            outlived: &[],
             local_users: &host.disk_users,
             busy: None,
             unseen: &host.unseen,

@@ -107,6 +107,7 @@ impl Decisions {
             trust_quorum: false,
             dead_peers: &[],
             doubts: &[],
+            outlived: &[],
             local_users: &[],
             busy: None,
             unseen: &[],

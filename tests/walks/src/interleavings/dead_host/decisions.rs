@@ -63,6 +63,7 @@ impl Decisions {
                 trust_quorum: false,
                 dead_peers: dead_peer(view).as_slice(),
                 doubts: &[],
+                outlived: &[],
                 local_users: &[],
                 busy: None,
                 unseen: &[],

@@ -169,6 +169,7 @@ fn local_facts(here: &Inventory) -> LocalFacts {
             mark: Ok(None),
             answers: &PeerAnswers::default(),
             doubts: &[],
+            outlived: &[],
             local_users: &[],
             busy: None,
             unseen: &[],

@@ -63,6 +63,7 @@ fn decide(cause: StartCause, first: &Round, second: &Round) -> bool {
         trust_quorum: false,
         dead_peers: &[],
         doubts: &[],
+        outlived: &[],
         local_users: &[],
         busy: None,
         unseen: &[],

@@ -1,0 +1,33 @@
+//! A peer of a shared resource of which DRBD alone shows that it runs nothing.
+//!
+//! A Secondary has no guest on the resource. If it is promoted and starts the domU, it asks here, and
+//! finds the lock or the domain. It could still run the domU on other disks than the config here names,
+//! so it has to be a connected Secondary for every resource that it has with this host. With a third
+//! host, only its answer tells of writes that did not reach this one.
+
+use crate::core::drbd::Configured;
+use crate::core::fleet::{DrbdLink, links};
+use crate::core::names::HostName;
+use crate::core::start::StartFacts;
+use crate::core::storage::shared_resources_of;
+
+/// Whether the host behind this link need not answer before a start.
+pub(super) fn is_idle(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
+    let Some(host) = link.host().filter(|_| link.is_secondary()) else {
+        return false;
+    };
+    let mut shared = shared_resources_of(facts.disks).into_iter();
+    let is_pair = shared.all(|name| facts.file(name).is_some_and(|file| file.peers.len() == 1));
+    let mut common = facts
+        .configured
+        .iter()
+        .filter(|file| file.has_host(host) || file.is_floating());
+    is_pair && common.all(|file| is_secondary_for(facts, file, host))
+}
+
+fn is_secondary_for(facts: &StartFacts<'_>, file: &Configured, host: &HostName) -> bool {
+    facts.replica(&file.resource).is_some_and(|replica| {
+        let is_it = |link: &DrbdLink<'_>| link.leads_only_to(host) && link.is_secondary();
+        file.unshown(replica).is_none() && links(replica, Some(file)).iter().any(is_it)
+    })
+}

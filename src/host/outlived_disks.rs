@@ -1,0 +1,69 @@
+//! Notes and finds the [`OutlivedDisk`]s of this host.
+
+use crate::core::dead_host::BitmapUuids;
+use crate::core::drbd::{Configured, DrbdVersion, Replica, Role};
+use crate::core::names::ResourceName;
+use crate::core::start::outlived::{OutlivedDisk, peer_without_disk};
+use crate::drbd::get_gi;
+use crate::host::observe::inspect::DrbdState;
+use crate::system::System;
+use std::path::PathBuf;
+
+fn path(name: &ResourceName) -> PathBuf {
+    PathBuf::from(format!("/run/xen-migrate/outlived-{name}.json"))
+}
+
+/// For a resource that a guest has used until now. An error is only logged: without the note, a start is
+/// refused.
+pub(crate) fn note(
+    system: &dyn System,
+    version: Option<DrbdVersion>,
+    file: &Configured,
+    replica: &Replica,
+) {
+    if replica.role != Role::Primary {
+        return;
+    }
+    let Some(Ok(text)) = look(system, version, file, replica).map(|it| serde_json::to_vec(&it))
+    else {
+        return;
+    };
+    let path = path(&replica.resource);
+    if let Err(why) = system.replace(&path, &text) {
+        system.log(&format!("{}: {why}", path.display()));
+    }
+}
+
+/// Those of these resources whose notes still hold.
+pub(crate) fn find(
+    system: &dyn System,
+    drbd: &DrbdState,
+    names: &[&ResourceName],
+) -> Vec<OutlivedDisk> {
+    let of = |name: &&ResourceName| {
+        let replica = drbd.shown(name)?;
+        peer_without_disk(replica)?;
+        let then: OutlivedDisk = serde_json::from_slice(&system.read(&path(name)).ok()?).ok()?;
+        look(system, drbd.generation, drbd.file(name)?, replica).filter(|now| *now == then)
+    };
+    names.iter().filter_map(of).collect()
+}
+
+/// `None` unless the peer has lost its disk, and the one here has gone on without it.
+fn look(
+    system: &dyn System,
+    version: Option<DrbdVersion>,
+    file: &Configured,
+    replica: &Replica,
+) -> Option<OutlivedDisk> {
+    let peer = peer_without_disk(replica)?;
+    if !matches!(version, Some(DrbdVersion::V84 | DrbdVersion::V9)) {
+        return None;
+    }
+    let volumes = get_gi::uuids(system, file, peer);
+    let volumes = volumes.inspect_err(|why| system.log(&why.to_string()));
+    Some(OutlivedDisk {
+        resource: replica.resource.clone(),
+        left_in: BitmapUuids::of(&volumes.ok()?)?,
+    })
+}
