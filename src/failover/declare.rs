@@ -75,7 +75,10 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
             continue;
         }
         system.log(&format!("{host} was called dead"));
-        let text = if unproved.is_empty() {
+        let text = if unproved.is_empty() && declaration.is_addition {
+            let domus = join(&declaration.domus, ", ");
+            msg!("{} counts as dead for these domUs, too: {}", host, domus)
+        } else if unproved.is_empty() {
             msg!("{} counts as dead until it answers.", host)
         } else {
             msg!(

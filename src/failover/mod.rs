@@ -9,6 +9,7 @@ mod declare;
 mod facts;
 mod one;
 mod overlooked;
+mod running;
 mod start;
 mod take_back;
 mod unfinished;
@@ -26,8 +27,10 @@ use crate::core::names::{DomuName, HostName};
 use crate::core::start::StartCause;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, conflicts};
+use crate::host::store::maintenance;
 use crate::migration::verbosity::{self, Chosen};
 use crate::msg;
+use crate::system::To;
 
 pub(crate) fn run(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
     verbosity::with(context, args.verbosity, &|context| dispatch(context, args))
@@ -56,7 +59,9 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
         ));
     }
     match (&args.which, &args.host) {
-        (DomuWord::All, Some(dead)) => whole_host::run(context, args, dead),
+        (DomuWord::All, Some(dead)) => {
+            whole_host::run(context, args, dead).inspect(|_| warn_of_maintenance(context))
+        }
         (DomuWord::All, None) => usage(msg!("which host is dead? Add: --host HOST")),
         (DomuWord::Domu(_), Some(_)) => usage(msg!(
             "--host goes with ALL: xen-migrate failover ALL --host HOST"
@@ -71,8 +76,26 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
             } else {
                 StartCause::Failover
             };
-            one::run(context, domu, args, cause)
+            let exit = one::run(context, domu, args, cause)?;
+            if cause == StartCause::Failover {
+                warn_of_maintenance(context);
+            }
+            Ok(exit)
         }
+    }
+}
+
+/// A failover starts domUs during a maintenance, but nothing else does. Only the operator knows
+/// whether the work on this host is done.
+fn warn_of_maintenance(context: Context<'_>) {
+    if let Some(mark) = maintenance::mark(context.system) {
+        let text = msg!(
+            "Warning: no domU starts at boot while this host is {}.",
+            mark
+        );
+        let end = "xen-migrate maintenance --end".to_string();
+        let advice = Advice::If(msg!("it is over"), end);
+        context.console.advise(To::Warning, &text, &[advice], 2);
     }
 }
 

@@ -4,6 +4,7 @@ use super::abandoned;
 use super::by_lists;
 use super::declare::declare;
 use super::facts::{self, LocalLook};
+use super::running;
 use super::start::{self, StartResult};
 use super::whole_host;
 use crate::cli::xen_migrate::FailoverArgs;
@@ -14,7 +15,7 @@ use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::failover::check_confirmed;
 use crate::core::failover::{Declaration, FailoverPlan, LocalCopies, local_copies};
-use crate::core::fleet::Fleet;
+use crate::core::fleet::{DomuOnHost, Fleet};
 use crate::core::history::Operation;
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::lifecycle::request::LifecycleRequest;
@@ -183,6 +184,7 @@ fn attempt(
         return Err(failure.advise(Advice::recover(domu)));
     };
     recording.end(Exit::Done);
+    call_thirds_again(&session, &local.snapshot, &left);
     if old_data.iter().any(DiskDoubt::is_old_data) {
         abandoned::accept(context, &whole);
     }
@@ -225,6 +227,9 @@ fn attempt(
         console.tell(To::Warning, &reminder);
     }
     drop(session);
+    if cause == StartCause::Failover && !plan.by_force.is_empty() {
+        running::declare_for_others(context, domu, &plan.dead);
+    }
     // `failover ALL` compares the disks when all its domUs run.
     if cause == StartCause::Failover && !local.snapshot.hosts_to_compare_with().is_empty() {
         return Ok(AttemptEnd::Done(replicas::repair(
@@ -235,6 +240,20 @@ fn attempt(
         )));
     }
     Ok(AttemptEnd::Done(Exit::Done))
+}
+
+/// An interrupted migration has stopped calling the third hosts that were away. Nothing would call them
+/// once its entry is gone, and no host counts as dead for a disk that is StandAlone.
+fn call_thirds_again(session: &Session<'_>, before: &DomuSnapshot, left: &[ResourceName]) {
+    let Some(row) = &before.row else { return };
+    for disk in DomuOnHost::of(before).disks {
+        if disk.is_held_off && !left.contains(disk.name()) {
+            let restore = Step::here(Action::RestoreOptions(disk.name().clone()));
+            if let Err(why) = session.execute(&row.host, &[restore]) {
+                session.context.warn(msg!("Warning: {}", why));
+            }
+        }
+    }
 }
 
 /// Waits until the failovers of these domUs have ended, which hold their locks. One that hangs must

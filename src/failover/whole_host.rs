@@ -250,7 +250,7 @@ fn warn_of_survivors(
     }
 }
 
-/// `failover DOMU` for a domU that runs here: its absent hosts are called dead for it.
+/// `failover DOMU` for a domU that runs here: its absent hosts are called dead for all that run.
 pub(super) fn declare_for_running(
     context: Context<'_>,
     args: &FailoverArgs,
@@ -262,7 +262,8 @@ pub(super) fn declare_for_running(
             continue;
         };
         if fleet.may_be_dead(&dead) {
-            let domus = [&fleet.domu(domu)];
+            let domus = super::running::with_others(context, &fleet, domu);
+            let domus = Vec::from_iter(&domus);
             let declaration =
                 Declaration::of_whole_hosts(&fleet, vec![dead], &domus, &Orphans::default());
             declare_if_confirmed(context, args, &fleet.here.host, &declaration);
@@ -339,7 +340,7 @@ fn are_still_silent(context: Context<'_>, hosts: &[HostName]) -> bool {
 }
 
 /// Asks all hosts, and refuses if a dead one shows a sign of life.
-fn ask_about(context: Context<'_>, dead: &[HostName]) -> CommandResult<Fleet> {
+pub(super) fn ask_about(context: Context<'_>, dead: &[HostName]) -> CommandResult<Fleet> {
     ask_from(context, session::host_state(context)?, dead)
 }
 

@@ -85,11 +85,13 @@ impl Words {
             let Some(&said_on) = domu.hosts.iter().find(|host| **host == ran.host) else {
                 continue;
             };
-            if what != "ALL" && what != domu.name {
-                continue;
-            }
             let runs = truth::writer(fleet, domu)
                 .is_some_and(|on| on == said_on || truth::are_connected(fleet, domu, on, said_on));
+            // The failover of one domU also speaks for the others that run.
+            let is_named = what == "ALL" || what == domu.name;
+            if !is_named && truth::runs_on(fleet, domu).is_none() {
+                continue;
+            }
             for &dead in domu.hosts.iter().filter(|host| **host != said_on) {
                 let word = Word {
                     domu: domu.name,

@@ -87,6 +87,7 @@ impl Fleet {
                 disk.is_shared |= index.shared.contains(disk.name());
             }
             on.mark_shareable(&read_only);
+            on.mark_held_off();
             for disk in &mut on.disks {
                 let (name, inventory) = (disk.name(), index.inventory);
                 disk.user = index.users.get(name).copied();

@@ -66,6 +66,8 @@ pub struct DiskOnHost<'a> {
     pub dead: Vec<&'a HostName>,
     /// It is only Consistent, although no absent host has newer data.
     pub is_ahead: bool,
+    /// It is StandAlone only towards third hosts that an unfinished migration has stopped calling.
+    pub is_held_off: bool,
     /// Other domUs may use it at the same time, so its roles do not tell where this one is: it is
     /// shared, or the domU only reads it and writes to another.
     pub is_shareable: bool,
@@ -131,7 +133,22 @@ impl<'a> DomuOnHost<'a> {
             on.disks.push(disk);
         }
         on.mark_shareable(&read_only);
+        on.mark_held_off();
         on
+    }
+
+    /// No migration begins beside a third host that is StandAlone, so the migration has made it so.
+    pub(super) fn mark_held_off(&mut self) {
+        let Some(row) = self.row.filter(|row| row.state.in_flight()) else {
+            return;
+        };
+        for disk in &mut self.disks {
+            let mut parted = disk.links.iter().filter(|link| link.is_standalone());
+            disk.is_held_off = row.open.contains(disk.name())
+                && disk.replica.is_standalone()
+                && disk.link_to(&row.host).is_some()
+                && parted.all(|link| !link.may_lead_to(&row.host));
+        }
     }
 
     /// If the domU writes to none of its disks, they all have to tell where it is.
@@ -321,6 +338,7 @@ impl<'a> DiskOnHost<'a> {
             stalled_since: None,
             dead: Vec::new(),
             is_ahead: false,
+            is_held_off: false,
             is_shareable: false,
             is_shared: false,
             guests: None,

@@ -298,7 +298,7 @@ impl DomuOnHost<'_> {
 impl DiskOnHost<'_> {
     /// Without fencing, DRBD calls it UpToDate however long another host has gone on without it.
     pub(crate) fn may_be_left_behind(&self) -> bool {
-        !self.is_shared && !self.is_primary() && self.replica.is_standalone()
+        !self.is_shared && !self.is_primary() && self.replica.is_standalone() && !self.is_held_off
     }
 }
 

@@ -1,0 +1,92 @@
+//! Extends the word of a `failover DOMU` to the other domUs that run without the dead host.
+
+use super::declare::declare;
+use super::whole_host;
+use crate::core::failover::Declaration;
+use crate::core::fleet::{Domu, DrbdLink, Fleet, Orphans};
+use crate::core::inventory::Scope;
+use crate::core::names::{DomuName, HostName, add_host, has_host};
+use crate::host::context::Context;
+use crate::host::observe::conflicts::ClusterDomus;
+use crate::host::observe::inventory;
+use crate::host::store::dead_hosts;
+
+/// Calls these hosts dead for every running domU but `started`, whose failover has just done so for
+/// itself. An error changes nothing about that failover: the other domUs then wait at their next start.
+pub(super) fn declare_for_others(context: Context<'_>, started: &DomuName, dead: &[HostName]) {
+    let hosts = still_awaited(context, started, dead);
+    if hosts.is_empty() {
+        return;
+    }
+    let Ok(fleet) = whole_host::ask_about(context, &hosts) else {
+        return;
+    };
+    let mut domus = running(context, &fleet);
+    domus.retain(|domu| domu.name != *started && awaits_any(domu, &hosts));
+    if !domus.is_empty() && hosts.iter().all(|host| fleet.may_be_dead(host)) {
+        let declaration = Declaration::of_whole_hosts(
+            &fleet,
+            hosts,
+            &Vec::from_iter(&domus),
+            &Orphans::default(),
+        );
+        let addition = Declaration {
+            is_addition: true,
+            ..declaration
+        };
+        declare(context, &fleet.here.host, &addition);
+    }
+}
+
+/// The domUs that run on a host that answers, without those of a cluster.
+fn running<'a>(context: Context<'_>, fleet: &'a Fleet) -> Vec<Domu<'a>> {
+    let cluster = ClusterDomus::started_after_fencing(context.system);
+    let mut domus = fleet.domus();
+    domus.retain(|domu| domu.runner().is_some() && !cluster.has(&domu.name));
+    domus
+}
+
+/// The named domU and those that run.
+pub(super) fn with_others<'a>(
+    context: Context<'_>,
+    fleet: &'a Fleet,
+    named: &DomuName,
+) -> Vec<Domu<'a>> {
+    let mut domus = running(context, fleet);
+    domus.retain(|domu| domu.name != *named);
+    domus.insert(0, fleet.domu(named));
+    domus
+}
+
+fn awaits_any(domu: &Domu<'_>, hosts: &[HostName]) -> bool {
+    let absent = domu.here().absent_and_not_dead();
+    absent.iter().any(|host| has_host(hosts, host))
+}
+
+/// Those of the dead hosts for which a domU that may be running would wait. This host alone tells that,
+/// so mostly nobody has to be asked.
+fn still_awaited(context: Context<'_>, started: &DomuName, dead: &[HostName]) -> Vec<HostName> {
+    let said = dead_hosts::read(context.system);
+    let mut dead = dead.to_vec();
+    dead.retain(|host| said.iter().any(|word| word.host.same_host(host)));
+    if dead.is_empty() || context.stopping() {
+        return Vec::new();
+    }
+    let Ok(here) = inventory::survey(context, &Scope::default(), None) else {
+        return Vec::new();
+    };
+    let fleet = Fleet::local(here);
+    let mut hosts = Vec::new();
+    for domu in fleet.domus().iter().filter(|domu| domu.name != *started) {
+        let here = domu.here();
+        if here.copies.is_empty() && !here.links().any(DrbdLink::is_primary) {
+            continue;
+        }
+        for host in here.absent_and_not_dead() {
+            if has_host(&dead, &host) {
+                add_host(&mut hosts, &host);
+            }
+        }
+    }
+    hosts
+}
