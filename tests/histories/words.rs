@@ -102,9 +102,9 @@ impl Words {
                 if is_confirmed || ran.killed && !truth::is_on(fleet, dead) {
                     self.said.insert(word);
                 }
-                // `failover` then says that the word is not for this disk.
+                // `failover` then says of a domU that it was asked for that the word is not for this disk.
                 let is_apart = truth::is_standalone(fleet, domu, said_on)
-                    && ran.err.contains("but not for DRBD");
+                    && (!is_named || ran.err.contains("but not for DRBD"));
                 if is_confirmed && runs && !was_disturbed && !is_apart {
                     self.promised.insert(word);
                 }
