@@ -251,6 +251,7 @@ impl SystemState {
             mark: Ok(None),
             answers: &PeerAnswers::default(),
             doubts: &[],
+            outlived: &[],
             local_users: &[],
             busy: dom0.is_busy(setup).then(|| {
                 xen_drbd::core::lock_holder::Holder::awake(
