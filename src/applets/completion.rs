@@ -50,7 +50,8 @@ pub(crate) fn typed_root(argv: &[String]) -> Option<String> {
     None
 }
 
-/// Those in migrate-tab.txt and in the state file, and the peers' domUs whose configs were copied here.
+/// The domUs in migrate-tab.txt and in the state file, and the peers' domUs whose configs were
+/// copied here.
 fn migrated_names(system: &dyn System) -> Names {
     let read = |path: &str| system.read(Path::new(path)).unwrap_or_default();
     let table = migrate_tab::parse(&plain_text::read(&read(migrate_tab::PATH)));

@@ -114,7 +114,7 @@ fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResul
     Ok(true)
 }
 
-/// Its file may have the name with a domain, or without.
+/// The path of a host's migration key. Its file may have the name with a domain, or without.
 fn key_of(system: &dyn System, host: &HostName) -> Option<String> {
     let mut names = names_of_keys(system).into_iter();
     match names.find(|name| name.same_host(host)) {
@@ -151,7 +151,7 @@ pub(super) fn warn_of_old_key(context: Context<'_>, us: &HostName) {
     }
 }
 
-/// It is no error if there is none.
+/// Moves a file. It is no error if there is none.
 fn move_file(system: &dyn System, from: &Path, to: &Path) -> io::Result<()> {
     let bytes = match system.read(from) {
         Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(()),

@@ -34,14 +34,14 @@ const EARLY_PAUSE: Duration = Duration::from_secs(5);
 /// What the daemon does after a turn.
 #[derive(Debug)]
 pub enum Turn {
-    /// It waits for the next turn.
+    /// The daemon waits for the next turn.
     Wait {
         /// The latest time for it, by [`System::clock`].
         until: Duration,
         /// A change of one of these resources starts it earlier.
         watched: Vec<ResourceName>,
     },
-    /// It exits.
+    /// The daemon exits.
     Done,
 }
 

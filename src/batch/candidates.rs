@@ -14,12 +14,12 @@ use std::collections::BTreeSet;
 pub(super) struct Candidates {
     pub requests: Vec<PlacementRequest>,
     pub targets: Vec<Target>,
-    /// These domUs need no migration, and why.
+    /// The domUs that need no migration, and why.
     pub nothing_to_do: Vec<(DomuName, String)>,
-    /// These domUs do not migrate, but do not keep the others from migrating: they were moved by
+    /// The domUs that do not migrate, and do not keep the others from migrating: they were moved by
     /// hand, or Pacemaker runs them.
     pub apart: Vec<Left>,
-    /// These domUs have no host that they can migrate to.
+    /// The domUs that have no host to migrate to.
     pub no_route: Vec<Left>,
     /// Domains that run here and were not selected, and why they stay.
     pub staying: Vec<(String, String)>,

@@ -18,7 +18,7 @@ pub(super) struct Holds {
     pub dependents: Vec<Dependent>,
     /// DRBD could not be read, so there may be some.
     unseen: Vec<String>,
-    /// These are only warned of.
+    /// The domUs that may need this host. They only get a warning.
     doubts: Vec<Dependent>,
 }
 
@@ -38,7 +38,7 @@ impl Holds {
         dependents.any(|dependent| dependent.certainty == Certainty::Certain)
     }
 
-    /// It has not lost sight of a domU that needed this host before.
+    /// Whether this result still sees every domU that needed this host before.
     fn can_replace(&self, before: &Holds) -> bool {
         let was_needed = |doubt: &Dependent| {
             doubt.certainty == Certainty::IfSilentHostIsUp

@@ -21,7 +21,7 @@ pub(super) struct PeerSnapshots {
 struct AskedPeer {
     host: HostName,
     answer: Result<Vec<DomuSnapshot>, Objection>,
-    /// It did not answer, but may do so later: it is not a matter of keys or versions.
+    /// The peer did not answer, but may do so later: it is not a matter of keys or versions.
     may_answer_later: bool,
     /// It did not react at all.
     is_silent: bool,

@@ -369,7 +369,7 @@ fn tell_if_down(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Option<
     exit
 }
 
-/// Its host and its home, if it runs on another host than its home and both answer.
+/// The host and the home of a domU that runs away from its home, if both answer.
 fn away_from_home<'a>(domu: &Domu<'a>) -> Option<(&'a HostName, &'a HostName)> {
     let Location::On(host, domain) = domu.location else {
         return None;

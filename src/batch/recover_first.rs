@@ -28,7 +28,7 @@ pub(super) struct Recovery {
     pub was_tried: bool,
     /// A person must decide about these domUs.
     pub undecided: Vec<DomuName>,
-    /// These domUs are not recovered, and do not migrate in this run.
+    /// The domUs that are not recovered, and do not migrate in this run.
     pub domus: Vec<DomuName>,
     pub left: Vec<Left>,
     /// What `--dry-run` prints of them.

@@ -30,7 +30,7 @@ impl BatchEnd {
 
 #[derive(Default)]
 pub(super) struct BatchResult {
-    /// These domUs were selected and cannot migrate.
+    /// The domUs that were selected and cannot migrate.
     pub not_tried: Vec<Left>,
     /// The exit code for each domU, in the order in which they ended.
     pub ends: Vec<(DomuName, Exit)>,

@@ -67,7 +67,7 @@ impl Advice {
         }
     }
 
-    /// The same command, to be typed on `host`.
+    /// Returns this command, to be typed on `host`.
     pub fn on(self, host: &HostName) -> Advice {
         match self {
             Advice::On(..) | Advice::Do(_) => self,
@@ -84,12 +84,12 @@ impl Advice {
         ))
     }
 
-    /// The same command, to be typed when `up` is up again.
+    /// Returns this command, to be typed when `up` is up again.
     pub fn once(self, up: &HostName) -> Advice {
         self.when(msg!("{} is up again", up))
     }
 
-    /// The same command, to be typed under a condition.
+    /// Returns this command, to be typed under a condition.
     pub fn when(self, condition: Message) -> Advice {
         match self {
             Advice::Fix(command) => Advice::If(condition, command),
@@ -98,7 +98,7 @@ impl Advice {
         }
     }
 
-    /// The same advice for a user on `host`, who can paste a command for that host.
+    /// Returns this advice for a user on `host`, who can paste a command for that host.
     pub fn read_on(&self, host: &HostName) -> Advice {
         match self {
             Advice::On(on, advice) if on.same_host(host) => (**advice).clone(),

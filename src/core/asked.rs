@@ -59,7 +59,7 @@ impl<T> Asked<Option<T>> {
         self.known()?.as_ref()
     }
 
-    /// It was asked for, and there is none.
+    /// Whether the value was asked for, and there is none.
     pub(crate) fn is_missing(&self) -> bool {
         matches!(self, Asked::Yes(None))
     }

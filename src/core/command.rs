@@ -16,7 +16,7 @@ pub(crate) enum OwnCommand<'a> {
     ReplaceConfig(&'a DomuName),
     Where(&'a DomuName),
     Start(&'a DomuName),
-    /// It also takes back a `stop`.
+    /// `xen-migrate start`, which also takes back a `stop`.
     StartStopped(&'a DomuName),
     Stop(&'a DomuName),
     Forget(&'a DomuName),

@@ -25,22 +25,22 @@ pub(crate) enum Ability {
     IgnoreOnReverse,
     /// The memory stream in frames, and with it `--bwlimit` and `--compress`.
     Frames,
-    /// It is told the disks in use with the request to start a domU that moves cold.
+    /// The peer is told the disks in use with the request to start a domU that moves cold.
     BootWithDisks,
-    /// It starts a domU that moves cold although its own table forwards it.
+    /// The peer starts a domU that moves cold although its own table forwards it.
     ColdVisitWithEntry,
-    /// It says of each line that it prints what it is, and gives its figures as numbers.
+    /// The peer says of each line that it prints what it is, and gives its figures as numbers.
     TaggedLines,
     /// As a target it lifts the fencing towards a third replica that is away.
     MigrationWithoutThirds,
     /// `--max-pause` with `reverse`.
     MaxPause,
-    /// It says what lies below a disk, and checks a shared resource at the handover.
+    /// The peer says what lies below a disk, and checks a shared resource at the handover.
     SharedDisks,
-    /// It tells the data generations of resources with three or more disks, and notes the one that
-    /// a dead host had.
+    /// The peer tells the data generations of resources with three or more disks, and notes the one
+    /// that a dead host had.
     DataGenerations,
-    /// It takes lists of domUs, and configs on standard input.
+    /// The peer takes lists of domUs, and configs on standard input.
     Lists,
 }
 

@@ -241,7 +241,7 @@ impl Peer {
         self.name != UNNAMED
     }
 
-    /// It has no disk on purpose, like a tiebreaker that only votes for the quorum.
+    /// Whether the peer has no disk on purpose, like a tiebreaker that only votes for the quorum.
     pub fn is_client(&self) -> bool {
         !self.volumes.is_empty() && self.volumes.iter().all(|volume| volume.client)
     }
@@ -343,7 +343,7 @@ impl Replica {
         peers.any(|p| p.connection == Connection::Connected)
     }
 
-    /// It does not try to connect to one of its peers.
+    /// Whether the replica does not try to connect to one of its peers.
     pub fn is_standalone(&self) -> bool {
         let mut peers = self.peers.iter();
         peers.any(|p| p.connection == Connection::StandAlone)
@@ -471,7 +471,7 @@ pub struct Configured {
     pub resource: ResourceName,
     /// On this host.
     pub volumes: Vec<ConfiguredVolume>,
-    /// Those of the file, else DRBD's defaults. Of several connections the weakest `fencing`
+    /// The options of the file, else DRBD's defaults. Of several connections the weakest `fencing`
     /// counts, and two Primaries are allowed if one of them allows it.
     pub options: Options,
     /// Every other host of the resource.
@@ -519,7 +519,8 @@ impl Configured {
         })
     }
 
-    /// The same, or else the only other host, whatever the file calls it.
+    /// The section of the file that names this host, or else that of the only other host, whatever
+    /// the file calls it.
     pub(crate) fn peer_towards(&self, host: &HostName) -> Option<&ConfiguredPeer> {
         match self.peers.as_slice() {
             [only] => Some(only),
@@ -687,7 +688,7 @@ pub struct ConfiguredPeer {
     /// The connection has no `verify-alg`, so no online verify can run. Older releases do not tell.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_verify_alg: bool,
-    /// It has `disk none` for every volume.
+    /// The peer has `disk none` for every volume.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub diskless: bool,
     /// The `after-sb` policies of the connection to it.
@@ -696,7 +697,7 @@ pub struct ConfiguredPeer {
 }
 
 impl ConfiguredPeer {
-    /// Its section is neither `floating` nor for several hosts.
+    /// Whether the peer's section is neither `floating` nor for several hosts.
     pub(crate) fn is_one_host(&self) -> bool {
         self.hosts.len() == 1
     }

@@ -84,9 +84,9 @@ pub(crate) enum ClusterView {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PeerInCluster {
     Online,
-    /// It is about to be fenced, or is joining.
+    /// The peer is about to be fenced, or is joining.
     Unclear,
-    /// It was fenced, or has left the cluster cleanly.
+    /// The peer was fenced, or has left the cluster cleanly.
     Down,
 }
 

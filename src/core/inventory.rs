@@ -49,7 +49,7 @@ pub struct Inventory {
     pub now: Moment,
     /// Without Domain-0.
     pub domains: Vec<Domain>,
-    /// Those that are up.
+    /// The resources that are up.
     pub replicas: Vec<Replica>,
     /// The domUs that have a config file.
     pub configs: Vec<Config>,
@@ -66,7 +66,7 @@ pub struct Inventory {
     /// The domUs that a process migrates, recovers or starts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub working: Vec<DomuName>,
-    /// Those of `working` that are only received here.
+    /// The domUs of `working` that are only received here.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub receiving: Vec<DomuName>,
     /// The domUs that `xen-drbd-auto` here waits to start.
@@ -140,7 +140,7 @@ pub struct HostProblem {
     /// The command that solves it, typed on that host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fix: Option<String>,
-    /// That command helps only under this condition.
+    /// The condition under which `fix` helps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub condition: Option<Message>,
     /// A domU may be down.
@@ -163,7 +163,7 @@ pub struct Config {
     /// The file that is used, if several define the domU.
     pub path: String,
     pub resources: Vec<ResourceName>,
-    /// Those of them that it only reads.
+    /// The resources that the domU only reads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub read_only: Vec<ResourceName>,
     /// The resources that it shares with other domUs, or may.
@@ -184,13 +184,13 @@ pub struct Config {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Reachability {
-    /// It is up; how that is known.
+    /// The host is up; how that is known.
     Alive(String),
-    /// It did not answer.
+    /// The host did not answer.
     Silent,
-    /// It could not be asked, or its state is not certain; why.
+    /// The host could not be asked, or its state is not certain; why.
     Unknown(String),
-    /// Its name cannot be resolved.
+    /// The host's name cannot be resolved.
     Stranger,
 }
 
@@ -211,7 +211,7 @@ pub struct Health {
     pub module: Option<String>,
     /// `/etc/xen/scripts/block-drbd` exists.
     pub block_drbd: bool,
-    /// It is xen-drbd's. `None`: it is missing, or the host has a version without one.
+    /// The script is xen-drbd's. `None`: it is missing, or the host has a version without one.
     #[serde(default)]
     pub block_drbd_is_ours: Option<bool>,
     /// DRBD's `disable_sendpage`; `None`: the module has no such parameter, or it could not be read.
@@ -219,7 +219,7 @@ pub struct Health {
     /// DRBD's module has `usermode_helper=disabled`, so it calls no handlers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_helper: bool,
-    /// Those that drbd.conf has for the domUs in question.
+    /// The resources that drbd.conf has for the domUs in question.
     pub resources: Vec<ReplicaSeen>,
     /// Every `after-sb-…` option that is not `disconnect`: what DRBD does about a split brain by
     /// itself.
@@ -234,13 +234,13 @@ pub struct Health {
     pub daemon_died: bool,
     /// Why the asking host cannot be reached from there with the migration key; `None`: it can.
     pub way_back: Option<String>,
-    /// That was no refusal: the asking host did not answer, or not in time.
+    /// The error in `way_back` was no refusal: the asking host did not answer, or not in time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub way_back_is_silent: bool,
     /// The file system of `/etc/xen` is mounted read-only.
     #[serde(default)]
     pub read_only: bool,
-    /// It has no space left.
+    /// The file system of `/etc/xen` has no space left.
     #[serde(default)]
     pub full: bool,
     /// Nothing starts DRBD at boot.
@@ -280,7 +280,7 @@ impl Config {
         self.path.starts_with(BOOT_FOLDER)
     }
 
-    /// Its own, and the shared ones.
+    /// The domU's own resources, and the shared ones.
     pub(crate) fn all_resources(&self) -> impl Iterator<Item = &ResourceName> {
         self.resources.iter().chain(&self.shared)
     }

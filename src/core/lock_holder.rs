@@ -16,11 +16,11 @@ pub struct Holder {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HolderState {
-    /// It is working or waiting.
+    /// The process is working or waiting.
     Awake,
-    /// It is suspended until it receives SIGCONT (by SIGSTOP, or Ctrl-Z at a terminal).
+    /// The process is suspended until it receives SIGCONT (by SIGSTOP, or Ctrl-Z at a terminal).
     Stopped,
-    /// It has ended, but a program that it started still runs and holds the lock.
+    /// The process has ended, but a program that it started still runs and holds the lock.
     Gone,
     /// The lock could not be read, so it may be held or free.
     Unknown,
@@ -43,7 +43,7 @@ impl Holder {
         }
     }
 
-    /// It evacuates this host because the host shuts down.
+    /// Whether the process evacuates this host because the host shuts down.
     pub(crate) fn shuts_down(&self) -> bool {
         self.purpose.ends_with(SHUTDOWN)
     }
@@ -54,8 +54,8 @@ impl Holder {
         self.state == HolderState::Gone && verbs.iter().any(|verb| self.purpose.starts_with(verb))
     }
 
-    /// It holds the domU's lock while it waits for a peer, which in turn asks this host for steps.
-    /// Released versions write the same purposes.
+    /// Whether the process holds the domU's lock while it waits for a peer, which in turn asks this
+    /// host for steps. Released versions write the same purposes.
     pub(crate) fn waits_for_peer(&self) -> bool {
         ["xen-migrate reverse ", "xen-migrate recover "]
             .iter()

@@ -24,16 +24,16 @@ const LEAST_OVERHEAD: u64 = 8;
 pub struct Needs {
     /// Page tables and a stub domain, in MiB.
     pub overhead: u64,
-    /// The same with the larger page tables of Xen up to 4.16.
+    /// Like `overhead`, with the larger page tables of Xen up to 4.16.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub overhead_up_to_4_16: Option<u64>,
     /// Disk images, devices and programs without which it cannot arrive.
     pub files: Vec<String>,
     /// Kernel, ramdisk, boot loader and firmware. Only its next reboot needs them.
     pub boot_files: Vec<String>,
-    /// It runs on the host's default qemu.
+    /// The guest runs on the host's default qemu.
     pub qemu: bool,
-    /// Its CPU pool, if that is not the default one.
+    /// The guest's CPU pool, if that is not the default one.
     pub pool: Option<String>,
     /// One of its vCPUs is pinned to no CPU below this one.
     pub pinned_from: u32,
@@ -56,7 +56,7 @@ pub struct Needs {
 pub struct Offers {
     /// What Domain-0 can give up for a domU (autoballoon), in MiB.
     pub balloon: u64,
-    /// The same on two hosts with the same CPU and microcode.
+    /// A digest that is equal on two hosts with the same CPU and microcode.
     pub cpu_digest: Option<String>,
     pub highest_cpu: Option<u32>,
     /// Xen on ARM cannot save a domU, so its `xl` has no `migrate`.

@@ -35,7 +35,7 @@ pub enum AtBoot {
 pub enum Home {
     /// The table here has it as its own.
     Here,
-    /// Its config or its entry was copied from another host.
+    /// The domU's config or its entry was copied from another host.
     Elsewhere,
     Unknown,
 }
@@ -45,11 +45,11 @@ pub enum Home {
 pub enum Stay {
     /// The state file does not have it.
     Unmoved,
-    /// It has left its home, which is this host, or is on its way back.
+    /// The domU has left its home, which is this host, or is on its way back.
     Away,
-    /// It has come here from its home.
+    /// The domU has come here from its home.
     Visitor,
-    /// Its home is elsewhere, and it is arriving, leaving, or was forwarded.
+    /// The domU's home is elsewhere, and it is arriving, leaving, or was forwarded.
     PassedOn,
 }
 

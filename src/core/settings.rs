@@ -182,7 +182,8 @@ fn column(line: &str, end: &str) -> u32 {
     (line.chars().count() - end.chars().count()) as u32 + 1
 }
 
-/// It needs a unit: `DEADLINE=4` is hardly meant as seconds, nor 0 as no time at all.
+/// Parses a time. It needs a unit: `DEADLINE=4` is hardly meant as seconds, nor 0 as no time at
+/// all.
 fn time(value: &str) -> Result<Option<Duration>, Message> {
     if value.is_empty() {
         return Ok(None);

@@ -89,10 +89,10 @@ pub struct DomuSnapshot {
     /// The host is shutting down and accepts no domU.
     #[serde(default)]
     pub shutting_down: bool,
-    /// The same, or `migrate ALL` has emptied the host.
+    /// The host shuts down, or `migrate ALL` has emptied it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_go_down: bool,
-    /// It was emptied only minutes ago.
+    /// The host was emptied only minutes ago.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_just_emptied: bool,
     /// The entry in the state file.
@@ -210,7 +210,7 @@ pub struct CopySeen {
     /// The `xl` process that restarts the domU when it reboots has ended.
     #[serde(default)]
     pub unwatched: bool,
-    /// It has a cap that a migration has set.
+    /// The domain has a cap that a migration has set.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub slowed: bool,
 }
@@ -251,8 +251,8 @@ pub struct ReplicaSeen {
     pub replica: Replica,
     /// The options in force; `None`: they could not be read.
     pub options: Option<Options>,
-    /// The same for each connection, by its name, if DRBD 9 has the resource on more than two
-    /// hosts.
+    /// The options in force for each connection, by its name, if DRBD 9 has the resource on more
+    /// than two hosts.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub connections: BTreeMap<String, Options>,
     /// The `after-sb` policies in force, of each connection that has any.
@@ -414,12 +414,12 @@ impl DomuSnapshot {
         shared.find(|seen| seen.replica.resource == *resource)
     }
 
-    /// Its own, or else a shared one.
+    /// The domU's own replica of this resource, or else a shared one.
     pub(crate) fn any_replica(&self, resource: &ResourceName) -> Option<&ReplicaSeen> {
         self.replica(resource).or(self.shared_replica(resource))
     }
 
-    /// Its own, and the shared ones.
+    /// The domU's own replicas, and the shared ones.
     pub(crate) fn all_replicas(&self) -> impl Iterator<Item = &ReplicaSeen> + Clone {
         self.replicas.iter().chain(&self.shared_replicas)
     }

@@ -61,7 +61,7 @@ impl MigrationState {
         )
     }
 
-    /// The same, and its target is this host.
+    /// Whether a migration is under way whose target is this host.
     pub fn comes(self) -> bool {
         matches!(self, MigrationState::Returning | MigrationState::Arriving)
     }
@@ -167,7 +167,7 @@ impl StatusRow {
         }
     }
 
-    /// It is visiting, and came from `host` or has its home there.
+    /// Whether the domU is visiting, and came from `host` or has its home there.
     pub(crate) fn visits_from(&self, host: &HostName) -> bool {
         self.state == MigrationState::Visiting
             && (self.host.same_host(host)

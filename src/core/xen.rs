@@ -123,7 +123,7 @@ pub(crate) fn is_stub_domain(name: &str, domains: &[Domain]) -> bool {
 }
 
 impl Domain {
-    /// It is not Dom0, no stub domain, and not being created or destroyed.
+    /// Whether the domain is not Dom0, no stub domain, and not being created or destroyed.
     pub(crate) fn is_guest(&self, all: &[Domain]) -> bool {
         self.id != 0
             && !self.state.dying

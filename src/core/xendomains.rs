@@ -95,7 +95,7 @@ pub enum AutoFix {
     Command(String),
     /// The config is where it belongs, and the setting in this file is wrong.
     ClearSetting(String),
-    /// It is not known whether this config is a link, or what links to it.
+    /// The operator has to look: this config may be a link, or have links to it.
     ByHand(String),
 }
 

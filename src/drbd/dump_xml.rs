@@ -41,7 +41,7 @@ use std::net::IpAddr;
 pub struct Configuration {
     /// The resources that have a section for this host.
     pub resources: Vec<Configured>,
-    /// Those of them that cannot be used.
+    /// The resources that cannot be used.
     pub left_out: Vec<LeftOut>,
     /// Every `after-sb-…` option that is not `disconnect`, the default: DRBD resolves such a split
     /// brain itself.

@@ -113,7 +113,7 @@ pub fn replicas(
     Ok(proc_drbd::replicas(&minors, configured))
 }
 
-/// The same from `drbdsetup events2 --now` (9, and 8.4.6 and later).
+/// Reads the replicas from `drbdsetup events2 --now` (9, and 8.4.6 and later).
 fn replicas_by_events(system: &dyn System, words: &[&str]) -> Result<Vec<Replica>, DrbdError> {
     let call = query(words);
     let state = Events2State::of(&answer(system, &call)?);
@@ -220,7 +220,7 @@ pub fn promote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdC
     act(system, &["primary", resource.as_str()], ROLE)
 }
 
-/// The same without `drbdadm`, which would read all of drbd.conf to make these calls.
+/// Promotes a resource without `drbdadm`, which would read all of drbd.conf to make these calls.
 pub(crate) fn promote_directly(
     system: &dyn System,
     generation: DrbdVersion,

@@ -92,7 +92,7 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
     exit
 }
 
-/// Those of these disks that are shared with the host, and for which it does not count as dead.
+/// The disks among these that are shared with the host, and for which it does not count as dead.
 fn not_yet_said<'a>(
     system: &dyn System,
     drbd: &DrbdState,

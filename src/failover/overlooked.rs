@@ -161,7 +161,7 @@ fn warn_of_hangs(context: Context<'_>, us: &HostName, domus: &[Domu<'_>]) {
     }
 }
 
-/// They may be those of retired domUs.
+/// Warns of the dead hosts' resources that no config names. They may be those of retired domUs.
 fn warn_of_unused(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) {
     let (here, inventories) = (&fleet.here, fleet.inventories());
     let has_config = |name: &ResourceName| {
@@ -185,7 +185,8 @@ join(dead, ", "),
     }
 }
 
-/// The same for the parts of a shared resource. The images of a file system cannot be told from other files.
+/// Warns of the volumes on a shared resource that no config names. The images of a file system
+/// cannot be told from other files.
 fn warn_of_unnamed_volumes(context: Context<'_>, here: &Inventory, dead: &[HostName]) {
     let allows_two = |name: &&ResourceName| {
         let mut files = here.configured.iter();

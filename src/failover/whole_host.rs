@@ -344,7 +344,7 @@ pub(super) fn ask_about(context: Context<'_>, dead: &[HostName]) -> CommandResul
     ask_from(context, session::host_state(context)?, dead)
 }
 
-/// The same after a look at this host.
+/// Like `ask_about`, after a look at this host.
 fn ask_from(
     context: Context<'_>,
     host_state: HostState,

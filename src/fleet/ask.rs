@@ -115,7 +115,7 @@ pub(crate) fn ask(
     ask_with_strangers(system, here, request, also, &[])
 }
 
-/// The same, and further hosts that are not missed if they give no answer.
+/// Like `ask`, with further hosts that are not missed if they give no answer.
 pub(crate) fn ask_with_strangers(
     system: &dyn System,
     here: Inventory,

@@ -10,7 +10,7 @@ use crate::msg;
 use crate::system::System;
 use std::collections::HashSet;
 
-/// Those beside the `known` ones that should run here, and that no other host uses.
+/// The domUs beside the `known` ones that should run here, and that no other host uses.
 pub(super) fn missed(
     system: &dyn System,
     host_state: &HostState,

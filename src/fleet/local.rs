@@ -41,7 +41,7 @@ impl LocalStatus {
         })
     }
 
-    /// The same, without waiting for a migration that is about to begin or to end.
+    /// Like `look`, without waiting for a migration that is about to begin or to end.
     pub(crate) fn of(
         context: Context<'_>,
         host_state: HostState,
@@ -184,7 +184,7 @@ impl LocalStatus {
         problems
     }
 
-    /// Those that belong to no domU.
+    /// The problems that belong to no domU.
     fn host_problems(&self, system: &dyn System) -> Vec<HostProblem> {
         let mut problems = self.config_problems(system);
         for split in self.stray_replicas(system) {

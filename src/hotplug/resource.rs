@@ -118,7 +118,7 @@ impl<'a> LockedResource<'a> {
         Ok(())
     }
 
-    /// The same for a new decision, which also takes the other resources into account.
+    /// Like `look_again`, for a new decision, which also takes the other resources into account.
     pub(super) fn look_at_all(&mut self) -> Result<(), Message> {
         self.drbd.replicas = self.drbd.replicas_now(self.system)?;
         if let Some(replica) = self.drbd.shown(self.name()) {
@@ -127,7 +127,7 @@ impl<'a> LockedResource<'a> {
         Ok(())
     }
 
-    /// Its peers that an operator has called dead.
+    /// The resource's peers that an operator has called dead.
     pub(super) fn dead_peers(&self) -> Vec<DeadPeer> {
         let said = self.drbd.called_dead(self.system);
         self.drbd.dead_peers(self.system, &said, &[self.name()])

@@ -122,7 +122,7 @@ pub(crate) fn repeat(context: Context<'_>, only: Option<&DomuName>, verbosity: V
     }
 }
 
-/// The same with hosts that were asked already.
+/// Like `repeat`, with hosts that were asked already.
 pub(crate) fn repeat_in(context: Context<'_>, fleet: &Fleet) {
     for domu in fleet.named(fleet.here.marks.keys()) {
         let is_newest = domu.here().mark == domu.mark();

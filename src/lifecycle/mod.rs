@@ -58,7 +58,7 @@ impl LockedDomu {
         })
     }
 
-    /// The same for a domU that this host knows, and whose last migration is finished.
+    /// Like `take`, for a domU that this host knows, and whose last migration is finished.
     fn take_settled(
         context: Context<'_>,
         domu: &DomuName,

@@ -167,7 +167,7 @@ fn check_stopped(domu: &Domu<'_>) -> Result<(), Failure> {
     }
 }
 
-/// It may be running on a host that has not answered.
+/// The failure for a domU that may be running on a host that has not answered.
 fn unseen(domu: &Domu<'_>) -> Failure {
     let missing = domu.missing_hosts();
     let look = OwnCommand::Where(&domu.name).see();

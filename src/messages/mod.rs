@@ -54,7 +54,8 @@ impl Language {
         layout::fit(&self.marked(message), hang)
     }
 
-    /// The same for a message of one line: line breaks in the text of other programs are replaced.
+    /// Like `lines`, for a message of one line: line breaks in the text of other programs are
+    /// replaced.
     pub fn line(&self, message: &Message, hang: usize) -> String {
         let text = self.marked(message).replace('\n', "; ");
         layout::fit(&text.replace(|c: char| c.is_control(), "?"), hang)

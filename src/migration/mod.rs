@@ -42,7 +42,7 @@ pub(crate) fn not_cancelled(context: Context<'_>) -> Result<(), Failure> {
     }
 }
 
-/// The same before the move of one domU. In a batch, others may have moved already.
+/// Like `not_cancelled`, before the move of one domU. In a batch, others may have moved already.
 fn move_not_cancelled(context: Context<'_>, domu: &DomuName) -> Result<(), Failure> {
     not_cancelled(context).map_err(|_| failed(msg!("Cancelled. {} was not moved.", domu)))
 }

@@ -135,13 +135,13 @@ impl<'a> Session<'a> {
         self.look_in(&host_state)
     }
 
-    /// The same without disks, DRBD options and config, which is quicker.
+    /// Like `look_here`, but without disks, DRBD options and config, which is quicker.
     pub(crate) fn look_at_domains(&mut self) -> Result<DomuSnapshot, Failure> {
         let host_state = self.look_at_host(KnownHost::look_at_domains)?;
         Ok(self.domains_in(&host_state))
     }
 
-    /// The same, if this host has just been looked at.
+    /// Like `look_at_domains`, if this host has just been looked at.
     pub(crate) fn domains_in(&mut self, host_state: &HostState) -> DomuSnapshot {
         self.known = Some(host_state.known_with_drbd());
         host_state.snapshot_of_domains(self.context.system, &self.domu)
@@ -650,7 +650,7 @@ pub(crate) fn tell_note(context: Context<'_>, domu: &DomuName, note: &Note) {
     context.console.advise(To::Err, &what, &note.advice, 2);
 }
 
-/// The same note as the end of a command.
+/// A note as the failure with which a command ends.
 pub(crate) fn note_as_failure(exit: Exit, domu: &DomuName, note: Note) -> Failure {
     let failure = Failure::new(exit, msg!("{}: {}", domu, note.what));
     note.advice.into_iter().fold(failure, Failure::advise)

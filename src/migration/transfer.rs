@@ -48,9 +48,9 @@ const SUSPENDING: Duration = Duration::from_secs(140);
 pub(crate) struct TransferOrder<'o> {
     pub migration: &'o Migration,
     pub plan: &'o [Step],
-    /// Those of the target. `None`: it has an older version.
+    /// The abilities of the target. `None`: it has an older version.
     pub abilities: Option<WireAbilities>,
-    /// That of the domU's entry on the target, which holds in both directions.
+    /// The `--max-pause` of the domU's entry on the target, which holds in both directions.
     pub max_pause_there: Option<MaxPause>,
     pub options: &'o Checked,
     pub how: &'o MigrateFlags,
@@ -204,7 +204,8 @@ pub(crate) struct TransferFailure {
     pub why: Message,
     /// xen-migrate itself ended it.
     pub cancelled: bool,
-    /// It did so because of `--max-pause` or `--timeout`, or because the target has asked for it.
+    /// The transfer was ended because of `--max-pause` or `--timeout`, or because the target has
+    /// asked for it.
     pub is_wanted: bool,
     /// The log of `xl migrate` says more.
     pub has_log: bool,

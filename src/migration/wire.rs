@@ -24,7 +24,7 @@ pub struct XlTransport<'a> {
     pub checks: &'a ReceiveChecks,
     /// The shared resources of the domU.
     pub shared: &'a [&'a ResourceName],
-    /// Those of the target. `None`: it has an older version.
+    /// The abilities of the target. `None`: it has an older version.
     pub abilities: Option<WireAbilities>,
 }
 

@@ -141,7 +141,7 @@ impl PeerError {
         self.message().english()
     }
 
-    /// The same for a person.
+    /// The error without the advice, for a person.
     pub fn message(&self) -> Message {
         let PeerError { host, said, .. } = self;
         match self.fault {
@@ -175,7 +175,7 @@ impl PeerError {
         self.fault == PeerFault::Unreachable(Trouble::NotAuthorised)
     }
 
-    /// The same request may succeed a moment later.
+    /// Whether the same request may succeed a moment later.
     pub(crate) fn may_pass(&self) -> bool {
         match self.fault {
             PeerFault::Lost => true,
@@ -211,7 +211,7 @@ pub type Meant = (DomuName, Vec<ResourceName>);
 pub struct RemoteHost<'a> {
     system: &'a dyn System,
     us: HostName,
-    /// Its name in the table.
+    /// The peer's name in the table.
     pub host: HostName,
     /// ssh's control socket, if the requests share a connection.
     socket: Option<String>,
@@ -314,7 +314,7 @@ impl<'a> RemoteHost<'a> {
         self.look_beside(domu, resources, &mut || ())
     }
 
-    /// The same, while `work` goes on here.
+    /// Like `look`, while `work` goes on here.
     pub(crate) fn look_beside(
         &self,
         domu: &DomuName,

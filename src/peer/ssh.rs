@@ -125,8 +125,8 @@ pub(crate) fn prefer_aes(system: &dyn System, peer: &HostName) -> Vec<String> {
     vec!["-o".to_string(), format!("Ciphers={}", ciphers.join(","))]
 }
 
-/// Those of [`AES_FIRST`] that this ssh has: it rejects a list with one name that it does not know.
-/// Every usual build has them all, except in FIPS mode.
+/// The ciphers of [`AES_FIRST`] that this ssh has: it rejects a list with one name that it does not
+/// know. Every usual build has them all, except in FIPS mode.
 fn known_ciphers(system: &dyn System) -> Vec<&'static str> {
     let mut ciphers = AES_FIRST.to_vec();
     let fips = system.read(Path::new("/proc/sys/crypto/fips_enabled"));

@@ -29,7 +29,8 @@ const RIVAL_TIME: Duration = Duration::from_secs(45);
 /// The other hosts, during one command or one round of the daemon.
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
-    /// These are not asked again, so that only the first domU waits for a dead host.
+    /// The hosts that have not answered. They are not asked again, so that only the first domU
+    /// waits for a dead host.
     unreachable: Vec<HostName>,
     /// The hosts that were called dead and have been looked for, and those of them that respond.
     sought: Vec<HostName>,
@@ -112,8 +113,8 @@ impl Peers {
         }
     }
 
-    /// The same for a caller that holds the domU's lock, and starts it on these answers. [`shared`] says
-    /// why there are two rounds on a shared resource.
+    /// Like `ask`, for a caller that holds the domU's lock, and starts it on these answers.
+    /// [`shared`] says why there are two rounds on a shared resource.
     pub(crate) fn ask_under_lock(
         &mut self,
         system: &dyn System,
@@ -380,7 +381,8 @@ fn log_error(system: &dyn System, domu: &DomuName, result: Result<(), Message>) 
     }
 }
 
-/// These errors come at once. A host that is booting may have its sshd and Xen a moment later.
+/// Whether to ask the host again for the next domU. These errors come at once, and a host that is
+/// booting may have its sshd and Xen a moment later.
 fn is_worth_asking_again(error: &PeerError) -> bool {
     matches!(
         error.fault,

@@ -37,7 +37,7 @@ pub(crate) fn start(
     start_with(context, domu, cause, trust_quorum, Peers::default())
 }
 
-/// The same for a caller that knows something of the other hosts.
+/// Like `start`, for a caller that knows something of the other hosts.
 pub(crate) fn start_with(
     context: Context<'_>,
     domu: &DomuName,

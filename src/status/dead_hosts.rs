@@ -34,7 +34,7 @@ pub(super) struct DeadHostJson<'a> {
     since: String,
     by: &'a str,
     reason: &'a str,
-    /// Those for which it counts.
+    /// The resources for which the host counts as dead.
     resources: Vec<&'a ResourceName>,
     taken_over: Vec<&'a DomuName>,
 }

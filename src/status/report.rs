@@ -15,7 +15,7 @@ use crate::system::To;
 #[derive(Default)]
 pub(super) struct ProblemReport {
     pub entries: Vec<ReportEntry>,
-    /// Those of the table.
+    /// The domUs of the table.
     pub domus: Vec<DomuSummary>,
 }
 

@@ -44,7 +44,7 @@ pub trait Console {
         false
     }
 
-    /// The same with the option `--color`.
+    /// Whether to print colors, by the terminal and the option `--color`.
     fn wants_colors(&self, when: ColorChoice) -> bool {
         match when {
             ColorChoice::Always => true,

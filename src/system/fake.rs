@@ -42,7 +42,7 @@ pub(crate) struct FakeSystem {
     answers: RefCell<BTreeMap<String, Vec<FakeAnswer>>>,
     files: BTreeMap<PathBuf, Vec<u8>>,
     asked: RefCell<Vec<Call>>,
-    /// It goes on only while somebody sleeps or waits.
+    /// The clock, which goes on only while somebody sleeps or waits.
     clock: Cell<Duration>,
     events: Vec<(Duration, String)>,
 }
@@ -51,9 +51,9 @@ pub(crate) struct FakeSystem {
 #[derive(Clone)]
 enum FakeAnswer {
     Ends(Output),
-    /// It breaks its limit.
+    /// The program breaks its limit.
     Hangs,
-    /// It is not installed.
+    /// The program is not installed.
     Missing,
 }
 

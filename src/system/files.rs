@@ -201,7 +201,7 @@ impl OpenedFolder {
         Ok(())
     }
 
-    /// It is an error if the file exists.
+    /// Creates a file. It is an error if the file exists.
     fn create(&self, name: &OsStr) -> io::Result<File> {
         let flags = OFlags::RDWR | OFlags::APPEND | OFlags::CREATE | OFlags::EXCL;
         self.open_as(name, flags)

@@ -107,8 +107,8 @@ pub trait System {
         gate: &mut dyn FnMut(StreamStage) -> Flow,
     ) -> Result<Output, CallError>;
 
-    /// The same for a stream in frames ([`crate::core::wire`]). It ends before a bad frame, which
-    /// [`Output::stderr`] names.
+    /// Like [`System::relay`], for a stream in frames ([`crate::core::wire`]). It ends before a bad
+    /// frame, which [`Output::stderr`] names.
     ///
     /// A simulated system carries no bytes, so frames make no difference to it.
     fn relay_frames(
@@ -378,9 +378,9 @@ pub struct QuietAfter {
 pub enum Input {
     /// `/dev/null`.
     Nothing,
-    /// It inherits stdin, stdout and stderr of this process (`xl migrate-receive`).
+    /// The program inherits stdin, stdout and stderr of this process (`xl migrate-receive`).
     Inherited,
-    /// These bytes.
+    /// The program reads these bytes.
     Bytes(Vec<u8>),
 }
 
@@ -489,7 +489,7 @@ impl fmt::Display for ExitStatus {
 /// What a watched program does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProgramEvent<'a> {
-    /// It printed a line on standard output or standard error.
+    /// The program printed a line on standard output or standard error.
     Line(&'a str),
     /// So many bytes have gone through its transport so far. Reported before a tick, if the kernel
     /// counts them.
@@ -570,8 +570,8 @@ pub enum CallError {
         limit: Duration,
         said: String,
     },
-    /// It was ended because it printed more than `most` bytes. A part of an answer must not be
-    /// taken for the whole.
+    /// The program was ended because it printed more than `most` bytes. A part of an answer must
+    /// not be taken for the whole.
     #[error("{call}: more than {} MiB of output, ended", .most / 1024 / 1024)]
     TooMuch { call: String, most: usize },
     /// The program ran, but the kernel does not tell how it ended.

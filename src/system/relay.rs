@@ -300,7 +300,7 @@ impl MemoryStream {
 enum ReceiverAnswer {
     /// One line.
     Banner,
-    /// That it is ready.
+    /// The receiver says that it is ready.
     Ready,
     /// Whether the domU runs.
     Report,

@@ -38,7 +38,7 @@ pub(crate) struct Running {
 }
 
 impl Running {
-    /// Its outputs are read, unless it has the streams of this process.
+    /// Starts a program. Its outputs are read, unless it has the streams of this process.
     pub(crate) fn start(
         real: &RealSystem,
         call: &Call,
@@ -110,7 +110,8 @@ impl Running {
         tails.join("\n").trim().to_string()
     }
 
-    /// Its pid cannot belong to another process before its end was seen.
+    /// Sends the program a signal. Its pid cannot belong to another process before its end was
+    /// seen.
     pub(crate) fn send(&self, signal: Signal) {
         let _ = rustix::process::kill_process(Pid::from_child(&self.child), signal);
     }

@@ -17,7 +17,7 @@ type Handler<'a> = dyn FnMut(WorkerEvent<'_>) -> Option<Vec<String>> + 'a;
 struct WorkerProcess {
     who: usize,
     program: Running,
-    /// It was sent SIGTERM.
+    /// The worker was sent SIGTERM.
     is_stopping: bool,
 }
 

@@ -51,12 +51,12 @@ pub(crate) fn crash_after_arrival(system: &dyn System, name: &str) -> Option<Cra
 /// What a monitor is doing, by the end of its log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MonitorState {
-    /// Its domain is complete, and has not shut down.
+    /// The monitor's domain is complete, and has not shut down.
     Waiting,
-    /// It has decided on a restart, and does not wait for the new domain yet. Nothing else tells of
-    /// `on_poweroff="restart"`, or of `rename-restart`.
+    /// The monitor has decided on a restart, and does not wait for the new domain yet. Nothing else
+    /// tells of `on_poweroff="restart"`, or of `rename-restart`.
     Restarting,
-    /// Its domain has shut down, and is not to be restarted.
+    /// The monitor's domain has shut down, and is not to be restarted.
     Other,
 }
 

@@ -321,7 +321,8 @@ impl Diary {
             .any(|last| last.outcome.runs_here() || matches!(last.outcome, LookResult::Forced(_)))
     }
 
-    /// The same, or its start has failed. A config with an error is only known by its `file`.
+    /// Whether the domU has run here since the boot, or its start has failed. A config with an
+    /// error is only known by its `file`.
     pub(crate) fn should_run_here(&self, domu: &DomuName, file: &str) -> bool {
         let has_failed = |last: &DiaryEntry| {
             matches!(

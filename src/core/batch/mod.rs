@@ -52,7 +52,7 @@ pub struct Choice {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
     pub host: HostName,
-    /// Its free memory in MiB; `None` with `--ignore memory`.
+    /// The host's free memory in MiB; `None` with `--ignore memory`.
     pub free: Option<u64>,
 }
 

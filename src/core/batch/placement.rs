@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 pub(crate) struct Need {
     /// The memory that it needs.
     pub size: u64,
-    /// It gets only the memory that the others leave.
+    /// The domU gets only the memory that the others leave.
     pub comes_last: bool,
     /// The hosts of its list, the preferred one first: indices in `free`. `None`: it may not migrate
     /// there.

@@ -20,9 +20,9 @@ use crate::msg;
 pub(crate) enum Intent {
     /// Both ends keep their changes.
     Join,
-    /// It calls an absent host again, as it did until a migration stopped that.
+    /// This end calls an absent host again, as it did until a migration stopped that.
     CallAgain,
-    /// It discards its data unasked, so it must have no changes.
+    /// This end discards its data unasked, so it must have no changes.
     TakeData,
     /// A person gives up its changes, and first disconnects it from all peers.
     GiveUpChanges,
@@ -36,14 +36,14 @@ pub(crate) struct LinkEnd {
     role: Role,
     /// What it has written without the other end, in KiB. `None`: unknown.
     written: Option<u64>,
-    /// It has no disk on purpose.
+    /// This end has no disk on purpose.
     is_diskless: bool,
     /// `None`: the resource needs none, or the end was not seen.
     quorum: Option<QuorumState>,
-    /// Its metadata shows that it has begun no data generation without an absent peer.
+    /// This end's metadata shows that it has begun no data generation without an absent peer.
     has_only_waited: bool,
-    /// Those of all its connections. DRBD connects only ends that agree on them, so it is enough
-    /// that one end tells.
+    /// The `after-sb` policies of all connections of this end. DRBD connects only ends that agree
+    /// on them, so it is enough that one end tells.
     policies: Vec<SplitBrainPolicies>,
 }
 

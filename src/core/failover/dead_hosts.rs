@@ -15,7 +15,7 @@ pub(super) struct DeadHosts<'a> {
     facts: &'a FailoverFacts<'a>,
     /// The disks that are not connected to all of their hosts.
     forced: Vec<&'a DiskOnHost<'a>>,
-    /// Those hosts, unless they have answered: each may run the domU.
+    /// The hosts that may run the domU, and have not answered.
     silent: Vec<HostName>,
     /// The hosts that the operator calls dead.
     pub hosts: Vec<HostName>,
@@ -189,7 +189,7 @@ impl<'a> DeadHosts<'a> {
     }
 }
 
-/// It has an address and a network here, and did not react.
+/// Whether the host has an address and a network here, and did not react.
 fn was_called(fleet: &Fleet, host: &HostName) -> bool {
     let kind = fleet.no_answer(host).map(|no_answer| no_answer.kind);
     kind == Some(NoAnswerKind::NoReaction)

@@ -11,7 +11,7 @@ pub(crate) struct Declaration {
     pub hosts: Vec<HostName>,
     /// The word is for those of them that are ahead of one of the hosts.
     pub disks: Vec<ResourceName>,
-    /// Those that have these disks.
+    /// The domUs that have these disks.
     pub domus: Vec<DomuName>,
     /// Each of these disks with its domU.
     pub owners: Vec<(ResourceName, DomuName)>,
@@ -26,7 +26,8 @@ pub(crate) struct Declaration {
     pub interrupted: Vec<(DomuName, HostName)>,
     /// Stopped domUs. Their disks must begin a data generation before the word can count for them.
     pub stopped: Vec<DomuName>,
-    /// Those of them for which the word is new. They may have run there while DRBD was disconnected.
+    /// The stopped domUs for which the declaration is new. They may have run on the dead host while
+    /// DRBD was disconnected.
     pub maybe_behind: Vec<DomuName>,
     /// Further hosts for which the domUs would wait: they may be dead, and no host has that word.
     pub also_absent: Vec<HostName>,

@@ -16,7 +16,7 @@ pub struct LocalFacts {
     pub disks: Vec<ResourceName>,
     /// What [`crate::core::start::may_start`] says of a failover.
     pub permit: Result<Permit, Decision>,
-    /// Those that are only Consistent, although no absent host has newer data.
+    /// The disks that are only Consistent, although no absent host has newer data.
     pub ahead: Vec<ResourceName>,
     /// The operator of `failover ALL` has accepted disks that may be old.
     pub accepts_old_data: bool,

@@ -283,7 +283,7 @@ impl FailoverRefusal {
     }
 }
 
-/// The same command, with `--dead` for `more` as well.
+/// Advises the failover command, with `--dead` for `more` as well.
 fn again(
     domu: &DomuName,
     named_dead: &[HostName],

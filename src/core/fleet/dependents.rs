@@ -28,10 +28,10 @@ pub(crate) struct Dependent {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Dependency {
     OnlyDisk,
-    /// The same, until the disk there has been filled.
+    /// The domU needs the disk here until the one on its own host has been filled.
     Resync,
     Quorum,
-    /// Its host cannot be seen, over DRBD or ssh.
+    /// The domU's host cannot be seen, over DRBD or ssh.
     Unknown,
 }
 
@@ -39,9 +39,10 @@ pub(crate) enum Dependency {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Certainty {
     Certain,
-    /// It depends on a host with a disk that could not be asked.
+    /// The dependency depends on a host with a disk that could not be asked.
     IfUnaskedHostGoes,
-    /// The same for a tiebreaker. It need not be a Dom0, so this does not keep a host up.
+    /// The dependency rests on a tiebreaker that could not be asked. That need not be a Dom0, so it
+    /// does not keep a host up.
     IfUnaskedTiebreakerGoes,
     /// Nor does a host that may be dead.
     IfSilentHostIsUp,
@@ -53,7 +54,7 @@ enum Absence {
     NotUpToDate,
     NoAnswer,
     NoKey,
-    /// It was emptied, or shuts down.
+    /// The host was emptied, or shuts down.
     MayGoDown(HostName),
 }
 
@@ -131,7 +132,8 @@ impl DependencyFacts<'_> {
         })
     }
 
-    /// That host is neither connected nor could it be looked at. If it has reacted, it is up.
+    /// The dependency of a host that is neither connected nor could be looked at. If it has
+    /// reacted, it is up.
     fn unseen_user(&self, name: &ResourceName, link: &DrbdLink<'_>) -> Option<Dependent> {
         let mut dead = self.fleet?.here.dead_hosts.iter();
         if link.is_diskless || dead.any(|dead| link.leads_to(&dead.host)) {
@@ -151,7 +153,7 @@ impl DependencyFacts<'_> {
         })
     }
 
-    /// Those that DRBD reaches, and that a quorum may rest on.
+    /// The tiebreakers that DRBD reaches, and that a quorum may rest on.
     pub(crate) fn tiebreakers(&self) -> Vec<HostName> {
         let mut hosts = Vec::new();
         for replica in self.replicas {
@@ -234,7 +236,8 @@ impl DependencyFacts<'_> {
         inventories.find(|inventory| link.leads_to(&inventory.host))
     }
 
-    /// It was not asked, or did not react. A host that refuses the login is up.
+    /// Whether the link's host was not asked, or did not react. A host that refuses the login is
+    /// up.
     fn is_silent(&self, link: &DrbdLink<'_>) -> bool {
         let Some(fleet) = self.fleet else { return true };
         link.host().is_some_and(|host| {

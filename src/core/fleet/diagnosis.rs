@@ -644,7 +644,7 @@ impl<'a> Domu<'a> {
         })
     }
 
-    /// It runs on no host that has answered, and its home is not among them.
+    /// Whether the domU runs on no host that has answered, and its home is not among them.
     fn has_nobody_else(&self, on: &DomuOnHost<'a>) -> bool {
         let has_home = self.home().is_some_and(|home| self.on(home).is_some());
         on.host == self.here().host
@@ -770,7 +770,7 @@ fn user_of_disks<'a>(on: &DomuOnHost<'a>) -> Option<&'a DomuName> {
 }
 
 impl DomuSnapshot {
-    /// It runs, and no `xl` process would restart it when it reboots.
+    /// Whether the domU runs, and no `xl` process would restart it when it reboots.
     pub(crate) fn is_unwatched(&self) -> bool {
         self.running().is_some_and(|copy| copy.unwatched)
     }

@@ -40,17 +40,17 @@ pub struct NoAnswer {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NoAnswerKind {
-    /// It was called and did not react, so it may be dead.
+    /// The host was called and did not react, so it may be dead.
     NoReaction,
     /// This host has no network to it.
     NoNetwork,
-    /// Its name has no address.
+    /// The host's name has no address.
     NoAddress,
-    /// The same, and the name is similar to that of a known host.
+    /// The host's name has no address, and is similar to that of a known host.
     Mistyped,
     /// Something has responded: it refused the login, gave an error, or is another host.
     Responded,
-    /// It was not called, because this host has no migration key.
+    /// The host was not called, because this host has no migration key.
     NoKey,
 }
 
@@ -66,9 +66,9 @@ pub struct Testimony {
 pub enum Reach<'a> {
     Answered,
     NotAsked,
-    /// It was asked in vain.
+    /// The host was asked in vain.
     Missing,
-    /// It does not answer here, but this other host reaches it.
+    /// The host does not answer here, but this other host reaches it.
     ReachedBy(&'a HostName),
 }
 
@@ -129,7 +129,7 @@ impl Fleet {
             .filter(|(host, _)| !self.has_answered(host))
     }
 
-    /// Those of them that respond to ssh or to DRBD.
+    /// The hosts that gave no answer, but respond to ssh or to DRBD.
     pub(crate) fn up_without_answer(&self) -> impl Iterator<Item = (&HostName, &NoAnswer)> {
         self.missing().filter(|(host, no_answer)| {
             no_answer.may_have_responded() || self.here.connected_to(host).is_some()
@@ -172,7 +172,7 @@ impl Fleet {
         }
     }
 
-    /// It is silent, and neither DRBD nor another host shows that it is up.
+    /// Whether the host is silent, and neither DRBD nor another host shows that it is up.
     pub(crate) fn may_be_dead(&self, host: &HostName) -> bool {
         self.no_answer(host)
             .is_some_and(|it| !it.may_have_responded())

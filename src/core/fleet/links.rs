@@ -18,7 +18,7 @@ pub struct DrbdLink<'a> {
     pub peer: Option<&'a Peer>,
     /// The two should be connected. DRBD 9 allows replicas without a connection between them.
     pub is_wanted: bool,
-    /// It has no disk on purpose. Such a tiebreaker need not be a Dom0.
+    /// The peer has no disk on purpose. Such a tiebreaker need not be a Dom0.
     pub is_diskless: bool,
 }
 
@@ -89,7 +89,8 @@ impl Inventory {
         connected_to(&self.replicas, &self.configured, host)
     }
 
-    /// Those of `hosts` that may have one of the disks here, and that DRBD does not show to be up.
+    /// The hosts among `hosts` that may have one of the disks here, and that DRBD does not show to
+    /// be up.
     pub(crate) fn unconnected_among(&self, hosts: &[HostName]) -> Vec<HostName> {
         let (connected, lost): (Vec<_>, Vec<_>) = self.links().partition(DrbdLink::is_connected);
         let with_disks = self.hosts_of_disks();
@@ -158,12 +159,12 @@ impl<'a> DrbdLink<'a> {
         self.hosts.iter().any(|own| own.same_host(host))
     }
 
-    /// The same, and drbd.conf names no other host for it.
+    /// Whether the link leads to that host, and drbd.conf names no other host for it.
     pub(crate) fn leads_only_to(&self, host: &HostName) -> bool {
         self.host().is_some_and(|own| own.same_host(host))
     }
 
-    /// It leads to that host, or nothing says to which one it leads.
+    /// Whether the link leads to that host, or nothing says to which one it leads.
     pub(crate) fn may_lead_to(&self, host: &HostName) -> bool {
         self.hosts.is_empty() || self.leads_to(host)
     }
@@ -214,7 +215,7 @@ impl<'a> DrbdLink<'a> {
         self.peer.is_some_and(|peer| peer.role == Role::Primary)
     }
 
-    /// It is connected, and its disk there has every write.
+    /// Whether the peer is connected, and its disk there has every write.
     pub(crate) fn is_up_to_date(&self) -> bool {
         let volumes = self.peer.map_or(&[][..], |peer| &peer.volumes);
         self.is_connected()
@@ -229,7 +230,7 @@ impl<'a> DrbdLink<'a> {
         })
     }
 
-    /// That host is known not to use the disk.
+    /// Whether the peer is connected and Secondary, and so does not use the disk.
     pub(crate) fn is_secondary(&self) -> bool {
         self.is_connected() && self.peer.is_some_and(|peer| peer.role == Role::Secondary)
     }

@@ -12,12 +12,12 @@ use crate::core::status_file::StatusRow;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 impl Fleet {
-    /// Those of the table and the state file here, then all others on DRBD by name.
+    /// The domUs of the table and the state file here, then all others on DRBD by name.
     pub fn domus(&self) -> Vec<Domu<'_>> {
         self.domus_with(&[])
     }
 
-    /// The same, and those of `named` that only a config file knows.
+    /// Like `domus`, with those of `named` that only a config file knows.
     pub(crate) fn domus_with(&self, named: &[DomuName]) -> Vec<Domu<'_>> {
         let indexes = self.indexes();
         let mut others = BTreeSet::new();
@@ -47,7 +47,7 @@ impl Fleet {
             .collect()
     }
 
-    /// These domUs, whether or not a host knows them.
+    /// The domUs with these names, whether or not a host knows them.
     pub fn named<'n>(&self, names: impl IntoIterator<Item = &'n DomuName>) -> Vec<Domu<'_>> {
         let indexes = self.indexes();
         names
@@ -106,7 +106,7 @@ impl Fleet {
     }
 }
 
-/// Its configs say so. Without a config it may be on DRBD.
+/// Whether the domU's configs have no DRBD disk. Without a config it may be on DRBD.
 fn has_only_local_disks(domu: &DomuName, indexes: &[InventoryIndex<'_>]) -> bool {
     let configs: Vec<_> = indexes
         .iter()

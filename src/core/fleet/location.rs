@@ -26,7 +26,7 @@ pub struct Domu<'a> {
 pub enum Location<'a> {
     /// A host that has answered has this domain. It need not run.
     On(&'a HostName, &'a Domain),
-    /// It runs on each of these hosts.
+    /// The domU runs on each of these hosts.
     Twice(Vec<&'a HostName>),
     /// DRBD shows its disks Primary on a host that has not answered, or was not asked. `None`:
     /// nothing names that host.
@@ -55,7 +55,7 @@ impl Location<'_> {
         }
     }
 
-    /// The same, or the only host on which it can be.
+    /// The host that has the domU, or the only host on which it can be.
     pub(crate) fn likely_host(&self) -> Option<&HostName> {
         match self {
             Location::Unknown(hosts) if hosts.len() == 1 => hosts.first(),
@@ -85,7 +85,7 @@ impl<'a> Domu<'a> {
         Domu::of_several(here, [])
     }
 
-    /// The same with the snapshots of other hosts.
+    /// The domU as this host and others see it in their snapshots.
     pub(crate) fn of_several(
         here: &'a DomuSnapshot,
         others: impl IntoIterator<Item = &'a DomuSnapshot>,
@@ -440,7 +440,7 @@ impl<'a> Domu<'a> {
         }
     }
 
-    /// Its host has not answered, but DRBD is connected to it and shows it Primary.
+    /// Whether the domU's host has not answered, but DRBD is connected to it and shows it Primary.
     pub(crate) fn is_shown_by_drbd(&self) -> bool {
         matches!(self.location, Location::Primary(_))
             && self

@@ -17,12 +17,12 @@ pub struct DomuOnHost<'a> {
     pub host: &'a HostName,
     pub toolstack: Toolstack,
     pub copies: Vec<DomuCopy<'a>>,
-    /// Its entry in the state file.
+    /// The domU's entry in the state file.
     pub row: Option<&'a StatusRow>,
     /// The hosts of its entry in the table.
     pub listed: Option<&'a [HostName]>,
     pub has_config: bool,
-    /// That config is in the folder of `xen-drbd-auto`.
+    /// The config is in the folder of `xen-drbd-auto`.
     pub has_config_for_boot: bool,
     pub disks: Vec<DiskOnHost<'a>>,
     /// A disk of its config that is not there, and may be on a shared resource.
@@ -60,11 +60,11 @@ pub struct DiskOnHost<'a> {
     pub links: Vec<DrbdLink<'a>>,
     /// A domU that has a domain on this host and the resource in its config, if that is known.
     pub user: Option<&'a DomuName>,
-    /// Its resync has made no progress for long, since then.
+    /// Since when the resync has made no progress, if that is long.
     pub stalled_since: Option<Moment>,
     /// The hosts that count as dead for it on this host.
     pub dead: Vec<&'a HostName>,
-    /// It is only Consistent, although no absent host has newer data.
+    /// The disk is only Consistent, although no absent host has newer data.
     pub is_ahead: bool,
     /// It is StandAlone only towards third hosts that an unfinished migration has stopped calling.
     pub is_held_off: bool,
@@ -211,7 +211,7 @@ impl<'a> DomuOnHost<'a> {
             .is_some_and(|hosts| !hosts.iter().any(|host| host.same_host(self.host)))
     }
 
-    /// Its home as far as this host knows: by the state file, else by the table.
+    /// The domU's home as far as this host knows: by the state file, else by the table.
     pub fn home(&self) -> Option<&'a HostName> {
         match self.row {
             Some(row) => Some(row.home_seen_from(self.host)),
@@ -241,7 +241,7 @@ impl<'a> DomuOnHost<'a> {
         (is_here && !has_stale_copy).then_some(row)
     }
 
-    /// These words call the host dead for every disk that it has.
+    /// Whether these declarations call the host dead for every disk that it has.
     pub(crate) fn is_called_dead(&self, host: &HostName, words: &[DeadHost]) -> bool {
         let is_said = |disk: &DiskOnHost<'_>| {
             let mut words = words.iter();
@@ -311,7 +311,8 @@ impl<'a> DomuOnHost<'a> {
             && (!self.is_shared_only() || shared.all(DiskOnHost::is_secondary_elsewhere))
     }
 
-    /// The same, as far as DRBD can tell: on a shared resource, another host may have the domU.
+    /// Whether the domU runs nowhere, as far as DRBD can tell. On a shared resource, another host
+    /// may have it.
     pub(crate) fn shows_no_trace(&self) -> bool {
         self.copies.is_empty()
             && !self.disks.is_empty()

@@ -16,19 +16,20 @@ use serde::Serialize;
 /// The domUs that share a disk or a migration with a dead host, and run on no host that answers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Orphans {
-    /// Those that may have run there, and then those that a host waits to start.
+    /// The domUs that may have run there, and then those that a host waits to start.
     pub to_start: Vec<Orphan>,
     /// Their home answers and does not wait to start them. They may have been stopped on purpose.
     pub stopped_at_home: Vec<Orphan>,
-    /// They may be running on these hosts, which do not answer either.
+    /// The domUs that may be running on other hosts, which do not answer either.
     pub elsewhere: Vec<(DomuName, Vec<HostName>)>,
     /// `xen-migrate stop` has stopped them, so they are not missed.
     pub kept_off: Vec<(DomuName, StopMark)>,
-    /// It may have stopped them: a host cannot read their mark, for this reason.
+    /// The domUs that may have been stopped on purpose: a host cannot read their mark, for this
+    /// reason.
     pub maybe_kept_off: Vec<(Orphan, Message)>,
     /// The lists of the dead hosts speak against starting them.
     pub skipped: Vec<(Orphan, SkipReason)>,
-    /// Those of `to_start` that are only there because a config names the disks of a dead host.
+    /// The domUs of `to_start` that are only there because a config names the disks of a dead host.
     pub guessed: Vec<DomuName>,
 }
 
@@ -156,14 +157,14 @@ impl Orphan {
         self.start_on.as_ref() == Some(host) && self.disk.is_none()
     }
 
-    /// It can start on this host, and DRBD cannot tell whether its data there is the newest, as after
-    /// a power failure of all hosts, or a split brain.
+    /// Whether the domU can start on this host, and DRBD cannot tell whether its data there is the
+    /// newest, as after a power failure of all hosts, or a split brain.
     pub(crate) fn is_uncertain_on(&self, host: &HostName) -> bool {
         self.start_on.as_ref() == Some(host)
             && matches!(self.disk, Some(Disk::Consistent | Disk::UpToDate))
     }
 
-    /// It can start on this host, but its data there may be old.
+    /// Whether the domU can start on this host, but its data there may be old.
     pub(crate) fn may_be_old_on(&self, host: &HostName) -> bool {
         self.start_on.as_ref() == Some(host) && self.disk.is_some()
     }
@@ -214,7 +215,7 @@ impl Domu<'_> {
         })
     }
 
-    /// Its home waits to start it, or the host that it is visiting does.
+    /// Whether the domU's home waits to start it, or the host that it is visiting does.
     fn is_awaited(&self) -> bool {
         self.hosts
             .iter()
@@ -232,7 +233,8 @@ impl Domu<'_> {
                 .any(|link| link.leads_to(dead) && !link.is_connected())
     }
 
-    /// It would be among the [`Orphans`] if the lost peer of a `floating` resource were a dead host.
+    /// Whether the domU would be among the [`Orphans`] if the lost peer of a `floating` resource
+    /// were a dead host.
     pub(crate) fn may_be_orphan_of(&self, dead: &[HostName]) -> bool {
         let has_lost_unnamed = |disk: &DiskOnHost<'_>| {
             disk.file.is_some_and(Configured::is_floating)
@@ -279,7 +281,7 @@ impl Domu<'_> {
 }
 
 impl DomuOnHost<'_> {
-    /// It has the config and every disk, if only with old data.
+    /// Whether the host has the config and every disk, if only with old data.
     pub fn can_start(&self) -> bool {
         let is_usable = |disk: &DiskOnHost<'_>| {
             let volumes = &disk.replica.volumes;

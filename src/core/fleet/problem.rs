@@ -33,11 +33,11 @@ pub struct DomuProblem {
 pub enum Problem {
     // Where it is.
     RunningTwice(Vec<RunningCopy>),
-    /// The same, but a migration may have ended between the answers of the two hosts.
+    /// The domU was seen on two hosts, but a migration may have ended between their answers.
     SeenTwiceWhileMigrating(Vec<RunningCopy>),
-    /// It runs here, where it should not, and a host that was not seen uses its disks.
+    /// The domU runs here, where it should not, and a host that was not seen uses its disks.
     ProbablyRunningTwice(PeerName),
-    /// It runs here, and DRBD is StandAlone towards a host that was not seen.
+    /// The domU runs here, and DRBD is StandAlone towards a host that was not seen.
     MayRunTwice(PeerName),
     SecondCopy(Domain),
     TwoHomes(HostName, HostName),
@@ -50,15 +50,16 @@ pub enum Problem {
         /// How to bring back a detached disk that may have them.
         attach: Option<Advice>,
     },
-    /// Its disks have gone back to what a dead host had.
+    /// The domU's disks have gone back to what a dead host had.
     StoppedOnOldData(AbandonedData),
-    /// It has not shut down after `stop`, or was created by hand since.
+    /// The domU has not shut down after `stop`, or was created by hand since.
     RunningButKeptOff,
-    /// It was migrated to this host, and runs nowhere.
+    /// The domU was migrated to this host, and runs nowhere.
     StoppedAway(HostName, StartFix),
-    /// The same, but that host was not asked. DRBD looks the same while a domU reboots.
+    /// The domU was migrated to a host that was not asked, and seems stopped. DRBD looks the same
+    /// while a domU reboots.
     StoppedOrRebootingAway(HostName, StartFix),
-    /// It runs on another host than its home, and no migration took it there.
+    /// The domU runs on another host than its home, and no migration took it there.
     StartedElsewhere,
     /// This is its home. It is on a shared resource, whose other hosts have not said whether they run it.
     NotRunningHere,
@@ -79,17 +80,17 @@ pub enum Problem {
         /// The host without which `recover` can do nothing.
         waits_for: Option<HostName>,
     },
-    /// It was started here while this host was dead.
+    /// The domU was started here while this host was dead.
     PeerNotTold(HostName),
     RunsHereButRecordedOn(HostName),
-    /// It was forwarded from here, and went home from there.
+    /// The domU was forwarded from here, and went home from there.
     BackHome {
         home: HostName,
         recorded: HostName,
     },
-    /// It is on another host than this entry says.
+    /// The domU is on another host than this entry says.
     OutdatedEntry(StatusRow),
-    /// It came from this host, and is not here any more.
+    /// The domU came from this host, and is not here any more.
     VisitorGone(HostName),
 
     // Its domain, and the process that works on it.
@@ -98,13 +99,13 @@ pub enum Problem {
     Paused,
     /// Unpausing it might make it run twice.
     PausedAndMayRunElsewhere,
-    /// The same, but there is nothing to recover.
+    /// The domU is paused, and unpausing it might make it run twice. There is nothing to recover.
     PausedAndCutOff,
     /// Suspended, without a migration in the state file.
     Frozen,
     /// Up to Xen 4.19 this follows a migration that failed at its end.
     Unwatched,
-    /// It has the cap of a migration that was killed.
+    /// The domU has the cap of a migration that was killed.
     Slowed,
     WorkerSuspended(Holder, u32),
     WorkerKilled,
@@ -118,7 +119,7 @@ pub enum Problem {
 
     // Its disks.
     DrbdDown(ResourceName),
-    /// It runs, and this disk is Secondary.
+    /// The domU runs, and this disk is Secondary.
     WithoutDisk(ResourceName),
     DiskUsedBy(ResourceName, DomuName),
     PrimaryWithoutDomu(ResourceName, PrimaryFix),
@@ -126,8 +127,8 @@ pub enum Problem {
     DualPrimaryLeftEnabled(ResourceName),
     StandAlone,
     StandAloneAfterMigration,
-    /// It has no data to lose, and its `recover` does not know the domU.
-    /// With the command that connects it.
+    /// A tiebreaker is StandAlone. It has no data to lose, and its `recover` does not know the
+    /// domU. With the command that connects it.
     TiebreakerStandAlone(ResourceName, String),
     SharedSplit(SharedSplit),
     /// This other domU runs on its volume or image.
@@ -143,7 +144,7 @@ pub enum Problem {
     },
     LocalDiskFailed {
         resource: ResourceName,
-        /// Its disk is used instead.
+        /// The peer whose disk is used instead.
         peer: PeerName,
         can_migrate: bool,
     },
@@ -246,7 +247,7 @@ pub enum LinkEffect {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StartFix {
     Start,
-    /// That host cannot confirm it.
+    /// A failover is needed: the last host cannot confirm that the domU has stopped.
     Failover,
 }
 
@@ -270,7 +271,7 @@ pub enum LinkFix {
 }
 
 impl Problem {
-    /// It says no more than that the domU is not running.
+    /// Whether the problem says no more than that the domU is not running.
     pub(crate) fn is_only_a_stop(&self) -> bool {
         matches!(
             self,
@@ -330,7 +331,7 @@ impl Problem {
         )
     }
 
-    /// Its words are true on every host.
+    /// Whether the problem's text is true on every host.
     fn is_general(&self) -> bool {
         self.is_running_twice()
             || matches!(

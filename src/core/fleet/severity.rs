@@ -16,7 +16,8 @@ pub(crate) enum Severity {
 }
 
 impl DomuState {
-    /// It does not run, or nothing shows that it does. That may be meant, as with a retired domU.
+    /// Whether the domU does not run, or nothing shows that it does. That may be meant, as with a
+    /// retired domU.
     fn may_be_down(&self) -> bool {
         matches!(
             self,

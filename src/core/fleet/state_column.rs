@@ -10,12 +10,12 @@ use crate::msg;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DomuState {
     Running,
-    /// It is running, and `recover` has something left to do.
+    /// The domU is running, and `recover` has something left to do.
     RunningAfterInterruption,
-    /// Its domain exists, and is paused, crashed or shut down.
+    /// The domU's domain exists, and is paused, crashed or shut down.
     Halted(DomainState),
     Rebooting,
-    /// It has left this host for one that was not asked.
+    /// The domU has left this host for one that was not asked.
     Away,
     Migrating,
     /// A migration has ended halfway, and the domU is not known to run.
@@ -24,9 +24,9 @@ pub enum DomuState {
     /// Stopped on purpose.
     Off,
     RunningTwice,
-    /// Its host does not answer.
+    /// The domU's host does not answer.
     Unreachable,
-    /// Its host does not answer here, but another host reaches it.
+    /// The domU's host does not answer here, but another host reaches it.
     CutOff,
     Unknown,
     NotFound,

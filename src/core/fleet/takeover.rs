@@ -70,7 +70,8 @@ impl<'a> Domu<'a> {
         Some(Takeover { home })
     }
 
-    /// Its name alone does not show that: a replacement has the name of the home, and none of its files.
+    /// Whether this host's files show that it is the home. Its name alone does not: a replacement
+    /// has the name of the home, and none of its files.
     fn shows_that_it_is_home(&self, on: &DomuOnHost<'a>) -> bool {
         // A new entry in the table must not keep a domU from starting at boot where it did so far.
         if on.takeover.is_some() {

@@ -23,7 +23,7 @@ pub(crate) enum Leads {
 pub(crate) struct Trail {
     leads: Leads,
     us: HostName,
-    /// Those that were asked come first.
+    /// The hosts on the trail. Those that were asked come first.
     hosts: Vec<HostName>,
     asked: usize,
     limit: usize,

@@ -8,9 +8,9 @@ pub(crate) struct WriteReach {
     host: HostName,
     /// The other hosts with a disk to which it is connected.
     reached: Vec<HostName>,
-    /// Those to which it is not.
+    /// The hosts with a disk to which this host is not connected.
     missed: Vec<HostName>,
-    /// It misses a disk for which drbd.conf names no host.
+    /// This host misses a disk for which drbd.conf names no host.
     misses_unnamed: bool,
 }
 
@@ -44,7 +44,8 @@ impl WriteReach {
         self.host != other.host && self.misses(other) && other.misses(self)
     }
 
-    /// It is not connected to a disk to which `writer` writes: its own, or that of a third host.
+    /// Whether this host is not connected to a disk to which `writer` writes: its own, or that of a
+    /// third host.
     fn misses(&self, writer: &WriteReach) -> bool {
         if has_host(&self.reached, &writer.host) {
             return false;

@@ -139,7 +139,7 @@ fn checked(health: &Health, advice: Advice) -> Advice {
     advice
 }
 
-/// The same advice for both hosts.
+/// The advice to change drbd.conf on both hosts.
 fn in_drbd_conf(health: &Health, what: Message) -> Advice {
     let advice = Advice::Do(msg!(
         "{} in drbd.conf on both hosts, then run: {}",

@@ -25,7 +25,7 @@ impl Finding {
         Finding::fault(&dependent.name, "dependent", note.what, advice)
     }
 
-    /// The same for a domU that is still here.
+    /// The warning for a domU that is still here, and will need this host after `migrate ALL`.
     pub(crate) fn of_foreseen_dependent(dependent: &Dependent) -> Finding {
         let note = dependent.note();
         let what = msg!(

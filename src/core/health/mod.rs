@@ -84,7 +84,7 @@ pub(crate) struct Wanted {
     pub domu: DomuName,
     /// The hosts of its entry. A migration goes to the first.
     pub partners: Vec<HostName>,
-    /// Its entry has its own transport (`xl -s`).
+    /// The domU's entry has its own transport (`xl -s`).
     pub own_transport: bool,
     /// The line of its entry in the table, also of one with an error.
     pub line: Option<u32>,
@@ -100,11 +100,11 @@ pub(crate) struct Key {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum KeyState {
     Missing,
-    /// It exists, but its permissions could not be read.
+    /// The key exists, but its permissions could not be read.
     Unseen,
-    /// It has a passphrase, which a daemon cannot type.
+    /// The key has a passphrase, which a daemon cannot type.
     Passphrase,
-    /// It belongs to another user than root.
+    /// The key belongs to another user than root.
     Foreign,
     /// The permission bits.
     Mode(u32),
@@ -206,7 +206,7 @@ impl HostFacts<'_> {
         Advice::Fix(command).on(host).read_on(&self.here.host)
     }
 
-    /// The same for a command that only shows something.
+    /// The advice to run a command on that host that only shows something.
     fn see(&self, host: &HostName, command: String) -> Advice {
         Advice::See(command).on(host).read_on(&self.here.host)
     }

@@ -118,7 +118,7 @@ impl StopMark {
         (self.serial, self.off)
     }
 
-    /// Its texts can be printed. They come from a peer.
+    /// Whether the mark's texts can be printed. They come from a peer.
     pub(crate) fn is_well_formed(&self) -> bool {
         [&self.by]
             .into_iter()

@@ -133,7 +133,7 @@ pub(crate) fn refusal_to_boot(
     Some(Objection::new(Check::Host, seen, Advice::Do(advice)))
 }
 
-/// The same for a cold move that `target` asks for.
+/// Why the source would refuse its part of a cold move that `target` asks for.
 pub(crate) fn refusal_to_halt(source: &DomuSnapshot, target: &HostName) -> Option<Objection> {
     if belongs_to(source, target) {
         return None;

@@ -40,9 +40,9 @@ use crate::msg;
 /// How the domU gets to the target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Transfer {
-    /// Its memory is copied.
+    /// The guest's memory is copied.
     Live,
-    /// It is shut down, and started from the target's config.
+    /// The guest is shut down, and started from the target's config.
     Cold,
 }
 
@@ -54,7 +54,8 @@ pub struct Migration {
     pub transfer: Transfer,
     /// The target has asked for it, with `reverse`.
     pub is_fetched: bool,
-    /// It is part of a `migrate ALL` that a person has typed, and that can still fail without harm.
+    /// The migration is part of a `migrate ALL` that a person has typed, and that can still fail
+    /// without harm.
     pub empties_source: bool,
     /// Option `-p` of the domU's entry leaves it paused on the target.
     pub leave_paused: bool,

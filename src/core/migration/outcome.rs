@@ -45,10 +45,10 @@ pub(crate) enum Outcome {
     Stayed(Option<Message>),
     /// Something is still in progress. Look again later.
     Moving(Message),
-    /// It executes on neither host, and it is unknown whether a copy can go on. A person must
+    /// The domU executes on neither host, and it is unknown whether a copy can go on. A person must
     /// decide.
     Nowhere(Message),
-    /// It is unknown where the domU is, or it is on both hosts. A person must look.
+    /// The domU's location is unknown, or it is on both hosts. A person must look.
     Undecided(Message),
 }
 
@@ -67,7 +67,7 @@ pub(crate) struct Settlement {
 }
 
 impl Settlement {
-    /// It is known where the domU is, and nothing is pending.
+    /// Whether the domU's location is known, and nothing is pending.
     pub(crate) fn is_over(&self) -> bool {
         matches!(self.ending, Outcome::Arrived(_) | Outcome::Stayed(_)) && self.pending.is_empty()
     }
@@ -104,7 +104,7 @@ impl Settlement {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum PeerView<'a> {
     Seen(&'a DomuSnapshot),
-    /// It could not be looked at just now: why.
+    /// The peer could not be looked at just now: why.
     Hidden(&'a Message),
     /// There is no migration key, so it can never be looked at. Nothing was changed there either.
     Blind,

@@ -13,9 +13,9 @@ use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Reunion {
     pub resource: ResourceName,
-    /// Its data stays.
+    /// The host whose data stays.
     pub keeper: HostName,
-    /// It has no changes.
+    /// The host that takes the other's data. It has no changes.
     pub taker: HostName,
 }
 
@@ -89,8 +89,8 @@ fn of(ours: &ReplicaSeen, keeper: &DomuSnapshot, taker: &DomuSnapshot) -> Option
     })
 }
 
-/// Its data is complete. It needs its quorum, too: DRBD settles a split brain for the side that has
-/// one, whatever it is told.
+/// Whether the replica's data is complete. It needs its quorum, too: DRBD settles a split brain for
+/// the side that has one, whatever it is told.
 pub(crate) fn can_keep(seen: &ReplicaSeen) -> bool {
     let volumes = &seen.replica.volumes;
     !volumes.is_empty()

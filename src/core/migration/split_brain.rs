@@ -500,7 +500,7 @@ fn spare_other_domus(name: &ResourceName) -> Advice {
     ))
 }
 
-/// Its split brain, if one of these hosts knows of domUs with volumes on it.
+/// The resource's split brain, if one of these hosts knows of domUs with volumes on it.
 fn below_guests(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<Split> {
     ends.iter()
         .find(|end| end.guests_apart.contains_key(name))?;

@@ -239,7 +239,7 @@ pub(crate) fn example(memory: usize) -> Vec<u8> {
     example_of(&[vec![0; memory]])
 }
 
-/// The same with these bodies of page records.
+/// An example of a stream with these bodies of page records.
 #[cfg(test)]
 pub(crate) fn example_of(batches: &[Vec<u8>]) -> Vec<u8> {
     let record = |kind: u32, body: &[u8]| {

@@ -65,7 +65,7 @@ impl ReplicaSeen {
         })
     }
 
-    /// The same resource as if it did not have the peer on that host.
+    /// Makes the resource look as if it did not have this peer.
     fn remove_peer(&mut self, peer: &Peer) {
         self.replica.peers.retain(|it| it.name != peer.name);
         self.configured.peers.retain(|it| !it.is(peer));

@@ -21,7 +21,7 @@ pub(crate) struct CapRecord {
     /// The id of the domain that was slowed.
     #[serde(default)]
     pub id: u32,
-    /// That domain has got its own cap back.
+    /// The domain has got its own cap back.
     #[serde(default)]
     pub is_lifted: bool,
 }

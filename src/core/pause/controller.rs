@@ -12,8 +12,8 @@ use std::time::Duration;
 /// The part of the limit that a cap aims at. The rest is for what cannot be foreseen.
 const AIM: f64 = 0.8;
 
-/// The same for a cap that is raised by more than [`STEEP`] times. Few rounds are left by then in which
-/// to correct it.
+/// Like [`AIM`], for a cap that is raised by more than [`STEEP`] times. Few rounds are left by then
+/// in which to correct it.
 const AIM_WHEN_RAISED: f64 = 0.65;
 const STEEP: u32 = 3;
 
@@ -27,7 +27,7 @@ const LEAST_CHANGE: f64 = 1.3;
 /// probably been asked to suspend.
 const LONGEST_SILENCE: Duration = Duration::from_secs(1);
 
-/// The same in the round that Xen makes its last in any case.
+/// Like [`LONGEST_SILENCE`], in the round that Xen makes its last in any case.
 const LONGEST_LAST_SILENCE: Duration = Duration::from_millis(200);
 
 /// In bytes a second.
@@ -52,7 +52,7 @@ enum CopyPhase {
     Held(u64),
     /// The last live round has ended.
     Suspending,
-    /// It began then, and ends at this position.
+    /// The last copy began then, and ends at this position.
     LastCopy(Duration, Option<u64>),
     /// Also if the stream does not follow Xen's rule.
     Over,

@@ -72,7 +72,7 @@ pub enum CopyEvent {
         round: u32,
         bytes: u64,
         end: u64,
-        /// It is short, which only the last of a round is.
+        /// The batch is short, which only the last of a round is.
         is_last: bool,
     },
     /// The format of the stream is unknown, so no rounds will be reported.
@@ -93,7 +93,7 @@ pub enum Steering {
     On,
     /// The end of the round still waits.
     Hold,
-    /// It ends the stream, so the guest goes on at the source.
+    /// Ends the stream, so the guest goes on at the source.
     Stop,
 }
 

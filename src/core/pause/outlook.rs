@@ -293,7 +293,8 @@ impl<'a> Outlook<'a> {
         self.work_after(work, guest, share_later)
     }
 
-    /// The same for the worst guest, which gets the lowest cap once it has outlasted the likely one.
+    /// Like `last_work`, for the worst guest, which gets the lowest cap once it has outlasted the
+    /// likely one.
     fn last_work_if_mistaken(&self, likely: Guest, worst: Guest, share: f64) -> f64 {
         let rest = self.rest_of_round(worst);
         let unnoticed = self.rest_of_round(likely).min(rest);

@@ -18,11 +18,11 @@ const SHORTEST_MEASUREMENT: Duration = Duration::from_millis(100);
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct SeenRound {
     pub bytes: u64,
-    /// Its last batch has begun, so it gets no larger.
+    /// The round's last batch has begun, so it gets no larger.
     pub is_whole: bool,
     /// The seconds that it has lasted.
     pub elapsed: f64,
-    /// Those in which the guest had no cap.
+    /// The seconds in which the guest had no cap.
     free: f64,
     /// What the others amount to at full speed.
     capped: f64,
@@ -46,7 +46,7 @@ impl SeenRound {
         self.work_with(1.0)
     }
 
-    /// The same for a guest that keeps so many processors busy, since a cap counts only one.
+    /// Like `work`, for a guest that keeps so many processors busy, since a cap counts only one.
     pub(super) fn work_with(&self, processors: f64) -> f64 {
         self.capped + self.free * processors
     }

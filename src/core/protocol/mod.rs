@@ -19,7 +19,7 @@ pub struct Request {
     /// The host that asks, as it says itself; `migrate2` checks it against the key or the address.
     /// `None`: a plain `xl migrate`.
     pub from: Option<HostName>,
-    /// It wants to be told what each line is that the answering host prints.
+    /// The caller wants to be told what each line is that the answering host prints.
     pub wants_tags: bool,
     pub kind: RequestKind,
 }
@@ -33,11 +33,11 @@ pub enum RequestKind {
     /// Reply with the snapshot of a domU.
     Look {
         domu: DomuName,
-        /// Its resources, as the peer knows them.
+        /// The domU's resources, as the peer knows them.
         resources: Vec<ResourceName>,
     },
-    /// The same before a `Send`, which looks at everything again. For a domU that runs here and
-    /// came from the peer, the reply leaves out DRBD, config and memory. Older versions refuse
+    /// Like `Look`, but before a `Send`, which looks at everything again. For a domU that runs here
+    /// and came from the peer, the reply leaves out DRBD, config and memory. Older versions refuse
     /// this verb, and are sent `Look`.
     Glance {
         domu: DomuName,

@@ -40,7 +40,7 @@ pub(crate) struct ConfigFile {
 /// Where a domU is, as far as this host can tell alone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Presence {
-    /// It has a domain here with these DRBD resources. `None`: its disks could not be read.
+    /// The domU has a domain here with these DRBD resources. `None`: its disks could not be read.
     Here(Option<Vec<ResourceName>>),
     /// Another host is Primary for it.
     UsedElsewhere,

@@ -23,12 +23,12 @@ pub struct DomuList {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ListedDomu {
-    /// Its entry in the table. A host that has one is its home.
+    /// The domU's entry in the table. A host that has one is its home.
     pub entry: Option<ListedEntry>,
     /// The name of its config file, which gives the start order.
     pub file: String,
     pub starts_at_boot: bool,
-    /// It runs, is away, or starts at boot. A `stop` is in `mark`.
+    /// The domU runs, is away, or starts at boot. A `stop` is in `mark`.
     pub should_run: bool,
     /// `None`: the host has no config to pass on.
     pub config: Option<ConfigVersion>,

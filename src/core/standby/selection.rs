@@ -18,14 +18,15 @@ pub(crate) enum Selection {
 /// Why a domU is not started unless the operator names it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SkipReason {
-    /// It was not running on that host, and does not start at boot.
+    /// The domU was not running on that host, and does not start at boot.
     NotRunning(HostName),
     Removed(HostName),
-    /// Its disks are those of another domU, as with a rescue system or an old name.
+    /// The domU's disks are those of another domU, as with a rescue system or an old name.
     DisksOf(DomuName),
-    /// That host has never listed it. It may have been started in its last minute.
+    /// That host's list has never had the domU, which may have been started in the host's last
+    /// minute.
     Unlisted(HostName),
-    /// It last ran on these disks, which the config here does not have.
+    /// The domU last ran on these disks, which the config here does not have.
     OtherDisks(Vec<ResourceName>),
 }
 

@@ -10,7 +10,8 @@ pub enum StartCause {
     Operator,
     /// Pacemaker has chosen this host.
     Cluster,
-    /// The same, and the disconnected peers have answered over ssh that their data is outdated.
+    /// Pacemaker has chosen this host, and the disconnected peers have answered over ssh that their
+    /// data is outdated.
     ClusterWithOutdatedPeers,
     /// `xl create`, `xl restore` or xendomains, of which `block-drbd` sees one disk.
     Hotplug,

@@ -57,7 +57,8 @@ impl Proof {
         matches!(self, Proof::DeadPeers | Proof::CalledDead)
     }
 
-    /// It is about certain peers, so no further one may be lost: see [`lost_no_peer`].
+    /// Whether the proof is about certain peers, so no further one may be lost: see
+    /// [`lost_no_peer`].
     pub(crate) fn names_peers(self) -> bool {
         self.allows_force() || matches!(self, Proof::PeersWithoutData | Proof::HeldOff)
     }
@@ -290,11 +291,11 @@ pub fn lost_no_peer(before: &Replica, after: &Replica) -> Result<(), Message> {
 /// The state of a domU that was just created.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stands {
-    /// It runs, and its disks are connected.
+    /// The domU runs, and its disks are connected.
     Well,
-    /// Its disks are not connected yet. The guest connects them when its kernel has booted.
+    /// The domU's disks are not connected yet. The guest connects them when its kernel has booted.
     NotYet(Message),
-    /// It has crashed or ended, or its disks failed. The claim is rolled back.
+    /// The domU has crashed or ended, or its disks failed. The claim is rolled back.
     Dead(Message),
 }
 

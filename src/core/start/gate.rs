@@ -27,7 +27,7 @@ use crate::msg;
 pub struct StartFacts<'a> {
     pub cause: StartCause,
     pub domu: &'a DomuName,
-    /// Those of the config that will boot.
+    /// The disks of the config that will boot.
     pub disks: &'a [DiskSeen],
     pub placement: Placement,
     /// The domains on this host that have the domU's name, or one of its names during a migration.
@@ -148,7 +148,7 @@ fn finds_nothing_against(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     }
 }
 
-/// The same for a caller that holds no lock, and only shows or records it.
+/// Decides like `may_start`, for a caller that holds no lock, and only shows or records the result.
 pub fn decide(facts: &StartFacts<'_>) -> Decision {
     match finds_nothing_against(facts) {
         Ok(permit) => Decision::Claim(permit.evidence),

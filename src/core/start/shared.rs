@@ -282,7 +282,8 @@ fn must_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
     link.is_diskless && !cause.is_failover() && !cause.is_cold_move()
 }
 
-/// That host may have lost this one and written alone, before DRBD notices it here.
+/// Refuses if another host has lost its link to this one. It may have written alone, before DRBD
+/// notices that here.
 fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
     for seen in &there.shared_replicas {
         let name = &seen.replica.resource;
@@ -344,7 +345,8 @@ pub(super) fn leads_back(link: &DrbdLink<'_>, ours: &[DrbdLink<'_>]) -> bool {
     !link.hosts.iter().any(is_third)
 }
 
-/// That host may run the domU under another name, or the guest from whose config this one was copied.
+/// Refuses if another host uses the disks. It may run the domU under another name, or the guest
+/// from whose config this one was copied.
 fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
     // A target that is in trouble must not keep the guest from starting again where it was.
     if there.has_unread_disks && facts.cause != StartCause::ColdRollback {
@@ -465,7 +467,8 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence
     Some(Evidence::new(what, [configs::compare_them()]))
 }
 
-/// That host may know that a volume has grown, or has a snapshot. Writes here would bypass that.
+/// Refuses if another host knows that a volume has grown, or has a snapshot. Writes here would
+/// bypass that.
 fn check_volumes(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
     for disk in facts.disks {
         let DiskKind::Shared(ours) = disk.kind() else {
@@ -529,8 +532,8 @@ fn sharers<'a>(facts: &StartFacts<'a>) -> Vec<DrbdLink<'a>> {
     all
 }
 
-/// That host may be starting the domU. The command of a cold move holds the domU's lock all the time, so
-/// the starts at its two ends take the lock for receiving.
+/// Whether that host may be starting the domU. The command of a cold move holds the domU's lock all
+/// the time, so the starts at its two ends take the lock for receiving.
 fn is_at_work(there: &DomuSnapshot, cause: StartCause, row: Option<&StatusRow>) -> bool {
     let is_partner = |host: &HostName| row.is_some_and(|row| row.host.same_host(host));
     if cause.is_cold_move() && (is_partner(&there.host) || there.in_flight()) {
@@ -540,7 +543,7 @@ fn is_at_work(there: &DomuSnapshot, cause: StartCause, row: Option<&StatusRow>) 
     }
 }
 
-/// These first answers forbid the start, so there is no need for second ones.
+/// Whether these first answers forbid the start, so there is no need for second ones.
 pub(crate) fn is_settled_by(
     here: &DomuSnapshot,
     others: &[DomuSnapshot],

@@ -5,7 +5,8 @@ use crate::core::names::{DomuName, ResourceName};
 use crate::core::snapshot::DiskSeen;
 use serde::{Deserialize, Serialize};
 
-/// Its names are the same on every host. A logical volume keeps its name when it gets a snapshot.
+/// The part of a shared resource that a disk uses. Its names are the same on every host. A logical
+/// volume keeps its name when it gets a snapshot.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskExtent {
     pub name: String,
@@ -51,7 +52,7 @@ pub struct DiskUser {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DiskUse {
-    /// It reboots, or is being handed over. The disk is that of its config.
+    /// The guest reboots, or is being handed over. The disk is that of its config.
     BetweenDomains,
     /// A process has its lock, and may be starting it.
     Locked,

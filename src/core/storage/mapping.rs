@@ -46,7 +46,7 @@ pub enum MappingFault {
 }
 
 impl LogicalVolume {
-    /// Its name in `/dev/mapper`.
+    /// The volume's name in `/dev/mapper`.
     fn mapped_name(&self) -> String {
         let [group, name] = [&self.group, &self.name].map(|it| it.replace('-', "--"));
         format!("{group}-{name}")

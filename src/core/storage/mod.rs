@@ -37,7 +37,7 @@ pub(crate) enum DiskKind<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stack {
     pub resources: Vec<ResourceName>,
-    /// The same text on two hosts if it is the same data, whatever it is called.
+    /// A text that is equal on two hosts if the data is the same, whatever it is called.
     pub identity: String,
     #[serde(default)]
     pub extent: DiskExtent,
@@ -75,9 +75,10 @@ pub enum Exclusive {
 pub struct DiskAtPath {
     pub exists: bool,
     pub stack: Option<Stack>,
-    /// It has the signature of Linux's swap space, so a guest that boots needs nothing that is on it.
+    /// The disk has the signature of Linux's swap space, so a guest that boots needs nothing that
+    /// is on it.
     pub is_swap: bool,
-    /// It is a file that another machine serves.
+    /// The disk is a file that another machine serves.
     pub is_on_network: bool,
     pub lvm_uuid: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -85,7 +86,8 @@ pub struct DiskAtPath {
 }
 
 impl DiskAtPath {
-    /// It is the logical volume at the top of this stack, whatever lies below it there.
+    /// Whether the disk is the logical volume at the top of this stack, whatever lies below it
+    /// there.
     pub(crate) fn is_volume_of(&self, stack: &Stack) -> bool {
         self.lvm_uuid.as_deref() == Some(stack.top())
     }
@@ -167,7 +169,7 @@ impl DiskSeen {
         }
     }
 
-    /// Its path, if that may be a logical volume and is one word to a shell.
+    /// The disk's path, if that may be a logical volume and is one word to a shell.
     fn volume_path(&self) -> Option<&str> {
         let path = self.target.as_str();
         (path.starts_with("/dev/") && mapping::is_one_word(path)).then_some(path)

@@ -213,7 +213,8 @@ impl SharedSplit {
         WriteReach::any_apart(&writers)
     }
 
-    /// It never advises to discard a side: guests that have ended since may have written there.
+    /// What to tell the operator. This never advises to discard a side: guests that have ended
+    /// since may have written there.
     pub(crate) fn note(&self) -> Note {
         let sides = Message::join(self.sides.iter().map(SplitSide::in_words), "; ");
         let what = if self.is_standalone() {

@@ -15,7 +15,7 @@ const KIB: u64 = 1024;
 /// where ssh itself is the limit and needs the processors, stays below.
 const BUSY_LINK: u64 = 2048 * KIB;
 
-/// The same for zstd, in bytes after compression.
+/// Like [`BUSY_LINK`], for zstd, in bytes after compression.
 const FULL_LINK: u64 = 1536 * KIB;
 
 /// zstd is used only when so many pieces in a row have found the link busy. By then, LZ4 has had
@@ -40,7 +40,7 @@ pub(crate) struct Backlog {
 #[derive(Debug)]
 pub(crate) struct Chooser {
     mode: Compression,
-    /// That the target can unpack.
+    /// The strongest packing that the target can unpack.
     strongest: Packing,
     unconfirmed: Unconfirmed,
     pieces_since_wait: u32,

@@ -16,11 +16,11 @@ use std::fmt;
 /// What a host can do with a memory stream. Older versions do not say.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WireAbilities {
-    /// It receives frames, and takes [`options::WireOptions`] with a request to send.
+    /// The host receives frames, and takes [`options::WireOptions`] with a request to send.
     pub frames: bool,
-    /// Its processor has instructions for AES.
+    /// The host's processor has instructions for AES.
     pub aes: bool,
-    /// It unpacks [`frames::Packing::Strong`].
+    /// The host unpacks [`frames::Packing::Strong`].
     #[serde(default)]
     pub zstd: bool,
 }

@@ -14,7 +14,7 @@ pub struct WireOptions {
 }
 
 impl WireOptions {
-    /// These, and for what they leave open the others.
+    /// These options, and `others` for what they leave open.
     pub fn or(self, others: WireOptions) -> WireOptions {
         WireOptions {
             compress: self.compress.or(others.compress),

@@ -11,8 +11,9 @@ const MIB: u64 = 1024 * 1024;
 /// the size of all buffers.
 pub(crate) const MOST_IN_FLIGHT: u64 = 6 * MIB;
 
-/// The same during the first copy of the memory. A run of empty pages takes no time on the link,
-/// which would be idle if the source had to wait before it reaches the pages behind them.
+/// Like [`MOST_IN_FLIGHT`], during the first copy of the memory. A run of empty pages takes no time
+/// on the link, which would be idle if the source had to wait before it reaches the pages behind
+/// them.
 const MOST_IN_FIRST_ROUND: u64 = 24 * MIB;
 
 /// How many bytes of the stream may be without a receipt. What is on its way when the domU is

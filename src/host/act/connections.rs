@@ -33,7 +33,8 @@ pub(super) fn hold_off_thirds(
     Ok(())
 }
 
-/// The same for a cold move, which has planned without them. It fails if one has come back.
+/// Like `hold_off_thirds`, for a cold move, which has planned without them. It fails if one has
+/// come back.
 pub(super) fn hold_off_all_thirds(
     system: &dyn System,
     cause: &Cause,
@@ -242,7 +243,7 @@ fn connection<'a>(seen: &'a ReplicaSeen, peer: &'a Peer) -> PeerConnection<'a> {
     PeerConnection { file, peer }
 }
 
-/// It saves a look at DRBD.
+/// Whether drbd.conf has only one peer for the resource, which saves a look at DRBD.
 fn has_one_peer(cause: &Cause, resource: &ResourceName) -> bool {
     let file = cause.drbd.as_ref().and_then(|drbd| drbd.file(resource));
     file.is_some_and(|file| file.peers.len() < 2)

@@ -173,8 +173,8 @@ impl DrbdState {
         absent > 0 && self.hosts_behind(system, name).len() == absent
     }
 
-    /// The same, and each absent host was called dead and has not been connected since. Only then are
-    /// the data here known to be the ones that count.
+    /// Whether the disk is ahead of the absent hosts, and each of them was called dead and has not
+    /// been connected since. Only then are the data here known to be the ones that count.
     pub(crate) fn is_newest(&self, system: &dyn System, name: &ResourceName) -> bool {
         if !self.is_ahead(system, name) {
             return false;

@@ -10,7 +10,7 @@ const BLOCK: &str = "/sys/class/block";
 /// Real stacks have less than half as many layers. An image that was replaced could lead in a circle.
 const DEEPEST: usize = 16;
 
-/// These bytes at this offset.
+/// An offset, and the bytes that are expected there.
 type Signature<'a> = (u64, &'a [u8]);
 
 /// Where `mkswap` puts its signature, with pages of 4 KiB.
@@ -31,8 +31,8 @@ pub(super) fn below(system: &dyn System, path: &str) -> io::Result<Layer> {
     at_path(system, path, 0)
 }
 
-/// The same without touching a file system that may never answer: one on the network, or one on these
-/// suspended DRBD devices. There the path is taken as it is written.
+/// Like `below`, but without touching a file system that may never answer: one on the network, or
+/// one on these suspended DRBD devices. There the path is taken as it is written.
 pub(super) fn without_waiting(
     system: &dyn System,
     path: &str,

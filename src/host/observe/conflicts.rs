@@ -146,8 +146,8 @@ impl ClusterDomus {
         domus
     }
 
-    /// Those that Pacemaker starts when their host was fenced. While it is down, there are none: then
-    /// only the operator can start them.
+    /// The domUs that Pacemaker starts when their host was fenced. While it is down, there are
+    /// none: then only the operator can start them.
     pub(crate) fn started_after_fencing(system: &dyn System) -> ClusterDomus {
         let domus = ClusterDomus::of_pacemaker(system);
         let may_have_some = !domus.resources.is_empty() || domus.cib_error.is_some();

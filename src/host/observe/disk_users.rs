@@ -59,7 +59,8 @@ impl HostState {
         self.disk_users.get_or_init(|| self.running_users(system))
     }
 
-    /// The same with those that are about to. It reads all configs, so only a start asks for it.
+    /// The guests that use disks here, and those that are about to. This reads all configs, so only
+    /// a start asks for it.
     pub(crate) fn present_and_coming_users(&self, system: &dyn System) -> Vec<DiskUser> {
         let mut users = self.disk_users(system).to_vec();
         let running: HashSet<DomuName> = users.iter().map(|it| it.domu.clone()).collect();

@@ -58,7 +58,7 @@ impl HostState {
         disks
     }
 
-    /// The same, where a disk that is not there counts as one outside DRBD.
+    /// Like `standby_disks`, where a disk that is not there counts as one outside DRBD.
     pub(crate) fn present_disks(&self, system: &dyn System, disks: &[DomainDisk]) -> Vec<DiskSeen> {
         let seen = |disk: &DomainDisk| {
             let used = disk.drbd_use().ok()?;
@@ -78,7 +78,7 @@ impl HostState {
         }
     }
 
-    /// It is not there, on a host that may have a shared resource.
+    /// Whether the disk is not there, on a host that may have a shared resource.
     pub(super) fn is_absent(&self, system: &dyn System, disk: &DiskSeen) -> bool {
         self.may_share_a_resource()
             && disk.is_written()

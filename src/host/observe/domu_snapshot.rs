@@ -291,7 +291,7 @@ impl HostState {
         }
     }
 
-    /// The same with the resources of these disks.
+    /// Like `snapshot_to_permit`, with the resources of these disks.
     pub(crate) fn snapshot_with_disks(
         &self,
         system: &dyn System,

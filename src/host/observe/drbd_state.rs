@@ -30,7 +30,7 @@ pub(crate) fn drbd_files(system: &dyn System, host: &HostName) -> DrbdState {
     drbd_files_told(system, host, system.run(&drbd::argv::dump_xml()))
 }
 
-/// The same from the output of [`drbd::argv::dump_xml`].
+/// Reads drbd.conf from the output of [`drbd::argv::dump_xml`].
 pub(super) fn drbd_files_told(
     system: &dyn System,
     host: &HostName,
@@ -106,7 +106,7 @@ impl DrbdState {
         self.replica_by(system, name, None)
     }
 
-    /// The same. `shown`: the options of all resources, where they were read together.
+    /// Like `replica`. `shown`: the options of all resources, where they were read together.
     pub(super) fn replica_by(
         &self,
         system: &dyn System,

@@ -53,7 +53,7 @@ pub(crate) fn old_data<'a>(
         .find(|old| old.uuids.is_current_in(&volumes)))
 }
 
-/// The same for all disks of a domU that has no domain here, by the notes of this host. A start
+/// The old data for all disks of a domU that has no domain here, by the notes of this host. A start
 /// reports what cannot be read.
 pub(super) fn old_data_of_domu(system: &dyn System, seen: &DomuSnapshot) -> Vec<AbandonedData> {
     let noted = seen.abandoned_data();

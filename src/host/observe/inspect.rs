@@ -156,7 +156,8 @@ pub(crate) fn host_state(
     known(toolstack).with(system, domains, drbd)
 }
 
-/// The same without DRBD, for a question that is only about domains and the state file.
+/// Like `host_state`, but without DRBD, for a question that is only about domains and the state
+/// file.
 pub(crate) fn host_state_without_drbd(
     system: &dyn System,
     wanted: Option<Toolstack>,
@@ -196,7 +197,7 @@ impl KnownHost {
         })
     }
 
-    /// The same for a caller that needs no options of DRBD. They are read if it asks for them.
+    /// Like `look`, for a caller that needs no options of DRBD. They are read if it asks for them.
     pub(crate) fn look_at_domains(self, system: &dyn System) -> Result<HostState, LookError> {
         let Some(drbd) = self.drbd.clone() else {
             return self.look(system);
@@ -271,7 +272,8 @@ impl HostState {
         }
     }
 
-    /// The same with drbd.conf, unless it could not be read: for a command that has just begun.
+    /// Like `known`, with drbd.conf, unless it could not be read: for a command that has just
+    /// begun.
     pub(crate) fn known_with_drbd(&self) -> KnownHost {
         KnownHost {
             drbd: Some(self.drbd.clone()).filter(|drbd| drbd.unseen.is_empty()),

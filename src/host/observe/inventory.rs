@@ -32,7 +32,7 @@ pub(crate) fn survey(
     survey_of(context, host_state, scope, asker)
 }
 
-/// The same, from a [`HostState`] that was read before.
+/// Like `survey`, from a [`HostState`] that was read before.
 pub(crate) fn survey_of(
     context: Context<'_>,
     host_state: HostState,

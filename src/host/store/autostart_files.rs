@@ -42,7 +42,7 @@ pub(crate) struct PlannedStart {
 }
 
 impl PlannedStart {
-    /// Its name in the diary; `None` if it is not in [`FOLDER`].
+    /// The config's name in the diary; `None` if it is not in [`FOLDER`].
     pub(crate) fn file(&self) -> Option<&str> {
         self.path.strip_prefix(FOLDER)?.strip_prefix('/')
     }

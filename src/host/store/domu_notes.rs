@@ -30,7 +30,7 @@ pub(crate) fn read(system: &dyn System, domu: &DomuName) -> Result<DomuNotes, Me
     }
 }
 
-/// Those of all domUs, as far as they can be read.
+/// The notes of all domUs, as far as they can be read.
 fn all(system: &dyn System) -> BTreeMap<DomuName, DomuNotes> {
     let mut all = BTreeMap::new();
     for name in system.list(Path::new(FOLDER)).unwrap_or_default() {
@@ -103,7 +103,7 @@ pub(crate) fn accept_old_data(system: &dyn System, domu: &DomuName) -> Result<()
     update(system, domu, |notes| notes.abandoned.clear())
 }
 
-/// Those of these domUs whose notes cannot be read, and why.
+/// The domUs among these whose notes cannot be read, and why.
 pub(crate) fn damaged<'a>(
     system: &dyn System,
     domus: impl Iterator<Item = &'a DomuName>,

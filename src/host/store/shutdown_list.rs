@@ -63,7 +63,7 @@ impl Sent {
         self.write(system)
     }
 
-    /// The same shutdown migrates these domUs as well.
+    /// Notes that the same shutdown migrates these domUs as well.
     pub(crate) fn add(
         &mut self,
         system: &dyn System,
@@ -82,8 +82,8 @@ impl Sent {
         }
     }
 
-    /// These domUs migrate back now. If that fails, the state file gets a new time, and the domU
-    /// must stay on the list.
+    /// Notes that these domUs migrate back now. If that fails, the state file gets a new time, and
+    /// the domU must stay on the list.
     pub(crate) fn come_back(
         &mut self,
         system: &dyn System,

@@ -23,7 +23,7 @@ pub(super) fn look_at_others(context: Context<'_>, here: &DomuSnapshot) -> Vec<D
     look_at_replicas(context, here)
 }
 
-/// The same, also during a migration.
+/// Like `look_at_others`, but also during a migration.
 pub(super) fn look_at_replicas(context: Context<'_>, here: &DomuSnapshot) -> Vec<DomuSnapshot> {
     let hosts = here.hosts_with_all_disks();
     if hosts.len() < 2 {
@@ -32,7 +32,7 @@ pub(super) fn look_at_replicas(context: Context<'_>, here: &DomuSnapshot) -> Vec
     replicas::look_at(context.system, here, &hosts)
 }
 
-/// Those of them that are not the peer.
+/// Looks at the domU on the hosts with its disks, other than the peer.
 pub(super) fn look_at_thirds(
     context: Context<'_>,
     here: &DomuSnapshot,

@@ -179,7 +179,7 @@ pub(crate) fn one(context: Context<'_>, domu: &DomuName) -> CommandResult {
     recover(context, domu, Extent::Everything)
 }
 
-/// The same on this host or another.
+/// Recovers a domU on this host or another.
 pub(crate) fn on_host(
     context: Context<'_>,
     us: &HostName,

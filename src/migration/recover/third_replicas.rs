@@ -77,8 +77,8 @@ pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> Comma
     Ok(has_connected)
 }
 
-/// It has left both hosts, and not because it has the options of the migration. So the operator has
-/// disconnected it, and it takes a `recover` of its own.
+/// Whether a third replica has left both hosts, and not because it has the options of the
+/// migration. Then the operator has disconnected it, and it takes a `recover` of its own.
 fn may_be_backup(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot; 2]) -> bool {
     let Some(seen) = third.replica(name) else {
         return false;

@@ -69,7 +69,7 @@ fn read_time(file: &File) -> io::Result<Duration> {
     Ok(Duration::from_nanos(u64::from_le_bytes(nanoseconds)))
 }
 
-/// The same for all processes, which an `Instant` cannot be.
+/// A monotonic clock that all processes share, which an `Instant` cannot be.
 fn host_clock() -> Duration {
     Duration::try_from(clock_gettime(ClockId::Monotonic)).unwrap_or_default()
 }

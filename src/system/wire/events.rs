@@ -97,7 +97,7 @@ impl Reporter {
         Flow::On
     }
 
-    /// They have gone to ssh. Waits if a round is about to end.
+    /// Notes that these bytes have gone to ssh. Waits if a round is about to end.
     pub(super) fn has_sent(&mut self, stream: &Stream, sent: u64) -> Flow {
         if self.own_receipts.is_some_and(|at| sent >= at + PER_RECEIPT) {
             self.own_receipts = Some(sent);

@@ -11,7 +11,7 @@ pub struct Info {
     pub free_memory_mib: Option<u64>,
     /// Since 4.13 it has `shadow`, without which a PV guest cannot be migrated live.
     pub virt_caps: Option<Vec<String>>,
-    /// That of the hypervisor.
+    /// The command line of the hypervisor.
     pub command_line: Option<String>,
     pub highest_cpu: Option<u32>,
 }

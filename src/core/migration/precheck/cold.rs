@@ -20,7 +20,7 @@ use crate::core::storage::{self, DiskKind};
 use crate::core::xen::Toolstack;
 use crate::msg;
 
-/// These are about copying the memory of a running domU.
+/// The checks that are about copying the memory of a running domU.
 const ONLY_LIVE: [Check; 4] = [
     Check::Versions,
     Check::Cpu,

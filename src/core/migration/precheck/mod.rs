@@ -222,7 +222,7 @@ pub(crate) fn objections(
     found
 }
 
-/// The same with those that are ignored.
+/// All objections to the migration, the ignored ones included.
 pub(crate) fn all_objections(
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
