@@ -288,6 +288,8 @@ fn the_gate_says_what_was_not_played_and_why() {
         put(".ci/run", &read("../../.ci/run"));
         put("tests/real/run", &format!("#!/bin/sh\n{stories}\n"));
         put(".ci/lint-scripts", "#!/bin/sh\n");
+        put(".ci/oldest-rust", "#!/bin/sh\n");
+        put(".ci/selftest-if-changed", "#!/bin/sh\n");
         put("tests/real/down", "#!/bin/sh\n");
         put("tests/released/check", "#!/bin/sh\n");
         put("tests/pacemaker/run", "#!/bin/sh\n");
