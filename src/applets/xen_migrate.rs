@@ -55,7 +55,7 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Setup(args) => setup::run(context, args),
         XenMigrateVerb::Migrate2(args) => return Ok(migrate2::serve(context, args)),
     }?;
-    if exit != Exit::Refused && changes_the_list(verb) {
+    if matches!(exit, Exit::Done | Exit::Partly) && changes_the_list(verb) {
         standby::send::after_command(context);
     }
     Ok(exit.code())

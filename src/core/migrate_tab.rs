@@ -63,6 +63,11 @@ impl TableEntry {
 }
 
 impl Table {
+    /// Whether the file is missing or empty, as after a crash or on a full disk.
+    pub(crate) fn is_lost(&self) -> bool {
+        self.missing || self.text.trim().is_empty()
+    }
+
     /// The host of the table that may be meant by a name that it does not have.
     pub(crate) fn meant_host(&self, typed: &HostName) -> Option<Advice> {
         let hosts: Vec<&HostName> = self.entries.iter().flat_map(|e| &e.hosts).collect();

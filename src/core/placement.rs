@@ -15,6 +15,8 @@ pub struct Placement {
     pub is_taken_over: bool,
     /// A failover by name has started it on the disks that this host has outside DRBD.
     pub has_accepted_local_disks: bool,
+    /// By its list, another host keeps the domU or has kept it, other than for a visit that is over.
+    pub is_known_elsewhere: bool,
     pub at_boot: AtBoot,
     /// The name of its config file at its home.
     pub file: Option<String>,
@@ -81,6 +83,7 @@ impl Placement {
         stay: Stay::Unmoved,
         is_taken_over: false,
         has_accepted_local_disks: false,
+        is_known_elsewhere: false,
         at_boot: AtBoot::No,
         file: None,
     };
@@ -97,6 +100,8 @@ impl Placement {
             Some(listed) => Some(listed.file.as_str()),
             None => records.config_path.and_then(|path| path.rsplit('/').next()),
         };
+        let lists = records.lists.values();
+        let mut listed_elsewhere = lists.filter_map(|list| list.domus.get(records.domu));
         let is_in_folder = own_path.is_some_and(|path| path.starts_with(BOOT_FOLDER));
         let at_boot = if records.is_taken_over || is_in_folder {
             AtBoot::Yes
@@ -112,6 +117,7 @@ impl Placement {
             stay,
             is_taken_over: records.is_taken_over,
             has_accepted_local_disks: records.is_taken_over && records.has_accepted_local_disks,
+            is_known_elsewhere: listed_elsewhere.any(|it| !(it.is_visitor && it.is_removed)),
             at_boot,
             file: file.map(str::to_string),
         }
@@ -120,6 +126,11 @@ impl Placement {
     /// Whether this host is the domU's home, or the domU has migrated here.
     pub(crate) fn is_own_or_visitor(&self) -> bool {
         self.home == Home::Here || self.stay == Stay::Visitor
+    }
+
+    /// Whether no other host has a reason to run the domU, or to have given it other disks.
+    pub(crate) fn is_only_here(&self) -> bool {
+        self.home == Home::Here && self.stay == Stay::Unmoved && !self.is_known_elsewhere
     }
 
     /// Whether the disks that this host has outside DRBD hold the domU's data.

@@ -5,7 +5,7 @@ use crate::core::inventory::{Config, domu_of};
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::protocol::hex;
-use crate::core::standby::describe::{ConfigFile, ListFacts, Presence, Reading, describe};
+use crate::core::standby::describe::{FoundFile, ListFacts, Presence, Reading, describe};
 use crate::core::standby::list::{ConfigTexts, DomuList, ListedDomu, ListedEntry};
 use crate::core::storage::all_resources_of;
 use crate::host::observe::domu_configs::ConfigText;
@@ -66,7 +66,7 @@ fn entry(host_state: &HostState, domu: &DomuName) -> Reading<ListedEntry> {
             hosts: entry.hosts.clone(),
             options: entry.options.clone(),
         }),
-        None if table.missing || table.faulty_line(domu).is_some() => Reading::Unreadable,
+        None if table.is_lost() || table.faulty_line(domu).is_some() => Reading::Unreadable,
         None => Reading::Missing,
     }
 }
@@ -80,7 +80,7 @@ fn config_file(
     config: Option<&Config>,
     before: Option<&ListedDomu>,
     texts: &mut ConfigTexts,
-) -> Reading<ConfigFile> {
+) -> Reading<FoundFile> {
     let seen = host_state.config(system, domu).0;
     let has_error = seen.as_ref().is_some_and(|seen| seen.trouble.is_some());
     if has_error || before.is_some_and(|it| has_lost_its_file(system, host_state, it, config)) {
@@ -95,7 +95,7 @@ fn config_file(
         return Reading::Unreadable;
     };
     texts.insert(seen.digest.clone(), hex(&text.bytes));
-    Reading::Found(ConfigFile {
+    Reading::Found(FoundFile {
         digest: seen.digest,
         resources: config.all_resources().cloned().collect(),
         is_copy: config.path.starts_with(COPIES),

@@ -2,6 +2,8 @@
 
 use crate::core::domu_config::DomuConfig;
 use crate::core::domu_config::settings::Settings;
+use crate::core::drbd::Role;
+use crate::core::fleet::DrbdLink;
 use crate::core::lifecycle::permission::{permit, permit_config};
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
@@ -80,7 +82,10 @@ impl Standby<'_> {
         let mut wanted = Vec::new();
         for (domu, listed) in transfer.list.all_kept() {
             match self.check_permission(domu, listed) {
-                Ok(()) => wanted.extend(self.wanted_text(domu, listed, &transfer.configs)),
+                Ok(()) => {
+                    self.end_takeover_if_home(domu, listed);
+                    wanted.extend(self.wanted_text(domu, listed, &transfer.configs));
+                }
                 Err(why) => refused.push((domu.clone(), why.english())),
             }
         }
@@ -147,6 +152,26 @@ impl Standby<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Ends the takeover of a domU that runs at its home again. On other disks, only the list shows that.
+    fn end_takeover_if_home(&self, domu: &DomuName, listed: &ListedDomu) {
+        let (system, host_state) = (self.system, self.host_state);
+        let is_used_by_peer = |name: &ResourceName| {
+            let seen = host_state.drbd.replica_without_options(name);
+            let is_it = |link: &DrbdLink<'_>| link.is_primary() && link.may_lead_to(self.peer);
+            seen.is_some_and(|it| {
+                it.replica.role == Role::Secondary && it.links().iter().any(is_it)
+            })
+        };
+        if listed.entry.is_some()
+            && domu_notes::takeover(system, domu).is_some()
+            && !host_state.has_domain(domu)
+            && !host_state.is_moving(system, domu)
+            && listed.in_use.iter().any(is_used_by_peer)
+        {
+            domu_notes::end_takeover(system, domu);
+        }
     }
 
     /// The text of the config, if it is new or this host has none.

@@ -81,10 +81,12 @@ pub(crate) fn find(system: &dyn System, host_state: &HostState, fleet: &Fleet) -
             if ours.is_none() && listed.config.is_some() {
                 found.records.entry(domu.clone()).or_insert(listed.clone());
             }
-            if is_newer {
+            let runs_without_config =
+                host_state.has_domain(domu) && host_state.config(system, domu).0.is_none();
+            if is_newer || runs_without_config {
                 found.add_config(system, host_state, domu, listed, &transfer);
             }
-            if ours.is_none() || host_state.table.missing {
+            if ours.is_none() || host_state.table.is_lost() {
                 found.add_entry(host_state, domu, listed);
             }
         }

@@ -67,6 +67,8 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     }
     let _lock = domu_lists::lock_own(system)?;
     let host_state = inspect::host_state(system, context.toolstack)?;
+    // A host that DRBD has met no longer counts as dead. Without the timer, that waits for a command.
+    host_state.drbd.called_dead(system);
     // `xm` runs a config as a program, so none is sent or taken.
     if host_state.toolstack == Toolstack::Xm {
         return Ok(());

@@ -57,6 +57,10 @@ impl Orphans {
             if !dead.iter().any(|host| domu.depends_on(host)) || domu.is_alive_without(dead) {
                 continue;
             }
+            if let Some(reason) = domu.removal_after_stop() {
+                orphans.skipped.push((domu.orphan(), reason));
+                continue;
+            }
             if let Some(mark) = domu.mark().filter(|mark| mark.off) {
                 orphans.kept_off.push((domu.name.clone(), mark.clone()));
                 continue;
@@ -202,6 +206,20 @@ impl Domu<'_> {
             lists: &inventory.lists,
             absent: &absent,
         })
+    }
+
+    /// Why a stopped domU no longer exists. Only a leftover config here still names it.
+    fn removal_after_stop(&self) -> Option<SkipReason> {
+        let is_claimed = self.is_taken_over() || self.hosts.iter().any(DomuOnHost::is_home);
+        if !self.is_kept_off() || is_claimed {
+            return None;
+        }
+        match self.selection(None) {
+            Selection::Skip(reason @ (SkipReason::Removed(_) | SkipReason::DisksOf(_))) => {
+                Some(reason)
+            }
+            _ => None,
+        }
     }
 
     /// A dead host has run it in place of its home. A list that is not kept current may be from before

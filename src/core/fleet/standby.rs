@@ -3,15 +3,17 @@
 //! DRBD does not record who has ended a connection. So every StandAlone link counts that no
 //! migration accounts for.
 
-use crate::core::fleet::{Domu, DomuOnHost};
+use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost};
 use crate::core::names::{HostName, ResourceName};
 
 impl<'a> Domu<'a> {
     /// A disconnected standby that `recover` would bring up to date, with its resource.
     pub(crate) fn disconnected_standby(&self) -> Option<(&'a HostName, &ResourceName)> {
+        let may_be_kept =
+            |disk: &&DiskOnHost<'_>| (disk.is_shared || !disk.is_shareable) && !disk.is_primary();
         let mut found = Vec::new();
         for standby in self.hosts.iter().filter(|on| on.copies.is_empty()) {
-            for disk in standby.own_disks().filter(|disk| !disk.is_primary()) {
+            for disk in standby.disks.iter().filter(may_be_kept) {
                 let name = disk.name();
                 let mut others = self.hosts.iter().filter(|on| on.host != standby.host);
                 if others.any(|other| is_kept_apart(standby, other, name)) {

@@ -11,7 +11,7 @@ use crate::core::placement::{AtBoot, Placement, Stay};
 pub(crate) struct ListFacts {
     pub placement: Placement,
     pub entry: Reading<ListedEntry>,
-    pub config: Reading<ConfigFile>,
+    pub config: Reading<FoundFile>,
     pub presence: Presence,
     pub mark: Option<StopMark>,
     /// The list of another host has an entry for it.
@@ -30,7 +30,7 @@ pub(crate) enum Reading<T> {
 
 /// The config from which a domU would start here.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ConfigFile {
+pub(crate) struct FoundFile {
     pub digest: String,
     pub resources: Vec<ResourceName>,
     /// A peer has sent it.
@@ -56,6 +56,7 @@ pub(crate) fn describe(previous: Option<&ListedDomu>, facts: &ListFacts) -> Opti
     let entry = match &facts.entry {
         Reading::Found(entry) => Some(entry.clone()),
         Reading::Missing => None,
+        Reading::Unreadable if facts.has_other_home => None,
         Reading::Unreadable => kept.and_then(|listed| listed.entry.clone()),
     };
     let entry = entry.filter(|_| facts.placement.stay != Stay::Visitor);
@@ -119,7 +120,9 @@ fn update_config(listed: &mut ListedDomu, facts: &ListFacts) {
         if listed.resources.is_empty() {
             listed.resources.clone_from(&listed.in_use);
         }
-        listed.starts_at_boot &= facts.config == Reading::Unreadable;
+        // While the domU runs here, `init` can put a lost file back where it was.
+        listed.starts_at_boot &=
+            facts.config == Reading::Unreadable || matches!(facts.presence, Presence::Here(_));
         return;
     };
     if let Some(file) = &facts.placement.file {
@@ -141,7 +144,7 @@ fn update_config(listed: &mut ListedDomu, facts: &ListFacts) {
 }
 
 /// The file has only some of the disks that it had, or none, and no start has confirmed that.
-fn may_be_cut_short(config: &ConfigFile, listed: &ListedDomu, presence: &Presence) -> bool {
+fn may_be_cut_short(config: &FoundFile, listed: &ListedDomu, presence: &Presence) -> bool {
     if config.resources.is_empty() {
         return *presence != Presence::Here(Some(Vec::new()));
     }

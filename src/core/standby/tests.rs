@@ -1,6 +1,6 @@
 use super::accept::accept;
 use super::delivery::{Delivery, DeliveryResult, SyncCause, is_due};
-use super::describe::{ConfigFile, ListFacts, Presence, Reading, describe};
+use super::describe::{FoundFile, ListFacts, Presence, Reading, describe};
 use super::list::{ConfigVersion, DomuList, ListReceipt, ListTransfer, ListedDomu, ListedEntry};
 use super::selection::missing_disks;
 use crate::core::names::{DomuName, ResourceName};
@@ -15,8 +15,8 @@ fn resources(names: &[&str]) -> Vec<ResourceName> {
     names.iter().map(|name| name.parse().unwrap()).collect()
 }
 
-fn config(digit: char, disks: &[&str]) -> Reading<ConfigFile> {
-    Reading::Found(ConfigFile {
+fn config(digit: char, disks: &[&str]) -> Reading<FoundFile> {
+    Reading::Found(FoundFile {
         digest: digit.to_string().repeat(64),
         resources: resources(disks),
         is_copy: false,

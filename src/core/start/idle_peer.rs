@@ -3,7 +3,8 @@
 //! A Secondary has no guest on the resource. If it is promoted and starts the domU, it asks here, and
 //! finds the lock or the domain. It could still run the domU on other disks than the config here names,
 //! so it has to be a connected Secondary for every resource that it has with this host. With a third
-//! host, only its answer tells of writes that did not reach this one.
+//! host, only its answer tells of writes that did not reach this one. And only its answer tells of disks
+//! that this host does not have, so the domU must be at home here.
 
 use crate::core::drbd::Configured;
 use crate::core::fleet::{DrbdLink, links};
@@ -22,7 +23,9 @@ pub(super) fn is_idle(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
         .configured
         .iter()
         .filter(|file| file.has_host(host) || file.is_floating());
-    is_pair && common.all(|file| is_secondary_for(facts, file, host))
+    facts.placement.is_only_here()
+        && is_pair
+        && common.all(|file| is_secondary_for(facts, file, host))
 }
 
 fn is_secondary_for(facts: &StartFacts<'_>, file: &Configured, host: &HostName) -> bool {

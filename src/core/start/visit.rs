@@ -3,10 +3,13 @@
 //! While this host was down, the domU may have been failed over, and since then stopped, removed or
 //! given other disks. DRBD shows none of that.
 
+use crate::core::lifecycle::configs;
+use crate::core::names::join;
 use crate::core::placement::AtBoot;
-use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
-use crate::core::start::{Decision, LeftAlone, StartFacts};
+use crate::core::snapshot::{ConfigSeen, DomuSnapshot, resources_of};
+use crate::core::start::{Decision, Evidence, LeftAlone, StartFacts};
 use crate::core::status_file::MigrationState;
+use crate::core::storage::all_resources_of;
 use crate::msg;
 
 pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
@@ -27,13 +30,28 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     } else if !may_start_at_boot(at_home) {
         msg!("its home {} does not start it at boot", home)
     } else {
-        return None;
+        return other_disks(facts, at_home);
     };
     Some(Decision::Ignored(LeftAlone {
         evidence: why.into(),
         well: true,
         stopped: true,
     }))
+}
+
+/// The home may have started the domU on a new disk by hand, which leaves its state file as it was.
+fn other_disks(facts: &StartFacts<'_>, home: &DomuSnapshot) -> Option<Decision> {
+    let ours = all_resources_of(facts.disks);
+    let mut missing = resources_of(home.disks.iter());
+    missing.retain(|name| !ours.contains(name));
+    (!missing.is_empty()).then(|| {
+        let what = msg!(
+            "its config on {} has other disks: {}",
+            home.host,
+            join(missing, ", ")
+        );
+        Decision::Wait(Evidence::new(what, [configs::compare_them()]))
+    })
 }
 
 /// Whether the domU is away from its home, and no other host that has answered keeps it.

@@ -45,7 +45,7 @@ impl HostState {
     }
 
     /// The move may fail, and otherwise passes the note on.
-    fn is_moving(&self, system: &dyn System, domu: &DomuName) -> bool {
+    pub(crate) fn is_moving(&self, system: &dyn System, domu: &DomuName) -> bool {
         self.status_file
             .row(domu)
             .is_some_and(StatusRow::is_unfinished)

@@ -125,12 +125,17 @@ pub(crate) fn remove_all(system: &dyn System, domu: &DomuName) -> Result<(), Mes
     domu_notes::update(system, domu, |notes| notes.config = None)
 }
 
-/// What to say when a domU is started from the file at `path`, if that is a copy.
+/// What to say when a domU is started from the file at `path`, if that is a copy, or if a peer has sent another.
 pub(crate) fn origin(context: Context<'_>, domu: &DomuName, path: &str) -> Option<Message> {
-    if !path.starts_with(COPIES) {
-        return None;
-    }
     let notes = domu_notes::read(context.system, domu).unwrap_or_default();
+    if !path.starts_with(COPIES) {
+        let sent = notes.config.filter(|_| has_offer(context.system, domu))?;
+        return Some(msg!(
+            "Warning: {} differs from the config that {} has sent.",
+            path,
+            sent.from
+        ));
+    }
     Some(match notes.config {
         Some(ReceivedConfig { from, since, .. }) => msg!(
             "{} starts from a copy of its config, which {} sent at {}.",
