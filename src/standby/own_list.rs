@@ -5,7 +5,7 @@ use crate::core::inventory::{Config, domu_of};
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::protocol::hex;
-use crate::core::standby::describe::{FoundFile, ListFacts, Presence, Reading, describe};
+use crate::core::standby::describe::{FileLookup, FoundFile, ListFacts, Presence, describe};
 use crate::core::standby::list::{ConfigTexts, DomuList, ListedDomu, ListedEntry};
 use crate::core::storage::all_resources_of;
 use crate::host::observe::domu_configs::ConfigText;
@@ -58,16 +58,16 @@ pub(super) fn build(
     Ok((list, texts))
 }
 
-fn entry(host_state: &HostState, domu: &DomuName) -> Reading<ListedEntry> {
+fn entry(host_state: &HostState, domu: &DomuName) -> FileLookup<ListedEntry> {
     let table = &host_state.table;
     match table.entry(domu) {
-        Some(entry) if !entry.is_own(&host_state.host) => Reading::Missing,
-        Some(entry) => Reading::Found(ListedEntry {
+        Some(entry) if !entry.is_own(&host_state.host) => FileLookup::Missing,
+        Some(entry) => FileLookup::Found(ListedEntry {
             hosts: entry.hosts.clone(),
             options: entry.options.clone(),
         }),
-        None if table.is_lost() || table.faulty_line(domu).is_some() => Reading::Unreadable,
-        None => Reading::Missing,
+        None if table.is_lost() || table.faulty_line(domu).is_some() => FileLookup::Unreadable,
+        None => FileLookup::Missing,
     }
 }
 
@@ -80,22 +80,22 @@ fn config_file(
     config: Option<&Config>,
     before: Option<&ListedDomu>,
     texts: &mut ConfigTexts,
-) -> Reading<FoundFile> {
+) -> FileLookup<FoundFile> {
     let seen = host_state.config(system, domu).0;
     let has_error = seen.as_ref().is_some_and(|seen| seen.trouble.is_some());
     if has_error || before.is_some_and(|it| has_lost_its_file(system, host_state, it, config)) {
-        return Reading::Unreadable;
+        return FileLookup::Unreadable;
     }
     let (Some(seen), Some(config)) = (seen, config) else {
-        return Reading::Missing;
+        return FileLookup::Missing;
     };
     let text = ConfigText::open(system, &config.path).ok();
     // It may have been edited since the toolstack read it.
     let Some(text) = text.filter(|text| text.digest() == seen.digest) else {
-        return Reading::Unreadable;
+        return FileLookup::Unreadable;
     };
     texts.insert(seen.digest.clone(), hex(&text.bytes));
-    Reading::Found(FoundFile {
+    FileLookup::Found(FoundFile {
         digest: seen.digest,
         resources: config.all_resources().cloned().collect(),
         is_copy: config.path.starts_with(COPIES),

@@ -10,8 +10,8 @@ use crate::core::placement::{AtBoot, Placement, Stay};
 #[derive(Debug, Clone)]
 pub(crate) struct ListFacts {
     pub placement: Placement,
-    pub entry: Reading<ListedEntry>,
-    pub config: Reading<FoundFile>,
+    pub entry: FileLookup<ListedEntry>,
+    pub config: FileLookup<FoundFile>,
     pub presence: Presence,
     pub mark: Option<StopMark>,
     /// The list of another host has an entry for it.
@@ -22,7 +22,7 @@ pub(crate) struct ListFacts {
 
 /// The result of looking for something in the operator's files.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Reading<T> {
+pub(crate) enum FileLookup<T> {
     Found(T),
     Missing,
     Unreadable,
@@ -54,10 +54,10 @@ pub(crate) fn describe(previous: Option<&ListedDomu>, facts: &ListFacts) -> Opti
     }
     let kept = previous.filter(|listed| !listed.is_removed && !listed.is_visitor);
     let entry = match &facts.entry {
-        Reading::Found(entry) => Some(entry.clone()),
-        Reading::Missing => None,
-        Reading::Unreadable if facts.has_other_home => None,
-        Reading::Unreadable => kept.and_then(|listed| listed.entry.clone()),
+        FileLookup::Found(entry) => Some(entry.clone()),
+        FileLookup::Missing => None,
+        FileLookup::Unreadable if facts.has_other_home => None,
+        FileLookup::Unreadable => kept.and_then(|listed| listed.entry.clone()),
     };
     let entry = entry.filter(|_| facts.placement.stay != Stay::Visitor);
     let mut listed = ListedDomu {
@@ -116,13 +116,13 @@ fn disks_in_use(kept: Option<&ListedDomu>, facts: &ListFacts) -> Vec<ResourceNam
 
 /// `listed` has the previous config, and the disks that are in use now.
 fn update_config(listed: &mut ListedDomu, facts: &ListFacts) {
-    let Reading::Found(config) = &facts.config else {
+    let FileLookup::Found(config) = &facts.config else {
         if listed.resources.is_empty() {
             listed.resources.clone_from(&listed.in_use);
         }
         // While the domU runs here, `init` can put a lost file back where it was.
         listed.starts_at_boot &=
-            facts.config == Reading::Unreadable || matches!(facts.presence, Presence::Here(_));
+            facts.config == FileLookup::Unreadable || matches!(facts.presence, Presence::Here(_));
         return;
     };
     if let Some(file) = &facts.placement.file {
@@ -156,9 +156,9 @@ fn may_be_cut_short(config: &FoundFile, listed: &ListedDomu, presence: &Presence
 
 fn is_kept_here(was_kept: bool, listed: &ListedDomu, facts: &ListFacts) -> bool {
     let (has_config, has_own_file) = match &facts.config {
-        Reading::Found(config) => (true, !config.is_copy),
-        Reading::Unreadable => (true, true),
-        Reading::Missing => (false, false),
+        FileLookup::Found(config) => (true, !config.is_copy),
+        FileLookup::Unreadable => (true, true),
+        FileLookup::Missing => (false, false),
     };
     if facts.placement.is_taken_over && has_config {
         return true;

@@ -1,6 +1,6 @@
 use super::accept::accept;
 use super::delivery::{Delivery, DeliveryResult, SyncCause, is_due};
-use super::describe::{FoundFile, ListFacts, Presence, Reading, describe};
+use super::describe::{FileLookup, FoundFile, ListFacts, Presence, describe};
 use super::list::{ConfigVersion, DomuList, ListReceipt, ListTransfer, ListedDomu, ListedEntry};
 use super::selection::missing_disks;
 use crate::core::names::{DomuName, ResourceName};
@@ -15,8 +15,8 @@ fn resources(names: &[&str]) -> Vec<ResourceName> {
     names.iter().map(|name| name.parse().unwrap()).collect()
 }
 
-fn config(digit: char, disks: &[&str]) -> Reading<FoundFile> {
-    Reading::Found(FoundFile {
+fn config(digit: char, disks: &[&str]) -> FileLookup<FoundFile> {
+    FileLookup::Found(FoundFile {
         digest: digit.to_string().repeat(64),
         resources: resources(disks),
         is_copy: false,
@@ -27,7 +27,7 @@ fn config(digit: char, disks: &[&str]) -> Reading<FoundFile> {
 fn running() -> ListFacts {
     ListFacts {
         placement: Placement::AT_HOME,
-        entry: Reading::Found(ListedEntry {
+        entry: FileLookup::Found(ListedEntry {
             hosts: vec!["beta".parse().unwrap()],
             options: vec![],
         }),
@@ -62,8 +62,11 @@ fn transfer_of(listed: &ListedDomu) -> ListTransfer {
 #[test]
 fn what_cannot_be_read_stays_as_it_was() {
     let first = describe(None, &running()).unwrap();
-    assert_eq!(after(&first, |it| it.config = Reading::Unreadable), first);
-    assert_eq!(after(&first, |it| it.entry = Reading::Unreadable), first);
+    assert_eq!(
+        after(&first, |it| it.config = FileLookup::Unreadable),
+        first
+    );
+    assert_eq!(after(&first, |it| it.entry = FileLookup::Unreadable), first);
     assert_eq!(
         after(&first, |it| it.presence = Presence::Here(None)),
         first
@@ -75,7 +78,7 @@ fn a_config_that_is_cut_short_does_not_replace_the_whole_one() {
     let first = describe(None, &running()).unwrap();
     assert_eq!(after(&first, |it| it.config = config('2', &[])), first);
     assert_eq!(after(&first, |it| it.config = config('2', &["r0"])), first);
-    assert_eq!(after(&first, |it| it.config = Reading::Missing), first);
+    assert_eq!(after(&first, |it| it.config = FileLookup::Missing), first);
     let restarted = after(&first, |it| {
         it.config = config('2', &["r0"]);
         it.presence = Presence::Here(Some(resources(&["r0"])));
@@ -91,7 +94,7 @@ fn a_domu_is_removed_when_it_has_neither_a_config_nor_a_domain() {
     assert_eq!(stopped.in_use, first.in_use);
     let removed = after(&stopped, |it| {
         it.presence = Presence::NotSeen;
-        it.config = Reading::Missing;
+        it.config = FileLookup::Missing;
     });
     assert!(removed.is_removed);
     assert_eq!(after(&removed, |_| ()), first);
