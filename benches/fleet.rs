@@ -326,6 +326,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         maintenance: None,
         dead_hosts: vec![],
         guests_apart: Default::default(),
+        failover_refusals: Default::default(),
         left_out: vec![],
         disk_users: vec![],
         bridges: Default::default(),

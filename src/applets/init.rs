@@ -10,11 +10,11 @@ use crate::core::inventory::Scope;
 use crate::core::message::Message;
 use crate::core::migrate_tab;
 use crate::core::names::{DomuName, HostName, join};
+use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::act::add_lines::add_lines;
 use crate::host::context::Context;
 use crate::host::observe::inspect::Purpose;
-use crate::host::observe::inventory;
 use crate::migration::session;
 use crate::msg;
 use crate::peer::ssh;
@@ -38,7 +38,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
         }
     }
     domus.retain(|domu| host_state.table.faulty_line(domu).is_none());
-    let here = inventory::survey_of(context, host_state.clone(), &Scope::default(), None)?;
+    let here = own_inventory::of(context, host_state.clone(), &Scope::default(), None)?;
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let fleet = fleet::ask(system, here, &request, &[]);
     let us = host_state.host.clone();

@@ -9,7 +9,7 @@ use crate::core::similar::nearest;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::store::{settings, shutdown_mark, status_file};
-use crate::migration::takeover;
+use crate::migration::placement;
 use crate::migration::{json, migrate as migrate_one};
 use crate::migration::{reverse as reverse_one, verbosity};
 use std::time::Duration;
@@ -73,7 +73,7 @@ fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
         let status = status.and_then(Result::ok).unwrap_or_default();
         hosts.extend(status.rows.iter().map(|row| &row.host));
         let refuges = match others {
-            [DomuWord::Domu(domu)] => takeover::refuges(context, domu).unwrap_or_default(),
+            [DomuWord::Domu(domu)] => placement::refuges(context, domu).unwrap_or_default(),
             _ => Vec::new(),
         };
         hosts.extend(&refuges);

@@ -22,7 +22,9 @@ use crate::host::act::actions::{self, Cause};
 use crate::host::act::outdate;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState, Purpose};
-use crate::host::observe::{details, generations, hostname, reachability};
+use crate::host::observe::{details, generations, hostname};
+use crate::host::peers;
+use crate::host::peers::signs_of_life;
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
 use crate::host::store::history::Recording;
 use crate::host::store::{dead_hosts, maintenance, migrate_tab, status_file};
@@ -74,7 +76,7 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2) -> i32 {
         }
     };
     if let Some(peer) = &peer {
-        dead_hosts::note_alive(system, peer, "it has sent a request");
+        signs_of_life::note(system, peer, "it has sent a request");
     }
     let who = peer.as_ref().map_or("?", HostName::as_str);
     let shown = protocol::without_config(&request.to_string());
@@ -131,7 +133,7 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
         (RequestKind::Survey(scope), Some(peer)) => {
             Answer::Survey(Box::new(fleet::survey(context, &scope, Some(peer))?))
         }
-        (RequestKind::Hear { hosts }, Some(_)) => Answer::Heard(reachability::heard(
+        (RequestKind::Hear { hosts }, Some(_)) => Answer::Heard(peers::reachability(
             system,
             &hostname::host(system)?,
             &hosts,

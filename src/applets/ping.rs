@@ -6,7 +6,8 @@ use crate::core::login;
 use crate::core::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
-use crate::host::store::{dead_hosts, migrate_tab};
+use crate::host::peers::signs_of_life;
+use crate::host::store::migrate_tab;
 use crate::msg;
 use crate::peer::{PeerError, Pong, RemoteHost, failed_login, ssh};
 use crate::system::{System, To};
@@ -95,7 +96,7 @@ pub(super) fn report(
         let advice = second_name.unwrap_or(Advice::Do(check));
         return Err(Failure::new(Exit::Refused, text).advise(advice));
     }
-    dead_hosts::note_alive(system, host, "it answers");
+    signs_of_life::note(system, host, "it answers");
     console.tell(To::Out, &msg!("PONG from {} ...", there.fqdn));
     let ours = env!("CARGO_PKG_VERSION");
     if there.version != ours {

@@ -16,15 +16,15 @@ use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::inspect::{self, HostState, KnownHost, LookError};
+use crate::host::placement;
+use crate::host::start_facts::{WantedStart, copies};
 use crate::host::store::autostart_files::{self, NamedConfig, PlannedStart};
 use crate::host::store::domu_lock;
 use crate::host::store::history::Recording;
 use crate::msg;
 use crate::start::claim::{self, Claim};
-use crate::start::facts::{WantedStart, copies};
-use crate::start::peers::Peers;
+use crate::start::inquiry::StartInquiry;
 use crate::start::single::check_domu;
-use crate::start::takeover;
 use crate::system::{System, To};
 use crate::xen::ConfigError;
 use std::collections::BTreeSet;
@@ -92,7 +92,7 @@ pub(crate) fn run(
     round.renew_proofs(system, &host_state, all);
     let kept_elsewhere = round.check_configs(context, &host_state, &configs, all);
     if !system.stopping() {
-        takeover::catch_up(context, &host_state, &kept_elsewhere);
+        placement::follow_taken_over(context, &host_state, &kept_elsewhere);
     }
     round.diary.unfinished &= !all || system.stopping();
     restore_interrupted(context, &mut round.diary);
@@ -232,7 +232,7 @@ impl Round {
         } else {
             StartCause::Waited
         };
-        let peers = &mut Peers::default();
+        let inquiry = &mut StartInquiry::new(system, host_state);
         let pause = &mut StartPause::read(context);
         for (file, planned) in configs {
             let last = self.diary.last(file);
@@ -257,11 +257,11 @@ impl Round {
                 planned,
                 cause,
                 &mut self.diary,
-                peers,
+                inquiry,
             ) {
                 Err(result) => self.add_result(context, file, planned.as_ref().ok(), result),
                 Ok(claim) => {
-                    let mut answers = peers.last_seen.iter();
+                    let mut answers = inquiry.last_seen.iter();
                     let keeper = answers.find(|there| there.takeover().is_some());
                     kept_elsewhere.extend(keeper.map(|there| there.domu.clone()));
                     claims.push(claim);
@@ -277,7 +277,7 @@ impl Round {
         self.create(context, claims, pause);
         if all && !system.stopping() {
             let planned: Vec<_> = configs.iter().flat_map(|(_, planned)| planned).collect();
-            peers.catch_up(system, host_state, &planned);
+            inquiry.learn_missed_marks(system, host_state, &planned);
         }
         kept_elsewhere
     }
@@ -352,7 +352,7 @@ fn check_config<'a>(
     planned: &'a Result<PlannedStart, ConfigError>,
     cause: StartCause,
     diary: &mut Diary,
-    peers: &mut Peers,
+    inquiry: &mut StartInquiry,
 ) -> Result<Claim<'a>, LookResult> {
     let decision = match planned {
         Err(ConfigError::Unseen(why)) => Decision::wait(why.into()),
@@ -366,7 +366,7 @@ fn check_config<'a>(
             )),
             None => {
                 let wanted = WantedStart::as_saved(planned, cause, diary);
-                return check_domu(system, host_state, wanted, diary, peers);
+                return check_domu(system, host_state, wanted, diary, inquiry);
             }
         },
     };

@@ -17,12 +17,12 @@ use crate::fleet::LocalStatus;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::Foreign;
 use crate::host::observe::inspect;
+use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::{self, FOLDER};
 use crate::host::store::maintenance;
 use crate::messages::layout;
 use crate::msg;
-use crate::start::facts::WantedStart;
-use crate::start::peers::Peers;
+use crate::start::inquiry::StartInquiry;
 use crate::system::{Holder, HolderState, System, To};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -118,7 +118,7 @@ fn changes(
     }
     let is_watched = input.daemon.is_some() || input.round.is_some();
     let host_state = inspect::host_state(system, context.toolstack).ok()?;
-    let mut peers = Peers::default();
+    let mut inquiry = StartInquiry::new(system, &host_state);
     let (mut names, mut decisions) = (Vec::new(), Vec::new());
     for (file, planned) in autostart_files::configs(system, &host_state).ok()? {
         let (Some(last), Ok(planned)) = (diary.last(&file), planned) else {
@@ -135,7 +135,7 @@ fn changes(
         let has_local_disk = planned.disks.iter().any(DiskSeen::is_local);
         let is_open = is_shared_only(&planned.disks) && !matches!(now, Decision::Exists(_));
         if is_open || (was_fault || has_local_disk) && matches!(now, Decision::Claim(_)) {
-            let answers = peers.ask(system, &host_state, &planned);
+            let answers = inquiry.ask(system, &host_state, &planned);
             now = wanted.decision(system, &host_state, diary, &answers);
         }
         if !still_holds(last, &now) {

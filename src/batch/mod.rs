@@ -11,7 +11,6 @@ mod evacuation;
 mod going_down;
 mod lock;
 pub(crate) mod outgoing;
-mod peer_snapshots;
 mod progress;
 pub(crate) mod rebalance;
 pub(crate) mod recover_first;
@@ -24,6 +23,7 @@ pub(crate) mod returning;
 mod run;
 mod selection;
 mod setbacks;
+mod targets;
 mod workers;
 
 pub(crate) use command::run;

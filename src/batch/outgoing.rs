@@ -1,19 +1,20 @@
 //! Looks at the domUs that are to leave this host, and at the hosts that they may migrate to.
 
 use crate::batch::candidates::{Candidates, Delay, choice, left, request};
-use crate::batch::peer_snapshots::PeerSnapshots;
 use crate::batch::remaining;
 use crate::batch::run::Run;
+use crate::batch::targets;
 use crate::cli::migrate::Migrate;
 use crate::core::advice::Advice;
 use crate::core::batch::Choice;
 use crate::core::migrate_options::Checked;
 use crate::core::migration::precheck::{self, Check, Objection};
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
 use crate::host::observe::details::Inquiries;
 use crate::host::observe::inspect::{LookError, Purpose};
+use crate::host::peers::{Peers, signs_of_life};
 use crate::migration::{route, send};
 use crate::msg;
 
@@ -63,18 +64,20 @@ impl Run<'_> {
             let meant = (source.domu.clone(), resources);
             hosts.iter().map(move |host| (host.clone(), meant.clone()))
         });
-        let mut peers = PeerSnapshots::look(context, us, wanted);
-        if args.shutdown {
-            peers.give_up_on_dead(here.drbd.called_dead(context.system));
-        }
+        let mut peers = Peers::new(context.system, us);
+        peers.ask_each(context.system, wanted);
+        let declared = signs_of_life::note_from_drbd(context.system, &here.drbd);
+        let dead = targets::called_dead(&peers, &declared);
+        candidates.emptied = targets::emptied(&peers);
+        candidates.targets = targets::all(&peers);
         if ignored.contains(&Check::Memory) {
-            peers.targets.iter_mut().for_each(|t| t.free = None);
+            candidates.targets.iter_mut().for_each(|t| t.free = None);
         }
         let mut inquiries = Inquiries::default();
         for (source, (hosts, _)) in &leaving {
             for host in hosts {
-                if let Ok(there) = peers.snapshot(host, &source.domu) {
-                    inquiries.add(source, &there, host);
+                if let Some(there) = peers.snapshot(host, &source.domu) {
+                    inquiries.add(source, there, host);
                 }
             }
         }
@@ -83,8 +86,8 @@ impl Run<'_> {
             // A cold move may boot another config on each host.
             let mut needed = None;
             let to = |host: &HostName| {
-                let target = peers.target(host);
-                let o = match peers.snapshot(host, &source.domu) {
+                let target = targets::index(&candidates.targets, &peers, host);
+                let o = match targets::snapshot(&peers, host, &source.domu) {
                     _ if host.same_host(us) => precheck::this_very_host(host),
                     Ok(mut there) => {
                         let mut source = source.clone();
@@ -108,10 +111,12 @@ impl Run<'_> {
                 }
             };
             let mut choices: Vec<Choice> = hosts.iter().map(to).collect();
-            choices.sort_by_key(|choice| peers.may_go_down(&choice.host));
+            choices.sort_by_key(|choice| has_host(&candidates.emptied, &choice.host));
             if args.shutdown {
                 make_do(&mut choices);
-                candidates.delays.extend(delays(&source, &choices, &peers));
+                candidates
+                    .delays
+                    .extend(delays(&source, &choices, &peers, &dead));
             }
             let memory = needed.unwrap_or_else(|| source.memory_needed());
             candidates
@@ -119,8 +124,6 @@ impl Run<'_> {
                 .push(request(&source, memory, choices, &options.ignored));
         }
         self.mark_late(&mut candidates.requests);
-        candidates.emptied = peers.emptied();
-        candidates.targets = peers.targets;
         Ok(candidates)
     }
 }
@@ -140,11 +143,16 @@ fn make_do(choices: &mut [Choice]) {
     }
 }
 
-fn delays(source: &DomuSnapshot, choices: &[Choice], peers: &PeerSnapshots) -> Vec<Delay> {
+fn delays(
+    source: &DomuSnapshot,
+    choices: &[Choice],
+    peers: &Peers,
+    dead: &[HostName],
+) -> Vec<Delay> {
     let mut delays = Vec::new();
     for choice in choices {
         if let Some(objection) = choice.objections.first()
-            && peers.is_worth_waiting(source, choice)
+            && targets::is_worth_waiting(peers, dead, source, choice)
         {
             delays.push(Delay {
                 domu: source.domu.clone(),

@@ -370,7 +370,7 @@ fn tell_if_down(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Option<
 }
 
 /// The host and the home of a domU that runs away from its home, if both answer.
-fn away_from_home<'a>(domu: &Domu<'a>) -> Option<(&'a HostName, &'a HostName)> {
+fn away_from_home<'a>(domu: &'a Domu<'_>) -> Option<(&'a HostName, &'a HostName)> {
     let Location::On(host, domain) = domu.location else {
         return None;
     };

@@ -1,7 +1,6 @@
 //! Recovers interrupted migrations before new ones begin.
 
 use crate::batch::candidates::left;
-use crate::batch::peer_snapshots::PeerSnapshots;
 use crate::batch::run::Run;
 use crate::core::advice::Advice;
 use crate::core::batch::Left;
@@ -11,6 +10,7 @@ use crate::core::migration::precheck::{Check, Objection};
 use crate::core::names::{DomuName, HostName};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::host::context::Context;
+use crate::host::peers::Peers;
 use crate::host::store::shutdown_mark;
 use crate::migration::recover;
 use crate::msg;
@@ -134,11 +134,12 @@ fn without_told_target(context: Context<'_>, us: &HostName, rows: &[&StatusRow])
     away.retain(|row| row.state == MigrationState::Away && row.open.is_empty());
     let wanted = away.iter();
     let wanted = wanted.map(|row| (row.host.clone(), (row.domu.clone(), vec![])));
-    let peers = PeerSnapshots::look(context, us, wanted);
+    let mut peers = Peers::new(context.system, us);
+    peers.ask_each(context.system, wanted);
     away.retain(|row| {
-        let there = peers.snapshot(&row.host, &row.domu).ok();
+        let there = peers.snapshot(&row.host, &row.domu);
         there
-            .and_then(|there| there.row)
+            .and_then(|there| there.row.as_ref())
             .is_some_and(|row| row.state == MigrationState::Arriving && row.host.same_host(us))
     });
     away.iter().map(|row| row.domu.clone()).collect()

@@ -1,8 +1,8 @@
 //! Looks at the domUs that are to come back to this host.
 
 use crate::batch::candidates::{Candidates, choice, left, request};
-use crate::batch::peer_snapshots::PeerSnapshots;
 use crate::batch::run::Run;
+use crate::batch::targets;
 use crate::core::advice::Advice;
 use crate::core::batch::{PlacementRequest, Target};
 use crate::core::fleet::{DomuOnHost, Leads, Trail};
@@ -14,6 +14,7 @@ use crate::core::status_file::{MigrationState, Moment};
 use crate::fleet;
 use crate::host::observe::details::Inquiries;
 use crate::host::observe::inspect::{LookError, Purpose};
+use crate::host::peers::Peers;
 use crate::msg;
 
 /// The search for one domU.
@@ -110,9 +111,10 @@ impl Run<'_> {
             let wanted = round
                 .iter()
                 .map(|(host, search)| (host.clone(), (search.domu.clone(), vec![])));
-            let peers = PeerSnapshots::look(self.context, us, wanted);
+            let mut peers = Peers::new(self.context.system, us);
+            peers.ask_each(self.context.system, wanted);
             for (host, mut search) in round {
-                match peers.snapshot(&host, &search.domu) {
+                match targets::snapshot(&peers, &host, &search.domu) {
                     Ok(there) if !there.copies.is_empty() => {
                         sources.push((host, there));
                         continue;
@@ -236,15 +238,16 @@ impl Run<'_> {
         let meant = wanted
             .iter()
             .map(|&(host, domu)| (host.clone(), (domu.clone(), vec![])));
-        let peers = PeerSnapshots::look(self.context, us, meant);
+        let mut peers = Peers::new(self.context.system, us);
+        peers.ask_each(self.context.system, meant);
         let (mut found, mut sources) = (Vec::new(), Vec::new());
         for (host, domu) in wanted {
-            if let Ok(there) = peers.snapshot(host, domu)
-                && DomuOnHost::of(&there).runs_in_place_of(us)
+            if let Some(there) = peers.snapshot(host, domu)
+                && DomuOnHost::of(there).runs_in_place_of(us)
                 && !found.contains(domu)
             {
                 found.push(domu.clone());
-                sources.push((host.clone(), there));
+                sources.push((host.clone(), there.clone()));
             }
         }
         for request in self.requests_to_return(sources)? {

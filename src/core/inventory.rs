@@ -13,6 +13,7 @@ use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::network::Bridges;
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
 use crate::core::standby::list::ReceivedLists;
+use crate::core::start::Evidence;
 use crate::core::status_file::{Moment, StatusRow};
 use crate::core::storage::DiskUser;
 use crate::core::xen::{Domain, Toolstack};
@@ -114,6 +115,10 @@ pub struct Inventory {
     /// For each resource with two Primaries that is not connected: the domUs that run on top of it here.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub guests_apart: BTreeMap<ResourceName, Vec<DomuName>>,
+    /// Why the gate would refuse to start a domU here in a `failover ALL`. It is asked about those that
+    /// are down while a host with their disks is absent. Releases before 0.4.0 do not send it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub failover_refusals: BTreeMap<DomuName, Evidence>,
     /// The domains here that `status` does not list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<LeftOutDomain>,
@@ -325,6 +330,7 @@ impl Inventory {
     pub(crate) fn joined_with(mut self, more: Inventory) -> Inventory {
         self.rows.extend(more.rows);
         self.taken_over.extend(more.taken_over);
+        self.failover_refusals.extend(more.failover_refusals);
         self.configs.extend(more.configs);
         for (host, list) in more.lists {
             self.lists.entry(host).or_default().domus.extend(list.domus);

@@ -22,7 +22,7 @@ pub(super) fn note(context: Context<'_>, dead: &DeadHost, owners: &[(ResourceNam
             host: dead.host.clone(),
             uuids: uuids.clone(),
         };
-        if let Err(why) = domu_notes::update(context.system, domu, |notes| notes.abandon(old)) {
+        if let Err(why) = domu_notes::abandon(context.system, domu, old) {
             context.warn(msg!("Warning: {}", why));
         }
     }

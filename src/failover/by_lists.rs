@@ -4,7 +4,7 @@ use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::fleet::{Domu, DomuOnHost, Fleet, Orphans};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, has_host, join};
-use crate::core::standby::selection::{Selection, SkipReason, start_order};
+use crate::core::standby::selection::start_order;
 use crate::host::context::Context;
 use crate::msg;
 use std::collections::{BTreeSet, HashMap};
@@ -40,12 +40,8 @@ pub(super) fn guess_warning(
 
 /// The warning for a failover by name, which starts the domU all the same.
 pub(super) fn other_disks_warning(domu: &Domu<'_>) -> Option<Message> {
-    match domu.selection(None) {
-        Selection::Skip(reason @ SkipReason::OtherDisks(_)) if !domu.is_taken_over() => {
-            Some(msg!("WARNING: {}: {}", domu.name, reason.in_words()))
-        }
-        _ => None,
-    }
+    let reason = domu.other_disks(None)?;
+    Some(msg!("WARNING: {}: {}", domu.name, reason.in_words()))
 }
 
 /// Names the domUs of the dead hosts for which no host has a config. Returns whether there is one.

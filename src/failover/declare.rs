@@ -1,28 +1,26 @@
 //! Saves the operator's word that hosts are dead.
 
 use super::abandoned;
-use super::facts::LocalLook;
 use crate::core::advice::Advice;
-use crate::core::autostart::diary::Diary;
 use crate::core::dead_host::{BitmapUuids, DeadHost};
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::DrbdVersion;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::failover::Declaration;
-use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::start::StartCause;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, DrbdState};
-use crate::host::store::{autostart_files, dead_hosts, history};
+use crate::host::placement;
+use crate::host::start_facts::WantedStart;
+use crate::host::store::{dead_hosts, history};
 use crate::migration::session::{self, Session};
 use crate::msg;
-use crate::start::claim::Claim;
-use crate::start::lock::lock_round;
+use crate::start::inquiry::StartInquiry;
+use crate::start::procedure::Starter;
 use crate::start::promotion::read_if_primary;
 use crate::start::single;
-use crate::start::takeover;
 use crate::system::{System, To};
 use std::collections::BTreeMap;
 
@@ -35,7 +33,7 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
         }
     }
     for change in &declaration.takeovers {
-        takeover::apply(context, us, change);
+        placement::save_or_warn(context, change);
     }
     if !declaration.not_at_boot.is_empty() {
         let domus = join(&declaration.not_at_boot, ", ");
@@ -143,11 +141,17 @@ fn begin_generations(
     let system = context.system;
     let purpose = format!("xen-migrate failover {domu}");
     let _session = Session::start(context, us, domu, &purpose)?;
-    let _round = lock_round(context, &purpose)?;
+    let mut starter = Starter::begin(context, &purpose)?;
     let host_state = session::host_state(context)?;
     let planned = single::find_config(context, &host_state, domu)?;
-    let local = LocalLook::new(context, host_state, &planned, StartCause::FailoverOfHost);
-    let (drbd, disks) = (&local.host_state.drbd, &local.facts.disks);
+    let wanted = WantedStart {
+        planned: &planned,
+        cause: StartCause::FailoverOfHost,
+        trust_quorum: false,
+    };
+    let inquiry = &mut StartInquiry::new(system, &host_state).only_connected(&host_state, &planned);
+    let check = starter.check(&host_state, wanted, inquiry)?;
+    let (drbd, disks) = (&check.host_state.drbd, &wanted.own_resources());
     let is_ahead = |host| uuids_of(system, drbd, disks, host).1.is_empty();
     if drbd.generation == Some(DrbdVersion::V83) || hosts.iter().all(is_ahead) {
         return Ok(());
@@ -155,13 +159,14 @@ fn begin_generations(
     if !disks.iter().all(|name| is_current(drbd, name, hosts)) {
         return Err(failed(msg!("DRBD has changed meanwhile")));
     }
-    let permit = local.facts.permit.clone();
-    let permit = permit.map_err(|decision| failed(decision.evidence().to_message()))?;
-    let mut diary = autostart_files::diary_to_continue(system, context.console);
-    let claim = Claim::new(system, local.host_state.clone(), &planned, permit);
-    let ended = promote_briefly(system, us, claim, &mut diary);
-    autostart_files::save(system, &diary).map_err(failed)?;
-    ended.map_err(failed)
+    let claim = starter.claim(check);
+    if let Ok(claim) = &claim {
+        let drbd = inspect::drbd_state(system, us);
+        for name in claim.resources() {
+            read_if_primary(system, &drbd, name);
+        }
+    }
+    starter.give_up(claim).map_err(failed)
 }
 
 /// The disk is UpToDate, and only the dead hosts are absent.
@@ -169,19 +174,4 @@ fn is_current(drbd: &DrbdState, name: &ResourceName, dead: &[HostName]) -> bool 
     let mut absent = drbd.absent_disks(name).into_iter();
     drbd.shown(name).is_some_and(|it| it.is_up_to_date())
         && absent.all(|link| dead.iter().any(|host| link.leads_only_to(host)))
-}
-
-fn promote_briefly(
-    system: &dyn System,
-    us: &HostName,
-    claim: Claim<'_>,
-    diary: &mut Diary,
-) -> Result<(), Message> {
-    let claim = claim.promote(diary);
-    let claim = claim.map_err(|ended| ended.evidence().to_message())?;
-    let drbd = inspect::drbd_state(system, us);
-    for name in claim.resources() {
-        read_if_primary(system, &drbd, name);
-    }
-    claim.give_up(diary)
 }

@@ -3,9 +3,9 @@
 use super::abandoned;
 use super::by_lists;
 use super::declare::declare;
-use super::facts::{self, LocalLook};
+use super::facts;
 use super::running;
-use super::start::{self, StartResult};
+use super::start;
 use super::whole_host;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::action::{Action, Step};
@@ -15,28 +15,32 @@ use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::failover::check_confirmed;
 use crate::core::failover::{Declaration, FailoverPlan, LocalCopies, local_copies};
-use crate::core::fleet::{DomuOnHost, Fleet};
+use crate::core::fleet::{Domu, DomuOnHost, Fleet};
 use crate::core::history::Operation;
-use crate::core::lifecycle::notes::StopMark;
-use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migration::cleanup;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join, unique};
+use crate::core::placement::events::PlacementEvent;
 use crate::core::snapshot::{DiskSeen, DomuSnapshot};
 use crate::core::start::{DiskDoubt, StartCause, local_disks};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::fleet;
 use crate::host::context::Context;
+use crate::host::disk_doubts;
 use crate::host::observe::hostname;
+use crate::host::placement;
+use crate::host::start_facts::WantedStart;
+use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::host::store::history::Recording;
 use crate::host::store::parsed_configs::ConfigCache;
-use crate::host::store::{config_copies, domu_lock, domu_notes, history, parsed_configs};
+use crate::host::store::{config_copies, domu_lock, parsed_configs};
 use crate::migration::replicas::{self, Repair};
 use crate::migration::session::{self, Session};
 use crate::msg;
-use crate::peer::RemoteHost;
 use crate::standby;
-use crate::start::{doubts, single, takeover};
+use crate::start::inquiry::StartInquiry;
+use crate::start::procedure::{self, StartResult};
+use crate::start::single;
 use crate::system::console::Redirected;
 use crate::system::{SleepEnd, To};
 use std::time::Duration;
@@ -108,8 +112,16 @@ fn attempt(
     standby::copies::make_if_missing(system, &host_state, domu);
     let planned = single::find_config(context, &host_state, domu)
         .map_err(|failure| on_another_host(context, domu).unwrap_or(failure))?;
-    let local = LocalLook::new(context, host_state, &planned, cause).with_options(args);
-    let (plan, fleet) = facts::plan(context, &local, args)?;
+    let wanted = WantedStart {
+        planned: &planned,
+        cause,
+        trust_quorum: false,
+    };
+    let inquiry = &mut StartInquiry::new(system, &host_state).only_connected(&host_state, &planned);
+    let diary = autostart_files::diary(system, console);
+    let check = procedure::check(system, &host_state, wanted, &diary, inquiry)?;
+    let snapshot = check.snapshot(system);
+    let (plan, fleet) = facts::plan(context, &check, &snapshot, args)?;
     if let Pass::AfterConfirmation(confirmed) = &pass {
         check_confirmed(&plan, confirmed).map_err(|refusal| refusal.failure(domu, &args.dead))?;
     }
@@ -119,7 +131,7 @@ fn attempt(
         .iter()
         .filter_map(|on| on.snapshot)
         .collect();
-    let old_data = doubts::old_data(system, &local.host_state, &planned, &others);
+    let old_data = disk_doubts::old_data(system, &check.host_state, &planned, &others);
     if pass == Pass::First {
         for warning in &plan.warnings {
             console.tell(To::Warning, warning);
@@ -169,8 +181,15 @@ fn attempt(
         .returns_from
         .as_ref()
         .map(|host| StatusRow::new(domu, MigrationState::Returning, host, now));
-    let StartResult { result, left } =
-        start::start(&session, args, &local, &planned, &plan, entry.as_ref())?;
+    let StartResult { result, left, .. } = start::start(
+        context,
+        &session,
+        args,
+        &snapshot,
+        wanted,
+        &plan,
+        entry.as_ref(),
+    )?;
     let LookResult::Started(warning) = &result else {
         recording.end(Exit::Failed);
         let failure = single::not_started(domu, Exit::Failed, result.evidence().to_message());
@@ -184,22 +203,11 @@ fn attempt(
         return Err(failure.advise(Advice::recover(domu)));
     };
     recording.end(Exit::Done);
-    call_thirds_again(&session, &local.snapshot, &left);
+    call_thirds_again(&session, &snapshot, &left);
     if old_data.iter().any(DiskDoubt::is_old_data) {
         abandoned::accept(context, &whole);
     }
-    if !cause.is_for_cluster() {
-        // A home that answers may have lost its disk.
-        let home = whole.home().filter(|_| !plan.by_force.is_empty());
-        let lost: Vec<HostName> = plan.dead.iter().chain(home).cloned().collect();
-        // Its warnings must get past the `--quiet` of `failover ALL`.
-        let as_error = |_, line: &str| console.say(To::Err, line);
-        let console = &Redirected::new(console, &as_error);
-        takeover::follow(Context { console, ..context }, &whole, &us, &lost);
-        if planned.disks.iter().any(DiskSeen::is_local) {
-            domu_notes::accept_local_disks(system, domu);
-        }
-    }
+    record_placement(context, &whole, &planned, &plan);
     if !cause.is_for_cluster() && !plan.by_force.is_empty() {
         let declaration = Declaration {
             hosts: plan.dead.clone(),
@@ -214,7 +222,6 @@ fn attempt(
         };
         declare(context, &us, &declaration);
     }
-    take_back_stop(context, &fleet, domu);
     let reminder = match &entry {
         Some(entry) => record_at_home(&mut session, &fleet, entry, &left)?,
         None => record_as_guest(&session, &here, &plan)?,
@@ -231,7 +238,7 @@ fn attempt(
         running::declare_for_others(context, domu, &plan.dead);
     }
     // `failover ALL` compares the disks when all its domUs run.
-    if cause == StartCause::Failover && !local.snapshot.hosts_to_compare_with().is_empty() {
+    if cause == StartCause::Failover && !snapshot.hosts_to_compare_with().is_empty() {
         return Ok(AttemptEnd::Done(replicas::repair(
             context,
             &us,
@@ -269,32 +276,36 @@ fn wait_for_turn(context: Context<'_>, earlier: &[DomuName]) {
     }
 }
 
-/// A domU that was stopped on purpose and is started by name is wanted again. The hosts that cannot be
-/// told learn that when they boot. A silent host may have a `stop` that it could not pass on, and that
-/// would keep the domU off after its return.
-fn take_back_stop(context: Context<'_>, fleet: &Fleet, domu: &DomuName) {
-    let newest = fleet.domu(domu).mark();
-    if !newest.is_some_and(|mark| mark.off) && fleet.missing().next().is_none() {
+/// Saves that the domU is wanted, and that this host keeps it.
+fn record_placement(
+    context: Context<'_>,
+    domu: &Domu<'_>,
+    planned: &PlannedStart,
+    plan: &FailoverPlan,
+) {
+    let us = domu.here().host;
+    // The mark comes first, because only a mark replaces notes that are damaged.
+    let order = placement::order(context, us);
+    placement::record(context, domu, PlacementEvent::Started(&order));
+    if plan.permit.cause().is_for_cluster() {
         return;
     }
-    let by = history::who(context).unwrap_or_else(|| fleet.here.host.to_string());
-    let now = Moment::from(context.system.now());
-    let mark = StopMark::after(newest, false, now, &by, context.reason);
-    if let Err(why) = domu_notes::save_mark(context.system, domu, &mark) {
-        context.warn(msg!("Warning: {}", why));
-    }
-    let request = LifecycleRequest::Mark(mark);
-    for other in &fleet.others {
-        if other
-            .answer
-            .as_ref()
-            .is_ok_and(|it| it.marks.contains_key(domu))
-        {
-            let peer = RemoteHost::new(context.system, &fleet.here.host, &other.host);
-            if let Err(error) = peer.lifecycle(domu, &request) {
-                context.warn(msg!("Warning: {}", error.message()));
-            }
-        }
+    // A home that answers may have lost its disk.
+    let home = domu.home().filter(|_| !plan.by_force.is_empty());
+    let lost: Vec<HostName> = plan.dead.iter().chain(home).cloned().collect();
+    // These warnings must get past the `--quiet` of `failover ALL`.
+    let as_error = |_, line: &str| context.console.say(To::Err, line);
+    let context = Context {
+        console: &Redirected::new(context.console, &as_error),
+        ..context
+    };
+    let event = PlacementEvent::RunsOn {
+        host: us,
+        lost: &lost,
+    };
+    placement::record(context, domu, event);
+    if planned.disks.iter().any(DiskSeen::is_local) {
+        placement::record(context, domu, PlacementEvent::RunsOnLocalDisks);
     }
 }
 

@@ -11,7 +11,8 @@ use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::host::context::Context;
-use crate::host::store::{autostart_files, domu_notes};
+use crate::host::placement;
+use crate::host::store::autostart_files;
 use crate::migration::session;
 use crate::msg;
 use crate::peer::ssh;
@@ -223,7 +224,7 @@ pub(super) fn tell_broken_configs(context: Context<'_>, args: &FailoverArgs) -> 
             is_any = true;
         }
     }
-    let marks = domu_notes::marks(context.system);
+    let marks = placement::marks(context.system);
     for (domu, why) in here.domus_without_disk(context.system) {
         if args.except.contains(domu) {
             continue;

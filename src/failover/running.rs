@@ -6,9 +6,9 @@ use crate::core::failover::Declaration;
 use crate::core::fleet::{Domu, DrbdLink, Fleet, Orphans};
 use crate::core::inventory::Scope;
 use crate::core::names::{DomuName, HostName, add_host, has_host};
+use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
-use crate::host::observe::inventory;
 use crate::host::store::dead_hosts;
 
 /// Calls these hosts dead for every running domU but `started`, whose failover has just done so for
@@ -72,7 +72,7 @@ fn still_awaited(context: Context<'_>, started: &DomuName, dead: &[HostName]) ->
     if dead.is_empty() || context.stopping() {
         return Vec::new();
     }
-    let Ok(here) = inventory::survey(context, &Scope::default(), None) else {
+    let Ok(here) = own_inventory::look(context, &Scope::default(), None) else {
         return Vec::new();
     };
     let fleet = Fleet::local(here);

@@ -1,85 +1,61 @@
 //! Promotes the disks and creates the domU, when a failover has passed all checks.
 
-use super::facts::LocalLook;
+use super::facts;
 use super::unfinished;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
-use crate::core::autostart::diary::{LookResult, REBOOTS_WITHIN};
+use crate::core::autostart::diary::REBOOTS_WITHIN;
 use crate::core::exit::{CommandResult, failed};
 use crate::core::failover::{FailoverPlan, check_unchanged};
 use crate::core::fleet::DomuOnHost;
-use crate::core::names::ResourceName;
-use crate::core::status_file::{Moment, StatusRow};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::StatusRow;
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
-use crate::host::store::autostart_files::{self, PlannedStart};
+use crate::host::start_facts::WantedStart;
 use crate::migration::session::{self, Session};
 use crate::msg;
-use crate::start::claim::Claim;
-use crate::start::lock::lock_round;
+use crate::start::inquiry::StartInquiry;
+use crate::start::procedure::{StartResult, Starter};
 use crate::system::{SleepEnd, To};
 use std::time::Duration;
 
-pub(super) struct StartResult {
-    pub result: LookResult,
-    /// The resources whose options are still to be restored.
-    pub left: Vec<ResourceName>,
-}
-
 /// Starts the domU, unless DRBD has changed since `before`. `entry` is saved before the promotion.
 pub(super) fn start(
+    context: Context<'_>,
     session: &Session<'_>,
     args: &FailoverArgs,
-    before: &LocalLook,
-    planned: &PlannedStart,
+    before: &DomuSnapshot,
+    wanted: WantedStart<'_>,
     plan: &FailoverPlan,
     entry: Option<&StatusRow>,
 ) -> CommandResult<StartResult> {
-    let (context, domu) = (session.context, &session.domu);
-    let system = context.system;
+    let (system, domu) = (context.system, &session.domu);
     wait_for_reboot(context, before, plan)?;
-    // Held until the disks are Primary. From then on, other starts see that the disks are in use,
-    // and the domU's own lock is enough.
-    let round = lock_round(context, &format!("xen-migrate failover {domu}"))?;
-    // Waiting for silent hosts takes long.
-    let now = LocalLook::new(
-        context,
-        session::host_state(context)?,
-        planned,
-        plan.permit.cause(),
-    )
-    .with_options(args);
-    let (was, is) = (
-        DomuOnHost::of(&before.snapshot),
-        DomuOnHost::of(&now.snapshot),
+    let mut starter = Starter::begin(context, &format!("xen-migrate failover {domu}"))?;
+    // Waiting for silent hosts takes long, so everything is checked again.
+    let host_state = session::host_state(context)?;
+    let inquiry =
+        &mut StartInquiry::new(system, &host_state).only_connected(&host_state, wanted.planned);
+    let check = starter.check(&host_state, wanted, inquiry)?;
+    let (now, local) = (
+        check.snapshot(system),
+        facts::local_facts(system, &check, args),
     );
-    check_unchanged(plan, &was, &is, &now.facts)
+    check_unchanged(plan, &DomuOnHost::of(before), &DomuOnHost::of(&now), &local)
         .map_err(|refusal| refusal.failure(domu, &args.dead))?;
     system.log(&format!("failover {domu}: {}", args.reason));
-    unfinished::remove(context, &now.host_state, domu)?;
+    unfinished::remove(context, &check.host_state, domu)?;
     if let Some(entry) = entry {
         let row = StatusRow {
-            open: now.facts.disks.clone(),
+            open: local.disks,
             ..entry.clone()
         };
         save(session, entry, Action::WriteStatus(row))?;
     }
-    let mut diary = autostart_files::diary_to_continue(system, context.console);
-    diary.version = 1;
-    let claim =
-        Claim::new(system, now.host_state, planned, plan.permit.clone()).promote(&mut diary);
-    drop(round);
-    let result = match claim {
-        Ok(claim) => claim.finish(&mut diary),
-        Err(ended) => ended,
-    };
-    let started = StartResult {
-        result,
-        left: diary.guarded_for(domu),
-    };
-    update_diary(context, args, planned, &now.facts.disks, &started);
-    Ok(started)
+    let claim = starter.claim(check);
+    Ok(starter.finish(wanted, claim))
 }
 
 pub(super) fn save(session: &Session<'_>, entry: &StatusRow, action: Action) -> CommandResult<()> {
@@ -92,20 +68,18 @@ pub(super) fn save(session: &Session<'_>, entry: &StatusRow, action: Action) -> 
 /// that is rebooting on another host would then run twice.
 fn wait_for_reboot(
     context: Context<'_>,
-    local: &LocalLook,
+    here: &DomuSnapshot,
     plan: &FailoverPlan,
 ) -> CommandResult<()> {
-    let may_be_shared = local
-        .facts
-        .disks
+    let mut unforced = here
+        .replicas
         .iter()
-        .filter(|name| !plan.by_force.contains(name))
-        .filter_map(|name| local.snapshot.replica(name))
-        .any(|seen| seen.configured.options.two_primaries);
+        .filter(|seen| !plan.by_force.contains(&seen.replica.resource));
+    let may_be_shared = unforced.any(|seen| seen.configured.options.two_primaries);
     // xend does not tell of a guest that is between two domains of a reboot.
-    let mut shared = local.snapshot.shared_replicas.iter();
-    let is_untold = local.snapshot.toolstack == Toolstack::Xm
-        && shared.any(|seen| seen.replica.peer_is_primary());
+    let mut shared = here.shared_replicas.iter();
+    let is_untold =
+        here.toolstack == Toolstack::Xm && shared.any(|seen| seen.replica.peer_is_primary());
     if !may_be_shared && !is_untold {
         return Ok(());
     }
@@ -115,30 +89,4 @@ fn wait_for_reboot(
         return Err(failed(msg!("Cancelled. No changes made.")));
     }
     Ok(())
-}
-
-/// Notes in the diary of `xen-drbd-auto` that the domU was started, so that the daemon no longer
-/// waits for it, and which of its disks need no more cleanup.
-fn update_diary(
-    context: Context<'_>,
-    args: &FailoverArgs,
-    planned: &PlannedStart,
-    disks: &[ResourceName],
-    started: &StartResult,
-) {
-    let (system, domu) = (context.system, &planned.domu);
-    let Ok(_round) = lock_round(context, &format!("xen-migrate failover {domu}")) else {
-        return;
-    };
-    let mut diary = autostart_files::diary(system, context.console);
-    for name in disks.iter().filter(|name| !started.left.contains(name)) {
-        diary.release(name);
-    }
-    // The diary has only configs from the folder of `xen-drbd-auto`.
-    if let (LookResult::Started(_), Some(file)) = (&started.result, planned.file()) {
-        let forced = LookResult::Forced(msg!("failover: {}", args.reason));
-        let now = Moment::from(system.now());
-        diary.note(file, Some(domu.as_str()), now, forced);
-    }
-    let _ = autostart_files::save(system, &diary);
 }

@@ -3,33 +3,13 @@
 //! leaves a suspended copy, whose memory is older than the disks if the domU has run on the target.
 
 use crate::core::exit::{CommandResult, failed};
-use crate::core::fleet::is_left_over;
 use crate::core::names::DomuName;
-use crate::core::snapshot::copy_name;
-use crate::core::xen::Domain;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
+use crate::host::start_facts::left_over;
 use crate::msg;
 use crate::system::To;
-
-/// The copy left over from the migration in the state file, if it is the only copy here.
-fn copy<'a>(host_state: &'a HostState, domu: &DomuName) -> Option<&'a Domain> {
-    let row = host_state.status_file.row(domu)?;
-    let domains = host_state.domains.iter();
-    let mut copies = domains.filter(|domain| copy_name(domu, &domain.name).is_some());
-    let only = copies.next().filter(|_| copies.next().is_none())?;
-    is_left_over(only, row).then_some(only)
-}
-
-/// The state of this host without the copy.
-pub(super) fn as_if_removed(host_state: &HostState, domu: &DomuName) -> HostState {
-    let mut without = host_state.clone();
-    if let Some(copy) = copy(host_state, domu) {
-        without.domains.retain(|domain| domain.id != copy.id);
-    }
-    without
-}
 
 /// Ends the receiver first, so that it cannot start the copy. Call this only after all checks that
 /// the other host is dead.
@@ -43,7 +23,7 @@ pub(super) fn remove(
     if row.is_some_and(|row| row.state.comes()) {
         actions::end_receiving(system, domu).map_err(failed)?;
     }
-    let Some(copy) = copy(host_state, domu) else {
+    let Some(copy) = left_over(host_state, domu) else {
         return Ok(());
     };
     actions::destroy(system, host_state.toolstack, copy.id, &copy.name).map_err(failed)?;

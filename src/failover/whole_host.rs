@@ -19,11 +19,11 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join, unique};
 use crate::core::standby::selection::SkipReason;
 use crate::failover::overlooked;
+use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, KnownNames, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
 use crate::host::observe::inspect::HostState;
-use crate::host::observe::inventory;
 use crate::host::store::config_copies;
 use crate::host::store::parsed_configs::{self, ConfigCache};
 use crate::migration::recover;
@@ -256,7 +256,7 @@ pub(super) fn declare_for_running(
     args: &FailoverArgs,
     domu: &DomuName,
 ) -> CommandResult<()> {
-    let here = Fleet::local(inventory::survey(context, &Scope::default(), None)?);
+    let here = Fleet::local(own_inventory::look(context, &Scope::default(), None)?);
     for dead in here.domu(domu).here().absent_and_not_dead() {
         let Ok(fleet) = ask_about(context, slice::from_ref(&dead)) else {
             continue;
@@ -350,7 +350,8 @@ fn ask_from(
     host_state: HostState,
     dead: &[HostName],
 ) -> CommandResult<Fleet> {
-    let here = inventory::survey_of(context, host_state, &Scope::default(), None)?;
+    let mut here = own_inventory::of(context, host_state.clone(), &Scope::default(), None)?;
+    own_inventory::add_failover_refusals(context.system, &host_state, &mut here);
     let request = FleetRequest::about(&here, &[], WithoutKey::CallAnyway);
     let mut fleet = fleet::ask(context.system, here, &request, dead);
     if let Some(host) = dead.first() {
@@ -430,7 +431,9 @@ fn tell_skipped(context: Context<'_>, args: &FailoverArgs, us: &HostName, orphan
         let host = start_on.as_ref().unwrap_or(us);
         let text = msg!("{} is not started: {}", domu, reason.in_words());
         let mut advice = Vec::new();
-        if !matches!(reason, SkipReason::OtherDisks(_)) {
+        if let SkipReason::Refused(evidence) = reason {
+            advice.clone_from(&evidence.advice);
+        } else if !matches!(reason, SkipReason::OtherDisks(_)) {
             advice.push(failover_of(args, domu, msg!("it should run")));
         } else if host == us && config_copies::has_offer(context.system, domu) {
             advice.push(OwnCommand::ReplaceConfig(domu).fix());

@@ -1,26 +1,23 @@
 //! Asks other hosts for their inventories, and then the hosts that their answers name.
-//!
-//! The hosts of one round are asked in parallel, so those that are down cost one time limit
-//! together. A request that a busy sshd turns away is repeated.
 
 use super::local;
 use crate::core::advice::Advice;
 use crate::core::dead_host::DeadHost;
 use crate::core::fleet::{
-    Fleet, HostAnswer, NoAnswer, NoAnswerKind, Testimony, find_mistyped, hosts_to_follow,
+    Fleet, HostAnswer, NoAnswer, NoAnswerKind, find_mistyped, hosts_to_follow,
 };
-use crate::core::inventory::{Inventory, Reachability, Scope};
+use crate::core::inventory::{Inventory, Scope};
 use crate::core::names::{DomuName, HostName, add_host};
 use crate::core::snapshot::DomuSnapshot;
+use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, LookError};
-use crate::host::observe::inventory::{self, AT_ONCE};
-use crate::host::observe::reachability::pass_on_sign_of_life;
+use crate::host::peers::{self, Peers, signs_of_life};
 use crate::host::store::{dead_hosts, domu_notes};
 use crate::msg;
 use crate::peer::other_addresses::Knocks;
-use crate::peer::ssh::{self, Trouble};
-use crate::peer::{PeerError, PeerFault, RemoteHost, printable, retry};
+use crate::peer::ssh::Trouble;
+use crate::peer::{PeerError, PeerFault, printable};
 use crate::system::System;
 
 /// Answers can name any number of hosts. No more than these are added to the first ones.
@@ -94,7 +91,7 @@ pub(crate) fn ask_closely(
         domus: vec![(snapshot.domu.clone(), resources)],
         health: false,
     };
-    let mut here = inventory::survey_of(context, host_state.clone(), &scope, None)?;
+    let mut here = own_inventory::of(context, host_state.clone(), &scope, None)?;
     here.ends = vec![snapshot.clone()];
     // With this, every release sends a snapshot, also of a domU that has no problem.
     scope.health = true;
@@ -166,10 +163,12 @@ fn note_old_data(system: &dyn System, fleet: &Fleet) {
 fn note_signs_of_life(system: &dyn System, fleet: &mut Fleet) {
     for DeadHost { host, .. } in dead_hosts::read(system) {
         if has_responded(fleet, &host) {
-            dead_hosts::note_alive(system, &host, "it responds");
-            fleet.here.dead_hosts.retain(|dead| dead.host != host);
+            signs_of_life::note(system, &host, "it responds");
         }
     }
+    let mut still_dead = fleet.here.dead_hosts.clone();
+    still_dead.retain(|dead| !has_responded(fleet, &dead.host));
+    fleet.here.dead_hosts = still_dead;
     let mut alive = Vec::new();
     for there in fleet.others.iter().flat_map(|other| &other.answer) {
         let called_dead = there.dead_hosts.iter().map(|dead| &dead.host);
@@ -179,7 +178,7 @@ fn note_signs_of_life(system: &dyn System, fleet: &mut Fleet) {
         if let Ok(there) = &mut other.answer {
             there.dead_hosts.retain(|dead| {
                 !alive.contains(&dead.host)
-                    || !pass_on_sign_of_life(system, &fleet.here.host, &other.host, &dead.host)
+                    || !signs_of_life::pass_on(system, &fleet.here.host, &other.host, &dead.host)
             });
         }
     }
@@ -202,13 +201,20 @@ pub(crate) fn follow(
 ) -> Vec<HostAnswer> {
     let us = &here.host;
     hosts.retain(|host| !host.same_host(us));
-    if request.without_key == WithoutKey::AskNobody && !ssh::has_key(system, us) {
+    let mut peers = Peers::new(system, us);
+    if request.without_key == WithoutKey::AskNobody && !peers.has_key() {
         return hosts.iter().map(no_key).collect();
     }
     let limit = hosts.len() + MOST_FOLLOWED;
     let mut answers: Vec<HostAnswer> = Vec::new();
     while answers.len() < hosts.len() {
-        let round = ask_round(system, here, &hosts[answers.len()..], &request.scopes);
+        let round = ask_round(
+            system,
+            &mut peers,
+            here,
+            &hosts[answers.len()..],
+            &request.scopes,
+        );
         answers.extend(round);
         let inventories: Vec<&Inventory> = answers.iter().flat_map(|it| &it.answer).collect();
         for host in inventories.iter().flat_map(|inventory| next(inventory)) {
@@ -225,32 +231,17 @@ pub(crate) fn follow(
 
 fn ask_round(
     system: &dyn System,
+    peers: &mut Peers,
     here: &Inventory,
     hosts: &[HostName],
     scopes: &[Scope],
 ) -> Vec<HostAnswer> {
-    let peers: Vec<RemoteHost<'_>> = hosts
-        .iter()
-        .map(|host| RemoteHost::new(system, &here.host, host))
-        .collect();
-    let calls: Vec<_> = peers
-        .iter()
-        .flat_map(|peer| scopes.iter().map(|scope| peer.survey_call(scope)))
-        .collect();
     let knocks = knock(system, here, hosts);
-    let mut outputs = retry::run_all(system, &calls, AT_ONCE).into_iter();
+    let inventories = peers.inventories(system, hosts, scopes);
     let mut answers = Vec::new();
-    for (peer, knocks) in peers.iter().zip(knocks) {
-        let parts = outputs
-            .by_ref()
-            .take(scopes.len())
-            .map(|output| peer.surveyed(output));
-        if let Some(answer) = parts.reduce(|all, more| Ok(all?.joined_with(more?))) {
-            answers.push(HostAnswer {
-                host: peer.host.clone(),
-                answer: answer.map_err(|error| after_knocks(system, no_answer(error), knocks)),
-            });
-        }
+    for ((host, answer), knocks) in inventories.into_iter().zip(knocks) {
+        let answer = answer.map_err(|error| after_knocks(system, no_answer(error), knocks));
+        answers.push(HostAnswer { host, answer });
     }
     answers
 }
@@ -287,32 +278,8 @@ pub(crate) fn ask_witnesses(system: &dyn System, fleet: &mut Fleet, silent: &[Ho
     if silent.is_empty() {
         return;
     }
-    let witnesses: Vec<RemoteHost<'_>> = fleet
-        .witnesses()
-        .into_iter()
-        .map(|host| RemoteHost::new(system, &fleet.here.host, host))
-        .collect();
-    let calls: Vec<_> = witnesses.iter().map(|it| it.hear_call(silent)).collect();
-    for (witness, output) in witnesses
-        .iter()
-        .zip(retry::run_all(system, &calls, AT_ONCE))
-    {
-        let heard = witness.heard(output);
-        for host in silent {
-            let reachability = match &heard {
-                Ok(heard) => match heard.iter().find(|(about, _)| about.same_host(host)) {
-                    Some((_, reachability)) => reachability.clone(),
-                    None => Reachability::Unknown(format!("{} does not say", witness.host)),
-                },
-                Err(error) => Reachability::Unknown(printable(&error.reason())),
-            };
-            fleet.testimony.push(Testimony {
-                witness: witness.host.clone(),
-                host: host.clone(),
-                reachability,
-            });
-        }
-    }
+    let testimony = peers::ask_witnesses(system, &fleet.here.host, &fleet.witnesses(), silent);
+    fleet.testimony.extend(testimony);
     note_signs_of_life(system, fleet);
 }
 

@@ -5,7 +5,8 @@ use crate::core::inventory::{HostProblem, domu_of};
 use crate::core::names::DomuName;
 use crate::host::observe::config_search::is_named_after;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::{autostart_files, domu_notes};
+use crate::host::placement;
+use crate::host::store::autostart_files;
 use crate::msg;
 use crate::system::System;
 use std::collections::HashSet;
@@ -48,7 +49,7 @@ pub(super) fn unusable_configs(
     }
     let mut accounted_for = shown.to_vec();
     accounted_for.extend(host_state.domains.iter().filter_map(|it| domu_of(&it.name)));
-    let marks = domu_notes::marks(system).into_iter();
+    let marks = placement::marks(system).into_iter();
     accounted_for.extend(marks.filter(|(_, mark)| mark.off).map(|(domu, _)| domu));
     let mut in_order = HashSet::new();
     for config in host_state.all_configs(system) {

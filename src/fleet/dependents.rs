@@ -4,9 +4,9 @@ use super::ask::{FleetRequest, WithoutKey, ask};
 use crate::core::fleet::{DependencyFacts, Dependent};
 use crate::core::inventory::Scope;
 use crate::core::names::{HostName, ResourceName};
+use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, LookError};
-use crate::host::observe::inventory;
 
 /// Mostly DRBD here shows that there is none, and then no host is asked. `planned`: see
 /// [`DependencyFacts`].
@@ -24,7 +24,7 @@ pub(crate) fn dependents(
     if facts.dependents().is_empty() && !facts.may_have_stranded() {
         return Ok(Vec::new());
     }
-    let here = inventory::survey_of(context, host_state.clone(), &Scope::default(), None)?;
+    let here = own_inventory::of(context, host_state.clone(), &Scope::default(), None)?;
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let fleet = ask(context.system, here, &request, &facts.tiebreakers());
     let facts = DependencyFacts {

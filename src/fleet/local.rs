@@ -13,10 +13,10 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
 use crate::core::storage::shared::SharedSplit;
 use crate::core::storage::why_left_out;
+use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::{self, HostState, LookError, Purpose};
-use crate::host::observe::inventory;
 use crate::host::store::domu_lists;
 use crate::msg;
 use crate::system::{SleepEnd, System};
@@ -69,7 +69,7 @@ impl LocalStatus {
         names: Vec<DomuName>,
         scope: &Scope,
     ) -> Result<LocalStatus, LookError> {
-        let mut inventory = inventory::survey_of(context, host_state.clone(), scope, None)?;
+        let mut inventory = own_inventory::of(context, host_state.clone(), scope, None)?;
         if host_state.has_shared_guests(context.system) {
             inventory.disk_users = host_state.disk_users(context.system).to_vec();
         }
@@ -246,7 +246,7 @@ pub(crate) fn survey(
 ) -> Result<Inventory, LookError> {
     // Older peers want the block devices of the domUs that `check` asks about.
     if scope.health {
-        return inventory::survey(context, scope, asker);
+        return own_inventory::look(context, scope, asker);
     }
     let mut status = at_rest(context, |host_state| {
         let host_state = host_state.for_many(context.system);
@@ -262,6 +262,7 @@ pub(crate) fn survey(
         Vec::new()
     };
     let mut inventory = status.fleet.here;
+    own_inventory::add_failover_refusals(context.system, &status.host_state, &mut inventory);
     inventory.replicas.retain(Replica::is_up);
     let of_ends = ends.iter_mut().flat_map(generations::replicas_of);
     let replicas = inventory.replicas.iter_mut().chain(of_ends);

@@ -4,6 +4,7 @@ mod ask;
 mod boot_domus;
 mod dependents;
 mod local;
+pub(crate) mod own_inventory;
 pub(crate) mod survivors;
 mod table_faults;
 mod unknown_names;

@@ -11,15 +11,15 @@ use crate::core::start::hotplug::{self, Attach, AttachFacts, Mode, Occasion};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
+use crate::host::disk_doubts;
 use crate::host::observe::hostname;
+use crate::host::peers::Peers;
+use crate::host::start_facts;
 use crate::host::store::{autostart_files, status_file};
 use crate::hotplug::caller::{self, XlProcess};
 use crate::hotplug::resource::LockedResource;
 use crate::hotplug::{promote, reservation};
 use crate::msg;
-use crate::start::dead_hosts::find_alive;
-use crate::start::doubts;
-use crate::start::facts;
 use crate::system::System;
 use crate::xen;
 use crate::xen::store::{self, Backend, ListedBackend};
@@ -57,7 +57,9 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
     // Before the wait, so that the two overlap: the other volumes wait for the lock of this resource.
     if relies_on_word {
         let hosts = unique(dead.iter().map(|peer| peer.host.clone()));
-        if let [host, ..] = &find_alive(system, &hostname::host(system)?, &hosts, &[])[..] {
+        let mut peers = Peers::new(system, &hostname::host(system)?);
+        peers.probe(system, &hosts, &[]);
+        if let Some(host) = hosts.iter().find(|host| peers.has_responded(host)) {
             let mut what = msg!("{} was called dead, and responds", host);
             let see = Advice::See("xen-migrate status --fleet".to_string());
             what += advice::lines(&[see]);
@@ -136,7 +138,7 @@ impl<'a> NewDisk<'a> {
             Err(why) => (None, vec![why.after_a_change()]),
         };
         let occasion = self.occasion(&domu, row.as_ref())?;
-        let mut busy = facts::worker(system, &domu);
+        let mut busy = start_facts::worker(system, &domu);
         // xend's source does not wait for the target, and may have demoted its disk already.
         if self.backend.by_xend && row.as_ref().is_some_and(|row| row.state.comes()) {
             (row, busy) = (None, None);
@@ -144,7 +146,7 @@ impl<'a> NewDisk<'a> {
         let diary = autostart_files::try_diary(system);
         let (replica, file) = (&self.resource.replica, &self.resource.file);
         let old_data = match occasion {
-            Occasion::Start => doubts::old_data_of(system, &domu, replica, file, &[]),
+            Occasion::Start => disk_doubts::old_data_of(system, &domu, replica, file, &[]),
             _ => None,
         };
         Ok(hotplug::attach(&AttachFacts {

@@ -9,10 +9,10 @@ use crate::core::start::hotplug::has_primary_peer;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::{hostname, inspect};
+use crate::host::start_facts;
 use crate::host::store::status_file;
 use crate::hotplug::reservation::{self, ReservedFor};
 use crate::hotplug::resource::LockedResource;
-use crate::start::facts;
 use crate::system::{Flow, SleepEnd, System};
 use crate::xen::store;
 use std::time::Duration;
@@ -87,7 +87,7 @@ fn after_migration(
         return Ok(Flow::Stop);
     }
     // `xl migrate` keeps the domU's lock until it ends.
-    if facts::worker(system, domu).is_some() {
+    if start_facts::worker(system, domu).is_some() {
         return Ok(Flow::On);
     }
     let host_state = inspect::host_state(system, context.toolstack)?;

@@ -7,8 +7,8 @@ use crate::core::message::Message;
 use crate::core::names::ResourceName;
 use crate::core::start::hotplug::Mode;
 use crate::core::status_file::Moment;
+use crate::host::act::hotplug_tasks;
 use crate::host::context::Context;
-use crate::host::observe::hotplug_script;
 use crate::hotplug::caller::{self, XlProcess};
 use crate::hotplug::resource::LockedResource;
 use crate::msg;
@@ -103,7 +103,7 @@ pub(super) fn make(
     all.push(new);
     write(resource, &all)?;
     let task = ["release".to_string(), resource.name().to_string()];
-    Ok(hotplug_script::spawn_task(context, task)?)
+    Ok(hotplug_tasks::spawn(context, task)?)
 }
 
 /// Ends the reservation of the calling toolstack. If that fails, the guest can run all the same.

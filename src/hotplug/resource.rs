@@ -8,6 +8,7 @@ use crate::core::names::{DomuName, ResourceName};
 use crate::drbd::{self, DrbdCommandError, Why};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, DrbdState};
+use crate::host::peers::signs_of_life;
 use crate::host::store::arrival;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::{autostart_files, domu_lock};
@@ -129,7 +130,7 @@ impl<'a> LockedResource<'a> {
 
     /// The resource's peers that an operator has called dead.
     pub(super) fn dead_peers(&self) -> Vec<DeadPeer> {
-        let said = self.drbd.called_dead(self.system);
+        let said = signs_of_life::note_from_drbd(self.system, &self.drbd);
         self.drbd.dead_peers(self.system, &said, &[self.name()])
     }
 

@@ -224,7 +224,7 @@ pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<()
         autostart_files::forget_if(system, domu, Diary::knows);
         return domu_notes::remove(system, domu);
     }
-    domu_notes::update(system, domu, |notes| *notes = notes_to_keep(here))
+    domu_notes::keep_only(system, domu, notes_to_keep(here))
 }
 
 fn tell_own_files(context: Context<'_>, host: &DomuSnapshot) {

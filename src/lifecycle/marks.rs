@@ -1,90 +1,68 @@
-//! Tells the other hosts of a `stop` or a `start`.
+//! Says which hosts have not heard of a `stop` or a `start`, and tells them later.
 
 use crate::cli::common::Verbosity;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::fleet::{Domu, DomuOnHost, Fleet};
-use crate::core::lifecycle::notes::StopMark;
-use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
-use crate::core::status_file::Moment;
+use crate::core::placement::events::{PlacementEvent, changes};
 use crate::host::context::Context;
-use crate::host::store::{domu_notes, history};
-use crate::lifecycle::peer;
+use crate::host::placement::{self, SaveError, Unsaved};
 use crate::migration::verbosity::Chosen;
-use crate::peer::{PeerError, PeerFault};
+use crate::peer::PeerFault;
 use crate::system::To;
 use crate::{fleet, msg};
 
-/// A mark that replaces those of all hosts.
-pub(super) fn new(context: Context<'_>, domu: &Domu<'_>, off: bool) -> StopMark {
-    let by = history::who(context).unwrap_or_else(|| domu.here().host.to_string());
-    let now = Moment::from(context.system.now());
-    StopMark::after(domu.mark(), off, now, &by, context.reason)
+/// The command whose mark the other hosts should have.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum MarkOf {
+    Stop,
+    Start,
 }
 
-pub(super) fn send(
+/// Warns of each host that has not got the mark: it did not answer, has not saved it, or knows no marks.
+pub(super) fn warn_of_untold(
     context: Context<'_>,
-    fleet: &Fleet,
-    host: &HostName,
-    domu: &DomuName,
-    mark: &StopMark,
-) -> Result<(), PeerError> {
-    peer(context, fleet, host).lifecycle(domu, &LifecycleRequest::Mark(mark.clone()))
-}
-
-/// Sends the mark to every host that needs it. Returns a warning for each that was not told.
-pub(super) fn tell_all(
-    context: Context<'_>,
-    fleet: &Fleet,
     domu: &Domu<'_>,
-    mark: &StopMark,
-) -> Vec<Note> {
-    let again = if mark.off {
-        OwnCommand::Stop(&domu.name)
-    } else {
-        OwnCommand::StartStopped(&domu.name)
+    verb: MarkOf,
+    unsaved: &[Unsaved],
+) {
+    let again = match verb {
+        MarkOf::Stop => OwnCommand::Stop(&domu.name),
+        MarkOf::Start => OwnCommand::StartStopped(&domu.name),
     };
     let later = |host: &HostName| again.when(msg!("{} is reachable again", host));
     let mut warnings = Vec::new();
     for (host, no_answer) in domu.missing_hosts() {
-        warnings.push(not_told(host, mark, no_answer.about(host), later(host)));
+        warnings.push(not_told(host, verb, no_answer.about(host), later(host)));
     }
     for on in &domu.hosts[1..] {
-        let host = on.host;
-        if !on.release.has(Ability::Lifecycle) {
-            warnings.extend(older_version(on).filter(|_| mark.off));
-        } else if (on.has_any_part() || on.mark.is_some())
-            && mark.replaces(on.mark)
-            && let Err(error) = send(context, fleet, host, &domu.name, mark)
-        {
-            let advice = match error.fault {
-                PeerFault::Refused => again.fix().on(host),
-                _ => later(host),
-            };
-            warnings.push(not_told(host, mark, error.message(), advice));
+        if verb == MarkOf::Stop && !on.release.has(Ability::Lifecycle) {
+            warnings.extend(older_version(on));
         }
     }
-    warnings
-}
-
-pub(super) fn warn(context: Context<'_>, warnings: &[Note]) {
+    for Unsaved { host, error, .. } in unsaved {
+        let advice = match error {
+            SaveError::OnPeer(error) if error.fault == PeerFault::Refused => again.fix().on(host),
+            _ => later(host),
+        };
+        warnings.push(not_told(host, verb, error.message(), advice));
+    }
     for Note { what, advice } in warnings {
-        context.console.advise(To::Warning, what, advice, 2);
+        context.console.advise(To::Warning, &what, &advice, 2);
     }
 }
 
-fn not_told(host: &HostName, mark: &StopMark, why: Message, advice: Advice) -> Note {
-    let what = if mark.off {
-        msg!("Warning: {} was not told, and may start it: {}", host, why)
-    } else {
-        msg!(
+fn not_told(host: &HostName, verb: MarkOf, why: Message, advice: Advice) -> Note {
+    let what = match verb {
+        MarkOf::Stop => msg!("Warning: {} was not told, and may start it: {}", host, why),
+        MarkOf::Start => msg!(
             "Warning: {} was not told, and may keep it off: {}",
             host,
             why
-        )
+        ),
     };
     Note::new(what, [advice])
 }
@@ -103,7 +81,7 @@ fn older_version(on: &DomuOnHost<'_>) -> Option<Note> {
 /// Tells the hosts that were down at a `stop` or `start` that this host knows of. `only`: of this
 /// domU alone.
 pub(crate) fn repeat(context: Context<'_>, only: Option<&DomuName>, verbosity: Verbosity) {
-    let mut marks = domu_notes::marks(context.system).into_keys();
+    let mut marks = placement::marks(context.system).into_keys();
     if marks.any(|domu| only.is_none_or(|only| *only == domu))
         && !context.stopping()
         && let Ok(fleet) = fleet::ask_all(context, &Vec::from_iter(only.cloned()))
@@ -125,16 +103,15 @@ pub(crate) fn repeat(context: Context<'_>, only: Option<&DomuName>, verbosity: V
 /// Like `repeat`, with hosts that were asked already.
 pub(crate) fn repeat_in(context: Context<'_>, fleet: &Fleet) {
     for domu in fleet.named(fleet.here.marks.keys()) {
-        let is_newest = domu.here().mark == domu.mark();
-        let Some(mark) = domu.mark().filter(|_| is_newest && !domu.is_busy()) else {
-            continue;
-        };
-        let name = &domu.name;
-        for on in domu.misinformed() {
-            match send(context, fleet, on.host, name, mark) {
-                Ok(()) if mark.off => context.out(msg!("{} now keeps {} off.", on.host, name)),
-                Ok(()) => context.out(msg!("{} no longer keeps {} off.", on.host, name)),
-                Err(error) => context.warn(msg!("Warning: {}", error.message())),
+        let change = changes(&domu, PlacementEvent::Compared);
+        let unsaved = placement::save(context.system, &change).unwrap_or_else(|first| vec![*first]);
+        for host in change.writes.iter().map(|write| &write.host) {
+            if let Some(failed) = unsaved.iter().find(|it| it.host == *host) {
+                context.warn(msg!("Warning: {}", failed.error.message()));
+            } else if domu.is_kept_off() {
+                context.out(msg!("{} now keeps {} off.", host, domu.name));
+            } else {
+                context.out(msg!("{} no longer keeps {} off.", host, domu.name));
             }
         }
     }

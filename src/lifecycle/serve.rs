@@ -2,14 +2,15 @@
 
 use crate::core::exit::{Exit, Failure};
 use crate::core::history::Operation;
-use crate::core::lifecycle::notes::StopMark;
 use crate::core::lifecycle::permission::permit;
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
+use crate::core::placement::events::{PlacementEvent, PlacementWrite};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
+use crate::host::placement;
 use crate::host::store::history::Recording;
 use crate::host::store::{config_copies, domu_notes};
 use crate::lifecycle::{LockedDomu, forget, look};
@@ -29,14 +30,15 @@ pub(crate) fn answer(
         let here = look(context, domu).map_err(text)?;
         if could_start(&here) {
             permit(request, &here, peer)?;
-            save_mark(context, here, mark)
+            placement::record_here(context.system, &here, PlacementEvent::Told(mark))
         } else {
             Ok(())
         }
     } else if let LifecycleRequest::TakeOver(takeover) = request {
         // Without the lock, too: a `reverse` or a `recover` here holds it while the source cleans up.
         permit(request, &look(context, domu).map_err(text)?, peer)?;
-        domu_notes::take_over(context.system, domu, takeover)
+        let write = PlacementWrite::TakeOver(takeover.clone());
+        placement::save_here(context.system, domu, &write)
     } else {
         let locked = match request {
             // The guest is down by now. A live migration does not ask for Pacemaker here either.
@@ -61,13 +63,6 @@ fn could_start(here: &DomuSnapshot) -> bool {
         || !here.copies.is_empty()
 }
 
-fn save_mark(context: Context<'_>, mut here: DomuSnapshot, mark: &StopMark) -> Result<(), Message> {
-    let system = context.system;
-    domu_notes::save_mark(system, &here.domu, mark)?;
-    here.notes = Some(domu_notes::read(system, &here.domu)?);
-    domu_notes::end_visit(system, &here)
-}
-
 fn act(
     context: Context<'_>,
     locked: &LockedDomu,
@@ -85,7 +80,9 @@ fn act(
         done
     };
     match request {
-        LifecycleRequest::Mark(mark) => save_mark(context, here.clone(), mark),
+        LifecycleRequest::Mark(mark) => {
+            placement::record_here(system, here, PlacementEvent::Told(mark))
+        }
         LifecycleRequest::Stop(timeout) => {
             let recording = recording(Operation::Stop).source(&here.host);
             recorded(
@@ -97,10 +94,12 @@ fn act(
             recording(Operation::Forget),
             forget::forget_here(system, here),
         ),
-        LifecycleRequest::TakeOver(takeover) => domu_notes::take_over(system, &here.domu, takeover),
+        LifecycleRequest::TakeOver(takeover) => {
+            let write = PlacementWrite::TakeOver(takeover.clone());
+            placement::save_here(system, &here.domu, &write)
+        }
         LifecycleRequest::EndTakeOver => {
-            domu_notes::end_takeover(system, &here.domu);
-            Ok(())
+            placement::save_here(system, &here.domu, &PlacementWrite::EndTakeover)
         }
         LifecycleRequest::AcceptOldData => domu_notes::accept_old_data(system, &here.domu),
         LifecycleRequest::HideConfig => config_copies::hide(system, &here.domu),

@@ -2,19 +2,18 @@
 //! a `stop`.
 
 use crate::cli::lifecycle::StartArgs;
-use crate::core::action::Action;
 use crate::core::contact::Ability;
-use crate::core::exit::{CommandResult, Exit, failed};
-use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location};
+use crate::core::exit::{CommandResult, Exit};
+use crate::core::fleet::{Domu, Fleet};
 use crate::core::names::DomuName;
+use crate::core::placement::events::{PlacementEvent, changes};
 use crate::core::start::StartCause;
-use crate::core::status_file::MigrationState;
 use crate::host::context::Context;
-use crate::host::store::{domu_notes, status_file};
-use crate::lifecycle::{LockedDomu, marks, peer};
+use crate::host::placement;
+use crate::lifecycle::LockedDomu;
+use crate::lifecycle::marks::{self, MarkOf};
 use crate::migration::verbosity;
 use crate::standby;
-use crate::start::peers::Peers;
 use crate::start::single;
 use crate::{fleet, msg};
 
@@ -38,28 +37,23 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     if let Some(on) = runner.filter(|on| on.is_rebooting() || domu.here().copies.is_empty()) {
         context.out(msg!("{} is already running on {}.", name, on.host));
     } else {
-        end_visit(context, &fleet, &domu)?;
+        let change = changes(&domu, PlacementEvent::Starting);
+        for unsaved in placement::save(context.system, &change)? {
+            context.warn(msg!("Warning: {}", unsaved.error.message()));
+        }
         // The start takes the lock itself, and decides again under it.
         drop(locked);
-        let answering = domu.hosts[1..].iter().map(|on| on.host.clone());
-        let peers = Peers::after_answers_of(answering.collect());
-        single::start_with(context, name, StartCause::Operator, false, peers)?;
+        let answering: Vec<_> = domu.hosts[1..].iter().map(|on| on.host.clone()).collect();
+        single::start_with(context, name, StartCause::Operator, false, &answering)?;
     }
 
     // The mark is changed last: a start that was refused leaves the domU off.
     send_config(context, &fleet, &domu);
-    // A host that could not be asked, or cannot read its mark, may know of a later `stop`.
-    let is_certain =
-        domu.missing_hosts().is_empty() && domu.hosts.iter().all(|on| on.damaged_mark.is_none());
-    let mark = match domu.mark() {
-        Some(mark) if !mark.off && is_certain => mark.clone(),
-        None if is_certain => return Ok(Exit::Done),
-        _ => marks::new(context, &domu, false),
-    };
-    domu_notes::save_mark(context.system, name, &mark).map_err(failed)?;
-    let warnings = marks::tell_all(context, &fleet, &domu, &mark);
+    let order = placement::order(context, domu.here().host);
+    let change = changes(&domu, PlacementEvent::Started(&order));
+    let unsaved = placement::save(context.system, &change)?;
     if domu.mark().is_some() {
-        marks::warn(context, &warnings);
+        marks::warn_of_untold(context, &domu, MarkOf::Start, &unsaved);
     }
     Ok(Exit::Done)
 }
@@ -83,36 +77,4 @@ fn send_config(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
             context.warn(msg!("Warning: {}", error.message()));
         }
     }
-}
-
-/// A domU that has ended while it was away is taken out of the state files. The start would otherwise
-/// leave it to its last host.
-fn end_visit(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) -> CommandResult<()> {
-    let here = domu.here();
-    let is_stopped = domu.location == Location::Stopped && here.shows_no_trace();
-    // While its home is dead, the host that has sent it stands in for that.
-    let mut rows = domu.hosts[1..].iter().filter_map(|on| on.row);
-    let was_forwarded = domu.is_taken_over()
-        && here.row_is(MigrationState::Passed)
-        && rows.all(|row| row.visits_from(here.host));
-    if !(here.is_home() || was_forwarded)
-        || !(is_stopped || domu.has_ended_on_last_host())
-        || domu.is_busy()
-        || domu.hosts.iter().any(DomuOnHost::in_flight)
-    {
-        return Ok(());
-    }
-    for on in &domu.hosts[1..] {
-        if on.row.is_some()
-            && !on.is_home()
-            && let Err(error) =
-                peer(context, fleet, on.host).act(&domu.name, &[Action::CancelIncoming])
-        {
-            context.warn(msg!("Warning: {}", error.message()));
-        }
-    }
-    if here.sent_to().is_some() {
-        status_file::update(context.system, |file| file.forget(&domu.name))?;
-    }
-    Ok(())
 }

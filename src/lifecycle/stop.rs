@@ -7,21 +7,22 @@ use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location};
+use crate::core::fleet::{Domu, DomuOnHost, Location};
 use crate::core::history::Operation;
-use crate::core::lifecycle::notes::StopMark;
 use crate::core::lifecycle::request::{DEFAULT_TIMEOUT, LifecycleRequest};
 use crate::core::message::Message;
 use crate::core::migration::by_hand::go_on;
 use crate::core::migration::unfinished;
 use crate::core::names::DomuName;
+use crate::core::placement::events::{PlacementEvent, changes};
 use crate::core::snapshot::CopyName;
 use crate::core::xen::ShutdownReason;
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
-use crate::host::store::domu_notes;
+use crate::host::placement;
 use crate::host::store::history::Recording;
-use crate::lifecycle::{LockedDomu, look, marks, peer, refuse_if_busy};
+use crate::lifecycle::marks::{self, MarkOf};
+use crate::lifecycle::{LockedDomu, look, peer, refuse_if_busy};
 use crate::migration::{self, session, verbosity};
 use crate::{fleet, msg};
 use std::time::Duration;
@@ -47,18 +48,17 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
     let runner = domu.runner().unwrap_or(domu.here());
     let remote = Some(runner.host).filter(|host| **host != fleet.here.host);
     let recording = Recording::begin(context, Operation::Stop, name).source(runner.host);
-    let mark = match domu.mark() {
-        Some(mark) if mark.off && context.reason.is_none() => mark.clone(),
-        _ => marks::new(context, &domu, true),
+    let order = placement::order(context, domu.here().host);
+    let change = changes(&domu, PlacementEvent::Stopped(&order));
+    let unsaved = match placement::save(context.system, &change) {
+        Ok(unsaved) => unsaved,
+        Err(refused) if Some(&refused.host) == remote => {
+            let there = OwnCommand::Stop(name).fix().on(runner.host);
+            return Err(Failure::from(refused).advise(there));
+        }
+        Err(unsaved) => return Err(unsaved.into()),
     };
-    if let Some(host) = remote {
-        // If the host that has the domU refuses, nothing has been changed yet.
-        let there = OwnCommand::Stop(name).fix().on(host);
-        marks::send(context, &fleet, host, name, &mark)
-            .map_err(|error| Failure::from(error).advise(there))?;
-    }
-    domu_notes::save_mark(context.system, name, &mark).map_err(failed)?;
-    marks::warn(context, &marks::tell_all(context, &fleet, &domu, &mark));
+    marks::warn_of_untold(context, &domu, MarkOf::Stop, &unsaved);
 
     if domu.runner().is_some() {
         context.warn(msg!("Shutting down {} on {} ...", name, runner.host));
@@ -72,7 +72,7 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
     if let Err(why) = ended {
         return recording.end_with(Err(not_stopped(&domu, runner, why)));
     }
-    end_visits(context, &fleet, &domu, &mark);
+    record_end(context, &domu);
     if domu.is_kept_off() && domu.runner().is_none() {
         context.out(msg!("{} is already stopped, and stays off.", name));
     } else {
@@ -212,21 +212,21 @@ fn not_stopped(domu: &Domu<'_>, runner: &DomuOnHost<'_>, why: Message) -> Failur
         .advise(OwnCommand::StartStopped(name).when(msg!("it should run")))
 }
 
-/// A domU that was away is at home from now on. A host ends its visit when it gets the mark again
-/// and sees that the domU runs nowhere. What fails here is made up for by `start`.
-fn end_visits(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>, mark: &StopMark) {
-    if domu.here().row.is_some()
-        && let Ok(now) = look(context, &domu.name)
-        && let Err(why) = domu_notes::end_visit(context.system, &now)
-    {
-        context.warn(msg!("Warning: {}", why));
+/// Saves that a domU that was away is at home from now on. What fails here is made up for by `start`.
+fn record_end(context: Context<'_>, before: &Domu<'_>) {
+    if before.row().is_none() {
+        return;
     }
-    for on in &domu.hosts[1..] {
-        if on.row.is_some()
-            && on.release.has(Ability::Lifecycle)
-            && let Err(error) = marks::send(context, fleet, on.host, &domu.name, mark)
-        {
-            context.step(error.message());
+    let Ok(here) = look(context, &before.name) else {
+        return;
+    };
+    let change = changes(&before.with_here(&here), PlacementEvent::Ended);
+    match placement::save(context.system, &change) {
+        Ok(on_peers) => {
+            for unsaved in on_peers {
+                context.step(unsaved.error.message());
+            }
         }
+        Err(unsaved) => context.warn(msg!("Warning: {}", unsaved.error.message())),
     }
 }

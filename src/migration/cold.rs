@@ -16,10 +16,12 @@ use crate::core::message::Message;
 use crate::core::migration::outcome::Outcome;
 use crate::core::migration::{Migration, Transfer, plan, precheck, thirds};
 use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::placement::events::PlacementEvent;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::host::act::shutdown::{OnSignal, end_guest, release_disks};
 use crate::host::context::Context;
+use crate::host::placement;
 use crate::host::store::history::Recording;
 use crate::host::store::shutdown_list;
 use crate::migration::session::Session;
@@ -27,7 +29,6 @@ use crate::migration::{checks, cold_steps, events, move_not_cancelled, send};
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
 use crate::standby;
-use crate::start::takeover;
 use crate::system::To;
 use std::time::Duration;
 
@@ -123,7 +124,11 @@ pub(super) fn fetch(
         )));
     }
     context.out(now_running(context, migration, source, began));
-    takeover::follow(context, &Domu::of_several(target, [source]), us, &[]);
+    let event = PlacementEvent::RunsOn {
+        host: us,
+        lost: &[],
+    };
+    placement::record(context, &Domu::of_several(target, [source]), event);
     // This host had forwarded the domU. Now it is a visitor here again.
     let passed = target
         .row

@@ -17,13 +17,11 @@ use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self};
-use crate::host::store::autostart_files::{self};
+use crate::host::start_facts::WantedStart;
 use crate::host::store::{domu_lock, shutdown_list, status_file};
 use crate::msg;
-use crate::start::claim::Claim;
-use crate::start::facts::WantedStart;
-use crate::start::lock::lock_round;
-use crate::start::peers::Peers;
+use crate::start::inquiry::StartInquiry;
+use crate::start::procedure::{StartResult, Starter};
 use crate::start::single;
 use crate::system::LockGuard;
 use std::time::Duration;
@@ -168,9 +166,8 @@ fn start(
     }
     let planned =
         single::find_config(context, &host_state, domu).map_err(|failure| failure.text)?;
-    let _round = lock_round(context, "xen-migrate --cold").map_err(|failure| failure.text)?;
-    let mut diary = autostart_files::diary_to_continue(system, context.console);
-    diary.version = 1;
+    let mut starter =
+        Starter::begin(context, "xen-migrate --cold").map_err(|failure| failure.text)?;
     let cause = if row.state == MigrationState::Leaving {
         StartCause::ColdRollback
     } else {
@@ -182,22 +179,24 @@ fn start(
         trust_quorum: false,
     };
     // So far the row has the resources that are held off. The gate reads the disks in use from it.
-    let peers = &mut Peers::holding_off(&host_state, &row.open);
+    let inquiry = &mut StartInquiry::new(system, &host_state).holding_off(&host_state, &row.open);
     let mut claiming = StatusRow {
         open: used.to_vec(),
         ..row.clone()
     };
     write_row(context, domu, Some(claiming.clone()))?;
-    let claim = Claim::decide(system, &host_state, wanted, &diary, peers);
-    let claim = claim.map_err(|ended| ended.evidence().to_message())?;
+    let check = starter.check(&host_state, wanted, inquiry)?;
+    let permit = check.permit.as_ref();
+    let permit = permit.map_err(|decision| decision.evidence().to_message())?;
     // The start changes options of DRBD for a moment, which `recover` has to know after a crash.
-    claiming.open = unique(used.iter().chain(claim.resources()).cloned());
+    let claimed = permit.proofs().iter().map(|(name, _)| name);
+    claiming.open = unique(used.iter().chain(claimed).cloned());
     write_row(context, domu, Some(claiming))?;
-    let result = match claim.promote(&mut diary) {
-        Ok(claim) => claim.finish(&mut diary),
-        Err(ended) => ended,
-    };
-    if let Err(why) = autostart_files::save(system, &diary) {
+    let claim = starter.claim(check);
+    let StartResult {
+        result, save_error, ..
+    } = starter.finish(wanted, claim);
+    if let Some(why) = save_error {
         system.log(&why.english());
     }
     match result {

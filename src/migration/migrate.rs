@@ -21,9 +21,9 @@ use crate::host::observe::inspect;
 use crate::host::observe::inspect::Purpose;
 use crate::host::observe::{conflicts, hostname};
 use crate::host::store::{domu_lock, status_file};
+use crate::migration::placement;
 use crate::migration::session;
 use crate::migration::session::{SeenHosts, Session};
-use crate::migration::takeover;
 use crate::migration::{checks, events, route, send};
 use crate::msg;
 use crate::system::{System, To};
@@ -41,7 +41,7 @@ pub(crate) fn run(
     tell_faults(context, &table, domu);
     let us = hostname::host(system)?;
     let status_file = status_file::read(system, &us)?;
-    let refuges = takeover::refuges(context, domu)?;
+    let refuges = placement::refuges(context, domu)?;
     // The same live `migrate` on both hosts must not send a domU there and back.
     let is_meant = table.entry(domu).is_some() || to.is_some() || how.cold || !refuges.is_empty();
     let route = Route::of(&us, table.entry(domu), status_file.row(domu), &refuges);

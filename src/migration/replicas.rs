@@ -14,7 +14,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::fleet::{self, FleetRequest, WithoutKey, survivors};
 use crate::host::context::Context;
 use crate::host::observe::inspect;
-use crate::host::observe::inventory;
+use crate::host::peers::Peers;
 use crate::migration::session::{self, Session};
 use crate::msg;
 use crate::system::{SleepEnd, System, To};
@@ -172,12 +172,7 @@ pub(super) fn look_at(
         return Vec::new();
     }
     let domus = [(here.domu.clone(), here.resources().cloned().collect())];
-    let requests: Vec<_> = hosts.iter().map(|host| (host, &domus[..])).collect();
-    inventory::looks(system, &here.host, &requests)
-        .into_iter()
-        .flat_map(Result::unwrap_or_default)
-        .filter(|there| there.host != here.host)
-        .collect()
+    Peers::new(system, &here.host).ask_all(system, hosts, &domus)
 }
 
 impl Resync {

@@ -15,17 +15,20 @@ use crate::core::migration::by_hand::go_on;
 use crate::core::migration::precheck::{self, Check};
 use crate::core::names::{DomuName, HostName, unique};
 use crate::core::pause::MaxPause;
+use crate::core::placement::events::PlacementWrite;
 use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::core::{migrate_options, migrate_tab};
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, Purpose};
-use crate::host::observe::{conflicts, details, hostname, inventory};
+use crate::host::observe::{conflicts, details, hostname};
+use crate::host::peers::Peers;
+use crate::host::placement;
 use crate::host::store::history::Recording;
 use crate::host::store::maintenance;
 use crate::host::store::shutdown_mark;
-use crate::host::store::{domu_notes, status_file};
+use crate::host::store::status_file;
 use crate::migration::fetch::{self, FetchRequest};
 use crate::migration::replicas;
 use crate::migration::retired;
@@ -117,7 +120,8 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
     shutdown_mark::clear_emptied(context.system);
     // A peer without a migration key could not tell of a `start` there.
     if let Some(mark) = there.mark().filter(|mark| !mark.off)
-        && let Err(why) = domu_notes::save_mark(context.system, domu, mark)
+        && let Err(why) =
+            placement::save_here(context.system, domu, &PlacementWrite::Mark(mark.clone()))
     {
         context.warn(msg!("Warning: {}", why));
     }
@@ -164,9 +168,8 @@ fn clear_trail(session: &mut Session<'_>, before: &DomuSnapshot, found: &Found<'
     };
     thirds.retain(|host| !host.same_host(&found.there.host) && !hosts.contains(host));
     let domus = [(domu.clone(), vec![])];
-    let requests: Vec<_> = thirds.iter().map(|host| (host, &domus[..])).collect();
-    let answers = inventory::looks(context.system, &before.host, &requests);
-    for there in answers.into_iter().flatten().flatten() {
+    let mut peers = Peers::new(context.system, &before.host);
+    for there in peers.ask_all(context.system, &thirds, &domus) {
         if there
             .row
             .is_some_and(|row| row.state == MigrationState::Passed)

@@ -19,8 +19,9 @@ use crate::core::status_file::{Moment, StatusRow};
 use crate::host::act::actions::{self, Cause};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, DrbdState, HostState, KnownHost, LookError, Purpose};
-use crate::host::store::{dead_hosts, domu_lock};
-use crate::migration::takeover;
+use crate::host::peers::signs_of_life;
+use crate::host::store::domu_lock;
+use crate::migration::placement;
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost, ssh};
 use crate::system::{Holder, HolderState, LockError, LockGuard, SleepEnd, System, To};
@@ -282,7 +283,7 @@ impl<'a> Session<'a> {
         self.peer_unreachable
             .set(there.as_ref().is_err_and(is_unreachable));
         if let Ok(there) = there {
-            dead_hosts::note_alive(self.context.system, &there.host, "it answers");
+            signs_of_life::note(self.context.system, &there.host, "it answers");
         }
     }
 
@@ -361,7 +362,7 @@ impl<'a> Session<'a> {
         let mut is_followed = false;
         let settled = self.look_and_act(migration, reported, &mut is_followed)?;
         if matches!(settled.0.ending, Outcome::Arrived(_)) && !is_followed {
-            takeover::after_unseen_arrival(self, migration);
+            placement::record_unseen_arrival(self, migration);
         }
         Ok(settled)
     }
@@ -404,7 +405,7 @@ impl<'a> Session<'a> {
             migration.now = Moment::from(system.now());
             let verdict = decide(&here, there.as_ref(), &migration, reported);
             if !*is_followed && let Some(Ok(there)) = &there {
-                *is_followed = takeover::follow(self, &verdict.ending, &here, there);
+                *is_followed = placement::record_outcome(self, &verdict.ending, &here, there);
             }
             let is_away = matches!(&there, Some(Err(error)) if error.may_pass());
             if is_away {

@@ -16,8 +16,8 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::wire::{WireAbilities, WireTotals};
 use crate::core::xen::Toolstack;
 use crate::drbd;
+use crate::host::act::hotplug_tasks;
 use crate::host::context::Context;
-use crate::host::observe::hotplug_script;
 use crate::host::store::{domu_lock, settings};
 use crate::migration::early_demotion::{self, EarlyDemotion};
 use crate::migration::handover;
@@ -125,7 +125,7 @@ pub(crate) fn run<'a>(
     call.beside = watch_for_suspend.map(Box::new);
     call.spared_after_beside = SUSPENDING;
 
-    hotplug_script::watch_migration(context, here);
+    hotplug_tasks::watch_migration(context, here);
     let mut monitor = TransferMonitor::new(context, here, to, progress);
     monitor.timeout = how.live_timeout();
     // xend goes on without `xm`.

@@ -67,25 +67,3 @@ impl Console for Chosen<'_> {
         }
     }
 }
-
-impl Context<'_> {
-    /// Prints a result.
-    pub(crate) fn out(&self, message: Message) {
-        self.console.tell(To::Out, &message);
-    }
-
-    /// Prints an error.
-    pub(crate) fn err(&self, message: Message) {
-        self.console.tell(To::Err, &message);
-    }
-
-    /// Prints a warning, which `-q` leaves out.
-    pub(crate) fn warn(&self, message: Message) {
-        self.console.tell(To::Warning, &message);
-    }
-
-    /// Prints a step, only with `-v`.
-    pub(crate) fn step(&self, message: Message) {
-        self.console.tell(To::Step, &message);
-    }
-}

@@ -8,12 +8,14 @@ use crate::core::lifecycle::permission::permit_config;
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
+use crate::core::placement::events::PlacementEvent;
 use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
 use crate::core::standby::list::LONGEST_LIST;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::inspect;
-use crate::host::store::{config_copies, domu_lists, domu_notes};
+use crate::host::placement;
+use crate::host::store::{config_copies, domu_lists};
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost};
 use crate::system::System;
@@ -135,9 +137,8 @@ pub(crate) fn sync(
     }
 
     if let Some(mark) = there.mark().filter(|mark| mark.replaces(here.mark())) {
-        domu_notes::save_mark(system, &domu, mark)?;
+        placement::record_here(system, here, PlacementEvent::Told(mark))?;
         here.notes.get_or_insert_default().mark = Some(mark.clone());
-        domu_notes::end_visit(system, here)?;
     } else if let Some(mark) = here.mark().filter(|mark| mark.replaces(there.mark()))
         && there.contact().has(Ability::Lifecycle)
     {

@@ -10,7 +10,7 @@ use crate::core::standby::list::{ConfigTexts, DomuList, ListedDomu, ListedEntry}
 use crate::core::storage::all_resources_of;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::{autostart_files, domu_lists, domu_notes};
+use crate::host::store::{autostart_files, domu_lists};
 use crate::system::System;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -47,7 +47,6 @@ pub(super) fn build(
             entry: entry(host_state, &domu),
             config: config_file(system, host_state, &domu, config, before, &mut texts),
             presence: presence(system, host_state, &domu),
-            mark: domu_notes::read(system, &domu).ok().and_then(|it| it.mark),
             has_other_home: others.values().any(|list| list.has_entry(&domu)),
             is_listed_elsewhere: others.values().any(|list| list.kept(&domu).is_some()),
         };

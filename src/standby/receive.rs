@@ -8,6 +8,7 @@ use crate::core::lifecycle::permission::{permit, permit_config};
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::placement::events::PlacementEvent;
 use crate::core::protocol;
 use crate::core::standby::accept::{Accepted, accept};
 use crate::core::standby::list::{
@@ -18,6 +19,7 @@ use crate::core::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::{self, HostState};
+use crate::host::placement;
 use crate::host::store::parsed_configs::{self, ConfigCache};
 use crate::host::store::{config_copies, domu_lists, domu_notes};
 use crate::msg;
@@ -165,12 +167,19 @@ impl Standby<'_> {
             })
         };
         if listed.entry.is_some()
-            && domu_notes::takeover(system, domu).is_some()
+            && placement::has_takeover(system, domu)
             && !host_state.has_domain(domu)
             && !host_state.is_moving(system, domu)
             && listed.in_use.iter().any(is_used_by_peer)
         {
-            domu_notes::end_takeover(system, domu);
+            let here = host_state.snapshot_with_disks(system, domu, &[]);
+            let event = PlacementEvent::RunsOnUnasked {
+                host: self.peer,
+                has_entry: true,
+            };
+            if let Err(why) = placement::record_here(system, &here, event) {
+                system.log(&why.english());
+            }
         }
     }
 
@@ -272,11 +281,11 @@ impl Standby<'_> {
         let placement = host_state.placement(system, domu, None);
         let mut lists = host_state.received_lists(system).iter();
         let is_needed = host_state.own_list(system).kept(domu).is_some()
-            || placement.is_taken_over
+            || placement.is_taken_over()
             || host_state.has_domain(domu)
             || host_state.status_file.row(domu).is_some()
             || lists.any(|(host, list)| host != self.peer && list.kept(domu).is_some());
-        let sent = domu_notes::read(system, domu).ok().and_then(|it| it.config);
+        let sent = domu_notes::received_config(system, domu);
         if is_needed || !sent.is_some_and(|sent| sent.from.same_host(self.peer)) {
             return Ok(());
         }
@@ -293,7 +302,7 @@ impl Standby<'_> {
         let here = self.host_state.snapshot_with_disks(system, domu, &disks);
         let request = LifecycleRequest::Mark(mark.clone());
         if mark.replaces(here.mark()) && permit(&request, &here, self.peer).is_ok() {
-            domu_notes::save_mark(system, domu, mark)?;
+            placement::record_here(system, &here, PlacementEvent::Told(mark))?;
         }
         Ok(())
     }

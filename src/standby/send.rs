@@ -14,8 +14,9 @@ use crate::core::standby::list::{ConfigTexts, DomuList, ListTransfer, ListedDomu
 use crate::core::status_file::Moment;
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
+use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, HostState};
-use crate::host::observe::{hostname, inventory};
+use crate::host::peers::{self, signs_of_life};
 use crate::host::store::domu_lists;
 use crate::host::store::parsed_configs::{self, ConfigCache};
 use crate::msg;
@@ -68,7 +69,7 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     let _lock = domu_lists::lock_own(system)?;
     let host_state = inspect::host_state(system, context.toolstack)?;
     // A host that DRBD has met no longer counts as dead. Without the timer, that waits for a command.
-    host_state.drbd.called_dead(system);
+    signs_of_life::note_from_drbd(system, &host_state.drbd);
     // `xm` runs a config as a program, so none is sent or taken.
     if host_state.toolstack == Toolstack::Xm {
         return Ok(());
@@ -168,10 +169,7 @@ fn deliver(
         .iter()
         .map(|it| it.peer.list_call(&it.transfer))
         .collect();
-    for (sent, output) in due
-        .into_iter()
-        .zip(system.run_all(&calls, inventory::AT_ONCE))
-    {
+    for (sent, output) in due.into_iter().zip(system.run_all(&calls, peers::AT_ONCE)) {
         let host = &sent.peer.host;
         let result = match sent.peer.list_taken(output) {
             Ok(Some(mut receipt)) => {

@@ -16,14 +16,15 @@ use crate::core::xen::Domain;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
+use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::host::store::history::Recording;
 use crate::host::store::{domu_lock, maintenance};
 use crate::msg;
 use crate::start::create::{self, CreateFailure, Creation};
 use crate::start::dead_hosts;
-use crate::start::facts::WantedStart;
-use crate::start::peers::Peers;
+use crate::start::inquiry::StartInquiry;
+use crate::start::procedure::{self, StartCheck};
 use crate::start::promotion::{check_promoted, promote, set_fencing};
 use crate::system::{Call, LockError, LockGuard, System};
 use crate::xen;
@@ -89,7 +90,7 @@ impl<'a> Claim<'a> {
         before: &HostState,
         wanted: WantedStart<'a>,
         diary: &mut Diary,
-        peers: &mut Peers,
+        inquiry: &mut StartInquiry,
     ) -> Result<Claim<'a>, LookResult> {
         let domu = &wanted.planned.domu;
         let purpose = format!("xen-drbd-auto starting {domu}");
@@ -98,42 +99,27 @@ impl<'a> Claim<'a> {
             LockError::Held(who) => wait(msg!("locked by {}", who)),
             LockError::Io(why) => wait(msg!("its lock: {}", why)),
         })?;
-        let mut claim = Claim::decide(system, before, wanted, diary, peers)?;
+        let check = procedure::check(system, before, wanted, diary, inquiry);
+        let check = check.map_err(|error| wait(error.into()))?;
+        let mut claim = Claim::promote(system, check, diary)?;
         claim._lock = Some(lock);
-        claim.promote(diary)
+        Ok(claim)
     }
 
-    /// Asks the other hosts, looks at this one again, and decides. The caller holds the domU's lock,
-    /// and the state in `before` may be older than that.
-    pub(crate) fn decide(
+    /// Does the steps before the creation, for a caller that has made the check under the domU's lock.
+    pub(super) fn promote(
         system: &'a dyn System,
-        before: &HostState,
-        wanted: WantedStart<'a>,
-        diary: &Diary,
-        peers: &mut Peers,
+        check: StartCheck<'a>,
+        diary: &mut Diary,
     ) -> Result<Claim<'a>, LookResult> {
-        // Asking can take long, so it comes before the look that the claim relies on.
-        let answers = peers.ask_under_lock(system, before, wanted.planned, wanted.cause);
-        let host_state = before.known().look(system);
-        let host_state = host_state.map_err(|error| wait(error.into()))?;
-        // A cold move holds that lock itself.
-        let receiving = system.lock_holder(&domu_lock::receive_lock_name(&wanted.planned.domu));
-        let busy = receiving.filter(|_| !wanted.cause.is_cold_move());
-        let permit = wanted.permit(system, &host_state, diary, busy, &answers);
-        let permit = permit.map_err(LookResult::Decided)?;
-        Ok(Claim::new(system, host_state, wanted.planned, permit))
-    }
-
-    /// A claim for a caller that holds the domU's lock, and has got the permit under it.
-    pub(crate) fn new(
-        system: &'a dyn System,
-        host_state: HostState,
-        planned: &'a PlannedStart,
-        permit: Permit,
-    ) -> Claim<'a> {
-        Claim {
+        let planned = check.wanted.planned;
+        let permit = check.permit.map_err(LookResult::Decided)?;
+        for doubt in permit.doubts() {
+            system.log(&format!("{}: {}", planned.domu, doubt.warning().english()));
+        }
+        let mut claim = Claim {
             system,
-            host_state,
+            host_state: check.host_state,
             planned,
             permit,
             created: None,
@@ -143,6 +129,11 @@ impl<'a> Claim<'a> {
             warning: None,
             errors: vec![],
             _lock: None,
+        };
+        claim.run_steps(diary);
+        match claim.next {
+            None => Err(claim.result()),
+            Some(_) => Ok(claim),
         }
     }
 
@@ -157,28 +148,13 @@ impl<'a> Claim<'a> {
             .target(&self.host_state.host)
     }
 
-    pub(crate) fn promote(mut self, diary: &mut Diary) -> Result<Claim<'a>, LookResult> {
-        for doubt in self.permit.doubts() {
-            self.system.log(&format!(
-                "{}: {}",
-                self.planned.domu,
-                doubt.warning().english()
-            ));
-        }
-        self.run_steps(diary);
-        match self.next {
-            None => Err(self.result()),
-            Some(_) => Ok(self),
-        }
-    }
-
     /// Does the rest of a single claim.
-    pub(crate) fn finish(self, diary: &mut Diary) -> LookResult {
+    pub(super) fn finish(self, diary: &mut Diary) -> LookResult {
         create(self.system, vec![self], diary).remove(0).1
     }
 
     /// Ends the claim without a domU: the disks become Secondary again.
-    pub(crate) fn give_up(mut self, diary: &mut Diary) -> Result<(), Message> {
+    pub(super) fn give_up(mut self, diary: &mut Diary) -> Result<(), Message> {
         self.next = Some(ClaimStep::Demote);
         self.run_steps(diary);
         if self.errors.is_empty() {

@@ -1,13 +1,9 @@
 //! Looks for the hosts that were called dead, before and during a start that relies on that.
 
 use crate::core::dead_host::DeadPeer;
-use crate::core::inventory::Reachability;
 use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName};
+use crate::core::names::ResourceName;
 use crate::host::observe::inspect::DrbdState;
-use crate::host::observe::{inventory, reachability};
-use crate::host::store::dead_hosts;
-use crate::peer::RemoteHost;
 use crate::system::{SleepEnd, System};
 use std::time::Duration;
 
@@ -30,34 +26,6 @@ pub(super) fn wait_for_drbd(system: &dyn System, drbd: &DrbdState, resources: &[
         }
         replicas = drbd.replicas_now(system).unwrap_or(replicas);
     }
-}
-
-/// Calls these hosts, and has the witnesses call them. Returns those that respond in any way; they no
-/// longer count as dead.
-pub(crate) fn find_alive(
-    system: &dyn System,
-    us: &HostName,
-    hosts: &[HostName],
-    witnesses: &[HostName],
-) -> Vec<HostName> {
-    let mut heard = reachability::heard(system, us, hosts);
-    let witnesses: Vec<_> = witnesses
-        .iter()
-        .map(|host| RemoteHost::new(system, us, host))
-        .collect();
-    let calls: Vec<_> = witnesses.iter().map(|it| it.hear_call(hosts)).collect();
-    let answers = system.run_all(&calls, inventory::AT_ONCE);
-    for (witness, answer) in witnesses.iter().zip(answers) {
-        heard.extend(witness.heard(answer).unwrap_or_default());
-    }
-    let mut alive = Vec::new();
-    for (host, reachability) in heard {
-        if matches!(reachability, Reachability::Alive(_)) {
-            dead_hosts::note_alive(system, &host, "it responds");
-            alive.push(host);
-        }
-    }
-    alive
 }
 
 /// Reads the metadata again after the promotion. Since the decision, the host may have come back, taken

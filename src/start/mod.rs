@@ -3,11 +3,9 @@
 pub(crate) mod claim;
 pub(crate) mod create;
 pub(crate) mod dead_hosts;
-pub(crate) mod doubts;
-pub(crate) mod facts;
+pub(crate) mod inquiry;
 pub(crate) mod lock;
 mod other_survivors;
-pub(crate) mod peers;
+pub(crate) mod procedure;
 pub(crate) mod promotion;
 pub(crate) mod single;
-pub(crate) mod takeover;

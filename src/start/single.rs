@@ -2,11 +2,15 @@
 //! daemon waits for it.
 
 use crate::core::advice::Advice;
+use crate::core::asked::Asked;
 use crate::core::autostart::diary::{Diary, LookResult, REBOOTS_WITHIN};
+use crate::core::dead_host::DeadHost;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::fleet::{Domu, DrbdLink};
 use crate::core::message::{Message, ToMessage};
-use crate::core::names::DomuName;
-use crate::core::snapshot::resources_of;
+use crate::core::names::{DomuName, HostName, add_host};
+use crate::core::placement::events::PlacementEvent;
+use crate::core::snapshot::{DomuSnapshot, resources_of};
 use crate::core::start::Decision;
 use crate::core::start::StartCause;
 use crate::core::status_file::Moment;
@@ -15,14 +19,13 @@ use crate::core::xen::Toolstack;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState};
+use crate::host::placement;
+use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::{self, PlannedStart};
-use crate::host::store::maintenance;
 use crate::msg;
 use crate::start::claim::Claim;
-use crate::start::facts::WantedStart;
-use crate::start::lock::lock_round;
-use crate::start::peers::Peers;
-use crate::start::takeover;
+use crate::start::inquiry::StartInquiry;
+use crate::start::procedure::{StartResult, Starter};
 use crate::system::System;
 use crate::system::{SleepEnd, To};
 use crate::xen::ConfigError;
@@ -34,39 +37,43 @@ pub(crate) fn start(
     cause: StartCause,
     trust_quorum: bool,
 ) -> CommandResult<i32> {
-    start_with(context, domu, cause, trust_quorum, Peers::default())
+    start_with(context, domu, cause, trust_quorum, &[])
 }
 
-/// Like `start`, for a caller that knows something of the other hosts.
+/// Like `start`, for a caller to which these hosts have just answered.
 pub(crate) fn start_with(
     context: Context<'_>,
     domu: &DomuName,
     cause: StartCause,
     trust_quorum: bool,
-    mut peers: Peers,
+    answering: &[HostName],
 ) -> CommandResult<i32> {
     let system = context.system;
-    let _lock = lock_round(context, "xen-drbd-auto start")?;
+    let mut starter = Starter::begin(context, "xen-drbd-auto start")?;
     let host_state = inspect::host_state(system, context.toolstack)
         .map_err(|why| not_started(domu, Exit::Failed, why.into()))?;
     let planned = &find_config(context, &host_state, domu)?;
 
-    let mut diary = autostart_files::diary_to_continue(system, context.console);
-    diary.version = 1;
+    let inquiry = &mut StartInquiry::new(system, &host_state).after_answers_of(answering);
     let wanted = WantedStart {
         planned,
         cause,
         trust_quorum,
     };
-    let result = check_and_start(context, &host_state, wanted, &mut diary, &mut peers)?;
-    // The domU may also be waiting for a start by the daemon, which must see that it runs.
-    if let (LookResult::Started(_), Some(file)) = (&result, planned.file()) {
-        let now = Moment::from(system.now());
-        diary.note(file, Some(domu.as_str()), now, result.clone());
+    let claim = claim_patiently(context, &host_state, wanted, &mut starter.diary, inquiry)?;
+    let recording = claim.as_ref().ok().map(|claim| claim.recording(context));
+    let StartResult {
+        result, save_error, ..
+    } = starter.finish(wanted, claim);
+    let is_started = matches!(result, LookResult::Started(_));
+    if let Some(recording) = recording {
+        recording.end(if is_started { Exit::Done } else { Exit::Failed });
     }
-    autostart_files::save(system, &diary).map_err(failed)?;
-    if matches!(result, LookResult::Started(_)) && !cause.is_for_cluster() {
-        takeover::after_start(context, &host_state, planned, &peers.last_seen);
+    if let Some(why) = save_error {
+        return Err(failed(why));
+    }
+    if is_started && !cause.is_for_cluster() {
+        record_start(context, &host_state, planned, &inquiry.last_seen);
     }
     let host = &host_state.host;
     let text = match result {
@@ -120,18 +127,18 @@ pub(crate) fn find_config(
     Ok(planned)
 }
 
-/// Starts the domU if that is safe. If it may be rebooting on another host, this waits a minute and
-/// decides again.
-fn check_and_start(
-    context: Context<'_>,
+/// Claims the domU's disks if that is safe. If the domU may be rebooting on another host, this waits a
+/// minute and decides again.
+fn claim_patiently<'a>(
+    context: Context<'a>,
     host_state: &HostState,
-    wanted: WantedStart<'_>,
+    wanted: WantedStart<'a>,
     diary: &mut Diary,
-    peers: &mut Peers,
-) -> Result<LookResult, Failure> {
+    inquiry: &mut StartInquiry,
+) -> Result<Result<Claim<'a>, LookResult>, Failure> {
     let (system, planned) = (context.system, wanted.planned);
     let file = planned.file().unwrap_or(&planned.path);
-    let claim = match check_domu(system, host_state, wanted, diary, peers) {
+    match check_domu(system, host_state, wanted, diary, inquiry) {
         Err(LookResult::Decided(Decision::Wait(why))) if diary.rebooting.remove(file) => {
             let text = msg!("Waiting a minute ({}) ...", why);
             context.console.tell(To::Warning, &text);
@@ -139,19 +146,51 @@ fn check_and_start(
                 let why = msg!("cancelled");
                 return Err(not_started(&planned.domu, Exit::Failed, why));
             }
-            Claim::begin(system, host_state, wanted, diary, peers)
+            Ok(Claim::begin(system, host_state, wanted, diary, inquiry))
         }
-        claim => claim,
+        claim => Ok(claim),
+    }
+}
+
+/// Records that the domU runs here. `host_state` and `others` are from before the start.
+fn record_start(
+    context: Context<'_>,
+    host_state: &HostState,
+    planned: &PlannedStart,
+    others: &[DomuSnapshot],
+) {
+    let (system, domu) = (context.system, &planned.domu);
+    let mut here = host_state.snapshot_with_disks(system, domu, &planned.disks);
+    here.config = Asked::Yes(host_state.config(system, domu).0);
+    let event = PlacementEvent::RunsOn {
+        host: &here.host,
+        lost: &absent_and_not_called_dead(system, host_state, planned, others),
     };
-    let claim = match claim {
-        Ok(claim) => claim,
-        Err(ended) => return Ok(ended),
-    };
-    let recording = claim.recording(context);
-    let result = claim.finish(diary);
-    let is_started = matches!(result, LookResult::Started(_));
-    recording.end(if is_started { Exit::Done } else { Exit::Failed });
-    Ok(result)
+    placement::record(context, &Domu::of_several(&here, others), event);
+}
+
+/// The absent hosts from which a start takes the domU over. The failover that called a host dead has
+/// decided that for its domUs. Any other domU was this host's own then, and a restart does not change that.
+fn absent_and_not_called_dead(
+    system: &dyn System,
+    host_state: &HostState,
+    planned: &PlannedStart,
+    others: &[DomuSnapshot],
+) -> Vec<HostName> {
+    let mut called_dead = host_state.drbd.called_dead(system);
+    called_dead.extend(others.iter().flat_map(|there| there.dead_hosts.clone()));
+    let mut hosts = Vec::new();
+    for name in storage::all_resources_of(&planned.disks) {
+        let links = host_state.drbd.absent_disks(name);
+        for host in links.iter().filter_map(DrbdLink::host) {
+            let is_it =
+                |dead: &DeadHost| dead.host.same_host(host) && dead.disks.contains_key(name);
+            if !called_dead.iter().any(is_it) {
+                add_host(&mut hosts, host);
+            }
+        }
+    }
+    hosts
 }
 
 /// Decides about one domU, and begins a claim if it may be started.
@@ -160,10 +199,10 @@ pub(crate) fn check_domu<'a>(
     host_state: &HostState,
     wanted: WantedStart<'a>,
     diary: &mut Diary,
-    peers: &mut Peers,
+    inquiry: &mut StartInquiry,
 ) -> Result<Claim<'a>, LookResult> {
     let planned = wanted.planned;
-    let decided = peers.first_decision(system, host_state, wanted, diary);
+    let decided = inquiry.first_decision(system, host_state, wanted, diary);
     let mut resources = resources_of(&planned.disks).into_iter();
     let two_primaries = resources.any(|name| host_state.allows_two_primaries(name));
     // xend does not tell of a guest that is between two domains of a reboot.
@@ -171,12 +210,8 @@ pub(crate) fn check_domu<'a>(
         || host_state.toolstack == Toolstack::Xm && storage::needs_answers(&planned.disks);
     let now = Moment::from(system.now());
     let file = planned.file().unwrap_or(&planned.path);
-    let decision = match diary.delay_claim(file, now, decided, two_primaries) {
-        Decision::Claim(_) => match maintenance::closed(system) {
-            Some(why) => Decision::wait(why),
-            None => return Claim::begin(system, host_state, wanted, diary, peers),
-        },
-        decision => decision,
-    };
-    Err(LookResult::Decided(decision))
+    match diary.delay_claim(file, now, decided, two_primaries) {
+        Decision::Claim(_) => Claim::begin(system, host_state, wanted, diary, inquiry),
+        decision => Err(LookResult::Decided(decision)),
+    }
 }

@@ -20,12 +20,12 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::standby::delivery::SyncCause;
 use crate::core::status_file::{MigrationState, Moment};
 use crate::core::wire::options::WireOptions;
+use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, LocalStatus, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::details::Inquiries;
 use crate::host::observe::inspect::{HostState, LookError, Purpose};
-use crate::host::observe::inventory;
 use crate::host::store::{history, settings, status_file};
 use crate::migration::{route, session};
 use crate::msg;
@@ -66,7 +66,7 @@ pub(super) fn look(
         domus: domus.iter().map(|w| (w.domu.clone(), vec![])).collect(),
         health: true,
     };
-    let mut here = inventory::survey_of(context, host_state.clone(), &scope, None)?;
+    let mut here = own_inventory::of(context, host_state.clone(), &scope, None)?;
     let began = Moment::from(context.system.now()).0;
     let mut asked = ask_peers(context, &host_state, &here, &domus, args, everything);
     add_disks_of_peers(context, &host_state, &mut here, &asked)?;

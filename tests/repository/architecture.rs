@@ -159,6 +159,39 @@ fn core_touches_nothing() {
 }
 
 #[test]
+fn observing_changes_nothing_and_the_store_asks_no_peer() {
+    let changing = [
+        "host::act",
+        "host::peers",
+        "host::placement",
+        "system.replace(",
+        "system.remove(",
+        "system.lock(",
+        "spawn_daemon",
+        "::save",
+        "::update",
+        "::note_",
+        "::remove",
+    ];
+    let mut wrong = Vec::new();
+    for (file, text) in sources() {
+        let forbidden: &[&str] = if file.starts_with("src/host/observe/") {
+            &changing
+        } else if file.starts_with("src/host/store/") {
+            &["crate::peer", "host::peers"]
+        } else {
+            continue;
+        };
+        for line in code_lines(tests_cut(&text)) {
+            if forbidden.iter().any(|word| line.contains(word)) {
+                wrong.push(format!("{file}: {}", line.trim()));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
 fn files_stay_readable() {
     let mut wrong = Vec::new();
     let sources = sources();

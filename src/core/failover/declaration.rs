@@ -1,9 +1,10 @@
 //! What `failover ALL` says about a dead host, beside starting its domUs.
 
 use crate::core::domu_config::{BOOT_FOLDER, COPIES};
-use crate::core::fleet::{DiskOnHost, Domu, DrbdLink, Fleet, Orphans, TakeoverChange};
+use crate::core::fleet::{DiskOnHost, Domu, DrbdLink, Fleet, Orphans};
 use crate::core::inventory::{Config, Inventory};
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
+use crate::core::placement::events::{PlacementChange, PlacementEvent, changes};
 use crate::core::status_file::StatusRow;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -21,7 +22,7 @@ pub(crate) struct Declaration {
     /// a domU may speak for them: the daemon would start it on the word alone.
     pub doubtful: Vec<ResourceName>,
     /// For the domUs that run or are stopped on purpose, and whose homes are dead.
-    pub takeovers: Vec<TakeoverChange>,
+    pub takeovers: Vec<PlacementChange>,
     /// Each running domU whose migration waits for a dead host, with the host that has it.
     pub interrupted: Vec<(DomuName, HostName)>,
     /// Stopped domUs. Their disks must begin a data generation before the word can count for them.
@@ -93,7 +94,7 @@ impl Declaration {
                 if is_theirs {
                     declaration
                         .takeovers
-                        .push(domu.takeover_change(runner, &hosts));
+                        .push(takeover(domu, runner.host, &hosts));
                 } else if is_linked
                     && domu.home().is_none()
                     && !domu.is_taken_over()
@@ -102,7 +103,7 @@ impl Declaration {
                     declaration.not_at_boot.push(domu.name.clone());
                 }
             } else if is_sound && !domu.is_taken_over() {
-                let change = domu.takeover_change(here, &hosts);
+                let change = takeover(domu, here.host, &hosts);
                 declaration.takeovers.push(change);
             }
             let has_other_home = domu
@@ -137,6 +138,10 @@ impl Declaration {
             ..declaration
         }
     }
+}
+
+fn takeover(domu: &Domu<'_>, host: &HostName, lost: &[HostName]) -> PlacementChange {
+    changes(domu, PlacementEvent::RunsOn { host, lost })
 }
 
 fn survivors_to_tell<'a>(fleet: &Fleet, domu: &Domu<'a>, dead: &[HostName]) -> Vec<&'a HostName> {

@@ -24,7 +24,7 @@ fn local_for(fleet: &Fleet, cause: StartCause, ours: &[ResourceName]) -> LocalFa
             placement: Placement::AT_HOME,
             copies: vec![],
             row: None,
-            mark: Ok(None),
+            closed: None,
             replicas: &fleet.here.replicas,
             ours,
             configured: &fleet.here.configured,

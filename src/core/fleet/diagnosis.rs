@@ -17,6 +17,7 @@ use crate::core::fleet::problem_advice::attach_and_compare;
 use crate::core::lifecycle::notes::AbandonedData;
 use crate::core::lock_holder::HolderState;
 use crate::core::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::placement::Wanted;
 use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::shared::{SharedSplit, how_to_prepare};
@@ -187,7 +188,7 @@ impl<'a> Domu<'a> {
     }
 
     fn may_be_kept_off(&self) -> bool {
-        self.is_kept_off() || self.hosts.iter().any(|on| on.damaged_mark.is_some())
+        self.placement.wanted != Wanted::Running
     }
 
     pub(crate) fn seen_on(&self, on: &DomuOnHost<'_>, problem: Problem) -> DomuProblem {

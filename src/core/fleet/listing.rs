@@ -244,6 +244,7 @@ impl<'a> InventoryIndex<'a> {
             row: self.rows.get(domu).copied(),
             listed: self.listed.get(domu).copied(),
             has_config: config.is_some(),
+            config_path: config.map(|config| config.path.as_str()),
             has_config_for_boot: config.is_some_and(|it| it.is_for_boot()),
             disks: config
                 .iter()

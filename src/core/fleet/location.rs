@@ -1,12 +1,13 @@
-//! Where a domU is, and where its home is.
+//! Where a domU is.
 
 use super::hosts::{Fleet, NoAnswer, Reach};
 use super::links::DrbdLink;
 use super::on_host::{Activity, DiskOnHost, DomuOnHost};
 use crate::core::contact::Ability;
 use crate::core::drbd::Role;
-use crate::core::lifecycle::notes::{self, StopMark};
+use crate::core::lifecycle::notes::StopMark;
 use crate::core::names::{DomuName, HostName, has_host};
+use crate::core::placement::{Home, Placement};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::Domain;
@@ -18,6 +19,8 @@ pub struct Domu<'a> {
     /// This host first.
     pub hosts: Vec<DomuOnHost<'a>>,
     pub location: Location<'a>,
+    /// Where it belongs, by the files of these hosts. Their lists are not part of it.
+    pub placement: Placement,
     /// `None`: there are only the snapshots in `hosts`.
     pub(super) fleet: Option<&'a Fleet>,
 }
@@ -70,8 +73,10 @@ impl<'a> Domu<'a> {
         hosts: Vec<DomuOnHost<'a>>,
         fleet: Option<&'a Fleet>,
     ) -> Domu<'a> {
+        let records: Vec<_> = hosts.iter().map(DomuOnHost::records).collect();
         let mut domu = Domu {
             name,
+            placement: Placement::resolve(&records),
             hosts,
             location: Location::NotFound,
             fleet,
@@ -94,6 +99,18 @@ impl<'a> Domu<'a> {
         Domu::new(here.domu.clone(), hosts.collect(), None)
     }
 
+    /// The same domU, after a new look at this host.
+    pub(crate) fn with_here(&self, here: &'a DomuSnapshot) -> Domu<'a> {
+        let mut hosts = self.hosts.clone();
+        hosts[0] = DomuOnHost::of(here);
+        Domu::new(self.name.clone(), hosts, self.fleet)
+    }
+
+    /// The name under which a host that has answered was reached.
+    pub(crate) fn address_of(&self, host: &'a HostName) -> &'a HostName {
+        self.fleet.map_or(host, |fleet| fleet.address_of(host))
+    }
+
     pub fn here(&self) -> &DomuOnHost<'a> {
         &self.hosts[0]
     }
@@ -103,13 +120,17 @@ impl<'a> Domu<'a> {
     }
 
     /// The last `stop` or `start` that a host knows of.
-    pub fn mark(&self) -> Option<&'a StopMark> {
-        notes::newest(self.hosts.iter().filter_map(|on| on.mark))
+    pub fn mark(&self) -> Option<&StopMark> {
+        self.placement.mark.as_ref()
     }
 
     /// `xen-migrate stop` has stopped it, and no `start` has followed.
     pub(crate) fn is_kept_off(&self) -> bool {
-        self.mark().is_some_and(|mark| mark.off)
+        self.placement.is_stopped()
+    }
+
+    pub(crate) fn is_taken_over(&self) -> bool {
+        self.placement.is_taken_over()
     }
 
     /// The hosts that could start the domU, and have not heard of its last `stop` or `start`.
@@ -207,14 +228,12 @@ impl<'a> Domu<'a> {
         hosts.any(|host| matches!(self.reach(host), Reach::Missing | Reach::ReachedBy(_)))
     }
 
-    /// By a state file, else the only host whose table has it as its own.
-    pub fn home(&self) -> Option<&'a HostName> {
-        if let Some(on) = self.hosts.iter().find(|on| on.row.is_some()) {
-            return on.home();
-        }
-        match self.claimants()[..] {
-            [only] => Some(only),
-            _ => None,
+    /// The home, if something names it.
+    pub fn home(&self) -> Option<&HostName> {
+        match &self.placement.home {
+            Home::Here => Some(self.here().host),
+            Home::On(host) => Some(host),
+            Home::Unnamed | Home::Unknown => None,
         }
     }
 

@@ -10,7 +10,8 @@
 //! | which host is this DRBD peer | [`DrbdLink`] | `links.rs` |
 //! | what one host has of a domU | [`DomuOnHost`] | `on_host.rs` |
 //! | which domUs there are | [`Fleet::domus`] | `listing.rs` |
-//! | where it is, and its home | [`Location`], [`Domu::home`] | `location.rs` |
+//! | where it is | [`Location`] | `location.rs` |
+//! | where it belongs | [`Domu::placement`] | `../placement` |
 //! | the columns STATE and DRBD | [`DomuState`], [`DrbdHealth`] | `state_column.rs`, `drbd_column.rs` |
 //! | what is wrong | [`Problem`] | `diagnosis.rs`, `disk_in_use.rs`; its words and advice: `problem.rs` |
 //! | whether connected disks disagree | [`Domu::mismatches`] | `mismatches.rs` |
@@ -21,7 +22,6 @@
 //! | whom to ask for a domU that has left | [`Trail`] | `trail.rs` |
 //! | who needs this host to stay up | [`Dependent`] | `dependents.rs` |
 //! | what a dead host leaves behind | [`Orphans`] | `orphans.rs` |
-//! | who keeps it in place of its home | [`TakeoverChange`] | `takeover.rs` |
 //!
 //! The inventories are a few seconds apart, so a domU that migrates meanwhile may be seen on both
 //! hosts or on neither. The model alone never permits to start one.
@@ -44,7 +44,6 @@ mod resync;
 mod severity;
 mod standby;
 mod state_column;
-mod takeover;
 mod trail;
 mod uplinks;
 mod write_reach;
@@ -72,6 +71,5 @@ pub(crate) use recovery::EntryCorrection;
 pub(crate) use resync::{ResyncProgress, is_resyncing, resync_progress, stalled_resyncs};
 pub(crate) use severity::Severity;
 pub(crate) use state_column::DomuState;
-pub(crate) use takeover::TakeoverChange;
 pub(crate) use trail::{Leads, Trail, third_primary};
 pub(crate) use write_reach::WriteReach;

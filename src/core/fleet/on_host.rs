@@ -8,6 +8,7 @@ use crate::core::lifecycle::notes::{StopMark, Takeover};
 use crate::core::lock_holder::Holder;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::network::Bridges;
+use crate::core::placement::HostRecords;
 use crate::core::snapshot::{CopyName, DiskSeen, DomuSnapshot, ReplicaSeen, resources_of};
 use crate::core::status_file::{MigrationState, Moment, StatusRow};
 use crate::core::xen::{Domain, Toolstack};
@@ -22,6 +23,7 @@ pub struct DomuOnHost<'a> {
     /// The hosts of its entry in the table.
     pub listed: Option<&'a [HostName]>,
     pub has_config: bool,
+    pub config_path: Option<&'a str>,
     /// The config is in the folder of `xen-drbd-auto`.
     pub has_config_for_boot: bool,
     pub disks: Vec<DiskOnHost<'a>>,
@@ -110,6 +112,7 @@ impl<'a> DomuOnHost<'a> {
             row: snapshot.row.as_ref(),
             listed: snapshot.listed.as_deref(),
             has_config: snapshot.config.found().is_some(),
+            config_path: snapshot.config.found().map(|config| config.path.as_str()),
             has_config_for_boot: snapshot.config.found().is_some_and(|it| it.is_for_boot()),
             disks: snapshot
                 .replicas
@@ -204,19 +207,46 @@ impl<'a> DomuOnHost<'a> {
         self.in_flight() || self.copies.iter().any(|it| it.called != CopyName::Plain)
     }
 
-    /// The table here sends the domU to other hosts. An entry that names this host was copied from
-    /// the table of its home.
-    pub(crate) fn lists_as_own(&self) -> bool {
-        self.listed
-            .is_some_and(|hosts| !hosts.iter().any(|host| host.same_host(self.host)))
+    /// What the host's files say about where the domU belongs.
+    pub(crate) fn records(&self) -> HostRecords<'a> {
+        HostRecords {
+            entry: self.listed,
+            row: self.row,
+            config_path: self.config_path,
+            takeover: self.takeover,
+            mark: self.mark,
+            damage: self.damaged_mark,
+            ..HostRecords::empty(self.host)
+        }
     }
 
-    /// The domU's home as far as this host knows: by the state file, else by the table.
+    /// See [`HostRecords::has_own_entry`].
+    pub(crate) fn lists_as_own(&self) -> bool {
+        self.records().has_own_entry()
+    }
+
+    /// See [`HostRecords::home`].
     pub fn home(&self) -> Option<&'a HostName> {
-        match self.row {
-            Some(row) => Some(row.home_seen_from(self.host)),
-            None => self.lists_as_own().then_some(self.host),
-        }
+        self.records().home()
+    }
+
+    /// Whether the table has the domU as its own, and does not just forward a visitor. The state file
+    /// alone does not tell: a domU whose home is unknown arrives as if it came home.
+    pub(crate) fn is_home_by_table(&self) -> bool {
+        self.lists_as_own() && self.is_home()
+    }
+
+    /// Whether the domU runs here since a takeover from that host, or from an unknown one, and the
+    /// table here does not claim it.
+    pub(crate) fn runs_in_place_of(&self, home: &HostName) -> bool {
+        let is_from_there = |it: &Takeover| it.home.as_ref().is_none_or(|it| it.same_host(home));
+        self.running().is_some() && self.takeover.is_some_and(is_from_there) && !self.lists_as_own()
+    }
+
+    /// The entry that has the domU as away or visiting, if it runs nowhere.
+    pub(crate) fn row_of_ended_visit(&self) -> Option<&'a StatusRow> {
+        self.row
+            .filter(|row| !row.is_unfinished() && self.shows_no_trace())
     }
 
     /// The home by the state file, if drbd.conf no longer names it.
@@ -266,7 +296,7 @@ impl<'a> DomuOnHost<'a> {
     }
 
     pub(crate) fn is_home(&self) -> bool {
-        self.home().is_some_and(|home| home.same_host(self.host))
+        self.records().is_home()
     }
 
     pub fn disk(&self, name: &ResourceName) -> Option<&DiskOnHost<'a>> {

@@ -8,7 +8,9 @@ use crate::core::drbd::{Configured, Disk};
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, add_host, has_host};
+use crate::core::placement::{Keeper, Wanted};
 use crate::core::standby::selection::{Selection, SelectionFacts, SkipReason, select};
+use crate::core::start::Evidence;
 use crate::core::status_file::MigrationState;
 use crate::msg;
 use serde::Serialize;
@@ -27,7 +29,7 @@ pub(crate) struct Orphans {
     /// The domUs that may have been stopped on purpose: a host cannot read their mark, for this
     /// reason.
     pub maybe_kept_off: Vec<(Orphan, Message)>,
-    /// The lists of the dead hosts speak against starting them.
+    /// The lists of the dead hosts speak against starting them, or the gate does.
     pub skipped: Vec<(Orphan, SkipReason)>,
     /// The domUs of `to_start` that are only there because a config names the disks of a dead host.
     pub guessed: Vec<DomuName>,
@@ -61,15 +63,17 @@ impl Orphans {
                 orphans.skipped.push((domu.orphan(), reason));
                 continue;
             }
-            if let Some(mark) = domu.mark().filter(|mark| mark.off) {
-                orphans.kept_off.push((domu.name.clone(), mark.clone()));
-                continue;
-            }
-            let mut hosts = domu.hosts.iter();
-            if let Some(why) = hosts.find_map(|on| Some(msg!("{}: {}", on.host, on.damaged_mark?)))
-            {
-                orphans.maybe_kept_off.push((domu.orphan(), why));
-                continue;
+            match &domu.placement.wanted {
+                Wanted::Running => {}
+                Wanted::Stopped(mark) => {
+                    orphans.kept_off.push((domu.name.clone(), mark.clone()));
+                    continue;
+                }
+                Wanted::Unreadable { host, why } => {
+                    let why = msg!("{}: {}", host, why);
+                    orphans.maybe_kept_off.push((domu.orphan(), why));
+                    continue;
+                }
             }
             let mut others = domu.suspects();
             others.retain(|host| !is_dead(host));
@@ -85,7 +89,7 @@ impl Orphans {
             } else if home.is_none() {
                 orphans.add_homeless(domu);
             } else if domu.is_awaited() {
-                awaited.push(domu.orphan());
+                awaited.push(domu);
             } else if others.is_empty() && domu.was_kept_by_dead_host() {
                 orphans.add_wanted(domu);
             } else if others.is_empty() {
@@ -94,16 +98,18 @@ impl Orphans {
                 orphans.elsewhere.push((domu.name.clone(), others));
             }
         }
-        orphans.to_start.extend(awaited);
+        for domu in awaited {
+            orphans.add_if_permitted(domu);
+        }
         orphans
     }
 
     /// Adds a domU whose home has not answered.
     fn add_homeless(&mut self, domu: &Domu<'_>) {
         let orphan = domu.orphan();
-        let is_wanted_here = domu.hosts.iter().any(|on| {
-            on.is_awaited || on.has_config_for_boot || on.takeover.is_some() || on.row.is_some()
-        });
+        let mut hosts = domu.hosts.iter();
+        let is_wanted_here = domu.placement.keeper != Keeper::Home
+            || hosts.any(|on| on.is_awaited || on.has_config_for_boot);
         if is_wanted_here {
             return self.add_wanted(domu);
         }
@@ -111,20 +117,30 @@ impl Orphans {
             Selection::Skip(reason) => self.skipped.push((orphan, reason)),
             Selection::Guess => {
                 self.guessed.push(domu.name.clone());
-                self.to_start.push(orphan);
+                self.add_if_permitted(domu);
             }
-            Selection::Start => self.to_start.push(orphan),
+            Selection::Start => self.add_if_permitted(domu),
         }
     }
 
     /// Adds a domU that a living host wants to run. The lists can only speak against its disks.
     fn add_wanted(&mut self, domu: &Domu<'_>) {
         let orphan = domu.orphan();
-        match domu.selection(orphan.start_on.as_ref()) {
-            Selection::Skip(reason @ SkipReason::OtherDisks(_)) if !domu.is_taken_over() => {
-                self.skipped.push((orphan, reason));
-            }
-            _ => self.to_start.push(orphan),
+        match domu.other_disks(orphan.start_on.as_ref()) {
+            Some(reason) => self.skipped.push((orphan, reason)),
+            None => self.add_if_permitted(domu),
+        }
+    }
+
+    /// Adds a domU that should start, unless the gate of the host that would start it refuses.
+    fn add_if_permitted(&mut self, domu: &Domu<'_>) {
+        let orphan = domu.orphan();
+        let host = orphan.start_on.as_ref();
+        match host.and_then(|host| domu.failover_refusal(host)) {
+            Some(why) => self
+                .skipped
+                .push((orphan, SkipReason::Refused(why.clone()))),
+            None => self.to_start.push(orphan),
         }
     }
 
@@ -208,6 +224,24 @@ impl Domu<'_> {
         })
     }
 
+    /// Why the config on a host contradicts the disks last in use. After a takeover the lists are older
+    /// than that config.
+    pub(crate) fn other_disks(&self, host: Option<&HostName>) -> Option<SkipReason> {
+        match self.selection(host) {
+            Selection::Skip(reason @ SkipReason::OtherDisks(_)) if !self.is_taken_over() => {
+                Some(reason)
+            }
+            _ => None,
+        }
+    }
+
+    /// Why the gate on a host would refuse to start it in a `failover ALL`.
+    fn failover_refusal(&self, host: &HostName) -> Option<&Evidence> {
+        let mut inventories = self.fleet?.inventories().into_iter();
+        let inventory = inventories.find(|it| it.host == *host)?;
+        inventory.failover_refusals.get(&self.name)
+    }
+
     /// Why a stopped domU no longer exists. Only a leftover config here still names it.
     fn removal_after_stop(&self) -> Option<SkipReason> {
         let is_claimed = self.is_taken_over() || self.hosts.iter().any(DomuOnHost::is_home);
@@ -262,7 +296,7 @@ impl Domu<'_> {
         with_config.flat_map(|on| &on.disks).any(has_lost_unnamed)
             && !dead.iter().any(|host| self.depends_on(host))
             && !self.is_alive_without(dead)
-            && !self.mark().is_some_and(|mark| mark.off)
+            && !self.is_kept_off()
     }
 
     /// Another host has a copy that runs or can go on, or is Primary.
@@ -289,7 +323,10 @@ impl Domu<'_> {
             .iter()
             .filter(|on| on.can_start())
             .map(|on| (on, on.disks.iter().find_map(old_data)))
-            .min_by_key(|(on, old)| (old.is_some(), !on.in_flight(), !on.is_home()));
+            .min_by_key(|(on, old)| {
+                let is_refused = self.failover_refusal(on.host).is_some();
+                (old.is_some(), !on.in_flight(), is_refused, !on.is_home())
+            });
         Orphan {
             domu: self.name.clone(),
             start_on: best.as_ref().map(|(on, _)| on.host.clone()),

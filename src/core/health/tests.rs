@@ -81,6 +81,7 @@ fn survey(end: DomuSnapshot) -> Inventory {
         maintenance: None,
         dead_hosts: vec![],
         guests_apart: Default::default(),
+        failover_refusals: Default::default(),
         left_out: vec![],
         disk_users: vec![],
         bridges: Default::default(),

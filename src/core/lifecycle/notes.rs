@@ -156,14 +156,6 @@ impl DomuSnapshot {
     pub(crate) fn is_kept_off(&self) -> bool {
         self.mark().is_some_and(|mark| mark.off)
     }
-
-    /// The state file has the domU as away or visiting, but it was stopped and runs nowhere. Without
-    /// that entry it is at home, and is started there next.
-    pub(crate) fn has_entry_of_stopped_domu(&self) -> bool {
-        self.is_kept_off()
-            && self.shows_no_trace()
-            && self.row.as_ref().is_some_and(|row| !row.is_unfinished())
-    }
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 //! before. What cannot be read stays as it was.
 
 use super::list::{ConfigVersion, ListedDomu, ListedEntry};
-use crate::core::lifecycle::notes::StopMark;
 use crate::core::names::ResourceName;
 use crate::core::placement::{AtBoot, Placement, Stay};
 
@@ -13,7 +12,6 @@ pub(crate) struct ListFacts {
     pub entry: FileLookup<ListedEntry>,
     pub config: FileLookup<FoundFile>,
     pub presence: Presence,
-    pub mark: Option<StopMark>,
     /// The list of another host has an entry for it.
     pub has_other_home: bool,
     /// The list of another host has it, with or without an entry.
@@ -49,7 +47,7 @@ pub(crate) enum Presence {
 
 /// The new record of a domU; `None` if the list has nothing to say about it.
 pub(crate) fn describe(previous: Option<&ListedDomu>, facts: &ListFacts) -> Option<ListedDomu> {
-    if facts.placement.stay == Stay::Visitor && !facts.placement.is_taken_over {
+    if facts.placement.stay == Stay::Visitor && !facts.placement.is_taken_over() {
         return visitor(previous, facts).or_else(|| previous.map(removed));
     }
     let kept = previous.filter(|listed| !listed.is_removed && !listed.is_visitor);
@@ -63,7 +61,7 @@ pub(crate) fn describe(previous: Option<&ListedDomu>, facts: &ListFacts) -> Opti
     let mut listed = ListedDomu {
         entry,
         in_use: disks_in_use(kept, facts),
-        mark: facts.mark.clone(),
+        mark: facts.placement.mark.clone(),
         is_visitor: false,
         is_removed: false,
         ..previous.cloned().unwrap_or_default()
@@ -160,7 +158,7 @@ fn is_kept_here(was_kept: bool, listed: &ListedDomu, facts: &ListFacts) -> bool 
         FileLookup::Unreadable => (true, true),
         FileLookup::Missing => (false, false),
     };
-    if facts.placement.is_taken_over && has_config {
+    if facts.placement.is_taken_over() && has_config {
         return true;
     }
     match (facts.placement.stay, &facts.presence) {

@@ -3,6 +3,7 @@
 use super::list::{ListedDomu, ReceivedLists};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::core::start::Evidence;
 use crate::msg;
 
 /// What the lists say about a domU that is down.
@@ -28,6 +29,8 @@ pub enum SkipReason {
     Unlisted(HostName),
     /// The domU last ran on these disks, which the config here does not have.
     OtherDisks(Vec<ResourceName>),
+    /// The gate refuses it on every host that has its config and disks.
+    Refused(Evidence),
 }
 
 /// A domU that is down, on the host that could start it.
@@ -122,7 +125,10 @@ pub(crate) fn start_order<'a>(
 impl SkipReason {
     /// Whether the domU may have been running when its host died.
     pub(crate) fn may_be_missed(&self) -> bool {
-        matches!(self, SkipReason::Unlisted(_) | SkipReason::OtherDisks(_))
+        matches!(
+            self,
+            SkipReason::Unlisted(_) | SkipReason::OtherDisks(_) | SkipReason::Refused(_)
+        )
     }
 
     pub(crate) fn in_words(&self) -> Message {
@@ -135,6 +141,7 @@ impl SkipReason {
                 "it last ran on DRBD {}, which its config here lacks",
                 join(disks, ", ")
             ),
+            SkipReason::Refused(evidence) => evidence.reason.clone(),
         }
     }
 }

@@ -33,7 +33,6 @@ fn running() -> ListFacts {
         }),
         config: config('1', &["r0", "r1"]),
         presence: Presence::Here(Some(resources(&["r0", "r1"]))),
-        mark: None,
         has_other_home: false,
         is_listed_elsewhere: false,
     }

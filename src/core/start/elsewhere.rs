@@ -4,6 +4,7 @@ use crate::core::advice::{self, Advice};
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::names::ResourceName;
+use crate::core::placement::Wanted;
 use crate::core::snapshot::{DomuSnapshot, resources_of};
 use crate::core::start::LeftAlone;
 use crate::core::start::{Decision, Evidence};
@@ -66,14 +67,17 @@ pub(super) fn kept_off(facts: &StartFacts<'_>) -> Option<Decision> {
     if !facts.cause.heeds_stop() {
         return None;
     }
-    match &facts.mark {
-        Ok(Some(mark)) if mark.off => Some(Decision::Ignored(LeftAlone {
+    match &facts.placement.wanted {
+        Wanted::Stopped(mark) => Some(Decision::Ignored(LeftAlone {
             evidence: with_start_advice(mark.in_words(), facts.domu),
             well: true,
             stopped: true,
         })),
-        Ok(_) => None,
-        Err(why) => Some(Decision::Wait(with_start_advice(why.clone(), facts.domu))),
+        Wanted::Running => None,
+        Wanted::Unreadable { why, .. } => {
+            let why = Message::plain(why.clone());
+            Some(Decision::Wait(with_start_advice(why, facts.domu)))
+        }
     }
 }
 

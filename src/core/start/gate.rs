@@ -4,7 +4,6 @@ use crate::core::advice::Advice;
 use crate::core::dead_host::{DeadHost, DeadPeer};
 use crate::core::drbd::{Configured, Replica, Role};
 use crate::core::fleet::{DrbdLink, links};
-use crate::core::lifecycle::notes::StopMark;
 use crate::core::lock_holder::Holder;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
@@ -33,8 +32,8 @@ pub struct StartFacts<'a> {
     /// The domains on this host that have the domU's name, or one of its names during a migration.
     pub copies: Vec<&'a Domain>,
     pub row: Option<&'a StatusRow>,
-    /// The last `stop` or `start` that this host knows of, or why that cannot be read.
-    pub mark: Result<Option<StopMark>, Message>,
+    /// Why this host takes no domUs: it is in maintenance, or shuts down.
+    pub closed: Option<Message>,
     /// All resources that the kernel shows, also those of other domUs.
     pub replicas: &'a [Replica],
     /// Resources that may be Primary because a claim of this host was interrupted.
@@ -142,9 +141,12 @@ fn finds_nothing_against(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
         .or_else(|| shared::other_disk_elsewhere(facts))
         .or_else(|| shared::disk_replaced_elsewhere(facts))
         .or_else(|| local_disks::objection(facts));
-    match wrong_disk {
-        Some(evidence) => Err(Decision::Wait(evidence)),
-        None => Ok(permit),
+    if let Some(evidence) = wrong_disk {
+        return Err(Decision::Wait(evidence));
+    }
+    match &facts.closed {
+        Some(why) if facts.cause.heeds_maintenance() => Err(Decision::wait(why.clone())),
+        _ => Ok(permit),
     }
 }
 

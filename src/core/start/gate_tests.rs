@@ -2,7 +2,7 @@ use super::*;
 use crate::core::drbd::{ConfiguredPeer, ConfiguredVolume, UNNAMED, Volume};
 use crate::core::drbd::{Connection, Disk, Peer, Replication, testing};
 use crate::core::message::ToMessage;
-use crate::core::placement::{Home, Placement};
+use crate::core::placement::{Home, Placement, Wanted};
 use crate::core::snapshot::Promoter;
 use crate::core::status_file::Moment;
 use crate::core::xen::DomainState;
@@ -73,7 +73,7 @@ struct Situation {
     trust_quorum: bool,
     cause: StartCause,
     placement: Placement,
-    mark: Result<Option<StopMark>, Message>,
+    closed: Option<Message>,
     answers: PeerAnswers,
     busy: Option<Holder>,
     unseen: Vec<String>,
@@ -90,7 +90,7 @@ fn healthy_domu() -> Situation {
         trust_quorum: false,
         cause: StartCause::Boot,
         placement: Placement::AT_HOME,
-        mark: Ok(None),
+        closed: None,
         answers: PeerAnswers::default(),
         busy: None,
         unseen: vec![],
@@ -110,7 +110,7 @@ fn decided(situation: &Situation) -> Decision {
         trust_quorum: situation.trust_quorum,
         cause: situation.cause,
         placement: situation.placement.clone(),
-        mark: situation.mark.clone(),
+        closed: situation.closed.clone(),
         answers: &situation.answers,
         dead_peers: &[],
         doubts: &[],
@@ -586,17 +586,17 @@ fn a_standby_does_not_start_on_its_own_copy_of_a_disk_outside_drbd() {
         (StartCause::Boot, Home::Here, &silent, "claim"),
         (StartCause::Boot, Home::Unknown, &asked, "claim"),
         (StartCause::Boot, Home::Unknown, &silent, "wait"),
-        (StartCause::Boot, Home::Elsewhere, &asked, "wait"),
-        (StartCause::Operator, Home::Elsewhere, &asked, "wait"),
+        (StartCause::Boot, Home::Unnamed, &asked, "wait"),
+        (StartCause::Operator, Home::Unnamed, &asked, "wait"),
         (StartCause::FailoverOfHost, Home::Unknown, &asked, "wait"),
-        (StartCause::Failover, Home::Elsewhere, &asked, "claim"),
-        (StartCause::Cluster, Home::Elsewhere, &asked, "claim"),
+        (StartCause::Failover, Home::Unnamed, &asked, "claim"),
+        (StartCause::Cluster, Home::Unnamed, &asked, "claim"),
     ];
     for (cause, home, answers, word) in cases {
         let situation = Situation {
             cause,
             placement: Placement {
-                home,
+                home: home.clone(),
                 ..Placement::UNKNOWN
             },
             answers: answers.clone(),
@@ -647,8 +647,34 @@ fn both_ends_of_a_cold_move_need_every_disk_that_was_in_use() {
 
 #[test]
 fn a_mark_that_cannot_be_read_keeps_the_domu_off_until_it_is_started_by_name() {
-    expect(|s| s.mark = Err(msg!("damaged")), "wait", "damaged");
-    let by_name =
-        |s: &mut Situation| (s.mark, s.cause) = (Err(msg!("damaged")), StartCause::Operator);
+    let damage = |s: &mut Situation| {
+        s.placement.wanted = Wanted::Unreadable {
+            host: "alpha".parse().unwrap(),
+            why: "damaged".to_string(),
+        };
+    };
+    expect(damage, "wait", "damaged");
+    let by_name = |s: &mut Situation| {
+        damage(s);
+        s.cause = StartCause::Operator;
+    };
     expect(by_name, "claim", "r0");
+}
+
+#[test]
+fn a_host_in_maintenance_starts_only_what_was_running_a_moment_ago() {
+    for (cause, word) in [
+        (StartCause::Boot, "wait"),
+        (StartCause::Operator, "wait"),
+        (StartCause::Cluster, "wait"),
+        (StartCause::Failover, "claim"),
+        (StartCause::FailoverOfHost, "claim"),
+    ] {
+        let situation = Situation {
+            cause,
+            closed: Some(msg!("the host is {}", "in maintenance")),
+            ..healthy_domu()
+        };
+        assert_eq!(decided(&situation).word(), word, "{cause:?}");
+    }
 }

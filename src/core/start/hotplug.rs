@@ -114,7 +114,7 @@ fn start(facts: &AttachFacts<'_>) -> Attach {
         placement: Placement::UNKNOWN,
         copies: vec![],
         row: facts.row,
-        mark: Ok(None),
+        closed: None,
         replicas: slice::from_ref(facts.replica),
         ours: &[],
         configured: slice::from_ref(facts.file),

@@ -52,7 +52,8 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Evidence> {
         let what = msg!("{}, and its home may be {}", what, host);
         return Some(Evidence::new(what, [add_entry]));
     }
-    let is_standby = facts.placement.home == Home::Elsewhere && facts.answers.were_asked;
+    let is_standby =
+        matches!(facts.placement.home, Home::On(_) | Home::Unnamed) && facts.answers.were_asked;
     is_standby.then(|| Evidence::new(msg!("{}, and this is not its home", what), [add_entry]))
 }
 

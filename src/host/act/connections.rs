@@ -9,7 +9,8 @@ use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
 use crate::drbd::PeerConnection;
 use crate::host::act::actions::{self, Cause};
-use crate::host::observe::{hostname, inventory};
+use crate::host::observe::hostname;
+use crate::host::peers::Peers;
 use crate::host::store::status_file;
 use crate::msg;
 use crate::system::System;
@@ -194,8 +195,8 @@ fn ask(
     resource: &ResourceName,
 ) -> Option<DomuSnapshot> {
     let wanted = [(cause.domu.clone(), vec![resource.clone()])];
-    let mut answers = inventory::looks(system, us, &[(host, &wanted[..])]);
-    answers.pop()?.ok()?.pop().filter(|there| there.host != *us)
+    let hosts = std::slice::from_ref(host);
+    Peers::new(system, us).ask_all(system, hosts, &wanted).pop()
 }
 
 /// Ends a working connection and begins it again, so that DRBD compares the two disks anew.

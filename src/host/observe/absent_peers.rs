@@ -16,27 +16,20 @@ use crate::host::store::status_file;
 use crate::system::System;
 
 impl DrbdState {
-    /// The hosts that were called dead here. For one that DRBD has met, that ends now.
+    /// The hosts that were called dead here, and that DRBD does not show to be up.
     pub(crate) fn called_dead(&self, system: &dyn System) -> Vec<DeadHost> {
-        let mut silent = Vec::new();
-        for dead in dead_hosts::read(system) {
-            if let Some(name) = connected_to(&self.replicas, &self.files.resources, &dead.host) {
-                dead_hosts::note_alive(
-                    system,
-                    &dead.host,
-                    &format!("DRBD {name} is connected to it"),
-                );
-            } else if let Some(name) = self.failed_handshake(system, &dead) {
-                dead_hosts::note_alive(
-                    system,
-                    &dead.host,
-                    &format!("DRBD {name} has become StandAlone"),
-                );
-            } else {
-                silent.push(dead);
-            }
+        let mut declared = dead_hosts::read(system);
+        declared.retain(|dead| self.sign_of_life(system, dead).is_none());
+        declared
+    }
+
+    /// How DRBD shows that it has met a host that was called dead.
+    pub(crate) fn sign_of_life(&self, system: &dyn System, dead: &DeadHost) -> Option<String> {
+        if let Some(name) = connected_to(&self.replicas, &self.files.resources, &dead.host) {
+            return Some(format!("DRBD {name} is connected to it"));
         }
-        silent
+        let name = self.failed_handshake(system, dead)?;
+        Some(format!("DRBD {name} has become StandAlone"))
     }
 
     /// A Secondary is also StandAlone for a moment when it goes up or down, and a migration makes an

@@ -4,56 +4,23 @@ use crate::core::drbd::{Configured, Peer, Replica, Role};
 use crate::core::inventory::*;
 use crate::core::migrate_tab::TableEntry;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
-use crate::core::snapshot::{DomuSnapshot, PROTOCOL};
+use crate::core::snapshot::PROTOCOL;
 use crate::core::status_file::{Moment, StatusFile};
 use crate::host::context::Context;
 use crate::host::observe::health;
-use crate::host::observe::inspect::{self, HostState, LookError};
+use crate::host::observe::inspect::{HostState, LookError};
 use crate::host::store::domu_lock;
 use crate::host::store::domu_notes;
-use crate::host::store::{autostart_files, dead_hosts, maintenance, resyncs, shutdown_mark};
-use crate::peer::{self, Meant, PeerError, RemoteHost};
+use crate::host::store::{autostart_files, maintenance, resyncs, shutdown_mark};
 use crate::system::System;
-use std::collections::{BTreeSet, HashMap, HashSet};
-
-/// How many hosts are asked at the same time.
-pub(crate) const AT_ONCE: usize = 64;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 /// The hotplug script of drbd-utils before 9.31.
 pub(crate) const BLOCK_DRBD: &str = "/etc/xen/scripts/block-drbd";
 
-/// Looks at this host. `asker`: the peer that has asked for this.
+/// The inventory of this host. `asker`: the peer that has asked for it. `is_wanted`: the resources whose
+/// metadata is read.
 pub(crate) fn survey(
-    context: Context<'_>,
-    scope: &Scope,
-    asker: Option<&HostName>,
-) -> Result<Inventory, LookError> {
-    let host_state = inspect::host_state(context.system, context.toolstack)?;
-    survey_of(context, host_state, scope, asker)
-}
-
-/// Like `survey`, from a [`HostState`] that was read before.
-pub(crate) fn survey_of(
-    context: Context<'_>,
-    host_state: HostState,
-    scope: &Scope,
-    asker: Option<&HostName>,
-) -> Result<Inventory, LookError> {
-    survey_with_metadata(context, host_state, scope, asker, |_| true)
-}
-
-/// All domUs, for the start of one. DRBD's metadata costs a program for each disk, so it is read only
-/// for the `disks` of that domU.
-pub(crate) fn survey_for_start(
-    context: Context<'_>,
-    host_state: HostState,
-    disks: &[ResourceName],
-) -> Result<Inventory, LookError> {
-    let is_wanted = |name: &ResourceName| disks.contains(name);
-    survey_with_metadata(context, host_state, &Scope::default(), None, is_wanted)
-}
-
-fn survey_with_metadata(
     context: Context<'_>,
     host_state: HostState,
     scope: &Scope,
@@ -80,7 +47,7 @@ fn survey_with_metadata(
             || scope.domus.iter().any(|(_, known)| known.contains(name))
     };
     let peers = peers(&host_state);
-    let stalled = resyncs::watch(system, &host_state.drbd.replicas);
+    let stalled = resyncs::stalled(system, &host_state.drbd.replicas);
     let has_metadata = |name: &ResourceName| mine(name) && is_wanted(name);
     let dead_hosts = host_state.drbd.still_dead(system, has_metadata);
     let mut taken_over = host_state.taken_over(system).clone();
@@ -138,6 +105,7 @@ fn survey_with_metadata(
         taken_over,
         ahead,
         guests_apart,
+        failover_refusals: BTreeMap::new(),
         left_out: vec![],
         disk_users: vec![],
         bridges,
@@ -250,47 +218,4 @@ fn unshown(configured: &[Configured], replicas: &[Replica]) -> Vec<(ResourceName
         hosts.map(|host| (file.resource.clone(), host)).collect()
     };
     configured.iter().flat_map(of).collect()
-}
-
-/// Looks at domUs on several hosts, on all of them at the same time. Without a migration key nobody
-/// is asked, and there are no answers.
-pub(crate) fn looks(
-    system: &dyn System,
-    us: &HostName,
-    wanted: &[(&HostName, &[Meant])],
-) -> Vec<Result<Vec<DomuSnapshot>, PeerError>> {
-    if !peer::ssh::has_key(system, us) {
-        return Vec::new();
-    }
-    let peers: Vec<RemoteHost<'_>> = wanted
-        .iter()
-        .map(|(host, _)| RemoteHost::new(system, us, host))
-        .collect();
-    let mut calls = Vec::new();
-    let mut parts = Vec::new();
-    for (n, (peer, (_, domus))) in peers.iter().zip(wanted).enumerate() {
-        for (call, part) in peer.looks_calls(domus) {
-            calls.push(call);
-            parts.push((n, part));
-        }
-    }
-    let mut found: Vec<Result<Vec<DomuSnapshot>, PeerError>> =
-        wanted.iter().map(|_| Ok(vec![])).collect();
-    for ((n, part), answer) in parts
-        .into_iter()
-        .zip(peer::retry::run_all(system, &calls, AT_ONCE))
-    {
-        // If one request to a host has failed, its other answers do not count.
-        let Ok(ends) = &mut found[n] else { continue };
-        match peers[n].looked(part, answer) {
-            Ok(more) => ends.extend(more),
-            Err(error) => found[n] = Err(error),
-        }
-    }
-    for ((host, _), answer) in wanted.iter().zip(&found) {
-        if answer.is_ok() {
-            dead_hosts::note_alive(system, host, "it answers");
-        }
-    }
-    found
 }

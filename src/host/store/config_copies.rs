@@ -78,7 +78,7 @@ pub(crate) fn remove_offer(system: &dyn System, domu: &DomuName) -> Result<(), M
         return Ok(());
     }
     system.remove(Path::new(&offer_path(domu)))?;
-    domu_notes::update(system, domu, |notes| notes.config = None)
+    domu_notes::set_received_config(system, domu, None)
 }
 
 fn save(
@@ -95,7 +95,7 @@ fn save(
         since: Moment::from(system.now()),
         digest: text.digest(),
     };
-    domu_notes::update(system, domu, |notes| notes.config = Some(received))
+    domu_notes::set_received_config(system, domu, Some(received))
 }
 
 /// Renames the copy. It is not removed: the home may have lost its config by accident.
@@ -107,7 +107,7 @@ pub(crate) fn hide(system: &dyn System, domu: &DomuName) -> Result<(), Message> 
         Err(why) => return Err(msg!("{}: {}", path, why)),
     }
     system.remove(Path::new(&path))?;
-    domu_notes::update(system, domu, |notes| notes.config = None)
+    domu_notes::set_received_config(system, domu, None)
 }
 
 /// The file with the last config that a peer has sent. It is a copy if the operator's file came
@@ -122,7 +122,7 @@ pub(crate) fn remove_all(system: &dyn System, domu: &DomuName) -> Result<(), Mes
         let removed = system.remove(Path::new(&path));
         removed.map_err(|why| msg!("{}: {}", path, why))?;
     }
-    domu_notes::update(system, domu, |notes| notes.config = None)
+    domu_notes::set_received_config(system, domu, None)
 }
 
 /// What to say when a domU is started from the file at `path`, if that is a copy, or if a peer has sent another.

@@ -41,13 +41,6 @@ pub(crate) fn remove(system: &dyn System, host: &HostName, why: &str) -> Result<
     Ok(true)
 }
 
-/// The host has shown a sign of life.
-pub(crate) fn note_alive(system: &dyn System, host: &HostName, how: &str) {
-    if let Err(why) = remove(system, host, how) {
-        system.log(&why.english());
-    }
-}
-
 fn update(system: &dyn System, change: impl FnOnce(&mut Vec<DeadHost>)) -> Result<(), Message> {
     let limit = Duration::from_secs(10);
     let _lock = brief_lock(system, "dead-hosts", "writing dead hosts", limit)?;

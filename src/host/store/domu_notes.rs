@@ -1,11 +1,10 @@
-//! The [`DomuNotes`] of this host: a small file for each domU that has any.
+//! The [`DomuNotes`] of this host: a small file for each domU that has any. Marks and takeovers are
+//! part of a placement, so commands reach them through [`crate::host::placement`].
 
-use crate::core::lifecycle::notes::{AbandonedData, DomuNotes, StopMark, Takeover};
+use crate::core::lifecycle::notes::{AbandonedData, DomuNotes, ReceivedConfig, StopMark, Takeover};
 use crate::core::message::Message;
-use crate::core::names::DomuName;
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::names::{DomuName, ResourceName};
 use crate::host::store::brief_lock::brief_lock;
-use crate::host::store::status_file;
 use crate::msg;
 use crate::system::System;
 use std::collections::BTreeMap;
@@ -19,7 +18,7 @@ fn path(domu: &DomuName) -> PathBuf {
     PathBuf::from(format!("{FOLDER}/{domu}.json"))
 }
 
-pub(crate) fn read(system: &dyn System, domu: &DomuName) -> Result<DomuNotes, Message> {
+pub(in crate::host) fn read(system: &dyn System, domu: &DomuName) -> Result<DomuNotes, Message> {
     let path = path(domu);
     let unreadable = |why: Message| msg!("{}: {}", path.display(), why);
     match system.read(&path) {
@@ -43,57 +42,100 @@ fn all(system: &dyn System) -> BTreeMap<DomuName, DomuNotes> {
     all
 }
 
-pub(crate) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
+pub(in crate::host) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
     all(system)
         .into_iter()
         .filter_map(|(domu, notes)| Some((domu, notes.mark?)))
         .collect()
 }
 
-pub(crate) fn takeovers(system: &dyn System) -> BTreeMap<DomuName, Takeover> {
+pub(in crate::host) fn takeovers(system: &dyn System) -> BTreeMap<DomuName, Takeover> {
     all(system)
         .into_iter()
         .filter_map(|(domu, notes)| Some((domu, notes.takeover?)))
         .collect()
 }
 
-pub(crate) fn takeover(system: &dyn System, domu: &DomuName) -> Option<Takeover> {
+pub(in crate::host) fn takeover(system: &dyn System, domu: &DomuName) -> Option<Takeover> {
     read(system, domu).ok()?.takeover
 }
 
-pub(crate) fn take_over(
+pub(in crate::host) fn take_over(
     system: &dyn System,
     domu: &DomuName,
     takeover: &Takeover,
 ) -> Result<(), Message> {
+    // `update` would leave a damaged file as it is, and report nothing.
+    read(system, domu)?;
     update(system, domu, |notes| {
         notes.takeover = Some(takeover.clone())
     })
 }
 
 /// Forgets a failover, because the domU runs on another host now.
-/// If this fails, the domU is only looked at once more at boot.
-pub(crate) fn end_takeover(system: &dyn System, domu: &DomuName) {
-    let end = |notes: &mut DomuNotes| {
+pub(in crate::host) fn end_takeover(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
+    update(system, domu, |notes| {
         notes.takeover = None;
         notes.has_accepted_local_disks = false;
-    };
-    if let Err(why) = update(system, domu, end) {
+    })
+}
+
+/// Notes that a domU that was taken over runs on the disks that this host has outside DRBD.
+pub(in crate::host) fn accept_local_disks(
+    system: &dyn System,
+    domu: &DomuName,
+) -> Result<(), Message> {
+    update(system, domu, |notes| {
+        notes.has_accepted_local_disks = notes.takeover.is_some()
+    })
+}
+
+/// The last config of the domU that a peer has sent.
+pub(crate) fn received_config(system: &dyn System, domu: &DomuName) -> Option<ReceivedConfig> {
+    read(system, domu).ok()?.config
+}
+
+pub(super) fn set_received_config(
+    system: &dyn System,
+    domu: &DomuName,
+    config: Option<ReceivedConfig>,
+) -> Result<(), Message> {
+    update(system, domu, |notes| notes.config = config)
+}
+
+/// Notes which data a failover leaves behind.
+pub(crate) fn abandon(
+    system: &dyn System,
+    domu: &DomuName,
+    old: AbandonedData,
+) -> Result<(), Message> {
+    update(system, domu, |notes| notes.abandon(old))
+}
+
+/// Forgets the old data of a resource, because no disk has it any more.
+pub(in crate::host) fn forget_old_data(
+    system: &dyn System,
+    domu: &DomuName,
+    resource: &ResourceName,
+) {
+    let forget = |notes: &mut DomuNotes| notes.abandoned.retain(|old| old.resource != *resource);
+    if let Err(why) = update(system, domu, forget) {
         system.log(&why.english());
     }
 }
 
-/// Notes that a domU that was taken over runs on the disks that this host has outside DRBD.
-pub(crate) fn accept_local_disks(system: &dyn System, domu: &DomuName) {
-    let accept = |notes: &mut DomuNotes| notes.has_accepted_local_disks = notes.takeover.is_some();
-    if let Err(why) = update(system, domu, accept) {
-        system.log(&why.english());
-    }
+/// Forgets all notes of a domU but these, which a snapshot had.
+pub(crate) fn keep_only(
+    system: &dyn System,
+    domu: &DomuName,
+    kept: DomuNotes,
+) -> Result<(), Message> {
+    update(system, domu, |notes| *notes = kept)
 }
 
 /// Keeps what another host has told of old data. That host may not answer at the next start.
 pub(crate) fn note_old_data(system: &dyn System, domu: &DomuName, old: &AbandonedData) {
-    if let Err(why) = update(system, domu, |notes| notes.abandon(old.clone())) {
+    if let Err(why) = abandon(system, domu, old.clone()) {
         system.log(&why.english());
     }
 }
@@ -124,7 +166,7 @@ pub(crate) fn remove(system: &dyn System, domu: &DomuName) -> Result<(), Message
 
 /// Changes the notes under a lock. A file that cannot be read may keep the domU off, so only a mark
 /// replaces it.
-pub(crate) fn update(
+fn update(
     system: &dyn System,
     domu: &DomuName,
     change: impl FnOnce(&mut DomuNotes),
@@ -145,7 +187,7 @@ pub(crate) fn update(
 }
 
 /// Saves a mark, unless a later one is known.
-pub(crate) fn save_mark(
+pub(in crate::host) fn save_mark(
     system: &dyn System,
     domu: &DomuName,
     mark: &StopMark,
@@ -155,17 +197,4 @@ pub(crate) fn save_mark(
             notes.mark = Some(mark.clone());
         }
     })
-}
-
-/// Takes a domU that is kept off and runs nowhere out of the state file: it is at home then.
-pub(crate) fn end_visit(system: &dyn System, here: &DomuSnapshot) -> Result<(), Message> {
-    if here.has_entry_of_stopped_domu() {
-        status_file::update(system, |file| {
-            // A migration may have begun since the snapshot.
-            if file.row(&here.domu) == here.row.as_ref() {
-                file.forget(&here.domu);
-            }
-        })?;
-    }
-    Ok(())
 }

@@ -10,18 +10,25 @@ use std::path::Path;
 
 const PATH: &str = "/run/xen-migrate/resyncs.json";
 
-/// Notes the progress, and returns the resources whose resync stands still, and since when. Without
-/// a readable file, the watch begins again.
-pub(crate) fn watch(system: &dyn System, replicas: &[Replica]) -> BTreeMap<ResourceName, Moment> {
-    let bytes = system.read(Path::new(PATH)).unwrap_or_default();
-    let before: Vec<ResyncProgress> = serde_json::from_slice(&bytes).unwrap_or_default();
+/// The resources whose resync stands still, and since when.
+pub(crate) fn stalled(system: &dyn System, replicas: &[Replica]) -> BTreeMap<ResourceName, Moment> {
     let now = Moment::from(system.now());
-    let progress = resync_progress(replicas, &before, now);
+    stalled_resyncs(&resync_progress(replicas, &read(system), now), now)
+}
+
+pub(crate) fn note_progress(system: &dyn System, replicas: &[Replica]) {
+    let before = read(system);
+    let progress = resync_progress(replicas, &before, Moment::from(system.now()));
     if progress != before {
         let text = serde_json::to_string(&progress).unwrap_or_default();
         if let Err(why) = system.replace(Path::new(PATH), text.as_bytes()) {
             system.log(&format!("{PATH}: {why}"));
         }
     }
-    stalled_resyncs(&progress, now)
+}
+
+/// Without a readable file, the watch begins again.
+fn read(system: &dyn System) -> Vec<ResyncProgress> {
+    let bytes = system.read(Path::new(PATH)).unwrap_or_default();
+    serde_json::from_slice(&bytes).unwrap_or_default()
 }

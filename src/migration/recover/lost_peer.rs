@@ -12,6 +12,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::inspect;
+use crate::host::peers::signs_of_life;
 use crate::migration::session::Session;
 use crate::msg;
 
@@ -68,7 +69,7 @@ fn counts_as_dead(context: Context<'_>, here: &DomuSnapshot, peer: &HostName) ->
     if on.links().any(|it| it.leads_to(peer) && it.is_connected()) {
         return false;
     }
-    let mut words = inspect::drbd_state(system, &here.host).called_dead(system);
+    let mut words = signs_of_life::note_from_drbd(system, &inspect::drbd_state(system, &here.host));
     if !on.is_called_dead(peer, &words) {
         for third in hosts::look_at_thirds(context, here, peer) {
             words.extend(third.dead_hosts);

@@ -27,6 +27,7 @@ use crate::fleet::{self, LocalStatus};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
+use crate::host::placement;
 use crate::host::store::caps;
 use crate::host::store::domu_lock;
 use crate::host::store::history::Recording;
@@ -38,7 +39,6 @@ use crate::migration::session::{self, Session, Settled};
 use crate::migration::{pause, reverse, verbosity};
 use crate::msg;
 use crate::peer::{PeerFault, RemoteHost};
-use crate::start::takeover;
 use crate::system::{Console, SleepEnd, To};
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ pub(crate) fn run(
 ) -> CommandResult {
     verbosity::with(context, verbosity, &|context| {
         let host_state = session::host_state(context)?;
-        takeover::catch_up(context, &host_state, &[]);
+        placement::follow_taken_over(context, &host_state, &[]);
         match domu {
             None => all(context, &host_state),
             Some(domu) if host_state.knows(context.system, domu) => {

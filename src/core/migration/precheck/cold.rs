@@ -379,7 +379,7 @@ impl Checks<'_> {
             placement: Placement::UNKNOWN,
             copies: vec![],
             row: Some(row),
-            mark: Ok(None),
+            closed: None,
             replicas: &replicas,
             ours: &[],
             configured: &configured,

@@ -248,7 +248,7 @@ impl SystemState {
             dead_peers: &[],
             cause: StartCause::Boot,
             placement: Placement::AT_HOME,
-            mark: Ok(None),
+            closed: None,
             answers: &PeerAnswers::default(),
             doubts: &[],
             outlived: &[],

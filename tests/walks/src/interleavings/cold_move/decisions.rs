@@ -100,7 +100,7 @@ impl Decisions {
             placement: Placement::AT_HOME,
             copies: vec![],
             row,
-            mark: Ok(None),
+            closed: None,
             replicas: &[self.replica(view)],
             ours: &[],
             configured: &[self.file(view)],

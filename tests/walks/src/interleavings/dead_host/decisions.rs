@@ -56,7 +56,7 @@ impl Decisions {
                 placement: Placement::AT_HOME,
                 copies: vec![],
                 row: None,
-                mark: Ok(None),
+                closed: None,
                 replicas: &[replica(view)],
                 ours: &[],
                 configured: &[file()],

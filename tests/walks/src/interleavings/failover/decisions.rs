@@ -166,7 +166,7 @@ fn local_facts(here: &Inventory) -> LocalFacts {
             dead_peers: &[],
             cause: StartCause::Failover,
             placement: Placement::AT_HOME,
-            mark: Ok(None),
+            closed: None,
             answers: &PeerAnswers::default(),
             doubts: &[],
             outlived: &[],

@@ -56,7 +56,7 @@ fn decide(cause: StartCause, first: &Round, second: &Round) -> bool {
         placement: Placement::AT_HOME,
         copies: vec![],
         row: row.as_ref(),
-        mark: Ok(None),
+        closed: None,
         replicas: &[replica(&names)],
         ours: &[],
         configured: &[file(&names)],

@@ -1,20 +1,19 @@
-//! Whether other hosts can reach a host that does not answer this one. A cut link looks like a dead
+//! Whether a host that does not answer can be reached, from here or from others. A cut link looks like a dead
 //! peer from both sides; a third host can tell the difference.
 
-use crate::core::fleet::connected_to;
+use super::{AT_ONCE, signs_of_life};
+use crate::core::fleet::{Testimony, connected_to};
 use crate::core::inventory::Reachability;
 use crate::core::names::HostName;
 use crate::host::observe::inspect;
-use crate::host::observe::inventory;
-use crate::host::store::dead_hosts;
 use crate::peer::other_addresses::Knocks;
 use crate::peer::ssh::Trouble;
-use crate::peer::{PeerError, PeerFault, Pong, RemoteHost};
+use crate::peer::{PeerError, PeerFault, Pong, RemoteHost, printable, retry};
 use crate::system::System;
 
 /// Whether this host can reach each of these hosts, by its DRBD connections and by ssh. One that it reaches
 /// no longer counts as dead here.
-pub(crate) fn heard(
+pub(crate) fn reachability(
     system: &dyn System,
     us: &HostName,
     hosts: &[HostName],
@@ -31,7 +30,7 @@ pub(crate) fn heard(
         None => Knocks::start(system, host, &drbd.files.addresses),
     };
     let knocks: Vec<_> = hosts.iter().map(knock).collect();
-    let answers = system.run_all(&calls, inventory::AT_ONCE);
+    let answers = system.run_all(&calls, AT_ONCE);
     let mut heard = Vec::new();
     for ((peer, answer), knocks) in peers.iter().zip(answers).zip(knocks) {
         let hearing = match connection(&peer.host) {
@@ -44,23 +43,43 @@ pub(crate) fn heard(
             hearing
         };
         if matches!(hearing, Reachability::Alive(_)) {
-            dead_hosts::note_alive(system, &peer.host, "it responds");
+            signs_of_life::note(system, &peer.host, "it responds");
         }
         heard.push((peer.host.clone(), hearing));
     }
     heard
 }
 
-/// Tells `holder` that a host which counts as dead there has responded. Starts here go by that word, too.
-pub(crate) fn pass_on_sign_of_life(
+/// Asks each witness whether it can reach the `silent` hosts.
+pub(crate) fn ask_witnesses(
     system: &dyn System,
     us: &HostName,
-    holder: &HostName,
-    alive: &HostName,
-) -> bool {
-    let told = RemoteHost::new(system, us, holder).end_word(alive);
-    told.inspect_err(|error| system.log(&error.reason()))
-        .is_ok()
+    witnesses: &[&HostName],
+    silent: &[HostName],
+) -> Vec<Testimony> {
+    let remote = |host: &&HostName| RemoteHost::new(system, us, host);
+    let witnesses: Vec<RemoteHost<'_>> = witnesses.iter().map(remote).collect();
+    let calls: Vec<_> = witnesses.iter().map(|it| it.hear_call(silent)).collect();
+    let outputs = retry::run_all(system, &calls, AT_ONCE);
+    let mut testimony = Vec::new();
+    for (witness, output) in witnesses.iter().zip(outputs) {
+        let heard = witness.heard(output);
+        for host in silent {
+            let reachability = match &heard {
+                Ok(heard) => match heard.iter().find(|(about, _)| about.same_host(host)) {
+                    Some((_, reachability)) => reachability.clone(),
+                    None => Reachability::Unknown(format!("{} does not say", witness.host)),
+                },
+                Err(error) => Reachability::Unknown(printable(&error.reason())),
+            };
+            testimony.push(Testimony {
+                witness: witness.host.clone(),
+                host: host.clone(),
+                reachability,
+            });
+        }
+    }
+    testimony
 }
 
 fn by_ssh(

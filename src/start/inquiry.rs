@@ -5,6 +5,8 @@ use crate::core::autostart::diary::Diary;
 use crate::core::dead_host::DeadHost;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
+use crate::core::placement::Wanted;
+use crate::core::placement::events::{PlacementEvent, PlacementWrite};
 use crate::core::snapshot::{DomuSnapshot, ReplicaSeen, resources_of};
 use crate::core::start::Decision;
 use crate::core::start::PeerAnswers;
@@ -13,59 +15,79 @@ use crate::core::storage::{all_resources_of, is_shared_only, needs_answers, shar
 use crate::fleet::survivors;
 use crate::host::observe::inspect::{HostState, Purpose};
 use crate::host::observe::inventory;
-use crate::host::observe::reachability::pass_on_sign_of_life;
+use crate::host::peers::{PeerState, Peers, signs_of_life};
+use crate::host::placement;
+use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::PlannedStart;
-use crate::host::store::domu_notes;
-use crate::peer::ssh::{self, Trouble};
-use crate::peer::{PeerError, PeerFault};
-use crate::start::dead_hosts::{find_alive, wait_for_drbd};
-use crate::start::facts::WantedStart;
+use crate::peer::PeerFault;
+use crate::peer::ssh::Trouble;
+use crate::start::dead_hosts::wait_for_drbd;
 use crate::system::{SleepEnd, System};
 use std::time::Duration;
 
 /// How long a host that starts a domU waits for another one to give up.
 const RIVAL_TIME: Duration = Duration::from_secs(45);
 
-/// The other hosts, during one command or one round of the daemon.
-#[derive(Debug, Default)]
-pub(crate) struct Peers {
-    /// The hosts that have not answered. They are not asked again, so that only the first domU
-    /// waits for a dead host.
-    unreachable: Vec<HostName>,
-    /// The hosts that were called dead and have been looked for, and those of them that respond.
-    sought: Vec<HostName>,
-    alive: Vec<HostName>,
+/// The questions to the other hosts before the starts of one command, or one round of the daemon. A host
+/// that has not answered is not asked again, so that only the first domU waits for a dead one.
+#[derive(Debug)]
+pub(crate) struct StartInquiry {
+    peers: Peers,
     /// See [`PeerAnswers::held_off`].
     held_off: Vec<ResourceName>,
-    /// The hosts that have answered earlier in this command.
-    answering: Vec<HostName>,
-    /// The hosts without a disk that may run a domU on a shared resource.
-    diskless: Vec<HostName>,
     /// The answers about the domU that was asked about last.
     pub last_seen: Vec<DomuSnapshot>,
 }
 
-impl Peers {
-    pub(crate) fn after_answers_of(answering: Vec<HostName>) -> Peers {
-        Peers {
-            answering,
-            ..Peers::default()
+impl StartInquiry {
+    pub(crate) fn new(system: &dyn System, host_state: &HostState) -> StartInquiry {
+        StartInquiry {
+            peers: Peers::new(system, &host_state.host),
+            held_off: Vec::new(),
+            last_seen: Vec::new(),
         }
     }
 
+    /// For a command to which these hosts have answered before.
+    pub(crate) fn after_answers_of(mut self, hosts: &[HostName]) -> StartInquiry {
+        for host in hosts {
+            self.peers.assume(host, PeerState::Answered);
+        }
+        self
+    }
+
     /// For a cold move. Its guest is down, so it does not wait for the hosts that it has held off.
-    pub(crate) fn holding_off(host_state: &HostState, resources: &[ResourceName]) -> Peers {
-        let mut unreachable = Vec::new();
+    pub(crate) fn holding_off(
+        mut self,
+        host_state: &HostState,
+        resources: &[ResourceName],
+    ) -> StartInquiry {
         for name in resources {
             let absent = host_state.drbd.absent_disks(name).into_iter();
-            let parted = absent.filter(|link| link.is_standalone());
-            unreachable.extend(parted.flat_map(|link| link.hosts));
+            for link in absent.filter(|link| link.is_standalone()) {
+                for host in &link.hosts {
+                    self.peers.assume(host, PeerState::LeftOut);
+                }
+            }
         }
-        Peers {
-            unreachable,
-            held_off: resources.to_vec(),
-            ..Peers::default()
+        self.held_off = resources.to_vec();
+        self
+    }
+
+    /// For a failover, which probes the absent hosts itself.
+    pub(crate) fn only_connected(
+        mut self,
+        host_state: &HostState,
+        planned: &PlannedStart,
+    ) -> StartInquiry {
+        for name in all_resources_of(&planned.disks) {
+            for link in host_state.drbd.absent_disks(name) {
+                for host in &link.hosts {
+                    self.peers.assume(host, PeerState::Unreached);
+                }
+            }
         }
+        self
     }
 
     /// What the other hosts say of the domU. Their stop marks are saved here.
@@ -76,32 +98,31 @@ impl Peers {
         planned: &PlannedStart,
     ) -> PeerAnswers {
         let resources = all_resources_of(&planned.disks);
-        self.diskless = diskless_sharers(host_state, planned);
+        let hosts = hosts_to_ask(host_state, planned);
         survivors::renew_proofs(system, &host_state.host, &host_state.drbd, &resources);
-        let said_here = host_state.drbd.called_dead(system);
-        self.seek(system, host_state, &said_here, &resources);
-        let seen = self.learn(system, host_state, &[(&planned.domu, resources.clone())]);
-        let said_there = seen.iter().flat_map(|there| there.dead_hosts.clone());
-        let mut called_dead: Vec<DeadHost> = said_there.collect();
-        self.seek(system, host_state, &called_dead, &resources);
+        let declared_here = signs_of_life::note_from_drbd(system, &host_state.drbd);
+        self.probe_dead(system, host_state, &declared_here, &resources);
+        let seen = self.ask_hosts(
+            system,
+            host_state,
+            &hosts,
+            &[(&planned.domu, resources.clone())],
+        );
+        let declared_there = seen.iter().flat_map(|there| there.dead_hosts.clone());
+        let mut called_dead: Vec<DeadHost> = declared_there.collect();
+        self.probe_dead(system, host_state, &called_dead, &resources);
+        called_dead.retain(|dead| !self.peers.has_responded(&dead.host));
         for there in &seen {
-            add_host(&mut self.alive, &there.host);
-        }
-        called_dead.retain(|dead| !has_host(&self.alive, &dead.host));
-        for there in &seen {
-            for dead in there
-                .dead_hosts
-                .iter()
-                .filter(|it| has_host(&self.alive, &it.host))
-            {
-                pass_on_sign_of_life(system, &host_state.host, &there.host, &dead.host);
+            for dead in &there.dead_hosts {
+                if self.peers.has_responded(&dead.host) {
+                    signs_of_life::pass_on(system, &host_state.host, &there.host, &dead.host);
+                }
             }
         }
-        let mut silent = Vec::new();
-        if ssh::has_key(system, &host_state.host) {
-            silent = self.hosts(host_state);
-            silent.retain(|host| !seen.iter().any(|there| there.host.same_host(host)));
-        }
+        let mut silent = hosts;
+        silent.retain(|host| {
+            self.peers.has_key() && !seen.iter().any(|there| there.host.same_host(host))
+        });
         self.last_seen.clone_from(&seen);
         PeerAnswers {
             were_asked: true,
@@ -150,40 +171,19 @@ impl Peers {
         }
     }
 
-    /// For a failover, which deals with the absent hosts itself.
-    pub(crate) fn only_connected(host_state: &HostState, planned: &PlannedStart) -> Peers {
-        let mut absent = Vec::new();
-        for name in all_resources_of(&planned.disks) {
-            let links = host_state.drbd.absent_disks(name).into_iter();
-            absent.extend(links.flat_map(|link| link.hosts));
-        }
-        Peers {
-            sought: absent.clone(),
-            unreachable: absent,
-            ..Peers::default()
-        }
-    }
-
-    fn hosts(&self, host_state: &HostState) -> Vec<HostName> {
-        let mut hosts = inventory::peers(host_state);
-        for host in &self.diskless {
-            add_host(&mut hosts, host);
-        }
-        hosts
-    }
-
-    /// Looks for the hosts that were called dead for one of these resources, once for each.
-    fn seek(
+    /// Probes the hosts that were called dead for one of these resources, once for each.
+    fn probe_dead(
         &mut self,
         system: &dyn System,
         host_state: &HostState,
-        said: &[DeadHost],
+        declared: &[DeadHost],
         resources: &[&ResourceName],
     ) {
         let mut hosts = Vec::new();
-        for dead in said {
+        for dead in declared {
             let is_relied_on = resources.iter().any(|name| dead.disks.contains_key(name));
-            if is_relied_on && !has_host(&self.sought, &dead.host) {
+            let state = self.peers.state(&dead.host);
+            if is_relied_on && !matches!(state, PeerState::Reached | PeerState::Unreached) {
                 add_host(&mut hosts, &dead.host);
             }
         }
@@ -192,12 +192,23 @@ impl Peers {
         }
         wait_for_drbd(system, &host_state.drbd, resources);
         let mut witnesses = inventory::peers(host_state);
-        witnesses.retain(|host| !has_host(&hosts, host) && !self.unreachable.contains(host));
-        let alive = find_alive(system, &host_state.host, &hosts, &witnesses);
-        let silent = hosts.iter().filter(|host| !has_host(&alive, host));
-        self.unreachable.extend(silent.cloned());
-        self.alive.extend(alive);
-        self.sought.extend(hosts);
+        witnesses.retain(|host| !has_host(&hosts, host) && self.is_worth_asking(host));
+        self.peers.probe(system, &hosts, &witnesses);
+    }
+
+    fn is_worth_asking(&self, host: &HostName) -> bool {
+        match self.peers.state(host) {
+            PeerState::NotAsked | PeerState::NoKey | PeerState::Answered | PeerState::Reached => {
+                true
+            }
+            // These errors come at once, and a host that is booting may have its sshd and Xen a moment
+            // later.
+            PeerState::Failed(error) => matches!(
+                error.fault,
+                PeerFault::Refused | PeerFault::Unreachable(Trouble::NoSession)
+            ),
+            PeerState::LeftOut | PeerState::Silent(_) | PeerState::Unreached => false,
+        }
     }
 
     /// The decision before the domU's lock is taken. This host may have been down at a `stop` or at a
@@ -216,15 +227,17 @@ impl Peers {
         if matches!(decision, Decision::Wait(_))
             && (is_shared
                 || has_witness(host_state, wanted.planned)
-                || self.absent_host_answers(host_state, wanted.planned))
+                || wanted.cause == StartCause::Operator
+                    && self.absent_host_answers(host_state, wanted.planned))
         {
             let answers = self.ask(system, host_state, wanted.planned);
             return wanted.decision(system, host_state, diary, &answers);
         }
         let has_ended_away = matches!(&decision, Decision::Migrated(seen) if !seen.well);
         let may_have_ended_away = is_shared && matches!(decision, Decision::Migrated(_));
-        let may_be_off =
-            wanted.cause.heeds_stop() && (has_ended_away || may_be_kept_off(system, domu));
+        let may_be_off = wanted.cause.heeds_stop()
+            && (has_ended_away
+                || host_state.placement(system, domu, None).wanted != Wanted::Running);
         if !may_be_off && !may_have_ended_away {
             return decision;
         }
@@ -234,20 +247,25 @@ impl Peers {
         if matches!(&decision, Decision::Ignored(seen) if seen.stopped)
             && let Ok(here) = host_state.snapshot(system, domu, &[], Purpose::Sending)
         {
-            log_error(system, domu, domu_notes::end_visit(system, &here));
+            log_error(
+                system,
+                domu,
+                placement::record_here(system, &here, PlacementEvent::Ended),
+            );
         }
         decision
     }
 
-    /// DRBD misses a host that is up. Its answer tells why.
+    /// Whether DRBD misses a host that has answered. Its answer about the domU tells why.
     fn absent_host_answers(&self, host_state: &HostState, planned: &PlannedStart) -> bool {
         let resources = resources_of(&planned.disks).into_iter();
         let mut absent = resources.flat_map(|name| host_state.drbd.absent_disks(name));
-        absent.any(|link| self.answering.iter().any(|host| link.leads_to(host)))
+        let has_answered = |host: &HostName| matches!(self.peers.state(host), PeerState::Answered);
+        absent.any(|link| link.hosts.iter().any(has_answered))
     }
 
     /// Learns what became of the domUs that are not started at boot, but by a failover.
-    pub(crate) fn catch_up(
+    pub(crate) fn learn_missed_marks(
         &mut self,
         system: &dyn System,
         host_state: &HostState,
@@ -265,7 +283,7 @@ impl Peers {
             .flat_map(|it| resources_of(&it.disks))
             .collect();
         let mut resources = host_state.drbd.replicas.iter().map(|it| &it.resource);
-        let marks = domu_notes::marks(system);
+        let marks = placement::marks(system);
         if !resources.any(|name| !taken.contains(&name) && is_unused(name))
             && !marks
                 .iter()
@@ -282,17 +300,33 @@ impl Peers {
             }
         }
         domus.dedup_by_key(|(domu, _)| *domu);
-        self.learn(system, host_state, &domus);
+        self.ask_hosts(system, host_state, &inventory::peers(host_state), &domus);
     }
 
-    /// Looks at these domUs on the other hosts, and saves the marks of those that have their disks.
-    fn learn(
+    /// Asks about these domUs, and saves the marks of the hosts that have their disks.
+    fn ask_hosts(
         &mut self,
         system: &dyn System,
         host_state: &HostState,
+        hosts: &[HostName],
         domus: &[(&DomuName, Vec<&ResourceName>)],
     ) -> Vec<DomuSnapshot> {
-        let snapshots = self.look(system, host_state, domus.iter().map(|(domu, _)| *domu));
+        let Some((first, _)) = domus.first() else {
+            return Vec::new();
+        };
+        let mut hosts = hosts.to_vec();
+        hosts.retain(|host| self.is_worth_asking(host));
+        let wanted: Vec<_> = domus
+            .iter()
+            .map(|(it, _)| ((*it).clone(), vec![]))
+            .collect();
+        let snapshots = self.peers.ask_all(system, &hosts, &wanted);
+        for host in &hosts {
+            if let PeerState::Failed(error) | PeerState::Silent(error) = self.peers.state(host) {
+                let why = error.reason();
+                system.log(&format!("{first}: cannot ask whether it runs there: {why}"));
+            }
+        }
         for there in &snapshots {
             let Some(mark) = there.mark() else { continue };
             let has_a_disk = domus
@@ -302,59 +336,30 @@ impl Peers {
                 .filter_map(|name| host_state.drbd.file(name))
                 .any(|file| file.has_host(&there.host));
             if has_a_disk {
+                let write = PlacementWrite::Mark(mark.clone());
                 log_error(
                     system,
                     &there.domu,
-                    domu_notes::save_mark(system, &there.domu, mark),
+                    placement::save_here(system, &there.domu, &write),
                 );
             }
         }
         snapshots
     }
-
-    fn look<'a>(
-        &mut self,
-        system: &dyn System,
-        host_state: &HostState,
-        domus: impl Iterator<Item = &'a DomuName>,
-    ) -> Vec<DomuSnapshot> {
-        let us = &host_state.host;
-        let domus: Vec<_> = domus.map(|domu| (domu.clone(), vec![])).collect();
-        let Some((first, _)) = domus.first() else {
-            return Vec::new();
-        };
-        let mut hosts = self.hosts(host_state);
-        hosts.retain(|host| !self.unreachable.contains(host));
-        let requests: Vec<_> = hosts.iter().map(|host| (host, &domus[..])).collect();
-
-        let mut snapshots = Vec::new();
-        for (host, answer) in hosts.iter().zip(inventory::looks(system, us, &requests)) {
-            match answer {
-                Ok(found) => snapshots.extend(found),
-                Err(error) => {
-                    let why = error.reason();
-                    system.log(&format!("{first}: cannot ask whether it runs there: {why}"));
-                    if !is_worth_asking_again(&error) {
-                        self.unreachable.push(host.clone());
-                    }
-                }
-            }
-        }
-        // The table may have this host under another name.
-        snapshots.retain(|there| there.host != *us);
-        snapshots
-    }
 }
 
-fn diskless_sharers(host_state: &HostState, planned: &PlannedStart) -> Vec<HostName> {
-    let mut hosts = Vec::new();
+/// The hosts that this one knows, and those without a disk that may run the domU on a shared resource.
+fn hosts_to_ask(host_state: &HostState, planned: &PlannedStart) -> Vec<HostName> {
+    let mut hosts = inventory::peers(host_state);
     for name in shared_resources_of(&planned.disks) {
         let Some(seen) = host_state.drbd.replica_without_options(name) else {
             continue;
         };
         for link in seen.links() {
             if link.is_diskless && !link.is_secondary() {
-                hosts.extend(link.hosts);
+                for host in &link.hosts {
+                    add_host(&mut hosts, host);
+                }
             }
         }
     }
@@ -370,22 +375,8 @@ fn has_witness(host_state: &HostState, planned: &PlannedStart) -> bool {
     })
 }
 
-fn may_be_kept_off(system: &dyn System, domu: &DomuName) -> bool {
-    let notes = domu_notes::read(system, domu).ok();
-    notes.is_none_or(|notes| notes.mark.is_some_and(|mark| mark.off))
-}
-
 fn log_error(system: &dyn System, domu: &DomuName, result: Result<(), Message>) {
     if let Err(why) = result {
         system.log(&format!("{domu}: {}", why.english()));
     }
-}
-
-/// Whether to ask the host again for the next domU. These errors come at once, and a host that is
-/// booting may have its sshd and Xen a moment later.
-fn is_worth_asking_again(error: &PeerError) -> bool {
-    matches!(
-        error.fault,
-        PeerFault::Refused | PeerFault::Unreachable(Trouble::NoSession)
-    )
 }

@@ -1,16 +1,18 @@
 //! Collects what this host knows about a domU, and has it decided.
 
 use crate::core::autostart::diary::Diary;
-use crate::core::names::DomuName;
+use crate::core::fleet::is_left_over;
+use crate::core::names::{DomuName, ResourceName};
 use crate::core::snapshot::{copy_name, resources_of};
 use crate::core::start::{self, Decision, PeerAnswers, Permit, StartCause, StartFacts};
 use crate::core::storage::{all_resources_of, shared_resources_of};
 use crate::core::xen::Domain;
+use crate::host::disk_doubts;
 use crate::host::observe::inspect::HostState;
 use crate::host::outlived_disks;
+use crate::host::peers::signs_of_life;
 use crate::host::store::autostart_files::PlannedStart;
-use crate::host::store::{domu_lock, domu_notes};
-use crate::start::doubts;
+use crate::host::store::{domu_lock, maintenance};
 use crate::system::{Holder, System};
 
 /// A domU that is to be started from this config.
@@ -31,6 +33,12 @@ impl<'a> WantedStart<'a> {
         }
     }
 
+    /// The resources of the config, without the shared ones.
+    pub(crate) fn own_resources(self) -> Vec<ResourceName> {
+        let resources = resources_of(&self.planned.disks);
+        resources.into_iter().cloned().collect()
+    }
+
     /// `busy` is another process that works on the domU.
     pub(crate) fn permit(
         self,
@@ -45,7 +53,7 @@ impl<'a> WantedStart<'a> {
             if !matches!(start::decide(facts), Decision::Claim(_)) {
                 return start::may_start(facts);
             }
-            let mut doubts = doubts::stale_mappings(system, host_state, facts.disks);
+            let mut doubts = disk_doubts::stale_mappings(system, host_state, facts.disks);
             doubts.extend_from_slice(facts.doubts);
             start::may_start(&StartFacts {
                 doubts: &doubts,
@@ -64,8 +72,17 @@ impl<'a> WantedStart<'a> {
         decide: impl FnOnce(&StartFacts<'_>) -> T,
     ) -> T {
         let domu = &self.planned.domu;
+        // A failover removes what a migration has left, when all checks have passed.
+        let without_left_over = left_over(host_state, domu)
+            .filter(|_| self.cause.is_failover())
+            .map(|copy| without(host_state, copy));
+        let host_state = without_left_over.as_ref().unwrap_or(host_state);
         let drbd = &host_state.drbd;
-        let mut said = [drbd.called_dead(system), answers.called_dead.clone()].concat();
+        let mut said = [
+            signs_of_life::note_from_drbd(system, drbd),
+            answers.called_dead.clone(),
+        ]
+        .concat();
         let shared = shared_resources_of(&self.planned.disks);
         for dead in said.iter_mut().filter(|dead| !dead.domus.contains(domu)) {
             dead.disks.retain(|name, _| !shared.contains(&name));
@@ -80,9 +97,9 @@ impl<'a> WantedStart<'a> {
         let mut doubts = Vec::new();
         if copies.is_empty() {
             let others = Vec::from_iter(&answers.seen);
-            doubts = doubts::old_data(system, host_state, self.planned, &others);
+            doubts = disk_doubts::old_data(system, host_state, self.planned, &others);
         }
-        doubts::remember(system, domu, &doubts);
+        disk_doubts::remember(system, domu, &doubts);
         decide(&StartFacts {
             cause: self.cause,
             domu,
@@ -90,7 +107,7 @@ impl<'a> WantedStart<'a> {
             placement: host_state.placement(system, domu, Some(&self.planned.path)),
             copies,
             row: host_state.status_file.row(domu),
-            mark: domu_notes::read(system, domu).map(|notes| notes.mark),
+            closed: maintenance::closed(system),
             replicas: &host_state.drbd.replicas,
             ours: &diary.guarded_for(domu),
             configured: &host_state.drbd.files.resources,
@@ -113,7 +130,7 @@ impl<'a> WantedStart<'a> {
         diary: &Diary,
         answers: &PeerAnswers,
     ) -> Decision {
-        let busy = worker(system, &self.planned.domu);
+        let busy = worker(system, &self.planned.domu).filter(|_| !self.cause.is_failover());
         self.with_facts(system, host_state, diary, busy, answers, start::decide)
     }
 }
@@ -131,4 +148,19 @@ pub(crate) fn copies<'a>(host_state: &'a HostState, domu: &DomuName) -> Vec<&'a 
         .iter()
         .filter(|d| copy_name(domu, &d.name).is_some())
         .collect()
+}
+
+/// The domain that the migration in the state file has left, if the domU has no other one here.
+pub(crate) fn left_over<'a>(host_state: &'a HostState, domu: &DomuName) -> Option<&'a Domain> {
+    let row = host_state.status_file.row(domu)?;
+    match copies(host_state, domu)[..] {
+        [only] if is_left_over(only, row) => Some(only),
+        _ => None,
+    }
+}
+
+fn without(host_state: &HostState, domain: &Domain) -> HostState {
+    let mut without = host_state.clone();
+    without.domains.retain(|other| other.id != domain.id);
+    without
 }

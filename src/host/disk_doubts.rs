@@ -1,7 +1,6 @@
 //! Looks for the [`DiskDoubt`]s of a domU that is to be started.
 
 use crate::core::drbd::{Configured, Replica};
-use crate::core::lifecycle::notes::DomuNotes;
 use crate::core::names::{DomuName, unique};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot};
 use crate::core::start::DiskDoubt;
@@ -81,11 +80,7 @@ pub(crate) fn old_data_of(
     let have_caught_up =
         replica.is_up_to_date() && replica.is_connected() && replica.peers_are_up_to_date();
     if is_noted_here && old.is_none() && have_caught_up {
-        update_notes(system, domu, |notes| {
-            notes
-                .abandoned
-                .retain(|old| old.resource != replica.resource)
-        });
+        domu_notes::forget_old_data(system, domu, &replica.resource);
     }
     old.cloned().map(DiskDoubt::OldData)
 }
@@ -96,11 +91,5 @@ pub(super) fn remember(system: &dyn System, domu: &DomuName, doubts: &[DiskDoubt
         if let DiskDoubt::OldData(old) = doubt {
             domu_notes::note_old_data(system, domu, old);
         }
-    }
-}
-
-fn update_notes(system: &dyn System, domu: &DomuName, change: impl FnOnce(&mut DomuNotes)) {
-    if let Err(why) = domu_notes::update(system, domu, change) {
-        system.log(&why.english());
     }
 }

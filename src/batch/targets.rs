@@ -1,0 +1,89 @@
+//! What the answers of the other hosts mean for a plan of migrations.
+
+use crate::core::advice::Advice;
+use crate::core::batch::{Choice, Target, obstacle};
+use crate::core::dead_host::DeadHost;
+use crate::core::migration::precheck::{self, Objection};
+use crate::core::names::{DomuName, HostName, has_host};
+use crate::core::snapshot::DomuSnapshot;
+use crate::host::peers::{PeerState, Peers};
+use crate::msg;
+use crate::peer::{PeerFault, ssh};
+
+/// What a host has answered about a domU, or why the domU cannot migrate there.
+pub(super) fn snapshot(
+    peers: &Peers,
+    host: &HostName,
+    domu: &DomuName,
+) -> Result<DomuSnapshot, Objection> {
+    if let Some(snapshot) = peers.snapshot(host, domu) {
+        return Ok(snapshot.clone());
+    }
+    Err(match peers.state(host) {
+        PeerState::NoKey => precheck::no_key(host),
+        PeerState::Failed(error) | PeerState::Silent(error) => error.objection(),
+        _ => {
+            let ping = Advice::See(format!("xen-migrate ping {host}"));
+            Objection::unreachable(msg!("{} is unreachable", host), ping)
+        }
+    })
+}
+
+/// The hosts that were asked, with their free memory. One that was asked under two names is there once.
+pub(super) fn all(peers: &Peers) -> Vec<Target> {
+    let mut targets: Vec<Target> = Vec::new();
+    for address in peers.addresses() {
+        let host = peers.name_of(address);
+        if !targets.iter().any(|target| target.host.same_host(host)) {
+            let snapshots = peers.snapshots(address).iter();
+            let free = snapshots.map(DomuSnapshot::memory_available).min();
+            targets.push(Target {
+                host: host.clone(),
+                free: Some(free.unwrap_or(0)),
+            });
+        }
+    }
+    targets
+}
+
+/// The place of a host among the targets.
+pub(super) fn index(targets: &[Target], peers: &Peers, host: &HostName) -> usize {
+    let name = peers.name_of(host);
+    let found = targets.iter().position(|it| it.host.same_host(name));
+    found.unwrap_or(0)
+}
+
+/// The hosts that were emptied for a reboot, or shut down.
+pub(super) fn emptied(peers: &Peers) -> Vec<HostName> {
+    let may_go_down = |host: &&HostName| peers.snapshots(host).iter().any(|it| it.may_go_down);
+    peers.addresses().filter(may_go_down).cloned().collect()
+}
+
+/// The hosts that count as dead, here or on a host that has answered.
+pub(super) fn called_dead(peers: &Peers, declared_here: &[DeadHost]) -> Vec<HostName> {
+    let answers = peers.addresses().flat_map(|host| peers.snapshots(host));
+    let declared_there = answers.flat_map(|there| &there.dead_hosts);
+    let declared = declared_here.iter().chain(declared_there);
+    declared.map(|dead| dead.host.clone()).collect()
+}
+
+/// Whether the objections to a migration may all go away by themselves. No answer is expected from a
+/// silent host that is among the `dead`.
+pub(super) fn is_worth_waiting(
+    peers: &Peers,
+    dead: &[HostName],
+    source: &DomuSnapshot,
+    choice: &Choice,
+) -> bool {
+    if let Some(target) = peers.snapshot(&choice.host, &source.domu) {
+        let mut objections = choice.objections.iter();
+        return objections.all(|it| obstacle::is_temporary(it, source, target));
+    }
+    match peers.state(&choice.host) {
+        PeerState::Silent(_) if has_host(dead, &choice.host) => false,
+        PeerState::Silent(error) | PeerState::Failed(error) => {
+            error.may_pass() || error.fault == PeerFault::Unreachable(ssh::Trouble::Slow)
+        }
+        _ => false,
+    }
+}

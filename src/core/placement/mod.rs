@@ -1,0 +1,257 @@
+//! Where a domU belongs, and whether it should run. A placement never replaces DRBD's proof.
+//!
+//! [`Placement::resolve`] derives it from the files of the hosts, and [`events::changes`] says what an
+//! event changes in them. `host/placement` writes these changes.
+
+pub(crate) mod events;
+mod records;
+mod takeover;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use records::HostRecords;
+
+use crate::core::lifecycle::notes::{self, StopMark};
+use crate::core::names::HostName;
+use crate::core::standby::list::ListedDomu;
+use crate::core::status_file::MigrationState;
+
+/// What the files of the hosts that were asked say about a domU. "Here" is the host that has asked.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Placement {
+    pub home: Home,
+    pub keeper: Keeper,
+    pub wanted: Wanted,
+    /// The last `stop` or `start` that a host knows of.
+    pub mark: Option<StopMark>,
+    pub stay: Stay,
+    pub at_boot: AtBoot,
+    /// A failover by name has started the domU on the disks that this host has outside DRBD.
+    pub has_accepted_local_disks: bool,
+    /// By its list, another host keeps the domU or has kept it, other than for a visit that is over.
+    pub is_known_elsewhere: bool,
+    /// The name of its config file at its home.
+    pub file: Option<String>,
+}
+
+/// Which host is a domU's home: by a state file, else the only one whose table has it as its own.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Home {
+    Here,
+    On(HostName),
+    /// Another host, which nothing names. The config or the entry here was copied from it.
+    Unnamed,
+    Unknown,
+}
+
+/// Which host keeps a domU now.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Keeper {
+    Home,
+    /// Migrations have taken the domU to this host.
+    Visited(HostName),
+    /// This host keeps the domU in place of its home, since a failover.
+    TookOver(HostName),
+}
+
+/// Whether the operator wants a domU to run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Wanted {
+    Running,
+    /// `xen-migrate stop` has stopped it, and no `start` has followed.
+    Stopped(StopMark),
+    /// A host cannot read its mark, which may be that of a `stop`.
+    Unreadable {
+        host: HostName,
+        why: String,
+    },
+}
+
+/// Whether this host starts a domU at boot, unless it was stopped or is away.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AtBoot {
+    No,
+    Yes,
+    /// Only because it is visiting. The visit may have ended while this host was down, so the home
+    /// has to confirm it.
+    IfStillVisiting,
+}
+
+/// Where migrations have taken a domU, seen from this host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stay {
+    /// The state file does not have it.
+    Unmoved,
+    /// The domU has left its home, which is this host, or is on its way back.
+    Away,
+    /// The domU has come here from its home.
+    Visitor,
+    /// The domU's home is elsewhere, and it is arriving, leaving, or was forwarded.
+    PassedOn,
+}
+
+impl Placement {
+    /// A domU at its home.
+    pub const AT_HOME: Placement = Placement::without_files(Home::Here);
+
+    /// For a start that reads none of these files.
+    pub const UNKNOWN: Placement = Placement::without_files(Home::Unknown);
+
+    const fn without_files(home: Home) -> Placement {
+        Placement {
+            home,
+            keeper: Keeper::Home,
+            wanted: Wanted::Running,
+            mark: None,
+            stay: Stay::Unmoved,
+            at_boot: AtBoot::No,
+            has_accepted_local_disks: false,
+            is_known_elsewhere: false,
+            file: None,
+        }
+    }
+
+    /// Derives the placement from the records of this host, and of any others after it.
+    pub(crate) fn resolve(hosts: &[HostRecords<'_>]) -> Placement {
+        let Some(here) = hosts.first() else {
+            return Placement::UNKNOWN;
+        };
+        let mark = notes::newest(hosts.iter().filter_map(|records| records.mark));
+        let stay = stay_of(here);
+        let listed = match stay {
+            Stay::Visitor => listed_by_home(here),
+            _ => listed_by_former_home(here),
+        };
+        let file = match listed {
+            Some(listed) => Some(listed.file.as_str()),
+            None => here.config_path.and_then(|path| path.rsplit('/').next()),
+        };
+        let is_past_visit = |listed: &&ListedDomu| listed.is_visitor && listed.is_removed;
+        Placement {
+            home: home_of(here, hosts),
+            keeper: keeper_of(hosts),
+            wanted: wanted(mark, hosts),
+            mark: mark.cloned(),
+            stay,
+            at_boot: at_boot(here, stay, listed),
+            has_accepted_local_disks: here.takeover.is_some() && here.has_accepted_local_disks,
+            is_known_elsewhere: !here.in_received_lists.iter().all(is_past_visit),
+            file: file.map(str::to_string),
+        }
+    }
+
+    pub(crate) fn is_taken_over(&self) -> bool {
+        matches!(self.keeper, Keeper::TookOver(_))
+    }
+
+    pub(crate) fn is_stopped(&self) -> bool {
+        matches!(self.wanted, Wanted::Stopped(_))
+    }
+
+    /// Whether this host is the domU's home, or the domU has migrated here.
+    pub(crate) fn is_own_or_visitor(&self) -> bool {
+        self.home == Home::Here || self.stay == Stay::Visitor
+    }
+
+    /// Whether no other host has a reason to run the domU, or to have given it other disks.
+    pub(crate) fn is_only_here(&self) -> bool {
+        self.home == Home::Here && self.stay == Stay::Unmoved && !self.is_known_elsewhere
+    }
+
+    /// Whether the disks that this host has outside DRBD hold the domU's data.
+    pub(crate) fn has_local_data(&self) -> bool {
+        self.is_own_or_visitor() || self.has_accepted_local_disks
+    }
+}
+
+fn home_of(here: &HostRecords<'_>, hosts: &[HostRecords<'_>]) -> Home {
+    let mut witnesses: Vec<_> = hosts.iter().filter(|it| it.has_own_entry()).collect();
+    if let Some(with_row) = hosts.iter().find(|records| records.row.is_some()) {
+        witnesses = vec![with_row];
+    }
+    let homes: Vec<&HostName> = witnesses.iter().filter_map(|it| it.home()).collect();
+    match homes[..] {
+        [home] if home.same_host(here.host) => Home::Here,
+        [home] => Home::On(home.clone()),
+        [] if here.entry.is_some() || here.has_received_config() => Home::Unnamed,
+        _ => Home::Unknown,
+    }
+}
+
+fn keeper_of(hosts: &[HostRecords<'_>]) -> Keeper {
+    if let Some(records) = hosts.iter().find(|records| records.takeover.is_some()) {
+        return Keeper::TookOver(records.host.clone());
+    }
+    let mut keeper = Keeper::Home;
+    for records in hosts {
+        let Some(row) = records.row else { continue };
+        match row.state {
+            // The domU may have been forwarded since, which a later host shows.
+            MigrationState::Away | MigrationState::Passed | MigrationState::Returning => {
+                keeper = Keeper::Visited(row.host.clone());
+            }
+            _ if records.is_home() => {}
+            _ => return Keeper::Visited(records.host.clone()),
+        }
+    }
+    keeper
+}
+
+fn wanted(newest: Option<&StopMark>, hosts: &[HostRecords<'_>]) -> Wanted {
+    if let Some(mark) = newest.filter(|mark| mark.off) {
+        return Wanted::Stopped(mark.clone());
+    }
+    for records in hosts {
+        if let Some(why) = records.damage {
+            return Wanted::Unreadable {
+                host: records.host.clone(),
+                why: why.to_string(),
+            };
+        }
+    }
+    Wanted::Running
+}
+
+fn stay_of(here: &HostRecords<'_>) -> Stay {
+    match here.row {
+        None => Stay::Unmoved,
+        Some(row) if row.state == MigrationState::Visiting => Stay::Visitor,
+        Some(_) if here.is_home() => Stay::Away,
+        Some(_) => Stay::PassedOn,
+    }
+}
+
+/// `listed`: what the host whose config this is has said of the domU.
+fn at_boot(here: &HostRecords<'_>, stay: Stay, listed: Option<&ListedDomu>) -> AtBoot {
+    if here.takeover.is_some() || here.has_config_in_boot_folder() {
+        AtBoot::Yes
+    } else if !listed.is_some_and(|listed| listed.starts_at_boot) {
+        AtBoot::No
+    } else if stay == Stay::Visitor {
+        AtBoot::IfStillVisiting
+    } else {
+        AtBoot::Yes
+    }
+}
+
+fn listed_by_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
+    let mut listed = here.in_received_lists.iter().copied();
+    listed.find(|listed| !listed.is_removed && listed.entry.is_some())
+}
+
+/// The record of a host that has handed the domU over to this one, which has no config of its own. An
+/// entry here is not enough, because it may only forward a visitor: the domU must have run here, and no
+/// other host may have an entry.
+fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
+    let has_own_config = here.config_path.is_some() && !here.has_received_config();
+    if !here.has_own_entry() || has_own_config || listed_by_home(here).is_some() {
+        return None;
+    }
+    let own = here.in_own_list.filter(|own| own.entry.is_some())?;
+    let has_run_here = own.starts_at_boot || !own.in_use.is_empty();
+    if !has_run_here {
+        return None;
+    }
+    let listed = here.in_received_lists.iter().copied();
+    listed.max_by_key(|listed| listed.config.is_some())
+}

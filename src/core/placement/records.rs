@@ -1,0 +1,74 @@
+//! What the files of one host say about where a domU belongs.
+
+use crate::core::domu_config::{BOOT_FOLDER, COPIES};
+use crate::core::lifecycle::notes::{StopMark, Takeover};
+use crate::core::names::{HostName, has_host};
+use crate::core::standby::list::ListedDomu;
+use crate::core::status_file::StatusRow;
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct HostRecords<'a> {
+    pub host: &'a HostName,
+    /// The hosts of the domU's entry in the table.
+    pub entry: Option<&'a [HostName]>,
+    /// The domU's entry in the state file.
+    pub row: Option<&'a StatusRow>,
+    /// The config that would boot on the host.
+    pub config_path: Option<&'a str>,
+    pub takeover: Option<&'a Takeover>,
+    pub has_accepted_local_disks: bool,
+    pub mark: Option<&'a StopMark>,
+    /// Why the file with the mark and the takeover cannot be read.
+    pub damage: Option<&'a str>,
+    /// The domU in the host's own list. Lists are only read on the host that has them.
+    pub in_own_list: Option<&'a ListedDomu>,
+    /// The domU in the lists that other hosts have sent.
+    pub in_received_lists: &'a [&'a ListedDomu],
+}
+
+impl<'a> HostRecords<'a> {
+    /// A host on which no file mentions the domU.
+    pub(crate) fn empty(host: &'a HostName) -> HostRecords<'a> {
+        HostRecords {
+            host,
+            entry: None,
+            row: None,
+            config_path: None,
+            takeover: None,
+            has_accepted_local_disks: false,
+            mark: None,
+            damage: None,
+            in_own_list: None,
+            in_received_lists: &[],
+        }
+    }
+
+    /// Whether the table sends the domU to other hosts. An entry that names the host itself was
+    /// copied from the table of the home.
+    pub(crate) fn has_own_entry(&self) -> bool {
+        self.entry.is_some_and(|hosts| !has_host(hosts, self.host))
+    }
+
+    /// The domU's home as far as this host knows: by the state file, else by the table.
+    pub(crate) fn home(&self) -> Option<&'a HostName> {
+        match self.row {
+            Some(row) => Some(row.home_seen_from(self.host)),
+            None => self.has_own_entry().then_some(self.host),
+        }
+    }
+
+    pub(crate) fn is_home(&self) -> bool {
+        self.home().is_some_and(|home| home.same_host(self.host))
+    }
+
+    pub(super) fn has_config_in_boot_folder(&self) -> bool {
+        self.config_path
+            .is_some_and(|path| path.starts_with(BOOT_FOLDER))
+    }
+
+    /// Whether the config is one that another host has sent.
+    pub(super) fn has_received_config(&self) -> bool {
+        self.config_path
+            .is_some_and(|path| path.starts_with(COPIES))
+    }
+}

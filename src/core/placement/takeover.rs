@@ -1,0 +1,63 @@
+//! Whether the host that runs a domU keeps it in place of its home.
+//!
+//! That host starts the domU at boot, lists it, and migrates it although its table has no entry. This
+//! outlasts the declaration that the home is dead: a home that is back, or its replacement, may not be
+//! able to run the domU yet.
+
+use crate::core::fleet::{Domu, DomuOnHost, Reach};
+use crate::core::lifecycle::notes::Takeover;
+use crate::core::names::{HostName, add_host, has_host};
+use crate::core::status_file::MigrationState;
+
+/// The takeover that `runner` should have. One begins if the home is among the `lost` hosts, or may be.
+pub(super) fn by(domu: &Domu<'_>, runner: &DomuOnHost<'_>, lost: &[HostName]) -> Option<Takeover> {
+    if shows_that_it_is_home(domu, runner) {
+        return None;
+    }
+    let is_other = |home: &&HostName| !home.same_host(runner.host);
+    let claimants = domu.hosts.iter().filter(|on| on.is_home_by_table());
+    let mut homes = claimants.map(|on| on.host);
+    let home = if domu.is_taken_over() {
+        homes.chain(noted_homes(domu)).find(is_other).cloned()
+    } else if runner.is_home() && !runner.row_is(MigrationState::Arriving) {
+        // By the state file, the domU had left from here.
+        return None;
+    } else {
+        match domu.home().filter(is_other).or_else(|| homes.next()) {
+            Some(home) if has_host(lost, home) => Some(home.clone()),
+            None if !lost.is_empty() => only_unasked_host(domu, runner),
+            _ => return None,
+        }
+    };
+    Some(Takeover { home })
+}
+
+/// Whether a host's files show that it is the home. Its name alone does not: a replacement has the
+/// name of the home, and none of its files.
+fn shows_that_it_is_home(domu: &Domu<'_>, on: &DomuOnHost<'_>) -> bool {
+    // A new entry in the table must not keep a domU from starting at boot where it did so far.
+    if on.takeover.is_some() {
+        return on.is_home_by_table() && on.has_config_for_boot;
+    }
+    let is_named = noted_homes(domu).any(|home| home.same_host(on.host));
+    on.is_home_by_table() || is_named && on.has_config_for_boot
+}
+
+fn noted_homes<'a>(domu: &Domu<'a>) -> impl Iterator<Item = &'a HostName> {
+    let takeovers = domu.hosts.iter().filter_map(|on| on.takeover);
+    takeovers.filter_map(|takeover| takeover.home.as_ref())
+}
+
+/// The home, if all other hosts with the disks have answered and none of them is.
+fn only_unasked_host(domu: &Domu<'_>, on: &DomuOnHost<'_>) -> Option<HostName> {
+    let mut hosts = Vec::new();
+    for link in on.links().filter(|link| !link.is_diskless) {
+        for host in &link.hosts {
+            let has_all = on.disks.iter().all(|disk| disk.may_be_on(host));
+            if has_all && domu.reach(host) != Reach::Answered {
+                add_host(&mut hosts, host);
+            }
+        }
+    }
+    hosts.pop().filter(|_| hosts.is_empty())
+}

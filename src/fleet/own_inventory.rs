@@ -1,0 +1,80 @@
+//! This host's own inventory, with what a look at the host has to remember.
+
+use crate::core::inventory::{Inventory, Scope};
+use crate::core::names::{HostName, ResourceName};
+use crate::core::start::{Decision, PeerAnswers, StartCause};
+use crate::host::context::Context;
+use crate::host::observe::inspect::{self, HostState, LookError};
+use crate::host::observe::inventory;
+use crate::host::peers::signs_of_life;
+use crate::host::start_facts::WantedStart;
+use crate::host::store::{autostart_files, resyncs};
+use crate::system::System;
+
+/// Looks at this host. `asker`: the peer that has asked for this.
+pub(crate) fn look(
+    context: Context<'_>,
+    scope: &Scope,
+    asker: Option<&HostName>,
+) -> Result<Inventory, LookError> {
+    let host_state = inspect::host_state(context.system, context.toolstack)?;
+    of(context, host_state, scope, asker)
+}
+
+/// Like `look`, from a [`HostState`] that was read before.
+pub(crate) fn of(
+    context: Context<'_>,
+    host_state: HostState,
+    scope: &Scope,
+    asker: Option<&HostName>,
+) -> Result<Inventory, LookError> {
+    remember(context.system, &host_state);
+    inventory::survey(context, host_state, scope, asker, |_| true)
+}
+
+/// All domUs, for the start of one. DRBD's metadata costs a program for each disk, so it is read only
+/// for the `disks` of that domU.
+pub(crate) fn for_start(
+    context: Context<'_>,
+    host_state: HostState,
+    disks: &[ResourceName],
+) -> Result<Inventory, LookError> {
+    remember(context.system, &host_state);
+    let is_wanted = |name: &ResourceName| disks.contains(name);
+    inventory::survey(context, host_state, &Scope::default(), None, is_wanted)
+}
+
+/// Saves what a later look could not see any more.
+fn remember(system: &dyn System, host_state: &HostState) {
+    signs_of_life::note_from_drbd(system, &host_state.drbd);
+    resyncs::note_progress(system, &host_state.drbd.replicas);
+}
+
+/// Asks the gate about each domU that `failover ALL` might start here: it is down, and a host with its
+/// disks is absent. While all hosts are connected, no program is run.
+pub(crate) fn add_failover_refusals(
+    system: &dyn System,
+    host_state: &HostState,
+    inventory: &mut Inventory,
+) {
+    let has_absent_host = |name| !host_state.drbd.absent_disks(name).is_empty();
+    let diary = autostart_files::try_diary(system).unwrap_or_default();
+    for config in &inventory.configs {
+        if host_state.has_domain(&config.domu) || !config.all_resources().any(has_absent_host) {
+            continue;
+        }
+        let Ok(planned) = autostart_files::planned(system, host_state, &config.path) else {
+            continue;
+        };
+        let wanted = WantedStart {
+            planned: &planned,
+            cause: StartCause::FailoverOfHost,
+            trust_quorum: false,
+        };
+        let decision = wanted.decision(system, host_state, &diary, &PeerAnswers::default());
+        if !matches!(decision, Decision::Claim(_)) {
+            let refusals = &mut inventory.failover_refusals;
+            refusals.insert(config.domu.clone(), decision.evidence());
+        }
+    }
+}

@@ -1,0 +1,32 @@
+//! Starts the tasks that `block-drbd` does in the background.
+
+use crate::core::snapshot::{DomuSnapshot, Promoter, resources_of};
+use crate::host::context::Context;
+use std::io;
+
+/// Starts a task of `block-drbd` in a process of its own.
+pub(crate) fn spawn(
+    context: Context<'_>,
+    task: impl IntoIterator<Item = String>,
+) -> io::Result<()> {
+    let mut argv = vec!["block-drbd".to_string()];
+    argv.extend(context.common_options());
+    argv.extend(task);
+    context.system.spawn_daemon(&argv)
+}
+
+/// Before `xl migrate`, which goes on if this process is killed. No script would demote the domU's
+/// `phy:` disks here after that. If the task cannot be started, the migration is no worse for it.
+pub(crate) fn watch_migration(context: Context<'_>, here: &DomuSnapshot) {
+    let phy = here.disks.iter().filter(|d| d.promoter != Promoter::Script);
+    let resources = resources_of(phy);
+    if resources.is_empty() {
+        return;
+    }
+    let mut task = vec!["after-migration".to_string(), here.domu.to_string()];
+    task.extend(resources.iter().map(ToString::to_string));
+    if let Err(why) = spawn(context, task) {
+        let text = format!("{}: block-drbd after-migration: {why}", here.domu);
+        context.system.log(&text);
+    }
+}

@@ -1,0 +1,301 @@
+//! Asks the other hosts, and keeps what each has shown during one command, or one round of the daemon.
+//!
+//! The hosts of one question are asked in parallel, so those that are down cost one time limit
+//! together. A host that shows any sign of life no longer counts as dead.
+
+mod probe;
+pub(crate) mod signs_of_life;
+
+pub(crate) use probe::{ask_witnesses, reachability};
+
+use crate::core::inventory::{Inventory, Reachability, Scope};
+use crate::core::names::{DomuName, HostName};
+use crate::core::snapshot::DomuSnapshot;
+use crate::peer::ssh::{self, Trouble};
+use crate::peer::{Meant, PeerError, PeerFault, RemoteHost, retry};
+use crate::system::System;
+
+/// How many hosts are asked at the same time.
+pub(crate) const AT_ONCE: usize = 64;
+
+/// What is known of another host.
+#[derive(Debug, Clone)]
+pub(crate) enum PeerState {
+    NotAsked,
+    /// The host was not asked, because this one has no migration key.
+    NoKey,
+    /// The caller does not want to wait for the host.
+    LeftOut,
+    Answered,
+    /// Something has responded, but not with an answer.
+    Failed(PeerError),
+    /// The host did not react.
+    Silent(PeerError),
+    /// A probe has reached the host, from here or from a witness.
+    Reached,
+    /// No probe has reached the host.
+    Unreached,
+}
+
+/// The other hosts, by the names under which they were asked.
+#[derive(Debug)]
+pub(crate) struct Peers {
+    us: HostName,
+    has_key: bool,
+    hosts: Vec<KnownPeer>,
+}
+
+#[derive(Debug)]
+struct KnownPeer {
+    /// The name under which the host is called. A table may have an address.
+    address: HostName,
+    /// The host's own name, once it has answered.
+    name: Option<HostName>,
+    state: PeerState,
+    /// The host has shown a sign of life, even if it is silent now.
+    has_responded: bool,
+    /// The answer to the last question about domUs.
+    snapshots: Vec<DomuSnapshot>,
+}
+
+impl Peers {
+    pub(crate) fn new(system: &dyn System, us: &HostName) -> Peers {
+        Peers {
+            us: us.clone(),
+            has_key: ssh::has_key(system, us),
+            hosts: Vec::new(),
+        }
+    }
+
+    pub(crate) fn has_key(&self) -> bool {
+        self.has_key
+    }
+
+    pub(crate) fn state(&self, host: &HostName) -> &PeerState {
+        self.find(host).map_or(&PeerState::NotAsked, |it| &it.state)
+    }
+
+    pub(crate) fn has_responded(&self, host: &HostName) -> bool {
+        self.find(host).is_some_and(|peer| peer.has_responded)
+    }
+
+    /// The host's own name if it has answered, else the given one.
+    pub(crate) fn name_of<'a>(&'a self, host: &'a HostName) -> &'a HostName {
+        let name = self.find(host).and_then(|peer| peer.name.as_ref());
+        name.unwrap_or(host)
+    }
+
+    /// The hosts, by the names under which they were asked.
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = &HostName> {
+        self.hosts.iter().map(|peer| &peer.address)
+    }
+
+    /// What the host has answered to the last question about domUs.
+    pub(crate) fn snapshots(&self, host: &HostName) -> &[DomuSnapshot] {
+        self.find(host).map_or(&[], |peer| &peer.snapshots)
+    }
+
+    pub(crate) fn snapshot(&self, host: &HostName, domu: &DomuName) -> Option<&DomuSnapshot> {
+        self.snapshots(host).iter().find(|it| it.domu == *domu)
+    }
+
+    /// Notes what the caller knows of a host without asking it.
+    pub(crate) fn assume(&mut self, host: &HostName, state: PeerState) {
+        let peer = self.entry(host);
+        peer.has_responded |= state.sign_of_life().is_some();
+        peer.state = state;
+    }
+
+    /// Asks these hosts about the same domUs, and returns the snapshots of those that answer.
+    pub(crate) fn ask_all(
+        &mut self,
+        system: &dyn System,
+        hosts: &[HostName],
+        domus: &[Meant],
+    ) -> Vec<DomuSnapshot> {
+        let questions: Vec<_> = hosts
+            .iter()
+            .map(|it| (it.clone(), domus.to_vec()))
+            .collect();
+        self.ask(system, &questions);
+        let snapshots = hosts.iter().flat_map(|host| self.snapshots(host));
+        // The table may have this host under another name.
+        snapshots.filter(|it| it.host != self.us).cloned().collect()
+    }
+
+    /// Asks each host about the domUs that are listed with it. See [`Peers::snapshot`].
+    pub(crate) fn ask_each(
+        &mut self,
+        system: &dyn System,
+        wanted: impl IntoIterator<Item = (HostName, Meant)>,
+    ) {
+        let mut questions: Vec<(HostName, Vec<Meant>)> = Vec::new();
+        for (host, meant) in wanted {
+            match questions.iter_mut().find(|(it, _)| it.same_host(&host)) {
+                Some((_, domus)) => domus.push(meant),
+                None if host.same_host(&self.us) => {}
+                None => questions.push((host, vec![meant])),
+            }
+        }
+        self.ask(system, &questions);
+    }
+
+    fn ask(&mut self, system: &dyn System, questions: &[(HostName, Vec<Meant>)]) {
+        if !self.has_key {
+            for (host, _) in questions {
+                self.assume(host, PeerState::NoKey);
+            }
+            return;
+        }
+        let remotes = self.remotes(system, questions.iter().map(|(host, _)| host));
+        let (mut calls, mut parts) = (Vec::new(), Vec::new());
+        for (index, (remote, (_, domus))) in remotes.iter().zip(questions).enumerate() {
+            for (call, part) in remote.looks_calls(domus) {
+                calls.push(call);
+                parts.push((index, part));
+            }
+        }
+        let mut answers: Vec<Result<Vec<DomuSnapshot>, PeerError>> =
+            vec![Ok(vec![]); remotes.len()];
+        let outputs = retry::run_all(system, &calls, AT_ONCE);
+        for ((index, part), output) in parts.into_iter().zip(outputs) {
+            // If one request to a host has failed, its other answers do not count.
+            let Ok(snapshots) = &mut answers[index] else {
+                continue;
+            };
+            match remotes[index].looked(part, output) {
+                Ok(more) => snapshots.extend(more),
+                Err(error) => answers[index] = Err(error),
+            }
+        }
+        for (remote, answer) in remotes.iter().zip(answers) {
+            self.learn(system, &remote.host, PeerState::of(&answer));
+            let peer = self.entry(&remote.host);
+            peer.snapshots = answer.unwrap_or_default();
+            if let Some(first) = peer.snapshots.first() {
+                peer.name = Some(first.host.clone());
+            }
+        }
+    }
+
+    /// Asks these hosts for their inventories, with one request for each scope. Without a migration key
+    /// they are called too: a host that is up refuses the login, and a dead one does not react.
+    pub(crate) fn inventories(
+        &mut self,
+        system: &dyn System,
+        hosts: &[HostName],
+        scopes: &[Scope],
+    ) -> Vec<(HostName, Result<Inventory, PeerError>)> {
+        let remotes = self.remotes(system, hosts);
+        let mut calls = Vec::new();
+        for remote in &remotes {
+            calls.extend(scopes.iter().map(|scope| remote.survey_call(scope)));
+        }
+        let mut outputs = retry::run_all(system, &calls, AT_ONCE).into_iter();
+        let mut answers = Vec::new();
+        for remote in &remotes {
+            let parts = outputs.by_ref().take(scopes.len());
+            let parts = parts.map(|output| remote.surveyed(output));
+            let Some(answer) = parts.reduce(|all, more| Ok(all?.joined_with(more?))) else {
+                continue;
+            };
+            self.learn(system, &remote.host, PeerState::of(&answer));
+            if let Ok(inventory) = &answer {
+                self.entry(&remote.host).name = Some(inventory.host.clone());
+            }
+            answers.push((remote.host.clone(), answer));
+        }
+        answers
+    }
+
+    /// Calls hosts that count as dead, and has the witnesses call them.
+    pub(crate) fn probe(
+        &mut self,
+        system: &dyn System,
+        hosts: &[HostName],
+        witnesses: &[HostName],
+    ) {
+        let mut results = reachability(system, &self.us, hosts);
+        let witnesses = Vec::from_iter(witnesses);
+        for testimony in ask_witnesses(system, &self.us, &witnesses, hosts) {
+            results.push((testimony.host, testimony.reachability));
+        }
+        for host in hosts {
+            let mut about_it = results.iter().filter(|(about, _)| about == host);
+            let state = if about_it.any(|(_, it)| matches!(it, Reachability::Alive(_))) {
+                PeerState::Reached
+            } else {
+                PeerState::Unreached
+            };
+            self.learn(system, host, state);
+        }
+    }
+
+    fn learn(&mut self, system: &dyn System, host: &HostName, state: PeerState) {
+        if let Some(sign) = state.sign_of_life() {
+            signs_of_life::note(system, host, sign);
+        }
+        self.assume(host, state);
+    }
+
+    /// A host by the name under which it was asked, or else by its own.
+    fn find(&self, host: &HostName) -> Option<&KnownPeer> {
+        let has_the_name =
+            |peer: &&KnownPeer| peer.name.as_ref().is_some_and(|it| it.same_host(host));
+        let asked = self.hosts.iter().find(|peer| peer.address.same_host(host));
+        asked.or_else(|| self.hosts.iter().find(has_the_name))
+    }
+
+    fn entry(&mut self, host: &HostName) -> &mut KnownPeer {
+        let known = self.hosts.iter().position(|it| it.address.same_host(host));
+        let index = known.unwrap_or(self.hosts.len());
+        if known.is_none() {
+            self.hosts.push(KnownPeer {
+                address: host.clone(),
+                name: None,
+                state: PeerState::NotAsked,
+                has_responded: false,
+                snapshots: Vec::new(),
+            });
+        }
+        &mut self.hosts[index]
+    }
+
+    fn remotes<'s, 'h>(
+        &self,
+        system: &'s dyn System,
+        hosts: impl IntoIterator<Item = &'h HostName>,
+    ) -> Vec<RemoteHost<'s>> {
+        let remote = |host| RemoteHost::new(system, &self.us, host);
+        hosts.into_iter().map(remote).collect()
+    }
+}
+
+impl PeerState {
+    fn of<T>(answer: &Result<T, PeerError>) -> PeerState {
+        match answer {
+            Ok(_) => PeerState::Answered,
+            Err(error) if error.is_silence() => PeerState::Silent(error.clone()),
+            Err(error) => PeerState::Failed(error.clone()),
+        }
+    }
+
+    /// How it is known that the host is up, for the log.
+    fn sign_of_life(&self) -> Option<&'static str> {
+        match self {
+            PeerState::Answered => Some("it answers"),
+            // This host has no ssh, so nothing was called.
+            PeerState::Failed(error)
+                if error.fault == PeerFault::Unreachable(Trouble::NoClient) =>
+            {
+                None
+            }
+            PeerState::Failed(_) | PeerState::Reached => Some("it responds"),
+            PeerState::NotAsked
+            | PeerState::NoKey
+            | PeerState::LeftOut
+            | PeerState::Silent(_)
+            | PeerState::Unreached => None,
+        }
+    }
+}

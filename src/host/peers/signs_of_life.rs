@@ -1,0 +1,40 @@
+//! Ends the declaration that a host is dead, when the host has shown that it is not.
+
+use crate::core::dead_host::DeadHost;
+use crate::core::names::HostName;
+use crate::host::observe::inspect::DrbdState;
+use crate::host::store::dead_hosts;
+use crate::peer::RemoteHost;
+use crate::system::System;
+
+/// Saves that a host no longer counts as dead here. `sign` is for the log.
+pub(crate) fn note(system: &dyn System, host: &HostName, sign: &str) {
+    if let Err(why) = dead_hosts::remove(system, host, sign) {
+        system.log(&why.english());
+    }
+}
+
+/// Ends the declarations about the hosts that DRBD has met, and returns the others.
+pub(crate) fn note_from_drbd(system: &dyn System, drbd: &DrbdState) -> Vec<DeadHost> {
+    let mut silent = Vec::new();
+    for dead in dead_hosts::read(system) {
+        match drbd.sign_of_life(system, &dead) {
+            Some(sign) => note(system, &dead.host, &sign),
+            None => silent.push(dead),
+        }
+    }
+    silent
+}
+
+/// Tells `holder` that a host which counts as dead there has responded, because starts here rely on
+/// that declaration too. Returns whether it has ended.
+pub(crate) fn pass_on(
+    system: &dyn System,
+    us: &HostName,
+    holder: &HostName,
+    alive: &HostName,
+) -> bool {
+    let told = RemoteHost::new(system, us, holder).end_word(alive);
+    told.inspect_err(|error| system.log(&error.reason()))
+        .is_ok()
+}

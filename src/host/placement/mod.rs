@@ -1,0 +1,179 @@
+//! Saves what [`crate::core::placement::events`] decides, on this host and on others. Nothing else
+//! writes a stop mark or a takeover.
+
+mod catch_up;
+
+pub(crate) use catch_up::follow_taken_over;
+
+use crate::core::action::Action;
+use crate::core::exit::{Failure, failed};
+use crate::core::fleet::Domu;
+use crate::core::lifecycle::notes::StopMark;
+use crate::core::lifecycle::request::LifecycleRequest;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName};
+use crate::core::placement::events::{
+    HostWrite, Order, PlacementChange, PlacementEvent, PlacementWrite, changes,
+};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::{Moment, StatusRow};
+use crate::host::context::Context;
+use crate::host::store::{domu_notes, history, status_file};
+use crate::msg;
+use crate::peer::{PeerError, RemoteHost};
+use crate::system::System;
+use std::collections::BTreeMap;
+
+/// A write that has failed.
+pub(crate) struct Unsaved {
+    pub host: HostName,
+    pub write: PlacementWrite,
+    pub error: SaveError,
+}
+
+pub(crate) enum SaveError {
+    Here(Message),
+    OnPeer(PeerError),
+}
+
+impl SaveError {
+    pub(crate) fn message(&self) -> Message {
+        match self {
+            SaveError::Here(why) => why.clone(),
+            SaveError::OnPeer(error) => error.message(),
+        }
+    }
+}
+
+impl From<Box<Unsaved>> for Failure {
+    fn from(unsaved: Box<Unsaved>) -> Failure {
+        match unsaved.error {
+            SaveError::Here(why) => failed(why),
+            SaveError::OnPeer(error) => error.into(),
+        }
+    }
+}
+
+/// The order of the operator who runs this command on `us`.
+pub(crate) fn order(context: Context<'_>, us: &HostName) -> Order {
+    Order {
+        by: history::who(context).unwrap_or_else(|| us.to_string()),
+        now: Moment::from(context.system.now()),
+        reason: context.reason.map(str::to_string),
+    }
+}
+
+/// Makes the writes of a change. Returns those that have failed; an error is a required one, after
+/// which no other was tried.
+pub(crate) fn save(
+    system: &dyn System,
+    change: &PlacementChange,
+) -> Result<Vec<Unsaved>, Box<Unsaved>> {
+    let mut all = Vec::new();
+    for host_write in &change.writes {
+        let saved = if host_write.host == change.us {
+            save_here(system, &change.domu, &host_write.write).map_err(SaveError::Here)
+        } else {
+            save_on_peer(system, change, host_write).map_err(SaveError::OnPeer)
+        };
+        let Err(error) = saved else { continue };
+        let unsaved = Unsaved {
+            host: host_write.host.clone(),
+            write: host_write.write.clone(),
+            error,
+        };
+        if host_write.is_required {
+            return Err(Box::new(unsaved));
+        }
+        all.push(unsaved);
+    }
+    Ok(all)
+}
+
+/// Saves what an event changes, for a command that goes on whatever fails.
+pub(crate) fn record(context: Context<'_>, domu: &Domu<'_>, event: PlacementEvent<'_>) {
+    save_or_warn(context, &changes(domu, event));
+}
+
+pub(crate) fn save_or_warn(context: Context<'_>, change: &PlacementChange) {
+    for unsaved in save(context.system, change).unwrap_or_else(|first| vec![*first]) {
+        let why = unsaved.error.message();
+        match unsaved.write {
+            PlacementWrite::TakeOver(_) => warn_of_boot(context, &change.domu, &unsaved.host, why),
+            _ => context.warn(msg!("Warning: {}", why)),
+        }
+    }
+}
+
+/// Saves what an event changes on this host, of which `here` is a snapshot.
+pub(crate) fn record_here(
+    system: &dyn System,
+    here: &DomuSnapshot,
+    event: PlacementEvent<'_>,
+) -> Result<(), Message> {
+    for host_write in changes(&Domu::of(here), event).writes {
+        save_here(system, &here.domu, &host_write.write)?;
+    }
+    Ok(())
+}
+
+/// Makes one write on this host, which another host may have decided on.
+pub(crate) fn save_here(
+    system: &dyn System,
+    domu: &DomuName,
+    write: &PlacementWrite,
+) -> Result<(), Message> {
+    match write {
+        PlacementWrite::Mark(mark) => domu_notes::save_mark(system, domu, mark),
+        PlacementWrite::TakeOver(takeover) => domu_notes::take_over(system, domu, takeover),
+        PlacementWrite::EndTakeover => domu_notes::end_takeover(system, domu),
+        PlacementWrite::AcceptLocalDisks => domu_notes::accept_local_disks(system, domu),
+        PlacementWrite::EndVisit(row) => end_visit(system, row),
+    }
+}
+
+fn end_visit(system: &dyn System, row: &StatusRow) -> Result<(), Message> {
+    Ok(status_file::update(system, |file| {
+        // A migration may have begun since the decision.
+        if file.row(&row.domu) == Some(row) {
+            file.forget(&row.domu);
+        }
+    })?)
+}
+
+fn save_on_peer(
+    system: &dyn System,
+    change: &PlacementChange,
+    host_write: &HostWrite,
+) -> Result<(), PeerError> {
+    let peer = RemoteHost::new(system, &change.us, &host_write.address);
+    let request = match &host_write.write {
+        PlacementWrite::Mark(mark) => LifecycleRequest::Mark(mark.clone()),
+        PlacementWrite::TakeOver(takeover) => LifecycleRequest::TakeOver(takeover.clone()),
+        PlacementWrite::EndTakeover => LifecycleRequest::EndTakeOver,
+        PlacementWrite::EndVisit(_) => return peer.act(&change.domu, &[Action::CancelIncoming]),
+        // Only the host that has those disks decides on them.
+        PlacementWrite::AcceptLocalDisks => return Ok(()),
+    };
+    peer.lifecycle(&change.domu, &request)
+}
+
+/// Warns that a host runs a domU in place of its home, and has not saved that.
+pub(crate) fn warn_of_boot(context: Context<'_>, domu: &DomuName, host: &HostName, why: Message) {
+    context.warn(msg!(
+        "Warning: {} will not start at boot on {}: {}",
+        domu,
+        host,
+        why
+    ));
+}
+
+/// The last `stop` or `start` of each domU, as far as this host knows.
+pub(crate) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
+    domu_notes::marks(system)
+}
+
+/// Whether this host has taken the domU over, even if it seems to have left. No program is run.
+pub(crate) fn has_takeover(system: &dyn System, domu: &DomuName) -> bool {
+    domu_notes::takeover(system, domu).is_some()
+}

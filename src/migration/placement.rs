@@ -1,0 +1,68 @@
+//! The migrations of a domU that was taken over from a dead home.
+
+use crate::core::exit::CommandResult;
+use crate::core::fleet::Domu;
+use crate::core::migration::Migration;
+use crate::core::migration::outcome::Outcome;
+use crate::core::names::{DomuName, HostName};
+use crate::core::placement::events::{PlacementEvent, changes};
+use crate::core::snapshot::DomuSnapshot;
+use crate::host::context::Context;
+use crate::host::placement;
+use crate::migration::session::{self, Session};
+use crate::msg;
+
+/// The hosts that it may migrate to. For any other domU there are none, and no program is run.
+pub(crate) fn refuges(context: Context<'_>, domu: &DomuName) -> CommandResult<Vec<HostName>> {
+    if !placement::has_takeover(context.system, domu) {
+        return Ok(Vec::new());
+    }
+    Ok(session::host_state(context)?.refuges(context.system, domu))
+}
+
+/// Records where the domU runs, before the state files are cleaned up, so that `recover` repeats it
+/// after a crash. Returns whether that is known.
+pub(super) fn record_outcome(
+    session: &Session<'_>,
+    outcome: &Outcome,
+    here: &DomuSnapshot,
+    there: &DomuSnapshot,
+) -> bool {
+    let host = match outcome {
+        Outcome::Arrived(_) => &there.host,
+        Outcome::Stayed(_) => &here.host,
+        _ => return false,
+    };
+    if here.takeover().is_some() || there.takeover().is_some() {
+        // The look at a domU that has just arrived leaves out its config.
+        let whole = session.look_there().and_then(Result::ok);
+        let domu = Domu::of_several(here, [whole.as_ref().unwrap_or(there)]);
+        let event = PlacementEvent::RunsOn { host, lost: &[] };
+        placement::record(session.context, &domu, event);
+    }
+    true
+}
+
+/// Records that the domU has arrived on a host that could not be looked at.
+pub(super) fn record_unseen_arrival(session: &mut Session<'_>, migration: &Migration) {
+    let (context, domu, to) = (session.context, session.domu.clone(), &migration.to);
+    // A host that has fetched the domU records that by itself.
+    if !placement::has_takeover(context.system, &domu) || migration.is_fetched {
+        return;
+    }
+    if session.has_key() {
+        return placement::warn_of_boot(context, &domu, to, msg!("{} does not answer", to));
+    }
+    let event = PlacementEvent::RunsOnUnasked {
+        host: to,
+        has_entry: false,
+    };
+    let here = session.look_here();
+    match here.map(|here| changes(&Domu::of(&here), event)) {
+        Ok(change) if !change.writes.is_empty() => placement::save_or_warn(context, &change),
+        _ => {
+            let why = msg!("there is no migration key for {}", to);
+            placement::warn_of_boot(context, &domu, to, why);
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! The one way to start a domU: the lock for starts, the gate, the claim, and the diary.
+//!
+//! A start by name, a failover and a cold move go through a [`Starter`]. A round of the daemon holds the
+//! lock and the diary for all its domUs, and uses [`check`] and the same claim.
+
+use crate::core::autostart::diary::{Diary, LookResult};
+use crate::core::exit::Failure;
+use crate::core::message::{Message, ToMessage};
+use crate::core::names::ResourceName;
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::start::{Decision, PeerAnswers, Permit, StartCause};
+use crate::core::status_file::Moment;
+use crate::core::storage::needs_answers;
+use crate::host::context::Context;
+use crate::host::observe::inspect::{HostState, LookError};
+use crate::host::start_facts::WantedStart;
+use crate::host::store::{autostart_files, domu_lock};
+use crate::msg;
+use crate::start::claim::Claim;
+use crate::start::inquiry::StartInquiry;
+use crate::start::lock::lock_round;
+use crate::system::{LockGuard, System};
+
+/// What the gate says under the domU's lock, with the state of this host that it rests on.
+pub(crate) struct StartCheck<'a> {
+    pub wanted: WantedStart<'a>,
+    pub host_state: HostState,
+    pub permit: Result<Permit, Decision>,
+}
+
+impl StartCheck<'_> {
+    /// The domU on this host, with the disks of the config that would boot.
+    pub(crate) fn snapshot(&self, system: &dyn System) -> DomuSnapshot {
+        let planned = self.wanted.planned;
+        self.host_state
+            .snapshot_with_disks(system, &planned.domu, &planned.disks)
+    }
+}
+
+/// Asks the other hosts, looks at this one again, and has the gate decide. The caller holds the domU's
+/// lock. `before` may be older than that lock, except in a failover.
+pub(crate) fn check<'a>(
+    system: &dyn System,
+    before: &HostState,
+    wanted: WantedStart<'a>,
+    diary: &Diary,
+    inquiry: &mut StartInquiry,
+) -> Result<StartCheck<'a>, LookError> {
+    let (planned, cause) = (wanted.planned, wanted.cause);
+    // A failover asks the hosts as a fleet. Only on a shared resource does the gate need their answers too.
+    let (answers, host_state) = if cause.is_failover() && !needs_answers(&planned.disks) {
+        (PeerAnswers::default(), before.clone())
+    } else {
+        // Asking can take long, so it comes before the look that the claim relies on.
+        let answers = inquiry.ask_under_lock(system, before, planned, cause);
+        (answers, before.known().look(system)?)
+    };
+    // A cold move holds that lock itself, and a failover ends the receiver.
+    let receiving = system.lock_holder(&domu_lock::receive_lock_name(&planned.domu));
+    let busy = receiving.filter(|_| !cause.is_cold_move() && !cause.is_failover());
+    Ok(StartCheck {
+        wanted,
+        permit: wanted.permit(system, &host_state, diary, busy, &answers),
+        host_state,
+    })
+}
+
+/// One start, from the lock for starts to its entry in the diary.
+pub(crate) struct Starter<'a> {
+    context: Context<'a>,
+    purpose: String,
+    lock: Box<dyn LockGuard>,
+    pub diary: Diary,
+}
+
+pub(crate) struct StartResult {
+    pub result: LookResult,
+    /// The resources whose options are still to be restored.
+    pub left: Vec<ResourceName>,
+    /// Why the diary could not be saved.
+    pub save_error: Option<Message>,
+}
+
+impl<'a> Starter<'a> {
+    /// Waits for other starts. `purpose` is what they are told while they wait for this one.
+    pub(crate) fn begin(context: Context<'a>, purpose: &str) -> Result<Starter<'a>, Failure> {
+        let lock = lock_round(context, purpose)?;
+        let mut diary = autostart_files::diary_to_continue(context.system, context.console);
+        diary.version = 1;
+        Ok(Starter {
+            context,
+            purpose: purpose.to_string(),
+            lock,
+            diary,
+        })
+    }
+
+    /// See [`check`].
+    pub(crate) fn check<'p>(
+        &self,
+        before: &HostState,
+        wanted: WantedStart<'p>,
+        inquiry: &mut StartInquiry,
+    ) -> Result<StartCheck<'p>, LookError> {
+        check(self.context.system, before, wanted, &self.diary, inquiry)
+    }
+
+    /// Promotes the disks, if the gate has permitted it. An error is the result of the start.
+    pub(crate) fn claim<'p>(&mut self, check: StartCheck<'p>) -> Result<Claim<'p>, LookResult>
+    where
+        'a: 'p,
+    {
+        Claim::promote(self.context.system, check, &mut self.diary)
+    }
+
+    /// Creates the domU on the disks of the claim, and saves the diary.
+    pub(crate) fn finish(
+        self,
+        wanted: WantedStart<'_>,
+        claim: Result<Claim<'_>, LookResult>,
+    ) -> StartResult {
+        let (context, domu) = (self.context, &wanted.planned.domu);
+        let mut diary = self.diary;
+        // The failovers of one host create their domUs side by side. Other starts see by now that the
+        // disks are in use, so the domU's own lock is enough.
+        let lock = Some(self.lock).filter(|_| !wanted.cause.is_failover());
+        let result = match claim {
+            Ok(claim) => claim.finish(&mut diary),
+            Err(ended) => ended,
+        };
+        let left = diary.guarded_for(domu);
+        let saved = if lock.is_some() {
+            note_and_save(context, wanted, &result, diary)
+        } else {
+            let mut released = wanted.own_resources();
+            released.retain(|name| !left.contains(name));
+            save_beside_others(context, &self.purpose, wanted, &result, &released)
+        };
+        StartResult {
+            result,
+            left,
+            save_error: saved.err(),
+        }
+    }
+
+    /// Demotes the disks of a claim again without a domU, and saves the diary.
+    pub(crate) fn give_up(mut self, claim: Result<Claim<'_>, LookResult>) -> Result<(), Message> {
+        let ended = match claim {
+            Ok(claim) => claim.give_up(&mut self.diary),
+            Err(ended) => Err(ended.evidence().to_message()),
+        };
+        autostart_files::save(self.context.system, &self.diary)?;
+        ended
+    }
+}
+
+/// Takes the lock again, and adds the result to what other starts have saved meanwhile.
+fn save_beside_others(
+    context: Context<'_>,
+    purpose: &str,
+    wanted: WantedStart<'_>,
+    result: &LookResult,
+    released: &[ResourceName],
+) -> Result<(), Message> {
+    let _lock = lock_round(context, purpose).map_err(|failure| failure.text)?;
+    let mut diary = autostart_files::diary(context.system, context.console);
+    for name in released {
+        diary.release(name);
+    }
+    note_and_save(context, wanted, result, diary)
+}
+
+/// The daemon may be waiting to start the domU, and must see that it runs. The diary has only the
+/// configs in its folder.
+fn note_and_save(
+    context: Context<'_>,
+    wanted: WantedStart<'_>,
+    result: &LookResult,
+    mut diary: Diary,
+) -> Result<(), Message> {
+    if let (LookResult::Started(_), Some(file)) = (result, wanted.planned.file())
+        && !wanted.cause.is_cold_move()
+    {
+        let entry = match wanted.cause {
+            StartCause::Failover | StartCause::FailoverOfHost | StartCause::Fenced => {
+                LookResult::Forced(msg!("failover: {}", context.reason.unwrap_or_default()))
+            }
+            _ => result.clone(),
+        };
+        let now = Moment::from(context.system.now());
+        diary.note(file, Some(wanted.planned.domu.as_str()), now, entry);
+    }
+    autostart_files::save(context.system, &diary)
+}
