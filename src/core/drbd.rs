@@ -494,6 +494,11 @@ impl Configured {
         self.peer_on(host).is_some()
     }
 
+    /// Whether the file names that host, or has a `floating` peer, which can be any host.
+    pub(crate) fn may_have_host(&self, host: &HostName) -> bool {
+        self.has_host(host) || self.is_floating()
+    }
+
     /// Whether this host and at least two that it connects to have a disk.
     pub(crate) fn has_three_disks(&self) -> bool {
         let others = self

@@ -54,11 +54,10 @@ pub(super) fn hide_replaced(
     host_state: &HostState,
     own: &DomuList,
 ) -> Result<(), Message> {
-    let others = host_state.received_lists(system);
     for (domu, listed) in own.all_kept() {
         if listed.entry.is_some()
             && config_copies::has_copy(system, domu)
-            && !others.values().any(|list| list.has_entry(domu))
+            && !host_state.has_other_home(system, domu)
             && host_state
                 .config(system, domu)
                 .0

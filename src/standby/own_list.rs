@@ -47,7 +47,7 @@ pub(super) fn build(
             entry: entry(host_state, &domu),
             config: config_file(system, host_state, &domu, config, before, &mut texts),
             presence: presence(system, host_state, &domu),
-            has_other_home: others.values().any(|list| list.has_entry(&domu)),
+            has_other_home: host_state.has_other_home(system, &domu),
             is_listed_elsewhere: others.values().any(|list| list.kept(&domu).is_some()),
         };
         if let Some(listed) = describe(before, &facts) {

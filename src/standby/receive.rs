@@ -145,7 +145,7 @@ impl Standby<'_> {
     ) -> Result<(), Message> {
         for name in resources {
             let file = self.host_state.drbd.file(name);
-            if !file.is_some_and(|file| file.has_host(self.peer) || file.is_floating()) {
+            if !file.is_some_and(|file| file.may_have_host(self.peer)) {
                 return Err(msg!(
                     "its drbd.conf has no resource {} with {}",
                     name,

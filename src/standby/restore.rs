@@ -97,8 +97,7 @@ pub(crate) fn find(system: &dyn System, host_state: &HostState, fleet: &Fleet) -
 
 fn is_shared(host_state: &HostState, host: &HostName, listed: &ListedDomu) -> bool {
     let mut files = listed.resources.iter().map(|it| host_state.drbd.file(it));
-    !listed.resources.is_empty()
-        && files.all(|file| file.is_some_and(|it| it.has_host(host) || it.is_floating()))
+    !listed.resources.is_empty() && files.all(|file| file.is_some_and(|it| it.may_have_host(host)))
 }
 
 /// Another host whose table has the domU as its own.
@@ -109,11 +108,6 @@ fn other_home<'a>(fleet: &'a Fleet, domu: &DomuName) -> Option<&'a HostName> {
     };
     let home = fleet.inventories().into_iter().skip(1).find(is_home)?;
     Some(&home.host)
-}
-
-fn has_other_home(system: &dyn System, host_state: &HostState, domu: &DomuName) -> bool {
-    let mut lists = host_state.received_lists(system).values();
-    lists.any(|list| list.has_entry(domu))
 }
 
 impl Restoration {
@@ -193,7 +187,7 @@ impl Restoration {
             };
             let placement = host_state.placement(system, domu, Some(&copy.path));
             let is_kept = host_state.own_list(system).has_entry(domu);
-            if !is_kept || has_other_home(system, host_state, domu) {
+            if !is_kept || host_state.has_other_home(system, domu) {
                 continue;
             }
             let listed = ListedDomu {

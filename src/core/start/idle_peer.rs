@@ -22,7 +22,7 @@ pub(super) fn is_idle(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
     let mut common = facts
         .configured
         .iter()
-        .filter(|file| file.has_host(host) || file.is_floating());
+        .filter(|file| file.may_have_host(host));
     facts.placement.is_only_here()
         && is_pair
         && common.all(|file| is_secondary_for(facts, file, host))

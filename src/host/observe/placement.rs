@@ -45,12 +45,18 @@ impl HostState {
         self.own_list.get_or_init(|| domu_lists::own(system).list)
     }
 
+    /// Whether the list of another host has an entry for the domU.
+    pub(crate) fn has_other_home(&self, system: &dyn System, domu: &DomuName) -> bool {
+        let mut lists = self.received_lists(system).values();
+        lists.any(|list| list.has_entry(domu))
+    }
+
     /// The lists of other hosts. A host that was renamed or retired has none.
     pub(crate) fn received_lists(&self, system: &dyn System) -> &ReceivedLists {
         self.received_lists.get_or_init(|| {
             let mut lists = domu_lists::all_received(system);
             let files = &self.drbd.files.resources;
-            lists.retain(|host, _| files.iter().any(|it| it.has_host(host) || it.is_floating()));
+            lists.retain(|host, _| files.iter().any(|it| it.may_have_host(host)));
             lists
         })
     }
