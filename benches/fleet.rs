@@ -331,6 +331,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         disk_users: vec![],
         bridges: Default::default(),
         ahead: vec![],
+        capacity: Some(Default::default()),
         health: None,
     }
 }

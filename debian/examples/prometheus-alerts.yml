@@ -44,6 +44,13 @@ groups:
         annotations:
           summary: "{{ $labels.domu }} on {{ $labels.instance }} is replicated, but one of its hosts is not connected"
           fix: xen-migrate status --fleet
+      - alert: XenDomuCannotFailOver
+        expr: count by (job, domu) (xen_drbd_domu{state="running",drbd!="-"}) unless on (job, domu) (xen_drbd_failover_ready == 1)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "No standby could start {{ $labels.domu }} if its host died"
+          fix: xen-migrate status --fleet
       - alert: XenResyncStalled
         expr: xen_drbd_domu{drbd="resync stalled"} == 1
         for: 5m

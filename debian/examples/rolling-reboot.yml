@@ -112,12 +112,12 @@
       ansible.builtin.command: xen-migrate reverse ALL --wait {{ resync_minutes }}m --reason 'rolling reboot'
       changed_when: true
 
-    # A host without domUs of its own gets here before DRBD has connected.
+    # A host without domUs of its own gets here before DRBD has connected and resynchronised.
     - name: Wait until no host has a problem
       ansible.builtin.command: xen-migrate status --fleet --exit-code
       register: status
       until: status.rc == 0
-      retries: 12
-      delay: 10
+      retries: "{{ resync_minutes | int * 4 }}"
+      delay: 15
       changed_when: false
       check_mode: false

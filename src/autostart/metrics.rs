@@ -5,7 +5,8 @@
 
 use crate::core::autostart::diary::Diary;
 use crate::core::exit::CommandResult;
-use crate::core::fleet::{Domu, DomuState, DrbdHealth, Severity};
+use crate::core::fleet::{Domu, DomuState, DrbdHealth, Rehearsal, Severity};
+use crate::core::inventory::Scope;
 use crate::core::names::{DomuName, join};
 use crate::core::status_file::{MigrationState, Moment, StatusFile};
 use crate::fleet::LocalStatus;
@@ -19,6 +20,7 @@ use std::fmt::Display;
 /// Prints the metrics. The exit code is always 0, because alerts are the job of Prometheus.
 pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
     let system = context.system;
+    let status = local_status(context);
     let input = MetricsInput {
         diary: autostart_files::try_diary(system).ok(),
         daemon: system.lock_holder(autostart_files::DAEMON),
@@ -26,18 +28,29 @@ pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
             .ok()
             .and_then(|us| status_file::read(system, &us).ok()),
         took: last_migration::last(system),
-        domus: domus(context),
+        domus: status.as_ref().map(domus),
+        rehearsal: status.as_ref().map(rehearse).unwrap_or_default(),
         now: Moment::from(system.now()),
     };
     context.console.say(To::Machine, input.text().trim_end());
     Ok(0)
 }
 
-/// The lines of `xen-migrate status`.
-fn domus(context: Context<'_>) -> Option<Vec<DomuLabels>> {
+fn local_status(context: Context<'_>) -> Option<LocalStatus> {
     let host_state = inspect::host_state(context.system, context.toolstack).ok()?;
-    let status = LocalStatus::of(context, host_state, &[]).ok()?;
-    Some(status.domus().iter().map(DomuLabels::of).collect())
+    let mut status = LocalStatus::of(context, host_state, &[]).ok()?;
+    status.add_capacity(context.system, &Scope::default());
+    Some(status)
+}
+
+/// The lines of `xen-migrate status`.
+fn domus(status: &LocalStatus) -> Vec<DomuLabels> {
+    status.domus().iter().map(DomuLabels::of).collect()
+}
+
+/// What this host would start if one of its peers died.
+fn rehearse(status: &LocalStatus) -> Rehearsal {
+    Rehearsal::of_standby(&status.fleet, &status.fleet.domus())
 }
 
 struct DomuLabels {
@@ -77,6 +90,7 @@ struct MetricsInput {
     took: Option<Took>,
     /// `None` if Xen does not answer.
     domus: Option<Vec<DomuLabels>>,
+    rehearsal: Rehearsal,
     now: Moment,
 }
 
@@ -143,6 +157,16 @@ impl MetricsInput {
                 (
                     labels(&[("domu", it.domu.as_str())]),
                     u8::from(it.is_critical),
+                )
+            }),
+        );
+        output.metric(
+            "xen_drbd_failover_ready",
+            "1 if this host could start the domU after the death of the host that runs it.",
+            self.rehearsal.guests.iter().map(|(domu, host)| {
+                (
+                    labels(&[("domu", domu.as_str()), ("host", host.as_str())]),
+                    u8::from(self.rehearsal.is_covered(domu)),
                 )
             }),
         );
@@ -312,6 +336,10 @@ mod tests {
             }),
             took: Some(took),
             domus: Some(vec![DomuLabels::of(&Domu::of(&pair().0))]),
+            rehearsal: Rehearsal {
+                guests: vec![("db".parse().unwrap(), "dom0-beta".parse().unwrap())],
+                ..Rehearsal::default()
+            },
             now: Moment(400),
         }
     }
@@ -405,6 +433,7 @@ mod tests {
                 status_file: None,
                 took: None,
                 domus: None,
+                rehearsal: Rehearsal::default(),
                 now: Moment(0),
             }
             .text(),

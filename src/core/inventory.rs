@@ -2,6 +2,7 @@
 //!
 //! It is sent as one answer, so that one ssh connection to each peer is enough for all domUs.
 
+use crate::core::capacity::StartCapacity;
 use crate::core::contact::Release;
 use crate::core::dead_host::DeadHost;
 use crate::core::domu_config::BOOT_FOLDER;
@@ -131,6 +132,9 @@ pub struct Inventory {
     /// The lists that other hosts have sent here, with the domUs that were asked for.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub lists: ReceivedLists,
+    /// Releases before 0.4.0 do not send it, and an answer with `health` does not have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capacity: Option<StartCapacity>,
     /// `None`: not asked for.
     #[serde(default)]
     pub health: Option<Box<Health>>,

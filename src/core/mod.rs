@@ -19,6 +19,7 @@ pub(crate) mod advice;
 pub mod asked;
 pub mod autostart;
 pub mod batch;
+pub mod capacity;
 pub(crate) mod command;
 pub(crate) mod contact;
 pub(crate) mod cpu;

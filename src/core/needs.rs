@@ -106,6 +106,15 @@ impl Needs {
         *self == Needs::default()
     }
 
+    /// The MiB that this version of Xen takes for a guest with so many.
+    pub(crate) fn with_overhead(&self, memory: u64, xen: &str) -> u64 {
+        let overhead = match self.overhead_up_to_4_16 {
+            Some(larger) if is_older_xen(xen, "4.17") => larger,
+            _ => self.overhead,
+        };
+        memory.saturating_add(overhead.max(LEAST_OVERHEAD))
+    }
+
     pub(crate) fn all_files(&self) -> impl Iterator<Item = &String> {
         self.files.iter().chain(&self.boot_files)
     }
@@ -243,11 +252,7 @@ impl DomuSnapshot {
     /// The memory that the domU needs on another host, in MiB.
     pub(crate) fn memory_needed(&self) -> u64 {
         // The other host has this version of Xen or a newer one, which needs no more.
-        let overhead = match self.needs.overhead_up_to_4_16 {
-            Some(larger) if is_older_xen(&self.xen, "4.17") => larger,
-            _ => self.needs.overhead,
-        };
-        self.memory().saturating_add(overhead.max(LEAST_OVERHEAD))
+        self.needs.with_overhead(self.memory(), &self.xen)
     }
 
     /// The memory that this host can give a domU, in MiB.

@@ -19,6 +19,9 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 /// 10,000 years. A longer time means the same, and would overflow the clock.
 pub(crate) const LONGEST_TIME: Duration = Duration::from_secs(10_000 * 365 * 86_400);
 
+/// The name of the setting behind [`HostSettings::accepts_low_memory`].
+pub(crate) const ACCEPT_LOW_MEMORY: &str = "ACCEPT_LOW_MEMORY";
+
 /// With those that word processors and web pages make of them.
 const QUOTES: [char; 6] = ['"', '\'', '“', '”', '‘', '’'];
 
@@ -34,6 +37,8 @@ pub(crate) struct HostSettings {
     /// For the migrations that this host sends.
     pub wire: WireOptions,
     pub max_pause: Option<MaxPause>,
+    /// The operator knows that the other hosts cannot hold all domUs of one.
+    pub accepts_low_memory: bool,
     /// Between the starts of two domUs.
     pub pause: Duration,
     /// For the evacuation at shutdown.
@@ -68,7 +73,7 @@ impl SettingsFile {
 
     fn names(self) -> &'static [&'static str] {
         match self {
-            SettingsFile::Migrate => &["BWLIMIT", "COMPRESS", "MAX_PAUSE"],
+            SettingsFile::Migrate => &["BWLIMIT", "COMPRESS", "MAX_PAUSE", ACCEPT_LOW_MEMORY],
             SettingsFile::Autostart => &["PAUSE"],
             SettingsFile::Evacuation => &["DEADLINE", "WAIT"],
         }
@@ -128,6 +133,7 @@ impl HostSettings {
             "COMPRESS" => self.wire.compress = Some(value.parse()?),
             "MAX_PAUSE" if value.is_empty() => self.max_pause = None,
             "MAX_PAUSE" => self.max_pause = Some(value.parse()?),
+            ACCEPT_LOW_MEMORY => self.accepts_low_memory = yes_or_no(value)?,
             "PAUSE" => {
                 self.pause = pause(value).ok_or_else(|| msg!("a time of at most 5m, e.g. 10s"))?
             }
@@ -191,6 +197,14 @@ fn time(value: &str) -> Result<Option<Duration>, Message> {
     match humantime::parse_duration(value) {
         Ok(time) if !time.is_zero() => Ok(Some(time.min(LONGEST_TIME))),
         _ => Err(msg!("a time, e.g. 90s, 4m or 2h")),
+    }
+}
+
+fn yes_or_no(value: &str) -> Result<bool, Message> {
+    match value.to_ascii_lowercase().as_str() {
+        "yes" | "true" | "on" | "1" => Ok(true),
+        "no" | "false" | "off" | "0" | "" => Ok(false),
+        _ => Err(msg!("{} or {}", "yes", "no")),
     }
 }
 
@@ -265,7 +279,8 @@ mod tests {
             faults,
             [
                 "1:11: BWLIMIT is `50`, expected e.g. 50M or 400Mbit",
-                "2:3: unknown setting `bwlimt`, expected BWLIMIT or COMPRESS or MAX_PAUSE",
+                "2:3: unknown setting `bwlimt`, expected BWLIMIT or COMPRESS or MAX_PAUSE or \
+                 ACCEPT_LOW_MEMORY",
                 "4:1: PAUSE belongs in /etc/default/xen-drbd-auto",
             ]
         );

@@ -100,6 +100,12 @@ impl LocalStatus {
         }
     }
 
+    /// Adds what the rehearsal of another host's death needs to know of this one.
+    pub(crate) fn add_capacity(&mut self, system: &dyn System, scope: &Scope) {
+        let here = &mut self.fleet.here;
+        here.capacity = Some(self.host_state.capacity(system, here, scope));
+    }
+
     pub(crate) fn domus(&self) -> Vec<Domu<'_>> {
         self.fleet.named(&self.names)
     }
@@ -261,6 +267,7 @@ pub(crate) fn survey(
     } else {
         Vec::new()
     };
+    status.add_capacity(context.system, scope);
     let mut inventory = status.fleet.here;
     own_inventory::add_failover_refusals(context.system, &status.host_state, &mut inventory);
     inventory.replicas.retain(Replica::is_up);

@@ -1,4 +1,5 @@
-//! `xen-migrate check [ALL|DOMU…] [--peer HOST]`: everything that would prevent a migration.
+//! `xen-migrate check [ALL|DOMU…] [--peer HOST]`: everything that would prevent a migration or a
+//! failover.
 //!
 //! This file collects facts from this host and, in parallel, from its peers.
 //! [`crate::core::health`] finds the problems in them.
@@ -8,7 +9,7 @@ use crate::core::advice::Advice;
 use crate::core::batch::deadline;
 use crate::core::drbd::{Replica, Role};
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::fleet::{Dependent, DrbdLink, HostAnswer, links};
+use crate::core::fleet::{Dependent, DrbdLink, HostAnswer, Rehearsal, links};
 use crate::core::health::{self, Finding, HostFacts, Key, KeyState, Level, Wanted};
 use crate::core::inventory::{Inventory, Scope};
 use crate::core::message::Message;
@@ -31,7 +32,7 @@ use crate::migration::{route, session};
 use crate::msg;
 use crate::peer::ssh;
 use crate::standby;
-use crate::status::json;
+use crate::status::{json, rehearsal};
 use crate::system::To;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -83,6 +84,12 @@ pub(super) fn look(
         .domains
         .iter()
         .filter_map(|domain| domain.name.parse().ok());
+    let between = (began, Moment::from(context.system.now()).0);
+    let mut rehearsal = Rehearsal::default();
+    if args.peer.is_none() {
+        let reported = if everything { &[][..] } else { &named };
+        rehearsal = rehearsal::of_all_hosts(context, reported, &asked)?;
+    }
     let mut found = health::findings(&HostFacts {
         names: owners.map(|(_, domu)| domu).chain(running).collect(),
         here: &here,
@@ -91,7 +98,8 @@ pub(super) fn look(
         has_table: !host_state.table.missing,
         is_copied: status_file::is_copied(context.system),
         asked: &asked,
-        between: (began, Moment::from(context.system.now()).0),
+        between,
+        rehearsal,
         domus,
         evacuation: evacuation_deadline(context),
         speeds: history::speeds(context.system, WireOptions::default()),

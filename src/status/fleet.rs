@@ -2,6 +2,7 @@
 
 use super::json;
 use super::missing_hosts::MissingHosts;
+use super::rehearsal;
 use super::report::ProblemReport;
 use super::table::{self, StatusLine};
 use crate::cli::status::StatusArgs;
@@ -36,8 +37,11 @@ pub(super) fn run(
     let missing = MissingHosts::new(context.system, &fleet, &domus);
     *report = problems(&fleet, &domus, &missing);
     report.add_domus(&domus);
+    let rehearsal = rehearsal::rehearse(context.system, &fleet, &domus);
+    rehearsal::add_to_report(report, &rehearsal, &fleet.here.host);
     if args.json {
-        json::print_fleet(context, &fleet, &domus, &missing)?;
+        let risks = rehearsal::json(&rehearsal, &fleet.here.host);
+        json::print_fleet(context, &fleet, &domus, &missing, risks)?;
     } else {
         let lines: Vec<_> = domus.iter().map(StatusLine::of).collect();
         table::begin_screen(context, args);

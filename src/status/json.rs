@@ -3,6 +3,7 @@
 
 use super::dead_hosts::{self, DeadHostJson};
 use super::missing_hosts::MissingHosts;
+use super::rehearsal::FailoverRiskJson;
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::{Replica, Role};
 use crate::core::exit::{Failure, failed};
@@ -213,6 +214,8 @@ struct FleetJson<'a> {
     host: &'a HostName,
     hosts: Vec<HostJson<'a>>,
     domus: Vec<FleetDomuJson<'a>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    failover_risks: Vec<FailoverRiskJson<'a>>,
 }
 
 #[derive(Serialize)]
@@ -267,6 +270,7 @@ pub(super) fn print_fleet(
     fleet: &Fleet,
     domus: &[Domu<'_>],
     missing: &MissingHosts<'_>,
+    failover_risks: Vec<FailoverRiskJson<'_>>,
 ) -> Result<(), Failure> {
     let mut hosts: Vec<HostJson<'_>> = fleet.inventories().into_iter().map(answered).collect();
     for (host, no_answer) in fleet.missing() {
@@ -288,6 +292,7 @@ pub(super) fn print_fleet(
         host: &fleet.here.host,
         hosts,
         domus: domus.iter().map(fleet_domu).collect(),
+        failover_risks,
     };
     print(context, &report)
 }

@@ -2,8 +2,9 @@
 
 use crate::core::advice::{self, Advice, Note};
 use crate::core::command::OwnCommand;
+use crate::core::drbd::DrbdVersion;
 use crate::core::fleet::{Domu, Fleet, Location, NoAnswer, Orphan, Orphans};
-use crate::core::names::{DomuName, HostName, join, unique};
+use crate::core::names::{DomuName, HostName, has_host, join, unique};
 use crate::host::observe::conflicts::ClusterDomus;
 use crate::msg;
 use crate::system::System;
@@ -95,10 +96,46 @@ impl<'a> MissingHosts<'a> {
             }
         }
         let us = &self.fleet.here.host;
-        for command in self.commands(dead, &orphans) {
-            advice.push(command.read_on(us));
+        let commands = self.commands(dead, &orphans);
+        if commands.is_empty() {
+            advice.extend(self.for_next_starts(dead));
         }
+        advice.extend(commands.iter().map(|command| command.read_on(us)));
         advice
+    }
+
+    /// With nothing to fail over, the host still has to be called dead: otherwise the domUs that have
+    /// a disk there stay down after the next boot of their own host.
+    fn for_next_starts(&self, dead: &HostName) -> Vec<Advice> {
+        let (mut domus, mut hosts) = (Vec::new(), Vec::new());
+        for domu in self.domus.iter().filter(|it| !self.cluster.has(&it.name)) {
+            let Some(runner) = domu.runner() else {
+                continue;
+            };
+            // With DRBD 8.3 no host counts as dead.
+            let version = runner.snapshot.and_then(|it| it.generation);
+            // Nor does one for a disk that is only in the config so far, or not here at all.
+            let mut in_use = runner.clone();
+            in_use
+                .disks
+                .retain(|it| it.is_primary() && !it.is_diskless());
+            if version != Some(DrbdVersion::V83) && has_host(&in_use.absent_and_not_dead(), dead) {
+                domus.push(&domu.name);
+                hosts.push(runner.host);
+            }
+        }
+        let Some(host) = hosts.iter().min_by_key(|it| ***it != self.fleet.here.host) else {
+            return Vec::new();
+        };
+        let text = msg!(
+            "These would wait for it at their next start: {}",
+            join(domus, ", ")
+        );
+        let command = failover_all(dead).when(msg!("{} is dead", dead));
+        vec![
+            Advice::Do(text),
+            command.on(host).read_on(&self.fleet.here.host),
+        ]
     }
 
     fn places(&self, orphans: &[Orphan]) -> Vec<Advice> {
@@ -132,12 +169,7 @@ impl<'a> MissingHosts<'a> {
             .chain(&orphans.stopped_at_home)
             .filter_map(|orphan| Some((orphan, orphan.start_on.as_ref()?)))
             .collect();
-        let failover_all = OwnCommand::FailoverAll {
-            host: dead,
-            dead: &[],
-            except: &[],
-            reason: None,
-        };
+        let failover_all = failover_all(dead);
         if orphans.skipped.iter().any(|(_, why)| why.may_be_missed()) {
             // It says what each of them needs.
             return vec![failover_all.when(msg!("{} is dead", dead))];
@@ -169,6 +201,15 @@ impl<'a> MissingHosts<'a> {
         });
         let host = &first.unwrap_or(&self.fleet.here).host;
         vec![command.when(msg!("{} is dead", dead)).on(host)]
+    }
+}
+
+fn failover_all(dead: &HostName) -> OwnCommand<'_> {
+    OwnCommand::FailoverAll {
+        host: dead,
+        dead: &[],
+        except: &[],
+        reason: None,
     }
 }
 

@@ -8,6 +8,7 @@ mod local;
 mod missing_hosts;
 pub(crate) mod nagios;
 mod notify;
+mod rehearsal;
 mod report;
 mod table;
 pub(crate) mod where_is;

@@ -22,6 +22,7 @@
 //! | whom to ask for a domU that has left | [`Trail`] | `trail.rs` |
 //! | who needs this host to stay up | [`Dependent`] | `dependents.rs` |
 //! | what a dead host leaves behind | [`Orphans`] | `orphans.rs` |
+//! | what would stay down if a host died now | [`Rehearsal`] | `rehearsal.rs`; its words and advice: `failover_risk.rs` |
 //!
 //! The inventories are a few seconds apart, so a domU that migrates meanwhile may be seen on both
 //! hosts or on neither. The model alone never permits to start one.
@@ -30,6 +31,7 @@ mod dependents;
 mod diagnosis;
 mod disk_in_use;
 mod drbd_column;
+mod failover_risk;
 mod hosts;
 mod links;
 mod listing;
@@ -40,6 +42,7 @@ mod orphans;
 mod problem;
 mod problem_advice;
 mod recovery;
+mod rehearsal;
 mod resync;
 mod severity;
 mod standby;
@@ -56,6 +59,7 @@ mod tests;
 pub(crate) use dependents::{Certainty, Dependency, DependencyFacts, Dependent};
 pub(crate) use diagnosis::twice_warning;
 pub(crate) use drbd_column::DrbdHealth;
+pub(crate) use failover_risk::FailoverObstacle;
 pub use hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, Testimony};
 pub(crate) use hosts::{Reach, find_mistyped, hosts_to_follow};
 pub use links::links;
@@ -68,6 +72,7 @@ pub(crate) use orphans::Orphans;
 pub(crate) use problem::DomuProblem;
 pub use problem::Problem;
 pub(crate) use recovery::EntryCorrection;
+pub(crate) use rehearsal::Rehearsal;
 pub(crate) use resync::{ResyncProgress, is_resyncing, resync_progress, stalled_resyncs};
 pub(crate) use severity::Severity;
 pub(crate) use state_column::DomuState;

@@ -3,7 +3,7 @@
 //! It reports what the migration itself would refuse ([`crate::core::migration::precheck`]). A peer
 //! needs no table entry to send a domU back: its state file says where the domU came from.
 
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, Note};
 use crate::core::batch::{Choice, PlacementRequest, Plan, Target};
 use crate::core::fleet::{Domu, Location, Problem, twice_warning};
 use crate::core::health::{Finding, HostFacts, KeyState, Wanted};
@@ -416,7 +416,7 @@ fn all_at_once(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         names
     );
     let advice = Advice::Do(msg!("Free memory there, or use --partial."));
-    found.push(Finding::fault("ALL", "memory", what, advice));
+    found.push(facts.low_memory("ALL", "memory", Note::new(what, [advice])));
 }
 
 impl HostFacts<'_> {

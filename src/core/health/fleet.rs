@@ -1,5 +1,6 @@
 //! What the model of the fleet finds, and the checks of a single migration do not.
 
+use crate::core::advice::Note;
 use crate::core::fleet::{Dependent, Fleet};
 use crate::core::health::{Finding, HostFacts};
 use crate::msg;
@@ -13,6 +14,30 @@ pub(super) fn hangs(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
             found.retain(|it| it.ready_domu() != Some(domu.name.as_str()));
             let advice = note.advice.into_iter().next();
             found.push(Finding::fault(&domu.name, "drbd", note.what, advice));
+        }
+    }
+}
+
+/// What the death of a host would leave down. Nothing is refused for it.
+pub(super) fn failovers(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
+    for risk in &facts.rehearsal.risks {
+        let note = risk.note(&facts.here.host);
+        let advice = note.advice.into_iter().next();
+        found.push(Finding::warning(&risk.domu, "failover", note.what, advice));
+    }
+    for shortage in &facts.rehearsal.shortages {
+        let about = shortage.dead.as_str();
+        found.push(facts.low_memory(about, "failover", shortage.note()));
+    }
+}
+
+impl HostFacts<'_> {
+    /// The warning that the other hosts cannot hold all domUs of one, unless that is accepted.
+    pub(super) fn low_memory(&self, about: &str, check: &'static str, note: Note) -> Finding {
+        if self.rehearsal.accepts_low_memory {
+            Finding::ok(about, check, msg!("accepted: {}", note.what))
+        } else {
+            Finding::warning(about, check, note.what, note.advice.into_iter().next())
         }
     }
 }

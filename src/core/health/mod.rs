@@ -4,7 +4,8 @@
 //! * `hotplug`: the script for `drbd:` disks, and xendomains.
 //! * `disks`: DRBD's options, in drbd.conf and in force.
 //! * `domus`: each domU as if it were to migrate now ([`crate::core::migration::precheck`]).
-//! * `fleet`: what [`crate::core::fleet`] finds beyond that.
+//! * `fleet`: what [`crate::core::fleet`] finds beyond that, and what the death of a host would
+//!   leave down.
 
 pub(crate) mod disks;
 pub(crate) mod domus;
@@ -17,7 +18,7 @@ use crate::core::advice::Advice;
 use crate::core::batch::deadline::Speeds;
 use crate::core::command::OwnCommand;
 use crate::core::file_error::Fault;
-use crate::core::fleet::HostAnswer;
+use crate::core::fleet::{HostAnswer, Rehearsal};
 use crate::core::inventory::{Health, Inventory, LeftOutDomain};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
@@ -77,6 +78,7 @@ pub(crate) struct HostFacts<'a> {
     /// The deadline of the evacuation at shutdown, if that is enabled.
     pub evacuation: Option<Duration>,
     pub speeds: Speeds,
+    pub rehearsal: Rehearsal,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -124,6 +126,7 @@ pub(crate) fn findings(facts: &HostFacts<'_>) -> Vec<Finding> {
     disks::all(facts, &mut found);
     domus::all(facts, &mut found);
     fleet::hangs(facts, &mut found);
+    fleet::failovers(facts, &mut found);
     found
 }
 

@@ -86,6 +86,7 @@ fn survey(end: DomuSnapshot) -> Inventory {
         disk_users: vec![],
         bridges: Default::default(),
         ahead: vec![],
+        capacity: None,
         health: Some(Box::new(health_of(end))),
     }
 }
@@ -123,6 +124,7 @@ impl Fixture {
         findings(&HostFacts {
             evacuation: None,
             speeds: Default::default(),
+            rehearsal: Default::default(),
             here: &self.here,
             key: Key {
                 path: "/k".into(),
@@ -562,6 +564,7 @@ fn with_two(
     findings(&HostFacts {
         evacuation: None,
         speeds: Default::default(),
+        rehearsal: Default::default(),
         here: &fixture.here,
         key: Key {
             path: "/k".into(),
@@ -707,7 +710,7 @@ fn all_domus_together_are_planned_as_by_migrate_all() {
     let found = with_two(&fixture, [Ok(two), Ok(three)], &["web", "mail"]);
     let all = found.iter().find(|f| f.about == "ALL").unwrap();
     assert!(
-        all.level == Level::Fault
+        all.level == Level::Warning
             && all
                 .what
                 .english()

@@ -131,6 +131,7 @@ pub(crate) fn survey(
         maintenance: maintenance::mark(system),
         may_go_down: shutdown_mark::may_go_down(system),
         configs,
+        capacity: None,
         health: health.map(Box::new),
         host: host_state.host,
     })

@@ -1,0 +1,35 @@
+//! What a host has for the domUs that it may have to start, beside their DRBD resources.
+
+use crate::core::message::Message;
+use crate::core::names::DomuName;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The part of an inventory by which the death of another host is rehearsed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StartCapacity {
+    /// The memory that the host can give domUs, in MiB. Only a survey of all domUs has it.
+    pub free_memory: Option<u64>,
+    /// The setting `ACCEPT_LOW_MEMORY`.
+    pub accepts_low_memory: bool,
+    /// All network interfaces.
+    pub interfaces: Vec<String>,
+    pub configs: BTreeMap<DomuName, BootOutlook>,
+}
+
+/// What a start of one domU would take, by the config that the host would boot.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BootOutlook {
+    /// In MiB, with what Xen needs for the domain. `None`: the config does not tell.
+    pub memory: Option<u64>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub bridges: Vec<String>,
+    /// Why the start would fail, such as a missing kernel.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<Message>,
+    /// No disk of it is one that two hosts can use in turn.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_left_out: bool,
+}

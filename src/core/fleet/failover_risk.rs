@@ -1,0 +1,185 @@
+//! Why a domU would stay down after the death of its host: the kinds, and the words for each.
+
+use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::network::LostUplink;
+use crate::core::settings::{ACCEPT_LOW_MEMORY, SettingsFile};
+use crate::core::snapshot::DiskSeen;
+use crate::core::standby::selection::SkipReason;
+use crate::msg;
+
+/// A domU that a failover would not bring back.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct FailoverRisk {
+    pub domu: DomuName,
+    /// The host that runs the domU now.
+    pub dead: HostName,
+    pub obstacle: FailoverObstacle,
+}
+
+/// What is in the way of a failover. A host in it is the standby.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum FailoverObstacle {
+    // The disks.
+    NoStandby,
+    /// The standby gets every write, and nothing else is known of it.
+    NoAnswer(HostName),
+    NotReplicated(HostName),
+    /// A shared resource is Secondary.
+    NotPromoted(HostName, ResourceName),
+    /// A volume is not active, or a file system is not mounted.
+    DiskMissing(HostName, Box<DiskSeen>),
+
+    // What the survivors know.
+    MarkedAsStopped,
+    /// The domU has left its home without a migration.
+    UnknownAtHome(HostName),
+    Skipped(HostName, SkipReason),
+
+    // The config that would boot.
+    NoConfig {
+        standby: HostName,
+        /// A host that can send one.
+        sender: Option<HostName>,
+    },
+    /// The config lacks these resources, which the domU uses.
+    OtherDisks(HostName, Vec<ResourceName>),
+    CannotBoot(HostName, Message),
+    NoBridge(HostName, String),
+    NoUplink(HostName, LostUplink),
+}
+
+/// The domUs of a host for which its survivors have no room.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct MemoryShortage {
+    pub dead: HostName,
+    pub domus: Vec<DomuName>,
+    /// By these domUs together, in MiB.
+    pub needed: u64,
+    /// Their standbys, each with the MiB that the other domUs would leave.
+    pub left_free: Vec<(HostName, u64)>,
+}
+
+impl FailoverObstacle {
+    /// Whether it comes from a state of DRBD or of the domU that mostly is a problem of its own.
+    pub(crate) fn is_consequence(&self) -> bool {
+        matches!(
+            self,
+            FailoverObstacle::NoStandby
+                | FailoverObstacle::NoAnswer(_)
+                | FailoverObstacle::NotReplicated(_)
+                | FailoverObstacle::NotPromoted(..)
+                | FailoverObstacle::MarkedAsStopped
+                | FailoverObstacle::UnknownAtHome(_)
+        )
+    }
+
+    fn in_words(&self) -> Message {
+        match self {
+            FailoverObstacle::NoStandby => msg!("no other host has its disks"),
+            FailoverObstacle::NoAnswer(host) => msg!("{} does not answer", host),
+            FailoverObstacle::NotReplicated(host) => {
+                msg!("its disks on {} are not up to date", host)
+            }
+            FailoverObstacle::NotPromoted(host, name) => {
+                msg!("DRBD {} is Secondary on {}", name, host)
+            }
+            FailoverObstacle::DiskMissing(host, disk) => msg!("{} has no {}", host, disk.target),
+            FailoverObstacle::MarkedAsStopped => msg!("a standby takes it for stopped on purpose"),
+            FailoverObstacle::UnknownAtHome(host) => {
+                msg!("its home {} would take it for stopped", host)
+            }
+            FailoverObstacle::Skipped(host, reason) => {
+                msg!("{} would leave it out ({})", host, reason.in_words())
+            }
+            FailoverObstacle::NoConfig { standby, .. } => {
+                msg!("{} has no config for it", standby)
+            }
+            FailoverObstacle::OtherDisks(host, names) => {
+                msg!("its config on {} lacks DRBD {}", host, join(names, ", "))
+            }
+            FailoverObstacle::CannotBoot(host, why) => msg!("on {}, {}", host, why),
+            FailoverObstacle::NoBridge(host, bridge) => msg!("{} has no bridge {}", host, bridge),
+            FailoverObstacle::NoUplink(host, lost) => lost.in_words(host),
+        }
+    }
+}
+
+impl FailoverRisk {
+    /// For a person on `reader`. The text follows the name of the domU.
+    pub(crate) fn note(&self, reader: &HostName) -> Note {
+        let why = self.obstacle.in_words();
+        let what = match self.obstacle {
+            FailoverObstacle::NoAnswer(_) => {
+                msg!("may not survive the death of {}: {}", self.dead, why)
+            }
+            _ => msg!("would not survive the death of {}: {}", self.dead, why),
+        };
+        Note::new(what, self.advice().map(|advice| advice.read_on(reader)))
+    }
+
+    fn advice(&self) -> Option<Advice> {
+        Some(match &self.obstacle {
+            FailoverObstacle::NoStandby
+            | FailoverObstacle::NoAnswer(_)
+            | FailoverObstacle::NotPromoted(..)
+            | FailoverObstacle::MarkedAsStopped => return None,
+            FailoverObstacle::NotReplicated(_) => {
+                Advice::Do(msg!("That ends when DRBD has connected and resynced."))
+            }
+            FailoverObstacle::DiskMissing(host, disk) => disk.how_to_activate(Some(host)),
+            FailoverObstacle::UnknownAtHome(_) => {
+                OwnCommand::Rebalance.when(msg!("{} should run at home", self.domu))
+            }
+            FailoverObstacle::Skipped(_, reason) => {
+                let is_of_the_list = matches!(
+                    reason,
+                    SkipReason::NotRunning(_)
+                        | SkipReason::Removed(_)
+                        | SkipReason::DisksOf(_)
+                        | SkipReason::Unlisted(_)
+                        | SkipReason::OtherDisks(_)
+                );
+                return is_of_the_list.then(|| OwnCommand::Sync.fix().on(&self.dead));
+            }
+            FailoverObstacle::NoConfig {
+                sender: Some(sender),
+                ..
+            } => OwnCommand::Sync.fix().on(sender),
+            FailoverObstacle::NoConfig { standby, .. } => {
+                Advice::Do(msg!("Put its config into /etc/xen on {}.", standby))
+            }
+            FailoverObstacle::OtherDisks(host, _) | FailoverObstacle::CannotBoot(host, _) => {
+                Advice::Do(msg!("Correct it on {}.", host))
+            }
+            FailoverObstacle::NoBridge(host, bridge) => {
+                Advice::Do(msg!("Create {} on {}.", bridge, host))
+            }
+            FailoverObstacle::NoUplink(host, lost) => lost.advice().on(host),
+        })
+    }
+}
+
+impl MemoryShortage {
+    /// The text follows the name of the host that would die.
+    pub(crate) fn note(&self) -> Note {
+        let left = self.left_free.iter();
+        let left = left.map(|(host, free)| msg!("{} MiB on {}", free, host));
+        let what = msg!(
+            "if it dies, there is not enough memory for {} ({} MiB needed, left: {})",
+            join(&self.domus, ", "),
+            self.needed,
+            Message::join(left, ", ")
+        );
+        Note::new(what, [accept_low_memory()])
+    }
+}
+
+/// The advice for a fleet that cannot hold all of its domUs without one of its hosts.
+fn accept_low_memory() -> Advice {
+    let path = SettingsFile::Migrate.path();
+    let command = format!("echo {ACCEPT_LOW_MEMORY}=yes >> {path}");
+    Advice::If(msg!("that is acceptable"), command)
+}

@@ -1,0 +1,477 @@
+//! Rehearses the death of each host: would all of its domUs start elsewhere?
+//!
+//! The host is taken out of the fleet, and [`Orphans::of`] plans `failover ALL` as it would on each
+//! survivor. The operator may type it on any of them, so a domU is at risk if it would fail on one
+//! that tries to start it. Only memory is pooled: what has no room on one survivor is left to the
+//! next.
+
+use super::failover_risk::{FailoverObstacle, FailoverRisk, MemoryShortage};
+use super::hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, Reach};
+use super::links::DrbdLink;
+use super::location::{Domu, Location};
+use super::on_host::{DiskOnHost, DomuOnHost};
+use super::orphans::Orphans;
+use crate::core::capacity::{BootOutlook, StartCapacity};
+use crate::core::drbd::{Configured, Connection, Disk, Replica, Replication, Role};
+use crate::core::inventory::{Config, Inventory};
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::network::{Uplink, lost_uplinks};
+use crate::core::standby::list::ListedDomu;
+use crate::core::standby::selection::{missing_disks, start_order};
+use crate::core::xen::{DEFAULT_BRIDGE, Toolstack};
+use std::collections::{BTreeMap, HashMap};
+use std::slice;
+
+/// What the death of each host would leave down.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Rehearsal {
+    /// The domUs that were rehearsed, each with its host.
+    pub guests: Vec<(DomuName, HostName)>,
+    pub risks: Vec<FailoverRisk>,
+    pub shortages: Vec<MemoryShortage>,
+    /// One of the hosts has the setting `ACCEPT_LOW_MEMORY`.
+    pub accepts_low_memory: bool,
+}
+
+impl Rehearsal {
+    /// For those of `domus` that run on a host that has answered.
+    pub(crate) fn of_fleet<'a: 'd, 'd>(
+        fleet: &'a Fleet,
+        domus: impl IntoIterator<Item = &'d Domu<'a>>,
+    ) -> Rehearsal {
+        let mut guests = GuestsByHost::new();
+        for domu in domus {
+            if let Location::On(host, _) = domu.location
+                && !domu.is_busy()
+                && !domu.is_in_migration()
+            {
+                guests.entry(host).or_default().push(domu);
+            }
+        }
+        Rehearsal::new(fleet, guests)
+    }
+
+    /// For those of `domus` that DRBD here shows on another host, as if this were the only survivor.
+    pub(crate) fn of_standby<'a: 'd, 'd>(
+        fleet: &'a Fleet,
+        domus: impl IntoIterator<Item = &'d Domu<'a>>,
+    ) -> Rehearsal {
+        let mut guests = GuestsByHost::new();
+        for domu in domus {
+            let here = domu.here();
+            let is_unseen = matches!(domu.location, Location::Unknown(_));
+            if let Some(host) = domu.location.likely_host()
+                && here.copies.is_empty()
+                && !(is_unseen && here.is_home() && here.sent_to().is_none())
+                && !domu.is_kept_off()
+            {
+                guests.entry(host).or_default().push(domu);
+            }
+        }
+        Rehearsal::new(fleet, guests)
+    }
+
+    fn new(fleet: &Fleet, guests: GuestsByHost<'_, '_>) -> Rehearsal {
+        let hosts = RehearsedHosts::new(fleet);
+        let mut capacities = hosts.inventories.iter().flat_map(|it| &it.capacity);
+        let mut rehearsal = Rehearsal {
+            accepts_low_memory: capacities.any(|it| it.accepts_low_memory),
+            ..Rehearsal::default()
+        };
+        for (dead, mut guests) in guests {
+            guests.retain(|domu| !hosts.is_left_out(domu, dead));
+            rehearsal.add_death(&hosts, dead, &guests);
+        }
+        rehearsal
+    }
+
+    fn add_death(&mut self, hosts: &RehearsedHosts<'_>, dead: &HostName, guests: &[&Domu<'_>]) {
+        let survivors = hosts.without(dead, guests);
+        let orphans = survivors.as_ref().map(|fleet| {
+            let names = guests.iter().map(|domu| &domu.name);
+            fleet.named(names)
+        });
+        let mut starts = Vec::new();
+        for (position, domu) in guests.iter().enumerate() {
+            self.guests.push((domu.name.clone(), dead.clone()));
+            let guest = RehearsedGuest { hosts, domu, dead };
+            match guest.starters(orphans.as_ref().map(|it| &it[position])) {
+                Ok(starters) => starts.push((guest, starters)),
+                Err(obstacle) => self.risks.push(FailoverRisk {
+                    domu: domu.name.clone(),
+                    dead: dead.clone(),
+                    obstacle,
+                }),
+            }
+        }
+        self.shortages.extend(memory_shortage(hosts, dead, starts));
+    }
+
+    /// Whether the domU would run again after the death of its host, or may stay down.
+    pub(crate) fn is_covered(&self, domu: &DomuName) -> bool {
+        let is_short = self.shortages.iter().any(|it| it.domus.contains(domu));
+        self.risks.iter().all(|risk| risk.domu != *domu) && (!is_short || self.accepts_low_memory)
+    }
+}
+
+type GuestsByHost<'d, 'a> = BTreeMap<&'d HostName, Vec<&'d Domu<'a>>>;
+
+/// The hosts that have answered.
+struct RehearsedHosts<'a> {
+    fleet: &'a Fleet,
+    /// By name, so that every host comes to the same result. They have no snapshots, whose replicas
+    /// would still show a dead host.
+    inventories: Vec<Inventory>,
+    configs: HashMap<(&'a HostName, &'a DomuName), &'a Config>,
+}
+
+impl<'a> RehearsedHosts<'a> {
+    fn new(fleet: &'a Fleet) -> RehearsedHosts<'a> {
+        let mut inventories = Vec::new();
+        let mut configs = HashMap::new();
+        for inventory in fleet.inventories() {
+            for config in &inventory.configs {
+                configs.insert((&inventory.host, &config.domu), config);
+            }
+            inventories.push(Inventory {
+                ends: Vec::new(),
+                health: None,
+                ..inventory.clone()
+            });
+        }
+        inventories.sort_by(|one, other| one.host.cmp(&other.host));
+        RehearsedHosts {
+            fleet,
+            inventories,
+            configs,
+        }
+    }
+
+    /// The fleet after the death of a host, as far as it concerns these domUs. `None`: no other
+    /// host has any part of them.
+    fn without(&self, dead: &HostName, guests: &[&Domu<'_>]) -> Option<Fleet> {
+        let mut survivors = Vec::new();
+        for inventory in &self.inventories {
+            let host = &inventory.host;
+            let has_part = |domu: &&Domu<'_>| domu.on(host).is_some_and(DomuOnHost::has_any_part);
+            if !host.same_host(dead) && guests.iter().any(has_part) {
+                survivors.push(cut_off_from(inventory, dead));
+            }
+        }
+        let mut survivors = survivors.into_iter();
+        let here = survivors.next()?;
+        let mut answers = vec![HostAnswer {
+            host: dead.clone(),
+            answer: Err(NoAnswer {
+                kind: NoAnswerKind::NoReaction,
+                said: String::new(),
+                advice: None,
+            }),
+        }];
+        for inventory in survivors {
+            answers.push(HostAnswer {
+                host: self.fleet.address_of(&inventory.host).clone(),
+                answer: Ok(inventory),
+            });
+        }
+        Some(Fleet::new(here, answers))
+    }
+
+    /// Whether the domU is meant to stay on its host, as one without DRBD is.
+    fn is_left_out(&self, domu: &Domu<'_>, host: &HostName) -> bool {
+        let outlook = self
+            .capacity(host)
+            .and_then(|it| it.configs.get(&domu.name));
+        let has_primary = |on: &DomuOnHost<'_>| on.own_disks().any(DiskOnHost::is_primary);
+        domu.disks().next().is_none()
+            || outlook.is_some_and(|it| it.is_left_out) && !domu.on(host).is_some_and(has_primary)
+    }
+
+    fn inventory(&self, host: &HostName) -> Option<&Inventory> {
+        self.inventories.iter().find(|it| it.host == *host)
+    }
+
+    /// `None`: the host has a release before 0.4.0.
+    fn capacity(&self, host: &HostName) -> Option<&StartCapacity> {
+        self.inventory(host)?.capacity.as_ref()
+    }
+}
+
+/// The inventory as it will be when DRBD has noticed the death of a host.
+fn cut_off_from(inventory: &Inventory, dead: &HostName) -> Inventory {
+    let files: HashMap<&ResourceName, &Configured> = inventory
+        .configured
+        .iter()
+        .map(|file| (&file.resource, file))
+        .collect();
+    let mut after = inventory.clone();
+    for replica in &mut after.replicas {
+        let file = files.get(&replica.resource).copied();
+        disconnect(replica, file, dead);
+    }
+    after
+}
+
+/// A disk that does not get the host's writes now becomes Outdated, whatever DRBD would call it.
+fn disconnect(replica: &mut Replica, file: Option<&Configured>, dead: &HostName) {
+    for peer in &mut replica.peers {
+        if !DrbdLink::of(peer, file).may_lead_to(dead) {
+            continue;
+        }
+        let gets_writes = peer.connection == Connection::Connected
+            && peer
+                .volumes
+                .iter()
+                .all(|it| it.replication != Replication::Behind);
+        for volume in &mut replica.volumes {
+            if !gets_writes && volume.disk.may_be_newest() {
+                volume.disk = Disk::Outdated;
+            }
+        }
+        peer.connection = Connection::Connecting;
+        peer.role = Role::Unknown;
+        for volume in &mut peer.volumes {
+            volume.disk = Disk::Unknown;
+            volume.replication = Replication::Off;
+        }
+    }
+}
+
+/// A domU whose host is about to die.
+struct RehearsedGuest<'r, 'a> {
+    hosts: &'r RehearsedHosts<'r>,
+    /// The domU as it is now.
+    domu: &'r Domu<'a>,
+    dead: &'r HostName,
+}
+
+impl RehearsedGuest<'_, '_> {
+    /// The hosts on which a failover would start the domU. `orphan`: the domU after the death.
+    fn starters(&self, orphan: Option<&Domu<'_>>) -> Result<Vec<HostName>, FailoverObstacle> {
+        let mut starters = Vec::new();
+        if let Some(orphan) = orphan {
+            for position in 0..orphan.hosts.len() {
+                if orphan.hosts[position].has_any_part() {
+                    starters.extend(self.starter(orphan, position)?);
+                }
+            }
+        }
+        if starters.is_empty() {
+            return self.why_nowhere().map_or(Ok(starters), Err);
+        }
+        Ok(starters)
+    }
+
+    /// Plans `failover ALL` on one of the orphan's hosts, and returns that host if it starts the domU.
+    fn starter(
+        &self,
+        orphan: &Domu<'_>,
+        position: usize,
+    ) -> Result<Option<HostName>, FailoverObstacle> {
+        let mut orphan = orphan.clone();
+        orphan.hosts[..=position].rotate_right(1);
+        let (here, dead) = (orphan.here(), slice::from_ref(self.dead));
+        let host = here.host;
+        let plan = Orphans::of([&orphan], dead);
+        // Where drbd.conf names no hosts, `failover ALL` advises the failover of this domU.
+        let is_advised = orphan.may_be_orphan_of(dead)
+            && here.can_start()
+            && here.disks.iter().all(|disk| disk.replica.is_up_to_date());
+        if is_advised || plan.to_start.iter().any(|it| it.is_ready_on(host)) {
+            return self
+                .config_obstacle(host)
+                .map_or(Ok(Some(host.clone())), Err);
+        }
+        for (skipped, reason) in plan.skipped {
+            if skipped.start_on.as_ref().is_none_or(|it| it == host) && here.has_config {
+                let skip = FailoverObstacle::Skipped(host.clone(), reason);
+                return Err(self.config_obstacle(host).unwrap_or(skip));
+            }
+        }
+        if !plan.kept_off.is_empty() || !plan.maybe_kept_off.is_empty() {
+            return Err(FailoverObstacle::MarkedAsStopped);
+        }
+        if plan.stopped_at_home.iter().any(|it| it.is_ready_on(host)) {
+            return Err(FailoverObstacle::UnknownAtHome(host.clone()));
+        }
+        Ok(None)
+    }
+
+    /// Why no survivor starts the domU. `None`: a host that was not asked may do so.
+    fn why_nowhere(&self) -> Option<FailoverObstacle> {
+        let runner = self.domu.on(self.dead);
+        let links = runner.into_iter().flat_map(DomuOnHost::links);
+        let mut absent = None;
+        for link in links.filter(|link| !link.is_diskless) {
+            let Some(host) = link.host() else { continue };
+            match self.domu.reach(host) {
+                Reach::Answered => {}
+                _ if !link.is_up_to_date() => absent = absent.or(Some(host)),
+                Reach::NotAsked => return None,
+                Reach::Missing | Reach::ReachedBy(_) => {
+                    return Some(FailoverObstacle::NoAnswer(host.clone()));
+                }
+            }
+        }
+        let is_standby = |on: &&DomuOnHost<'_>| {
+            !on.host.same_host(self.dead)
+                && !on.disks.is_empty()
+                && !on.disks.iter().any(DiskOnHost::is_diskless)
+        };
+        // The standby whose disks are ready is the nearest to starting it.
+        let standbys = self.domu.hosts.iter().filter(is_standby);
+        let nearest = standbys
+            .map(|on| (on.host, self.why_not_on(on)))
+            .min_by_key(|(host, why)| (why.is_consequence(), *host));
+        Some(match (nearest, absent) {
+            (Some((_, why)), _) => why,
+            (None, Some(host)) => FailoverObstacle::NotReplicated(host.clone()),
+            (None, None) => FailoverObstacle::NoStandby,
+        })
+    }
+
+    /// Why a host with the domU's disks cannot start it.
+    fn why_not_on(&self, standby: &DomuOnHost<'_>) -> FailoverObstacle {
+        let host = standby.host.clone();
+        let is_current = |disk: &DiskOnHost<'_>| {
+            let mut to_runner = disk.links.iter().filter(|link| link.may_lead_to(self.dead));
+            disk.replica.is_up_to_date() && to_runner.all(DrbdLink::is_connected)
+        };
+        if !standby.disks.iter().all(is_current) {
+            return FailoverObstacle::NotReplicated(host);
+        }
+        let mut shared = standby.disks.iter().filter(|disk| disk.is_shared);
+        if let Some(disk) = shared.find(|disk| !disk.is_primary()) {
+            return FailoverObstacle::NotPromoted(host, disk.name().clone());
+        }
+        if let Some(disk) = standby.missing_disk {
+            return FailoverObstacle::DiskMissing(host, Box::new(disk.clone()));
+        }
+        if let Some(obstacle) = self.config_obstacle(&host) {
+            return obstacle;
+        }
+        if standby.has_config {
+            return FailoverObstacle::NotReplicated(host);
+        }
+        // `xm` runs a config as a program, so none is sent or taken.
+        let senders =
+            self.domu.hosts.iter().filter(|on| {
+                on.has_config && [on.toolstack, standby.toolstack] == [Toolstack::Xl; 2]
+            });
+        let sender = senders.min_by_key(|on| (!on.is_home(), on.copies.is_empty()));
+        FailoverObstacle::NoConfig {
+            standby: host,
+            sender: sender.map(|on| on.host.clone()),
+        }
+    }
+
+    /// Why the domU would not come up from the config on that host, or not with its data.
+    fn config_obstacle(&self, host: &HostName) -> Option<FailoverObstacle> {
+        let outlook = self.outlook(host);
+        if let Some(why) = outlook.and_then(|it| it.obstacle.clone()) {
+            return Some(FailoverObstacle::CannotBoot(host.clone(), why));
+        }
+        let missing = self.disks_missing_in_config(host);
+        if !missing.is_empty() {
+            return Some(FailoverObstacle::OtherDisks(host.clone(), missing));
+        }
+        self.network_obstacle(host, &outlook?.bridges)
+    }
+
+    /// A list would tell that only a minute later, and with `xm` there is none.
+    fn disks_missing_in_config(&self, host: &HostName) -> Vec<ResourceName> {
+        let (Some(runner), Some(config)) = (self.domu.on(self.dead), self.config(host)) else {
+            return Vec::new();
+        };
+        let in_use = runner.disks.iter().filter(|disk| disk.is_primary());
+        let configured = self.config(runner.host).map(Config::all_resources);
+        let running = ListedDomu {
+            in_use: in_use.map(|disk| disk.name().clone()).collect(),
+            resources: configured.into_iter().flatten().cloned().collect(),
+            ..ListedDomu::default()
+        };
+        missing_disks(&running, &Vec::from_iter(config.all_resources().cloned()))
+    }
+
+    fn network_obstacle(&self, host: &HostName, bridges: &[String]) -> Option<FailoverObstacle> {
+        let has = |host: &HostName, bridge: &String| {
+            let capacity = self.hosts.capacity(host);
+            capacity.is_some_and(|it| it.interfaces.contains(bridge))
+        };
+        for bridge in bridges {
+            // A card without `bridge=` that works without the default bridge has another.
+            let is_unused = bridge == DEFAULT_BRIDGE && !has(self.dead, bridge);
+            if !is_unused && !has(host, bridge) {
+                return Some(FailoverObstacle::NoBridge(host.clone(), bridge.clone()));
+            }
+        }
+        let now = &self.hosts.inventory(self.dead)?.bridges;
+        let mut lost = lost_uplinks(bridges, &self.hosts.inventory(host)?.bridges, &[now]);
+        lost.retain(|it| {
+            now.get(&it.bridge)
+                .is_some_and(|it| it.uplink == Uplink::Live)
+        });
+        let lost = lost.into_iter().next()?;
+        Some(FailoverObstacle::NoUplink(host.clone(), lost))
+    }
+
+    fn config(&self, host: &HostName) -> Option<&Config> {
+        self.hosts.configs.get(&(host, &self.domu.name)).copied()
+    }
+
+    fn outlook(&self, host: &HostName) -> Option<&BootOutlook> {
+        self.hosts.capacity(host)?.configs.get(&self.domu.name)
+    }
+
+    /// The memory that the domU needs on that host, in MiB.
+    fn memory_on(&self, host: &HostName) -> u64 {
+        let now = self.domu.on(self.dead).and_then(DomuOnHost::domain);
+        let configured = self.outlook(host).and_then(|it| it.memory);
+        configured.or(now.map(|it| it.memory)).unwrap_or(0)
+    }
+}
+
+/// Starts the domUs on one survivor after the other, in the order of a failover there. Each comes
+/// with the hosts that would start it.
+fn memory_shortage(
+    hosts: &RehearsedHosts<'_>,
+    dead: &HostName,
+    mut waiting: Vec<(RehearsedGuest<'_, '_>, Vec<HostName>)>,
+) -> Option<MemoryShortage> {
+    waiting.retain(|(_, starters)| !starters.is_empty());
+    let mut left_free = Vec::new();
+    for inventory in &hosts.inventories {
+        let host = &inventory.host;
+        let (mut tried, others): (Vec<_>, Vec<_>) = waiting
+            .into_iter()
+            .partition(|(_, starters)| starters.contains(host));
+        waiting = others;
+        // Of a host that does not tell its memory, no shortage is known.
+        let Some(mut free) = hosts.capacity(host).and_then(|it| it.free_memory) else {
+            continue;
+        };
+        tried.sort_by_cached_key(|(guest, _)| {
+            let path = guest.config(host).map_or("", |config| &config.path);
+            let file = path.rsplit('/').next().unwrap_or_default();
+            let (is_late, file) = start_order(&inventory.lists, &guest.domu.name, file);
+            (is_late, file.to_string())
+        });
+        for (guest, starters) in tried {
+            match free.checked_sub(guest.memory_on(host)) {
+                Some(rest) => free = rest,
+                None => waiting.push((guest, starters)),
+            }
+        }
+        left_free.push((host.clone(), free));
+    }
+    left_free.retain(|(host, _)| waiting.iter().any(|(_, starters)| starters.contains(host)));
+    let needed = waiting
+        .iter()
+        .map(|(guest, starters)| guest.memory_on(&starters[0]));
+    (!waiting.is_empty()).then(|| MemoryShortage {
+        dead: dead.clone(),
+        domus: waiting.iter().map(|(it, _)| it.domu.name.clone()).collect(),
+        needed: needed.fold(0, u64::saturating_add),
+        left_free,
+    })
+}

@@ -1,0 +1,76 @@
+//! Finds out this host's [`StartCapacity`]. It takes no program but `xl info`.
+
+use crate::core::capacity::{BootOutlook, StartCapacity};
+use crate::core::inventory::{Inventory, Scope};
+use crate::core::message::Message;
+use crate::core::names::DomuName;
+use crate::core::settings::SettingsFile;
+use crate::core::snapshot::{ConfigSeen, Promoter};
+use crate::core::storage::why_left_out;
+use crate::host::observe::inspect::HostState;
+use crate::host::observe::inventory::BLOCK_DRBD;
+use crate::host::store::settings;
+use crate::msg;
+use crate::system::System;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+impl HostState {
+    /// What this host has for the domUs of its inventory, which was made for `scope`.
+    pub(crate) fn capacity(
+        &self,
+        system: &dyn System,
+        inventory: &Inventory,
+        scope: &Scope,
+    ) -> StartCapacity {
+        let mut domus: BTreeSet<&DomuName> = inventory.configs.iter().map(|it| &it.domu).collect();
+        // The inventory leaves out a config with an error.
+        for list in inventory.lists.values() {
+            domus.extend(list.all_kept().map(|(domu, _)| domu));
+        }
+        let mut free_memory = None;
+        if scope.domus.is_empty() && !domus.is_empty() {
+            free_memory = self.memory_available(system).ok();
+        }
+        let mut configs = BTreeMap::new();
+        for snapshot in &inventory.ends {
+            if let Some(config) = snapshot.config.found() {
+                configs.insert(snapshot.domu.clone(), self.boot_outlook(system, config));
+            }
+            domus.remove(&snapshot.domu);
+        }
+        for domu in domus {
+            if let (Some(config), _) = self.config(system, domu) {
+                configs.insert(domu.clone(), self.boot_outlook(system, &config));
+            }
+        }
+        StartCapacity {
+            free_memory,
+            accepts_low_memory: settings::peek(system, SettingsFile::Migrate).accepts_low_memory,
+            interfaces: self.interfaces.clone(),
+            configs,
+        }
+    }
+
+    fn boot_outlook(&self, system: &dyn System, config: &ConfigSeen) -> BootOutlook {
+        let Some(boot) = &config.boot else {
+            return BootOutlook {
+                obstacle: Some(msg!("{} has an error", config.path)),
+                ..BootOutlook::default()
+            };
+        };
+        let mut obstacle = boot.obstacle.as_ref().map(Message::plain);
+        let needs_script = boot.disks.iter().any(|it| it.promoter == Promoter::Script);
+        if needs_script && system.access(Path::new(BLOCK_DRBD)).is_err() {
+            obstacle = Some(msg!("there is no {}", BLOCK_DRBD));
+        }
+        let xen = self.info.get().map_or("", |info| &info.xen);
+        let memory = config.settings.as_ref().and_then(|it| it.memory());
+        BootOutlook {
+            memory: memory.map(|memory| boot.needs.with_overhead(memory, xen)),
+            bridges: boot.bridges.clone(),
+            obstacle,
+            is_left_out: why_left_out(&boot.disks).is_some(),
+        }
+    }
+}
