@@ -75,6 +75,7 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         | "the disk is in order"
         | "HOST is gone"
         | "a restart is acceptable"
+        | "that is acceptable"
         | "no other host lists it"
         | "it was removed on purpose" => false,
         _ => return None,

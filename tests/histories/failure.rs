@@ -21,6 +21,8 @@ pub enum Rule {
     Advice,
     /// The domUs stay in service without a host that was called dead, or was emptied.
     Service,
+    /// While no host reports a problem, any one may die, and a move pages nobody.
+    Green,
 }
 
 #[derive(Debug, Clone)]

@@ -6,7 +6,7 @@ use crate::site::{Domu, Site};
 use crate::situations::Situations;
 use crate::stops::Stops;
 use crate::words::Words;
-use crate::{caps, replicas, truth};
+use crate::{caps, refusals, replicas, truth};
 use sim::io_errors::IoErrors;
 use sim::{Finding, Fleet, Kind, Lab, Millis, Ran, script};
 use std::collections::BTreeSet;
@@ -39,6 +39,8 @@ pub struct Game<'a> {
     /// A domU, and a host on which all processes of its migration were killed.
     pub may_be_slowed: BTreeSet<(&'static str, &'static str)>,
     pub situations: Situations,
+    /// What green promises was tried in this history.
+    pub has_tried_green: bool,
     losses: Losses,
     errors: IoErrors,
     results_seen: usize,
@@ -53,6 +55,10 @@ pub struct Game<'a> {
 impl<'a> Game<'a> {
     pub fn new(site: &'a Site) -> Game<'a> {
         let lab = script::set_up(&site.fleet_lines().join("\n")).expect("a valid fleet");
+        Game::on(site, lab)
+    }
+
+    fn on(site: &'a Site, lab: Lab) -> Game<'a> {
         Game {
             site,
             errors: IoErrors::on(&lab),
@@ -69,6 +75,7 @@ impl<'a> Game<'a> {
             emptied: vec![],
             may_be_slowed: BTreeSet::new(),
             situations: Situations::default(),
+            has_tried_green: false,
             losses: Losses::default(),
             results_seen: 0,
             migrations_seen: 0,
@@ -119,6 +126,21 @@ impl<'a> Game<'a> {
         Lab::from_fleet(fleet)
     }
 
+    /// Plays on a copy of healthy hosts, and keeps only what is found there. Nothing that has
+    /// happened before excuses a failure.
+    pub fn try_on_a_copy(&mut self, trial: impl FnOnce(&mut Game<'a>) -> Verdict) {
+        let mut copy = Game {
+            script: self.script.clone(),
+            stops: self.stops.clone(),
+            migrations_seen: self.migrations_seen,
+            ..Game::on(self.site, self.frozen_copy())
+        };
+        let verdict = trial(&mut copy);
+        copy.note(verdict);
+        self.failures.extend(copy.failures);
+        self.situations.add_all(copy.situations);
+    }
+
     /// Plays a line of a scenario that is not a command.
     pub fn play(&mut self, line: impl Into<String>) -> Verdict {
         let line = line.into();
@@ -145,12 +167,16 @@ impl<'a> Game<'a> {
     pub fn run(&mut self, host: &str, command: &str) -> Verdict<Ran> {
         let began = self.lab.clock();
         let agreed = replicas::agreeing(self);
+        let standing = refusals::standing_at_rest(self);
         let ran = self.perform(format!("{host}$ {command}"));
         let ran = ran.expect("a command has a result");
         self.judge_safety(Some(&ran))?;
         if !self.was_disturbed {
             self.note(replicas::judge_success(self, &ran, &agreed));
             self.note(replicas::judge_connect(&ran));
+        }
+        if let Some(before) = standing {
+            refusals::judge(self, &ran, &before);
         }
         if self.lab.clock() - began > LONGEST_COMMAND {
             return fail(Rule::Result, format!("`{command}` does not end"), &[&ran]);

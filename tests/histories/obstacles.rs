@@ -107,7 +107,7 @@ fn right_disks(game: &Game<'_>, domu: &Domu) -> Vec<String> {
 }
 
 /// The paths and texts of the domU's configs on a host.
-fn configs(game: &Game<'_>, domu: &Domu, host: &str) -> Vec<(String, String)> {
+pub fn configs(game: &Game<'_>, domu: &Domu, host: &str) -> Vec<(String, String)> {
     let mut configs = Vec::new();
     for folder in ["/etc/xen", "/etc/xen/drbd-auto"] {
         let path = format!("{folder}/{}.cfg", domu.name);
@@ -143,7 +143,7 @@ fn write_config(game: &mut Game<'_>, domu: &Domu, host: &str, disks: &[String]) 
     Ok(())
 }
 
-fn with_disks(config: &str, disks: &[String]) -> String {
+pub fn with_disks(config: &str, disks: &[String]) -> String {
     let (start, _) = config.split_once("disk ").expect("the last line has disks");
     format!("{start}disk    = [ '{}' ]\n", disks.join("', '"))
 }

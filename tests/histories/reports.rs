@@ -4,7 +4,7 @@ use crate::failure::{Rule, Verdict, fail};
 use crate::game::{Game, run_on};
 use crate::replicas;
 use crate::site::Domu;
-use crate::{obstacles, truth};
+use crate::{green, obstacles, truth};
 use serde_json::Value;
 use sim::{Fleet, Lab, Ran};
 
@@ -57,6 +57,11 @@ impl Report {
         notes
             .filter_map(Value::as_str)
             .find(|note| !note.starts_with("its home is"))
+    }
+
+    fn has_failover_risk(&self, domu: &Domu) -> bool {
+        let mut risks = self.json["failover_risks"].as_array().into_iter().flatten();
+        risks.any(|risk| risk["domus"][0] == domu.name)
     }
 
     fn has_problem(&self) -> bool {
@@ -124,6 +129,10 @@ pub fn judge(game: &mut Game<'_>) -> Verdict {
     if let Some(view) = views.last() {
         game.note(judge_metrics(game, &lab, view.host));
         game.note(judge_autostart_status(game, &lab, view.host));
+    }
+    let is_green = |view: &View| view.sees_all && !view.fleet.has_problem();
+    if views.iter().all(is_green) {
+        green::judge(game);
     }
     Ok(())
 }
@@ -272,7 +281,11 @@ fn judge_exit_codes(game: &Game<'_>, truth: &Fleet, view: &View) -> Verdict {
         let what = "`status` has a problem that `status --fleet` on the same host lacks";
         return fail(Rule::Agreement, what, &[&local.ran, &fleet.ran]);
     }
-    let is_fine = |domu| truth::in_order(truth, domu).is_ok() && fleet.first_note(domu).is_none();
+    let is_fine = |domu| {
+        truth::in_order(truth, domu).is_ok()
+            && fleet.first_note(domu).is_none()
+            && !(fleet.has_failover_risk(domu) && obstacles::is_half_edited(game, domu))
+    };
     let is_healthy = truth::is_whole(truth) && game.site.domus.iter().all(is_fine);
     if is_healthy && view.sees_all && fleet.has_problem() {
         let what = format!(

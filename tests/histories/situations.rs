@@ -14,6 +14,10 @@ impl Situations {
         self.0.insert(what.into());
     }
 
+    pub fn add_all(&mut self, other: Situations) {
+        self.0.extend(other.0);
+    }
+
     pub fn count(self) {
         let mut counts = COUNTS.lock().expect("counting does not panic");
         for what in self.0 {

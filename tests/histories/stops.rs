@@ -6,7 +6,7 @@ use crate::site::{Domu, Site};
 use sim::Ran;
 use std::collections::{BTreeMap, BTreeSet};
 
-#[derive(Default)]
+#[derive(Default, Clone)]
 pub struct Stops {
     /// `stop` or `forget` was typed for these and not refused, and no `start` has told all their
     /// hosts since. So they may be shown as off.
