@@ -29,6 +29,9 @@ pub struct BootOutlook {
     /// Why the start would fail, such as a missing kernel.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<Message>,
+    /// Why `failover ALL` would refuse it: it writes to a disk that the host lacks the data of.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub local_disk: Option<Message>,
     /// No disk of it is one that two hosts can use in turn.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_left_out: bool,

@@ -36,6 +36,7 @@ pub(crate) enum FailoverObstacle {
     MarkedAsStopped,
     /// The domU has left its home without a migration.
     UnknownAtHome(HostName),
+    /// The list of the dying host speaks against the start.
     Skipped(HostName, SkipReason),
 
     // The config that would boot.
@@ -46,6 +47,8 @@ pub(crate) enum FailoverObstacle {
     },
     /// The config lacks these resources, which the domU uses.
     OtherDisks(HostName, Vec<ResourceName>),
+    /// The config has a writable disk outside DRBD.
+    LocalDisk(Message),
     CannotBoot(HostName, Message),
     NoBridge(HostName, String),
     NoUplink(HostName, LostUplink),
@@ -100,6 +103,7 @@ impl FailoverObstacle {
             FailoverObstacle::OtherDisks(host, names) => {
                 msg!("its config on {} lacks DRBD {}", host, join(names, ", "))
             }
+            FailoverObstacle::LocalDisk(why) => why.clone(),
             FailoverObstacle::CannotBoot(host, why) => msg!("on {}, {}", host, why),
             FailoverObstacle::NoBridge(host, bridge) => msg!("{} has no bridge {}", host, bridge),
             FailoverObstacle::NoUplink(host, lost) => lost.in_words(host),
@@ -133,17 +137,10 @@ impl FailoverRisk {
             FailoverObstacle::UnknownAtHome(_) => {
                 OwnCommand::Rebalance.when(msg!("{} should run at home", self.domu))
             }
-            FailoverObstacle::Skipped(_, reason) => {
-                let is_of_the_list = matches!(
-                    reason,
-                    SkipReason::NotRunning(_)
-                        | SkipReason::Removed(_)
-                        | SkipReason::DisksOf(_)
-                        | SkipReason::Unlisted(_)
-                        | SkipReason::OtherDisks(_)
-                );
-                return is_of_the_list.then(|| OwnCommand::Sync.fix().on(&self.dead));
-            }
+            FailoverObstacle::Skipped(..) => OwnCommand::Sync.fix().on(&self.dead),
+            FailoverObstacle::LocalDisk(_) => Advice::Do(msg!(
+                "Put that disk on DRBD. Until then, only a failover by its name starts it."
+            )),
             FailoverObstacle::NoConfig {
                 sender: Some(sender),
                 ..

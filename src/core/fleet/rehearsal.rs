@@ -119,8 +119,8 @@ type GuestsByHost<'d, 'a> = BTreeMap<&'d HostName, Vec<&'d Domu<'a>>>;
 /// The hosts that have answered.
 struct RehearsedHosts<'a> {
     fleet: &'a Fleet,
-    /// By name, so that every host comes to the same result. They have no snapshots, whose replicas
-    /// would still show a dead host.
+    /// By name, so that every host comes to the same result. They have no snapshots and no
+    /// refusals of the gate, in which a dead host would still run its domUs.
     inventories: Vec<Inventory>,
     configs: HashMap<(&'a HostName, &'a DomuName), &'a Config>,
 }
@@ -136,6 +136,7 @@ impl<'a> RehearsedHosts<'a> {
             inventories.push(Inventory {
                 ends: Vec::new(),
                 health: None,
+                failover_refusals: BTreeMap::new(),
                 ..inventory.clone()
             });
         }
@@ -368,6 +369,9 @@ impl RehearsedGuest<'_, '_> {
     /// Why the domU would not come up from the config on that host, or not with its data.
     fn config_obstacle(&self, host: &HostName) -> Option<FailoverObstacle> {
         let outlook = self.outlook(host);
+        if let Some(why) = outlook.and_then(|it| it.local_disk.clone()) {
+            return Some(FailoverObstacle::LocalDisk(why));
+        }
         if let Some(why) = outlook.and_then(|it| it.obstacle.clone()) {
             return Some(FailoverObstacle::CannotBoot(host.clone(), why));
         }

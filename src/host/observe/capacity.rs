@@ -5,7 +5,7 @@ use crate::core::inventory::{Inventory, Scope};
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::settings::SettingsFile;
-use crate::core::snapshot::{ConfigSeen, Promoter};
+use crate::core::snapshot::{ConfigSeen, DiskSeen, Promoter};
 use crate::core::storage::why_left_out;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory::BLOCK_DRBD;
@@ -35,13 +35,14 @@ impl HostState {
         let mut configs = BTreeMap::new();
         for snapshot in &inventory.ends {
             if let Some(config) = snapshot.config.found() {
-                configs.insert(snapshot.domu.clone(), self.boot_outlook(system, config));
+                let outlook = self.boot_outlook(system, &snapshot.domu, config);
+                configs.insert(snapshot.domu.clone(), outlook);
             }
             domus.remove(&snapshot.domu);
         }
         for domu in domus {
             if let (Some(config), _) = self.config(system, domu) {
-                configs.insert(domu.clone(), self.boot_outlook(system, &config));
+                configs.insert(domu.clone(), self.boot_outlook(system, domu, &config));
             }
         }
         StartCapacity {
@@ -52,7 +53,12 @@ impl HostState {
         }
     }
 
-    fn boot_outlook(&self, system: &dyn System, config: &ConfigSeen) -> BootOutlook {
+    fn boot_outlook(
+        &self,
+        system: &dyn System,
+        domu: &DomuName,
+        config: &ConfigSeen,
+    ) -> BootOutlook {
         let Some(boot) = &config.boot else {
             return BootOutlook {
                 obstacle: Some(msg!("{} has an error", config.path)),
@@ -64,12 +70,21 @@ impl HostState {
         if needs_script && system.access(Path::new(BLOCK_DRBD)).is_err() {
             obstacle = Some(msg!("there is no {}", BLOCK_DRBD));
         }
+        let mut disks = boot.disks.iter();
+        let local_disk = disks.find(|it| it.is_local() && !it.is_missing());
+        let has_local_data = || {
+            self.placement(system, domu, Some(&config.path))
+                .has_local_data()
+        };
         let xen = self.info.get().map_or("", |info| &info.xen);
         let memory = config.settings.as_ref().and_then(|it| it.memory());
         BootOutlook {
             memory: memory.map(|memory| boot.needs.with_overhead(memory, xen)),
             bridges: boot.bridges.clone(),
             obstacle,
+            local_disk: local_disk
+                .filter(|_| !has_local_data())
+                .map(DiskSeen::why_local),
             is_left_out: why_left_out(&boot.disks).is_some(),
         }
     }
