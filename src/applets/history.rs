@@ -7,6 +7,7 @@ use crate::core::message::{Message, ToMessage};
 use crate::core::names::{HostName, join, unique};
 use crate::core::similar::did_you_mean;
 use crate::core::table_cell::{Color, TableCell};
+use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::store::history::{PATH, read};
@@ -50,7 +51,9 @@ pub(crate) fn run(context: Context<'_>, args: &HistoryArgs) -> CommandResult {
     } else if let Some(domu) = &args.domu {
         context.out(msg!("No history of {} on {}.", domu, us));
         let known = unique(others.into_iter().map(|record| record.domu));
-        if let Some(advice) = did_you_mean(domu.as_str(), &known) {
+        if let Some(note) = fleet::redirection(context, domu) {
+            context.console.advise(To::Out, &note.what, &note.advice, 2);
+        } else if let Some(advice) = did_you_mean(domu.as_str(), &known) {
             context.out(advice.to_message());
         }
     } else {

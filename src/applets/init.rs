@@ -110,17 +110,17 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
             console.tell(To::Err, &text);
         }
     }
-    restore_configs(context, args, &restoration)?;
+    let exit = restore_configs(context, args, &restoration)?;
     if lines.is_empty() {
         console.tell(To::Out, &msg!("Nothing to add to {}.", migrate_tab::PATH));
-        return Ok(Exit::Done);
+        return Ok(exit);
     }
     lines.iter().for_each(|line| console.say(To::Out, line));
     if !args.write {
         let write = OwnCommand::Init.fix();
         let text = msg!("These entries are missing in {}.", migrate_tab::PATH);
         console.advise(To::Err, &text, &[write], 2);
-        return Ok(Exit::Done);
+        return Ok(exit);
     }
     add_lines(system, migrate_tab::PATH, HEAD, &lines)
         .map_err(|why| Failure::new(Exit::Failed, msg!("{}: {}", migrate_tab::PATH, why)))?;
@@ -142,16 +142,23 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     );
     let steps: Vec<Advice> = setup.chain([check]).collect();
     console.advise(To::Err, &msg!("Next:"), &steps, 2);
-    Ok(Exit::Done)
+    Ok(exit)
 }
 
 fn restore_configs(
     context: Context<'_>,
     args: &InitArgs,
     restoration: &Restoration,
-) -> CommandResult<()> {
+) -> CommandResult {
     if args.write {
-        restoration.write_configs(context).map_err(failed)?;
+        let failures = restoration.write_configs(context).map_err(failed)?;
+        let again = [OwnCommand::Init.when(msg!("that is resolved"))];
+        for why in &failures {
+            context.console.advise(To::Err, why, &again, 2);
+        }
+        if !failures.is_empty() {
+            return Ok(Exit::Partly);
+        }
     } else if !restoration.configs.is_empty() {
         let domus = join(restoration.configs.keys(), ", ");
         let text = msg!("These domUs have their current config elsewhere: {}", domus);
@@ -159,7 +166,7 @@ fn restore_configs(
             .console
             .advise(To::Err, &text, &[OwnCommand::Init.fix()], 2);
     }
-    Ok(())
+    Ok(Exit::Done)
 }
 
 fn entry(domu: &DomuName, hosts: &[HostName], options: &str) -> String {

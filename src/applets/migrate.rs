@@ -12,6 +12,7 @@ use crate::host::store::{settings, shutdown_mark, status_file};
 use crate::migration::placement;
 use crate::migration::{json, migrate as migrate_one};
 use crate::migration::{reverse as reverse_one, verbosity};
+use crate::msg;
 use std::time::Duration;
 
 /// How long systemd is to wait beyond the deadline of an evacuation, for running migrations to end.
@@ -94,6 +95,7 @@ pub(crate) fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
         args.wait = settings.wait.or(args.wait);
     }
     let args = &args;
+    let was_going_down = shutdown_mark::may_go_down(context.system);
     // For a single domU, only its arrival shows that this host stays up.
     if (args.which.all() || args.evacuated) && !args.how.dry_run {
         shutdown_mark::clear_emptied(context.system);
@@ -119,6 +121,9 @@ pub(crate) fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
         }
     };
     with_options(context, &args.which, &|context| {
+        if args.evacuated && was_going_down && !shutdown_mark::may_go_down(context.system) {
+            context.out(msg!("This host stays up, and accepts domUs again."));
+        }
         batch::retry_for(context, &request, attempt)
     })
 }

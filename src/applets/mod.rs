@@ -14,6 +14,7 @@ pub(crate) mod ping;
 mod rename;
 mod send_stream;
 pub(crate) mod setup;
+mod typed;
 pub(crate) mod xen_drbd_auto;
 pub(crate) mod xen_migrate;
 
@@ -71,7 +72,7 @@ pub fn main(argv: Vec<OsString>) -> ExitCode {
         Ok(applet) => real_system(applet, language),
         Err(_) => RealSystem::new(None),
     };
-    let mut code = start(&real, &real, applet, &Environment::of_this_process());
+    let mut code = start(&real, &real, &argv, applet, &Environment::of_this_process());
     // If a part of the output could not be written (a full disk), exit 0 would make it look
     // complete.
     if let Some(why) = real.output_error().filter(|_| code == 0) {
@@ -138,6 +139,7 @@ pub fn run(
     start(
         system,
         console,
+        argv,
         Applet::read(argv, console.language()),
         environment,
     )
@@ -146,6 +148,7 @@ pub fn run(
 fn start(
     system: &dyn System,
     console: &dyn Console,
+    argv: &[String],
     applet: Result<Applet, HelpOrError>,
     environment: &Environment,
 ) -> i32 {
@@ -157,7 +160,9 @@ fn start(
         }
     };
     let everywhere = applet.everywhere();
+    let typed = typed::command(&applet, argv);
     let context = Context {
+        typed: typed.as_ref(),
         toolstack: everywhere.toolstack,
         root: everywhere.root.as_deref(),
         path: everywhere.path.as_deref(),

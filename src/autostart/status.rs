@@ -13,6 +13,7 @@ use crate::core::start::{PeerAnswers, StartCause};
 use crate::core::status_file::Moment;
 use crate::core::storage::is_shared_only;
 use crate::core::table_cell::{Color, TableCell};
+use crate::fleet;
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::Foreign;
@@ -419,6 +420,9 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
             let text = msg!("{} has not been looked at since boot", domu);
             let start = Advice::Fix("xen-drbd-auto start".to_string());
             return Err(Failure::new(Exit::Usage, text).advise(start));
+        }
+        if let Some(note) = fleet::redirection(context, domu) {
+            return Err(Failure::of_note(Exit::Usage, note));
         }
         let text = match diary.version {
             0 => msg!("not run since boot\n  Fix: xen-drbd-auto start"),

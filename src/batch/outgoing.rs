@@ -46,7 +46,7 @@ impl Run<'_> {
                 candidates.nothing_to_do.push((domu.clone(), why));
                 continue;
             }
-            match route::of(context.system, here, domu, args) {
+            match route::of(context, here, domu, args) {
                 Ok(route) => leaving.push((source, route)),
                 Err(o) => candidates.no_route.push(left(domu, us, o)),
             }

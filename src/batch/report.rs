@@ -6,7 +6,7 @@ use crate::batch::remaining::Here;
 use crate::batch::request::BatchRequest;
 use crate::batch::run::Run;
 use crate::core::advice::Advice;
-use crate::core::batch::{Left, Plan};
+use crate::core::batch::{Left, Plan, emptied_target_warning};
 use crate::core::event::{Apart, Event, PlannedMove, Stays};
 use crate::core::exit::{Exit, Failure};
 use crate::core::message::Message;
@@ -54,10 +54,7 @@ impl Run<'_> {
         self.warn_of_unreachable_hosts(candidates, plan);
         for host in &candidates.emptied {
             if plan.moves.iter().any(|it| it.to == *host) {
-                context.warn(msg!(
-                    "WARNING: {} was emptied, and gets domUs now. Make sure that nobody reboots it.",
-                    host
-                ));
+                context.warn(emptied_target_warning(host));
             }
         }
         let staying = candidates.staying.iter().map(|(_, why)| why);
@@ -157,6 +154,7 @@ impl Run<'_> {
             let names = names(&arriving);
             context.err(msg!("WARNING: migrating to {}: {}", us, names));
         }
+        self.warn_of_excepted();
         if !staying.is_empty() {
             let names = names(&staying);
             context.err(msg!("WARNING: still on {}: {}", us, names));
@@ -167,6 +165,20 @@ impl Run<'_> {
                 let see = Advice::See("xen-migrate check".to_string());
                 context.err(msg!("  {}", see));
             }
+        }
+    }
+
+    /// The exit code does not count these domUs, so a script may go on to reboot this host.
+    fn warn_of_excepted(&self) {
+        let mut excepted = self.request.selection().except.clone();
+        excepted.retain(|domu| self.here.has_domain(domu));
+        let is_all = self.request.selection().all();
+        if is_all && matches!(self.request, BatchRequest::Migrate(_)) && !excepted.is_empty() {
+            self.context.warn(msg!(
+                "WARNING: left on {} (--except), and would go down with it: {}",
+                self.here.host,
+                join(excepted, ", ")
+            ));
         }
     }
 

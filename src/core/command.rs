@@ -13,7 +13,12 @@ pub(crate) enum OwnCommand<'a> {
     Check,
     Sync,
     Init,
+    /// `init` without `--write`.
+    ProposeEntries,
     ReplaceConfig(&'a DomuName),
+    /// A command line as a person has typed it.
+    Typed(&'a str),
+    StatusOfFleet,
     Where(&'a DomuName),
     Start(&'a DomuName),
     /// `xen-migrate start`, which also takes back a `stop`.
@@ -23,6 +28,10 @@ pub(crate) enum OwnCommand<'a> {
     Recover(&'a DomuName),
     RecoverAll,
     Reverse(&'a DomuName),
+    Migrate {
+        domu: &'a DomuName,
+        to: &'a HostName,
+    },
     Rebalance,
     Failover {
         domu: &'a DomuName,
@@ -37,6 +46,7 @@ pub(crate) enum OwnCommand<'a> {
         reason: Option<&'a str>,
     },
     NotDead(&'a HostName),
+    EndMaintenance,
 }
 
 impl<'a> OwnCommand<'a> {
@@ -67,9 +77,12 @@ impl fmt::Display for OwnCommand<'_> {
             OwnCommand::Check => write!(f, "xen-migrate check"),
             OwnCommand::Sync => write!(f, "xen-migrate check --sync"),
             OwnCommand::Init => write!(f, "xen-migrate init --write"),
+            OwnCommand::ProposeEntries => write!(f, "xen-migrate init"),
             OwnCommand::ReplaceConfig(domu) => {
                 write!(f, "xen-migrate check {domu} --replace-config")
             }
+            OwnCommand::Typed(line) => f.write_str(line),
+            OwnCommand::StatusOfFleet => write!(f, "xen-migrate status --fleet"),
             OwnCommand::Where(domu) => write!(f, "xen-migrate where {domu}"),
             OwnCommand::Start(domu) => write!(f, "xen-drbd-auto start {domu}"),
             OwnCommand::StartStopped(domu) => write!(f, "xen-migrate start {domu}"),
@@ -78,6 +91,7 @@ impl fmt::Display for OwnCommand<'_> {
             OwnCommand::Recover(domu) => write!(f, "xen-migrate recover {domu}"),
             OwnCommand::RecoverAll => write!(f, "xen-migrate recover"),
             OwnCommand::Reverse(domu) => write!(f, "xen-migrate reverse {domu}"),
+            OwnCommand::Migrate { domu, to } => write!(f, "xen-migrate migrate {domu} {to}"),
             OwnCommand::Rebalance => write!(f, "xen-migrate rebalance"),
             OwnCommand::Failover { domu, dead, reason } => {
                 write!(f, "xen-migrate failover {domu}")?;
@@ -95,6 +109,7 @@ impl fmt::Display for OwnCommand<'_> {
                 write_each(f, "--except", except)?;
                 write_reason(f, *reason)
             }
+            OwnCommand::EndMaintenance => write!(f, "xen-migrate maintenance --end"),
             OwnCommand::NotDead(host) => {
                 write!(f, "xen-migrate failover ALL --host {host} --not-dead")
             }

@@ -57,6 +57,12 @@ impl Failure {
         }
     }
 
+    /// A failure that says what the note says.
+    pub(crate) fn of_note(exit: Exit, note: Note) -> Failure {
+        let failure = Failure::new(exit, note.what);
+        note.advice.into_iter().fold(failure, Failure::advise)
+    }
+
     /// Adds advice on a line of its own.
     pub(crate) fn advise(mut self, advice: Advice) -> Failure {
         self.text += msg!("\n  {}", advice);

@@ -3,7 +3,10 @@
 //! It is sent as one answer, so that one ssh connection to each peer is enough for all domUs.
 
 use crate::core::capacity::StartCapacity;
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::contact::Release;
+use crate::core::damage::DamagedFile;
 use crate::core::dead_host::DeadHost;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::{Configured, DrbdVersion, Replica};
@@ -19,6 +22,7 @@ use crate::core::status_file::{Moment, StatusRow};
 use crate::core::storage::DiskUser;
 use crate::core::xen::{Domain, Toolstack};
 use crate::core::xendomains::XendomainsSeen;
+use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -239,6 +243,18 @@ pub struct Health {
     /// The resources whose files LINSTOR has written.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub managed_by_linstor: Vec<ResourceName>,
+    /// The resources whose `fence-peer` handler is that of xen-drbd.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub with_our_handler: Vec<ResourceName>,
+    /// The files of xen-drbd that cannot be read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub damaged_files: Vec<DamagedFile>,
+    /// The domUs whose qemu belongs to a login session.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub in_login_session: Vec<DomuName>,
+    /// The peers for which `authorized_keys` has more than one migration key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub with_several_keys: Vec<HostName>,
     /// A domU waits for the daemon of `xen-drbd-auto`, which has ended.
     pub daemon_died: bool,
     /// Why the asking host cannot be reached from there with the migration key; `None`: it can.
@@ -277,6 +293,40 @@ pub struct AfterSplitBrain {
     /// `after-sb-0pri`, `after-sb-1pri` or `after-sb-2pri`.
     pub option: String,
     pub policy: String,
+}
+
+impl HostProblem {
+    /// A problem that concerns no resource, and for which no domU is down.
+    pub(crate) fn new(what: Message, advice: Option<Advice>) -> HostProblem {
+        HostProblem {
+            resource: None,
+            what,
+            fix: advice.as_ref().and_then(Advice::command).map(String::from),
+            condition: match advice {
+                Some(Advice::If(condition, _)) => Some(condition),
+                _ => None,
+            },
+            is_critical: false,
+        }
+    }
+
+    /// `start` takes the processes of a running domU out of the session.
+    pub(crate) fn of_login_session(domu: &DomuName) -> HostProblem {
+        let what = msg!(
+            "{} was started in a login session: a shutdown of the host kills its qemu before it can migrate or shut down",
+            domu
+        );
+        HostProblem::new(what, Some(OwnCommand::StartStopped(domu).fix()))
+    }
+
+    /// The advice, as it is typed on the host that has the problem.
+    pub(crate) fn advice(&self) -> Option<Advice> {
+        let command = self.fix.clone()?;
+        Some(match &self.condition {
+            Some(condition) => Advice::If(condition.clone(), command),
+            None => Advice::Fix(command),
+        })
+    }
 }
 
 impl Config {

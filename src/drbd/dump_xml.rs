@@ -50,6 +50,8 @@ pub struct Configuration {
     pub promoted_at_boot: Vec<ResourceName>,
     /// The resources whose files LINSTOR has written.
     pub managed_by_linstor: Vec<ResourceName>,
+    /// The resources whose `fence-peer` handler is that of xen-drbd.
+    pub with_our_handler: Vec<ResourceName>,
     /// Every host in drbd.conf.
     pub hosts: Vec<String>,
     /// The addresses at which DRBD here calls other hosts.
@@ -98,6 +100,9 @@ pub(crate) fn configuration(text: &str, host: &str) -> Result<Configuration, Str
                 let file = resource.attribute("conf-file-line");
                 if file.is_some_and(|file| file.starts_with("/var/lib/linstor.d/")) {
                     found.managed_by_linstor.push(configured.resource.clone());
+                }
+                if ours.has_our_handler() {
+                    found.with_our_handler.push(configured.resource.clone());
                 }
                 found.addresses.extend(ours.peer_addresses());
                 found.resources.push(configured);
@@ -186,6 +191,11 @@ impl<'a, 'i> OurResource<'a, 'i> {
             auto_promote: word("auto-promote").is_none_or(|word| word != "no"),
             quorum: word("quorum").is_some_and(|word| self.is_majority(word)),
         })
+    }
+
+    fn has_our_handler(&self) -> bool {
+        let handler = self.option(&[], "handlers", "fence-peer");
+        handler.is_some_and(|command| command.trim_end().ends_with("xen-drbd fence-peer"))
     }
 
     /// Whether only one side of a cut can have this `quorum`. DRBD takes a number as it is

@@ -2,13 +2,16 @@
 
 use super::boot_domus;
 use super::table_faults::table_faults;
+use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
+use crate::core::damage::OwnFile;
+use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::{Replica, Role};
 use crate::core::fleet::{Domu, Fleet, links};
 use crate::core::inventory::{HostProblem, Inventory, LeftOutDomain, Scope, domu_of};
 use crate::core::migrate_tab;
 use crate::core::migration::split_brain::{self, Split};
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
 use crate::core::storage::shared::SharedSplit;
@@ -17,7 +20,8 @@ use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::{self, HostState, LookError, Purpose};
-use crate::host::store::domu_lists;
+use crate::host::observe::login_sessions;
+use crate::host::store::{audit, domu_lists, settings};
 use crate::msg;
 use crate::system::{SleepEnd, System};
 use std::collections::{BTreeMap, HashSet};
@@ -110,6 +114,27 @@ impl LocalStatus {
         self.fleet.named(&self.names)
     }
 
+    /// For a host without any domU to list, as on the first day: the configs that would start at boot.
+    pub(crate) fn note_of_unused_configs(&self, system: &dyn System) -> Option<Note> {
+        if !self.names.is_empty() {
+            return None;
+        }
+        let configs = self.fleet.here.configs.iter().filter(|it| it.is_for_boot());
+        let mut domus: Vec<&DomuName> = configs.map(|config| &config.domu).collect();
+        domus.retain(|domu| {
+            !self.host_state.has_domain(domu) && !self.host_state.has_left(system, domu)
+        });
+        if domus.is_empty() {
+            return None;
+        }
+        let what = msg!(
+            "In {}, but not running here and without an entry: {}",
+            BOOT_FOLDER,
+            join(domus, ", ")
+        );
+        Some(Note::new(what, [OwnCommand::ProposeEntries.see()]))
+    }
+
     /// The name is more than one that the user has made up.
     pub(crate) fn knows(&self, domu: &Domu<'_>) -> bool {
         let here = domu.here();
@@ -183,10 +208,23 @@ impl LocalStatus {
             .collect()
     }
 
-    /// The configs from which nothing can start at boot, and those that a standby lacks.
+    /// The problems of this host that are neither in DRBD nor in the table: configs from which nothing
+    /// can start at boot or that a standby lacks, damaged files, and domUs in login sessions.
     pub(crate) fn config_problems(&self, system: &dyn System) -> Vec<HostProblem> {
         let mut problems = boot_domus::unusable_configs(system, &self.host_state, &self.names);
         problems.extend(domu_lists::problems(system));
+        for damaged in self.host_state.damaged_files(system) {
+            if !damaged.is_problem_of_domu() {
+                problems.push(damaged.problem);
+            }
+        }
+        for error in settings::errors(system) {
+            problems.push(HostProblem::new(error, None));
+        }
+        let is_shown = |domu: &DomuName| self.names.contains(domu);
+        for domu in login_sessions::domus(system, &self.host_state, is_shown) {
+            problems.push(HostProblem::of_login_session(&domu));
+        }
         problems
     }
 
@@ -323,6 +361,15 @@ fn at_rest(
 fn shown_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
     let mut domus = known_domus(context, host_state);
     domus.extend(boot_domus::missed(context.system, host_state, &domus));
+    // A standby lists a domU whose notes are damaged, to show that problem.
+    for failed in audit::notes(context.system) {
+        if let OwnFile::Notes(domu) = failed.file
+            && !domus.contains(&domu)
+            && host_state.config(context.system, &domu).0.is_some()
+        {
+            domus.push(domu);
+        }
+    }
     domus
 }
 

@@ -15,4 +15,6 @@ pub(crate) use ask::{
 pub(crate) use dependents::dependents;
 pub(crate) use local::{LocalStatus, known_domus, left_out, survey};
 pub(crate) use table_faults::table_faults;
-pub(crate) use unknown_names::{KnownNames, check_except, check_host, elsewhere, not_found};
+pub(crate) use unknown_names::{
+    KnownNames, check_except, check_host, elsewhere, not_found, redirection,
+};

@@ -1,10 +1,14 @@
 //! What is said about a name that is no domU or no host, as an argument or in an option.
 
+use super::ask_all;
 use super::local::known_domus;
+use crate::core::advice::Note;
+use crate::core::command::OwnCommand;
 use crate::core::exit::{Exit, Failure};
 use crate::core::fleet::{Domu, Fleet};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, has_host, join, unique};
+use crate::core::right_host::{CommandIntent, runs_elsewhere};
 use crate::core::similar::nearest;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, Purpose};
@@ -49,24 +53,55 @@ pub(crate) fn check_except(
 
 /// The failure of a command for a domU that this host does not know, or that is not here.
 pub(crate) fn not_found(context: Context<'_>, host_state: &HostState, domu: &DomuName) -> Failure {
-    if let Some(host) = elsewhere(context.system, host_state, domu) {
-        let text = msg!("{} is running on {}, not here.", domu, host);
-        return Failure::new(Exit::Usage, text);
+    if let Some(host) = as_host(host_state, domu) {
+        return is_a_host(context, &host);
     }
-    let is_host = host_state
-        .table
-        .entries
-        .iter()
-        .flat_map(|entry| &entry.hosts)
-        .any(|host| host.as_str() == domu.as_str());
-    let text = if is_host {
-        msg!("{} is a host, not a domU.", domu)
-    } else if host_state.status_file.row(domu).is_some() {
+    if let Some(note) = redirection(context, domu) {
+        return Failure::of_note(Exit::Usage, note);
+    }
+    if let Some(host) = elsewhere(context.system, host_state, domu) {
+        return Failure::new(Exit::Usage, runs_elsewhere(domu, &host));
+    }
+    let text = if host_state.knows(context.system, domu) {
         msg!("{} is not running on {}", domu, host_state.host)
     } else {
         none_of(domu, &known_domus(context, host_state))
     };
     Failure::new(Exit::Usage, text)
+}
+
+/// Asks the other hosts where the domU is, and tells where to type the command that has named it.
+/// `None`: they do not know, or no person has typed the command.
+pub(crate) fn redirection(context: Context<'_>, domu: &DomuName) -> Option<Note> {
+    let typed = context.typed.filter(|typed| typed.domus.contains(domu))?;
+    let fleet = ask_all(context, &typed.domus).ok()?;
+    let named = fleet.domus_with(&typed.domus);
+    typed.redirection(named.iter().find(|it| it.name == *domu)?, &named)
+}
+
+/// The host of the table or of drbd.conf that has this name.
+fn as_host(host_state: &HostState, name: &DomuName) -> Option<HostName> {
+    let entries = host_state.table.entries.iter();
+    let listed = entries.flat_map(|entry| &entry.hosts).map(HostName::as_str);
+    let mut hosts = listed.chain(host_state.drbd.peer_names().map(String::as_str));
+    hosts.find(|host| *host == name.as_str())?.parse().ok()
+}
+
+fn is_a_host(context: Context<'_>, host: &HostName) -> Failure {
+    let failure = Failure::new(Exit::Usage, msg!("{} is a host, not a domU.", host));
+    if context
+        .typed
+        .is_none_or(|it| it.intent != CommandIntent::Failover)
+    {
+        return failure;
+    }
+    let all = OwnCommand::FailoverAll {
+        host,
+        dead: &[],
+        except: &[],
+        reason: None,
+    };
+    failure.advise(all.when(msg!("{} is dead", host)))
 }
 
 fn none_of(domu: &DomuName, known: &[DomuName]) -> Message {

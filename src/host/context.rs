@@ -6,6 +6,7 @@ use crate::core::exit::{Exit, Failure};
 use crate::core::history;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::HostName;
+use crate::core::right_host::TypedCommand;
 use crate::core::wire::options::WireOptions;
 use crate::core::xen::Toolstack;
 use crate::msg;
@@ -73,6 +74,8 @@ pub struct Context<'a> {
     pub wire: WireOptions,
     /// `--reason`, for the history.
     pub reason: Option<&'a str>,
+    /// The command, if a person has typed it and it names domUs.
+    pub typed: Option<&'a TypedCommand>,
 }
 
 impl<'a> Context<'a> {
@@ -94,6 +97,7 @@ impl<'a> Context<'a> {
             until: None,
             wire: WireOptions::default(),
             reason: None,
+            typed: None,
         }
     }
 

@@ -3,6 +3,7 @@
 pub(crate) mod act;
 pub mod context;
 pub(crate) mod disk_doubts;
+pub(crate) mod local_disks;
 pub(crate) mod observe;
 pub(crate) mod outlived_disks;
 pub(crate) mod peers;

@@ -12,6 +12,7 @@ use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::disk_doubts;
+use crate::host::local_disks;
 use crate::host::observe::hostname;
 use crate::host::peers::Peers;
 use crate::host::start_facts;
@@ -83,7 +84,15 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
             store::connect(system, &backend.path, minor)
         }
         Attach::Claim(proof) => {
-            promote::claim(context, &mut resource, backend, minor, proof, &dead)
+            promote::claim(context, &mut resource, backend, minor, proof, &dead)?;
+            // xl prints what its scripts print. xend may be waiting for this very call.
+            if let Ok(domu) = name.parse()
+                && backend.domid != 0
+                && !backend.by_xend
+            {
+                local_disks::warn(context, &domu);
+            }
+            Ok(())
         }
         Attach::AsItIs => {
             store::connect(system, &backend.path, minor)?;

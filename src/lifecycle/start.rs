@@ -2,12 +2,15 @@
 //! a `stop`.
 
 use crate::cli::lifecycle::StartArgs;
+use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
-use crate::core::exit::{CommandResult, Exit};
-use crate::core::fleet::{Domu, Fleet};
+use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::fleet::{Domu, Fleet, Problem};
 use crate::core::names::DomuName;
 use crate::core::placement::events::{PlacementEvent, changes};
 use crate::core::start::StartCause;
+use crate::fleet::LocalStatus;
+use crate::host::act::login_scope;
 use crate::host::context::Context;
 use crate::host::placement;
 use crate::lifecycle::LockedDomu;
@@ -15,6 +18,7 @@ use crate::lifecycle::marks::{self, MarkOf};
 use crate::migration::verbosity;
 use crate::standby;
 use crate::start::single;
+use crate::system::To;
 use crate::{fleet, msg};
 
 pub(crate) fn run(context: Context<'_>, args: &StartArgs) -> CommandResult {
@@ -31,6 +35,9 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     let locked = LockedDomu::take_settled(context, name, "start")?;
     let fleet = fleet::ask_closely(context, &locked.host_state, &locked.here)?;
     let domu = fleet.domu(name);
+    if let Some(domain) = domu.here().running() {
+        login_scope::take_out(context.system, name, domain);
+    }
     let runner = domu
         .runner()
         .filter(|on| on.running().is_some() || on.is_rebooting());
@@ -44,7 +51,9 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         // The start takes the lock itself, and decides again under it.
         drop(locked);
         let answering: Vec<_> = domu.hosts[1..].iter().map(|on| on.host.clone()).collect();
-        single::start_with(context, name, StartCause::Operator, false, &answering)?;
+        single::start_with(context, name, StartCause::Operator, false, &answering)
+            .map_err(|failure| disk_in_use(context, name, &failure).unwrap_or(failure))?;
+        tell_if_not_at_home(context, &domu);
     }
 
     // The mark is changed last: a start that was refused leaves the domU off.
@@ -56,6 +65,34 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         marks::warn_of_untold(context, &domu, MarkOf::Start, &unsaved);
     }
     Ok(Exit::Done)
+}
+
+/// The gate only sees a Primary. If another domain uses it, as after a rename, it cannot be demoted.
+fn disk_in_use(context: Context<'_>, name: &DomuName, failure: &Failure) -> Option<Failure> {
+    if failure.exit != Exit::Refused {
+        return None;
+    }
+    let status = LocalStatus::look(context, std::slice::from_ref(name)).ok()?;
+    let mut problems = status.fleet.domu(name).problems().into_iter();
+    let problem = problems.find(|it| matches!(it.problem, Problem::DiskUsedBy(..)))?;
+    let note = problem.note(&status.fleet.here.host);
+    let refusal = single::not_started(name, failure.exit, note.what);
+    Some(note.advice.into_iter().fold(refusal, Failure::advise))
+}
+
+/// A domU that was started on its standby has no entry there, so `migrate ALL` does not move it.
+fn tell_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
+    let (name, here) = (&domu.name, domu.here());
+    if let Some(home) = domu.home().filter(|home| !home.same_host(here.host))
+        && here.row.is_none()
+        && here.copies.is_empty()
+    {
+        let text = msg!("Warning: the home of {} is {}.", name, home);
+        let reverse = OwnCommand::Reverse(name).when(msg!("{} should run at home", name));
+        context
+            .console
+            .advise(To::Warning, &text, &[reverse.on(home)], 2);
+    }
 }
 
 /// From its home to the hosts that need a copy, and take no list.

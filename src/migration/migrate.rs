@@ -2,7 +2,7 @@
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::advice::{Advice, Note};
-use crate::core::batch::Left;
+use crate::core::batch::{Left, emptied_target_warning};
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::file_error::Fault;
 use crate::core::fleet::{DiskOnHost, DomuOnHost, twice_warning};
@@ -27,6 +27,7 @@ use crate::migration::session::{SeenHosts, Session};
 use crate::migration::{checks, events, route, send};
 use crate::msg;
 use crate::system::{System, To};
+use std::collections::VecDeque;
 
 /// To `to`, or else to the first host of its route that accepts it.
 pub(crate) fn run(
@@ -70,7 +71,12 @@ pub(crate) fn run(
         here.running().is_some() && !here.row.as_ref().is_some_and(StatusRow::is_unfinished);
     if route.hosts.len() > 1 && is_ready && there.is_some() {
         let (to, seen) = choose(&mut session, &route, seen, &options, how)?;
+        warn_if_emptied(context, &seen);
         return send::send_seen(session, seen, to, &options, how);
+    }
+    // A command for several domUs names the target, and has warned already.
+    if is_ready && (to.is_none() || context.typed.is_some()) {
+        warn_if_emptied(context, &seen);
     }
     send::send_seen(session, seen, first, &options, how).map_err(|failure| {
         let refused = matches!(failure.exit, Exit::Refused | Exit::Unreachable);
@@ -85,7 +91,18 @@ pub(crate) fn run(
     })
 }
 
-/// The first host that nothing speaks against, and the look at it. `first` is the look at the first.
+fn warn_if_emptied(context: Context<'_>, (_, there): &SeenHosts) {
+    if let Some(Ok(there)) = there
+        && there.may_go_down
+        && !there.shutting_down
+        && there.maintenance.is_none()
+    {
+        context.warn(emptied_target_warning(&there.host));
+    }
+}
+
+/// The first host that nothing speaks against, and the look at it. One that was emptied for a reboot
+/// comes last. `first` is the look at the first.
 fn choose<'r>(
     session: &mut Session<'_>,
     route: &'r Route<'_>,
@@ -97,7 +114,9 @@ fn choose<'r>(
     let ignored = [&how.ignore[..], &options.ignored].concat();
     let mut first = Some(first);
     let mut refusals: Vec<(HostName, Vec<Objection>)> = Vec::new();
-    for to in &route.hosts {
+    let mut hosts: VecDeque<&HostName> = route.hosts.iter().collect();
+    let mut emptied: Vec<&HostName> = Vec::new();
+    while let Some(to) = hosts.pop_front() {
         if to.same_host(&session.us) {
             refusals.push((to.clone(), vec![precheck::this_very_host(to)]));
             continue;
@@ -118,7 +137,17 @@ fn choose<'r>(
             Some(Err(error)) => vec![error.objection()],
             None => vec![precheck::no_key(to)],
         };
+        let may_go_down = matches!(&there, Some(Ok(there)) if there.may_go_down);
+        if found.is_empty() && may_go_down && !emptied.contains(&to) {
+            emptied.push(to);
+            hosts.push_back(to);
+            continue;
+        }
         if found.is_empty() {
+            for host in emptied.iter().filter(|_| !may_go_down) {
+                let why = msg!("it was emptied, and may reboot");
+                context.warn(msg!("Warning: not to {}: {}", host, why));
+            }
             for (host, objections) in &refusals {
                 let why = msg!("{}: {}", objections[0].check, objections[0].seen);
                 context.warn(msg!("Warning: not to {}: {}", host, why));

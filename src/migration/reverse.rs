@@ -324,10 +324,12 @@ fn hosts_to_ask(
         (Some(row), _) => vec![row.host.clone()],
         (None, Some(entry)) => entry.hosts.clone(),
         (None, None) => {
-            return Err(if host_state.knows(context.system, domu) {
-                migrate::no_entry(context.system, host_state, domu)
-            } else {
-                fleet::not_found(context, host_state, domu)
+            if !host_state.knows(context.system, domu) {
+                return Err(fleet::not_found(context, host_state, domu));
+            }
+            return Err(match fleet::redirection(context, domu) {
+                Some(note) => Failure::of_note(Exit::Usage, note),
+                None => migrate::no_entry(context.system, host_state, domu),
             });
         }
     };

@@ -8,6 +8,8 @@ use crate::core::migration::precheck::{Check, Objection};
 use crate::core::migration::route::Route;
 use crate::core::names::{DomuName, HostName, join};
 use crate::core::storage::all_resources_of;
+use crate::fleet;
+use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::migration::migrate;
 use crate::msg;
@@ -28,12 +30,13 @@ pub(crate) fn find<'a>(
 
 /// The hosts that the domU may migrate to by this command, and the options of `xl migrate`.
 pub(crate) fn of(
-    system: &dyn System,
+    context: Context<'_>,
     here: &HostState,
     domu: &DomuName,
     args: &Migrate,
 ) -> Result<(Vec<HostName>, Checked), Objection> {
-    let mut route = find(system, here, domu).ok_or_else(|| no_entry(system, here, domu))?;
+    let system = context.system;
+    let mut route = find(system, here, domu).ok_or_else(|| no_entry(context, here, domu))?;
     let options = route
         .options(here.toolstack, args.how.transfer())
         .map_err(|bad| {
@@ -47,7 +50,15 @@ pub(crate) fn of(
     Ok((route.hosts, options))
 }
 
-fn no_entry(system: &dyn System, here: &HostState, domu: &DomuName) -> Objection {
+fn no_entry(context: Context<'_>, here: &HostState, domu: &DomuName) -> Objection {
+    // A domU of another host needs the command there, and no second entry.
+    if !here.has_domain(domu)
+        && here.table.faulty_line(domu).is_none()
+        && let Some(mut note) = fleet::redirection(context, domu)
+        && let Some(advice) = note.advice.pop()
+    {
+        return Objection::new(Check::Domu, note.what, advice);
+    }
     let path = migrate_tab::PATH;
     let (seen, advice) = match here.table.faulty_line(domu) {
         Some(line) => (
@@ -56,7 +67,7 @@ fn no_entry(system: &dyn System, here: &HostState, domu: &DomuName) -> Objection
         ),
         None => (
             msg!("{} has no entry in {}", domu, path),
-            migrate::add_entry(system, here, domu),
+            migrate::add_entry(context.system, here, domu),
         ),
     };
     Objection::new(Check::Domu, seen, advice)

@@ -8,6 +8,7 @@ use crate::core::start::StartCause;
 use crate::core::storage::all_resources_of;
 use crate::failover;
 use crate::host::context::Context;
+use crate::host::local_disks;
 use crate::host::observe::inspect;
 use crate::host::observe::inspect::DrbdState;
 use crate::migration::recover;
@@ -26,7 +27,10 @@ pub(super) fn start(context: Context<'_>, resource: &Resource) -> CommandResult<
     let until = system.clock() + resource.timeout * 5 / 6;
     loop {
         let why = match attempt(context, &resource.domu) {
-            Ok(()) => return Ok(()),
+            Ok(()) => {
+                local_disks::warn(context, &resource.domu);
+                return Ok(());
+            }
             Err(why) => why,
         };
         // Waiting does not help if the config is missing or wrong.

@@ -112,22 +112,24 @@ fn other_home<'a>(fleet: &'a Fleet, domu: &DomuName) -> Option<&'a HostName> {
 
 impl Restoration {
     /// Creates the configs, and takes back the records. So this host knows the domUs as its own
-    /// although they run elsewhere, and its next edits replace what the standbys have.
-    pub(crate) fn write_configs(&self, context: Context<'_>) -> Result<(), Message> {
+    /// although they run elsewhere, and its next edits replace what the standbys have. Returns why
+    /// a config was not created, for each.
+    pub(crate) fn write_configs(&self, context: Context<'_>) -> Result<Vec<Message>, Message> {
         let mut records = self.records.clone();
+        let mut failures = Vec::new();
         for (domu, config) in &self.configs {
             let written = config.write(context, domu);
-            if let Err(why) = &written {
-                context.err(msg!("Warning: {}", why));
-            }
             if written.is_err() || config.older.is_some() {
                 records.remove(domu);
             }
+            if let Err(why) = written {
+                failures.push(msg!("The config of {} was not restored: {}", domu, why));
+            }
         }
-        if records.is_empty() {
-            return Ok(());
+        if !records.is_empty() {
+            domu_lists::update_own(context.system, |own| own.list.domus.extend(records))?;
         }
-        domu_lists::update_own(context.system, |own| own.list.domus.extend(records))
+        Ok(failures)
     }
 
     /// The next list tells the standbys that the domU is no longer this host's.

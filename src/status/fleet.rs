@@ -110,7 +110,8 @@ pub(super) fn problems(
     for inventory in fleet.inventories() {
         let host = &inventory.host;
         report.add_unseen(host, &inventory.unseen);
-        for problem in &inventory.problems {
+        let lost = fleet.lost_entries(inventory);
+        for problem in inventory.problems.iter().chain(&lost) {
             let resource = problem.resource.as_ref();
             if !resource.is_some_and(|name| reported_resources.contains(name)) {
                 report.add_of_host(host, problem, us);

@@ -59,6 +59,9 @@ pub(super) fn run(
             table::print(context, args, &lines);
             table::print_left_out(context, args, &[here], &domus);
         }
+        if let Some(note) = status.note_of_unused_configs(system) {
+            console.advise(To::Err, &note.what, &note.advice, 2);
+        }
         table::print_maintenance(context, here);
         super::dead_hosts::print(context, here, &here.host);
         for text in file_error::render_all(&faults, migrate_tab::PATH, &host_state.table.text) {

@@ -58,11 +58,7 @@ impl ProblemReport {
     }
 
     pub(super) fn add_of_host(&mut self, host: &HostName, found: &HostProblem, reader: &HostName) {
-        let fix = found.fix.clone().map(|command| match &found.condition {
-            Some(condition) => Advice::If(condition.clone(), command),
-            None => Advice::Fix(command),
-        });
-        let fix = fix.map(|fix| fix.on(host).read_on(reader));
+        let fix = found.advice().map(|fix| fix.on(host).read_on(reader));
         self.entries.push(ReportEntry {
             about: host.to_string(),
             note: Note::new(found.what.clone(), fix),

@@ -74,6 +74,8 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         | "that is wrong"
         | "the disk is in order"
         | "HOST is gone"
+        | "it no longer exists"
+        | "it should be called it"
         | "a restart is acceptable"
         | "that is acceptable"
         | "no other host lists it"

@@ -219,6 +219,14 @@ fn refused(request: &PlacementRequest, memory: &Memory<'_>) -> Left {
     }
 }
 
+/// For a host that gets domUs although `migrate ALL` has emptied it.
+pub(crate) fn emptied_target_warning(host: &HostName) -> Message {
+    msg!(
+        "WARNING: {} was emptied, and gets domUs now. Make sure that nobody reboots it.",
+        host
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -36,6 +36,7 @@ mod hosts;
 mod links;
 mod listing;
 mod location;
+mod lost_entries;
 mod mismatches;
 mod on_host;
 mod orphans;

@@ -129,10 +129,17 @@ impl DomuProblem {
                 let create = Advice::If(msg!("the disk has been replaced"), create);
                 vec![Advice::Fix(up), create]
             }
-            Problem::DiskUsedBy(_, user) => vec![Advice::If(
-                msg!("{} was renamed to {}", domu, user),
-                format!("{tool} rename {user} {domu}"),
-            )],
+            Problem::DiskUsedBy(_, user) => vec![
+                Advice::If(
+                    msg!("{} should be called {}", user, domu),
+                    format!("{tool} rename {user} {domu}"),
+                ),
+                Advice::Do(msg!(
+                    "To keep the name {}, put it into the config and the entry of {}, while that runs at home.",
+                    user,
+                    domu
+                )),
+            ],
             Problem::PrimaryWithoutDomu(name, fix) | Problem::DualPrimary(name, fix) => {
                 self.against_primary(name, fix)
             }

@@ -18,6 +18,7 @@ pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         in_force(facts, inventory, health, found);
         in_the_files(inventory, health, found);
         shared_without_fencing(inventory, health, found);
+        shared_with_our_handler(inventory, health, found);
         fencing_without_helper(inventory, health, found);
         split_brain(inventory, health, found);
         linstor(inventory, health, found);
@@ -222,6 +223,26 @@ fn shared_without_fencing(inventory: &Inventory, health: &Health, found: &mut Ve
         "Add a fence-peer handler that switches the peer off, and set fencing resource-and-stonith; in the {} section",
         fencing_section(health)
     );
+    let advice = in_drbd_conf(health, change);
+    found.push(Finding::warning(&inventory.host, "fencing", what, advice));
+}
+
+/// Our handler switches no host off, so two Primaries that lose each other both wait.
+fn shared_with_our_handler(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
+    let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
+    // While the hosts are apart, the advice could reconnect a split brain.
+    let connected = shared.filter(|seen| seen.replica.is_connected());
+    let waiting = connected.filter(|seen| seen.configured.options.fencing == Fencing::Stonith);
+    let mut names = unique(waiting.map(|seen| &seen.replica.resource));
+    names.retain(|name| health.with_our_handler.contains(name));
+    if names.is_empty() {
+        return;
+    }
+    let what = msg!(
+        "a cut link freezes all domUs on {} on both hosts: the fence-peer handler of xen-drbd switches no host off",
+        join(names, " ")
+    );
+    let change = msg!("Replace it by a handler that does,");
     let advice = in_drbd_conf(health, change);
     found.push(Finding::warning(&inventory.host, "fencing", what, advice));
 }

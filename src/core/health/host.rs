@@ -1,10 +1,11 @@
 //! The key, the connection to each peer and back, versions, clocks, and what starts at boot.
 
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::drbd::DrbdVersion;
 use crate::core::fleet::HostAnswer;
 use crate::core::health::{Finding, HostFacts, KeyState, Level, hotplug};
-use crate::core::inventory::{Health, Inventory};
+use crate::core::inventory::{Health, HostProblem, Inventory};
 use crate::core::login;
 use crate::core::message::Message;
 use crate::core::migrate_tab;
@@ -66,7 +67,8 @@ pub(crate) fn table(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
 }
 
 pub(crate) fn status_file(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
-    if !facts.is_copied {
+    let mut damaged = facts.here.health.iter().flat_map(|it| &it.damaged_files);
+    if !facts.is_copied && !damaged.any(|file| file.path == status_file::COPY) {
         let what = msg!(
             "{} is outdated, a copy of {}",
             status_file::COPY,
@@ -99,7 +101,11 @@ pub(crate) fn peer(facts: &HostFacts<'_>, one: &HostAnswer, found: &mut Vec<Find
                     let setup = Advice::Fix(format!("xen-migrate setup {host}"));
                     Finding::warning(host, "peer", msg!("not checked without the key"), setup)
                 }
-                _ => Finding::fault(host, "peer", none.in_words(), none.fix()),
+                _ => {
+                    // It tells what to do if the host is dead.
+                    let see = none.is_silence().then(|| OwnCommand::StatusOfFleet.see());
+                    Finding::fault(host, "peer", none.in_words(), none.fix().or(see))
+                }
             };
             return found.push(Finding {
                 unreachable: true,
@@ -306,9 +312,40 @@ fn one_host(
         what,
         Advice::Do(advice),
     );
+    for damaged in &health.damaged_files {
+        found.push(warning_of(facts, host, "damaged", &damaged.problem));
+    }
+    for domu in &health.in_login_session {
+        let problem = HostProblem::of_login_session(domu);
+        found.push(warning_of(facts, host, "login", &problem));
+    }
+    for peer in &health.with_several_keys {
+        let what = msg!("accepts more than one migration key of {}", peer);
+        let advice = Advice::Do(msg!(
+            "Delete the line of the old {} from {} on {}.",
+            peer,
+            login::AUTHORIZED_KEYS,
+            host
+        ));
+        found.push(Finding::warning(host, "key", what, advice));
+    }
     hotplug::xendomains(facts, inventory, health, found);
     hotplug::script(facts, inventory, health, found);
     for what in &inventory.unseen {
         found.push(Finding::fault(host, "seen", Message::plain(what), None));
     }
+}
+
+/// A problem of `status` as a warning of `check`.
+fn warning_of(
+    facts: &HostFacts<'_>,
+    host: &HostName,
+    check: &'static str,
+    problem: &HostProblem,
+) -> Finding {
+    let advice = match problem.advice() {
+        Some(advice) => advice.on(host).read_on(&facts.here.host),
+        None => OwnCommand::StatusOfFleet.see(),
+    };
+    Finding::warning(host, check, problem.what.clone(), advice)
 }

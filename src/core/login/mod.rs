@@ -7,7 +7,7 @@ pub(crate) mod sshd;
 pub(crate) mod trace;
 
 use crate::core::advice::{Advice, Note};
-use crate::core::names::HostName;
+use crate::core::names::{HostName, add_host};
 use crate::msg;
 use sshd::SshdSettings;
 use std::net::IpAddr;
@@ -195,6 +195,33 @@ pub(crate) fn for_second_name(typed: &HostName, real: &HostName) -> Option<Advic
             CONFIG
         ))
     })
+}
+
+/// The peers for which this text of `authorized_keys` has more than one migration key. A host has
+/// only one, so the others are those of a machine that it has replaced.
+pub(crate) fn peers_with_several_keys(authorized_keys: &str) -> Vec<HostName> {
+    let mut keys: Vec<(HostName, &str)> = Vec::new();
+    let mut peers = Vec::new();
+    for (peer, key) in authorized_keys.lines().filter_map(migration_key) {
+        if keys
+            .iter()
+            .any(|(host, other)| host.same_host(&peer) && *other != key)
+        {
+            add_host(&mut peers, &peer);
+        }
+        keys.push((peer, key));
+    }
+    peers
+}
+
+/// The peer and the key of a line as `setup` writes it.
+fn migration_key(line: &str) -> Option<(HostName, &str)> {
+    if line.trim_start().starts_with('#') {
+        return None;
+    }
+    let (_, rest) = line.split_once(" --peer ")?;
+    let (peer, rest) = rest.split_once("\" ")?;
+    Some((peer.parse().ok()?, rest.split_whitespace().nth(1)?))
 }
 
 #[cfg(test)]

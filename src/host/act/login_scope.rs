@@ -7,9 +7,9 @@
 
 use crate::core::names::{DomuName, join};
 use crate::core::xen::Domain;
+use crate::host::observe::login_sessions::{is_in_login, monitors};
 use crate::system::{Call, System};
 use crate::xen;
-use std::path::Path;
 use std::time::Duration;
 
 /// The units that move or stop domUs at a shutdown. systemd stops the new scope after them.
@@ -30,19 +30,13 @@ pub(crate) fn leave(system: &dyn System) {
     }
 }
 
-/// Moves the processes of a domU that has arrived without `migrate2`.
+/// Moves the processes of a domU that has arrived without `migrate2`, or that `xl create` has started.
 pub(crate) fn take_out(system: &dyn System, domu: &DomuName, domain: &Domain) {
-    let mut pids = xen::monitor_pids(system, domain);
-    pids.retain(|pid| is_in_login(system, &pid.to_string()));
+    let mut pids = monitors(system, domain);
     if !pids.is_empty() {
         pids.extend(xen::qemu_pid(system, domain.id));
         move_to_new_scope(system, &pids, &format!("domU {domu}"));
     }
-}
-
-fn is_in_login(system: &dyn System, process: &str) -> bool {
-    let groups = system.read(Path::new(&format!("/proc/{process}/cgroup")));
-    groups.is_ok_and(|groups| String::from_utf8_lossy(&groups).contains(":/user.slice/"))
 }
 
 /// A failure is only logged: the domU runs all the same.

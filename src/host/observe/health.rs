@@ -1,6 +1,7 @@
 //! What `check` needs to know of this host, besides its domUs.
 
 use crate::core::inventory::{Config, Health, Scope};
+use crate::core::login::{self, AUTHORIZED_KEYS};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::network::Bridges;
 use crate::core::xen::Toolstack;
@@ -9,7 +10,7 @@ use crate::host::context::Context;
 use crate::host::observe::details;
 use crate::host::observe::inspect::{HostState, LookError, Purpose};
 use crate::host::observe::xendomains::Xendomains;
-use crate::host::observe::{conflicts, hotplug_script};
+use crate::host::observe::{conflicts, hotplug_script, login_sessions};
 use crate::host::store::autostart_files;
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::system::{Call, System};
@@ -44,7 +45,7 @@ pub(super) fn look(
         .iter()
         .filter_map(|name| of_an_end(name).or_else(|| drbd.replica(system, name)))
         .collect();
-    let diary = autostart_files::diary(system, context.console);
+    let diary = autostart_files::try_diary(system).unwrap_or_default();
     // If no `on` section of drbd.conf names this host, it was perhaps renamed.
     let other_names = if drbd.files.resources.is_empty() && drbd.unseen.is_empty() {
         drbd.files.hosts.clone()
@@ -75,6 +76,10 @@ pub(super) fn look(
         after_split_brain: drbd.files.after_split_brain.clone(),
         promoted_at_boot: drbd.files.promoted_at_boot.clone(),
         managed_by_linstor: drbd.files.managed_by_linstor.clone(),
+        with_our_handler: drbd.files.with_our_handler.clone(),
+        damaged_files: host_state.damaged_files(system),
+        in_login_session: login_sessions::domus(system, host_state, |domu| scope.has(domu)),
+        with_several_keys: peers_with_several_keys(system),
         daemon_died: diary.version > 0
             && diary.wants_a_daemon()
             && system.lock_holder(autostart_files::DAEMON).is_none(),
@@ -95,6 +100,11 @@ fn no_way_back(system: &dyn System, host_state: &HostState, asker: &HostName) ->
         return None;
     }
     RemoteHost::new(system, us, asker).ping().err()
+}
+
+fn peers_with_several_keys(system: &dyn System) -> Vec<HostName> {
+    let text = system.read(Path::new(AUTHORIZED_KEYS)).unwrap_or_default();
+    login::peers_with_several_keys(&String::from_utf8_lossy(&text))
 }
 
 fn is_read_only(system: &dyn System, path: &str) -> bool {

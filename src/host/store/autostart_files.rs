@@ -1,6 +1,7 @@
 //! The configs in `/etc/xen/drbd-auto`, and the files of `xen-drbd-auto` in `/run`.
 
 use crate::core::autostart::diary::Diary;
+use crate::core::damage::OwnFile;
 use crate::core::domu_config;
 use crate::core::domu_config::DomuConfig;
 use crate::core::file_error::{printable, quoted};
@@ -12,6 +13,7 @@ use crate::core::standby::selection::start_order;
 use crate::core::xen::Toolstack;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
+use crate::host::store::audit::FileAudit;
 use crate::msg;
 use crate::system::{Console, System, To};
 use crate::xen::{self, ConfigError, XenError};
@@ -326,4 +328,8 @@ pub(crate) fn forget_if(
             system.log(&why.english());
         }
     }
+}
+
+pub(super) fn audit(audit: &mut FileAudit<'_>) {
+    audit.json::<Diary>(OwnFile::Diary, DIARY_FILE);
 }

@@ -1,15 +1,19 @@
 //! The record of a cap that a migration sets. It is written first, so that whatever happens, the
 //! domU's own cap can be restored. Like the domain, it does not outlive a boot of the host.
 
+use crate::core::damage::OwnFile;
 use crate::core::names::DomuName;
 use crate::core::pause::cap::CapRecord;
+use crate::host::store::audit::FileAudit;
 use crate::system::System;
 use crate::xen::scheduler;
 use std::io;
 use std::path::PathBuf;
 
+const FOLDER: &str = "/run/xen-migrate";
+
 pub(crate) fn path(domu: &DomuName) -> PathBuf {
-    PathBuf::from(format!("/run/xen-migrate/{domu}.cap"))
+    PathBuf::from(format!("{FOLDER}/{domu}.cap"))
 }
 
 pub(crate) fn read(system: &dyn System, domu: &DomuName) -> io::Result<Option<CapRecord>> {
@@ -37,4 +41,8 @@ pub(crate) fn write(system: &dyn System, domu: &DomuName, record: &CapRecord) ->
 
 pub(crate) fn remove(system: &dyn System, domu: &DomuName) -> io::Result<()> {
     system.remove(&path(domu))
+}
+
+pub(super) fn audit(audit: &mut FileAudit<'_>) {
+    audit.json_in::<_, CapRecord>(OwnFile::Cap, FOLDER, ".cap");
 }

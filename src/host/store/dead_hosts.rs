@@ -1,8 +1,10 @@
 //! The hosts that an operator has called dead on this one.
 
+use crate::core::damage::OwnFile;
 use crate::core::dead_host::DeadHost;
 use crate::core::message::Message;
 use crate::core::names::{HostName, unique};
+use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;
 use crate::system::System;
@@ -52,4 +54,8 @@ fn update(system: &dyn System, change: impl FnOnce(&mut Vec<DeadHost>)) -> Resul
         system.replace(Path::new(PATH), serde_json::to_string(&all)?.as_bytes())
     };
     written.map_err(|why| msg!("{}: {}", PATH, why))
+}
+
+pub(super) fn audit(audit: &mut FileAudit<'_>) {
+    audit.json::<Vec<DeadHost>>(OwnFile::DeadHosts, PATH);
 }

@@ -3,12 +3,14 @@
 //! A file that cannot be read counts as missing. The next sync writes it again, and until then a
 //! failover guesses.
 
+use crate::core::damage::OwnFile;
 use crate::core::inventory::HostProblem;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::core::standby::delivery::{OwnList, timer_problem};
 use crate::core::standby::list::{ConfigTexts, DomuList, ReceivedLists};
 use crate::core::status_file::Moment;
+use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;
 use crate::system::{LockError, LockGuard, System};
@@ -172,4 +174,10 @@ pub(crate) fn forget(system: &dyn System, domu: &DomuName) -> Result<(), Message
         save_received(system, host, &list, &configs)?;
     }
     Ok(())
+}
+
+pub(super) fn audit(audit: &mut FileAudit<'_>) {
+    audit.json::<OwnList>(OwnFile::OwnList, OWN);
+    audit.json_in::<_, DomuList>(OwnFile::ReceivedList, RECEIVED, ".list");
+    audit.json_in::<_, ConfigTexts>(OwnFile::ReceivedList, RECEIVED, ".configs");
 }

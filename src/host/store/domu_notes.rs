@@ -1,9 +1,11 @@
 //! The [`DomuNotes`] of this host: a small file for each domU that has any. Marks and takeovers are
 //! part of a placement, so commands reach them through [`crate::host::placement`].
 
+use crate::core::damage::OwnFile;
 use crate::core::lifecycle::notes::{AbandonedData, DomuNotes, ReceivedConfig, StopMark, Takeover};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName};
+use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;
 use crate::system::System;
@@ -197,4 +199,8 @@ pub(in crate::host) fn save_mark(
             notes.mark = Some(mark.clone());
         }
     })
+}
+
+pub(super) fn audit(audit: &mut FileAudit<'_>) {
+    audit.json_in::<_, DomuNotes>(OwnFile::Notes, FOLDER, ".json");
 }

@@ -2,6 +2,7 @@
 //! writing is only logged.
 
 use crate::core::batch::deadline::Speeds;
+use crate::core::damage::OwnFile;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::history::{self, HistoryRecord, MemoryCopy, Operation};
 use crate::core::names::{DomuName, HostName};
@@ -10,6 +11,7 @@ use crate::core::settings::SettingsFile;
 use crate::core::status_file::Moment;
 use crate::core::wire::options::WireOptions;
 use crate::host::context::Context;
+use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::settings;
 use crate::system::System;
@@ -148,4 +150,10 @@ fn append(system: &dyn System, record: &HistoryRecord) -> io::Result<()> {
         brief_lock(system, "history", "writing the history", limit).map_err(io::Error::other)?;
     let text = history::appended(&read(system)?, record);
     system.replace(Path::new(PATH), text.as_bytes())
+}
+
+pub(super) fn audit(audit: &mut FileAudit<'_>) {
+    audit.lines(OwnFile::History, PATH, |line| {
+        serde_json::from_str::<HistoryRecord>(line).is_ok()
+    });
 }

@@ -3,8 +3,10 @@
 //! The file survives a reboot, and expires at the time in it.
 
 use crate::cli::common::LONGEST_REASON;
+use crate::core::damage::OwnFile;
 use crate::core::message::Message;
 use crate::core::status_file::Moment;
+use crate::host::store::audit::{FileAudit, at_line};
 use crate::host::store::shutdown_mark;
 use crate::msg;
 use crate::system::{System, shortened};
@@ -53,4 +55,11 @@ pub(crate) fn end(system: &dyn System) -> io::Result<()> {
 pub(crate) fn closed(system: &dyn System) -> Option<Message> {
     let down = shutdown_mark::goes_down(system).map(|who| shutdown_mark::refusal(&who));
     down.or_else(|| mark(system).map(|mark| msg!("the host is {}", mark)))
+}
+
+pub(super) fn audit(audit: &mut FileAudit<'_>) {
+    audit.text(OwnFile::Maintenance, PATH, |text| {
+        let is_valid = text.trim().is_empty() || end_in(text).is_some();
+        (!is_valid).then(|| at_line(1))
+    });
 }

@@ -1,6 +1,7 @@
 //! The files and locks that this host keeps, and the table that it reads.
 
 pub(crate) mod arrival;
+pub(crate) mod audit;
 pub(crate) mod autostart_files;
 pub(crate) mod brief_lock;
 pub(crate) mod caps;

@@ -1,8 +1,10 @@
 //! What the bitmap UUIDs that resyncs have rewritten stand for. See [`crate::core::absence`].
 
 use crate::core::absence::RewrittenUuids;
+use crate::core::damage::OwnFile;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
+use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;
 use crate::system::System;
@@ -43,4 +45,8 @@ fn replace(system: &dyn System, new: RewrittenUuids) -> Result<(), Message> {
 fn read(system: &dyn System) -> Vec<RewrittenUuids> {
     let bytes = system.read(Path::new(PATH)).unwrap_or_default();
     serde_json::from_slice(&bytes).unwrap_or_default()
+}
+
+pub(super) fn audit(audit: &mut FileAudit<'_>) {
+    audit.json::<Vec<RewrittenUuids>>(OwnFile::RewrittenUuids, PATH);
 }

@@ -3,6 +3,7 @@
 use crate::core::file_error;
 use crate::core::health::Finding;
 use crate::core::health::settings::wrong_setting;
+use crate::core::message::Message;
 use crate::core::plain_text;
 use crate::core::settings::{HostSettings, SettingsFile};
 use crate::host::context::Context;
@@ -49,15 +50,20 @@ pub(crate) fn peek(system: &dyn System, file: SettingsFile) -> HostSettings {
 
 /// Every error in these files, for `check`.
 pub(crate) fn findings(system: &dyn System) -> Vec<Finding> {
+    errors(system).into_iter().map(wrong_setting).collect()
+}
+
+/// Every error in these files. Each begins with the name of its file.
+pub(crate) fn errors(system: &dyn System) -> Vec<Message> {
     let mut found = Vec::new();
     for file in SettingsFile::ALL {
         match text(system, file) {
             Ok(text) => {
                 for fault in file.parse(&text).1 {
-                    found.push(wrong_setting(msg!("{}:{}", file.path(), fault.message())));
+                    found.push(msg!("{}:{}", file.path(), fault.message()));
                 }
             }
-            Err(why) => found.push(wrong_setting(msg!("{}: {}", file.path(), why))),
+            Err(why) => found.push(msg!("{}: {}", file.path(), why)),
         }
     }
     found

@@ -9,10 +9,12 @@
 //!
 //! What an earlier shutdown has migrated away and is still away stays on the list, with its time.
 
+use crate::core::damage::OwnFile;
 use crate::core::exit::{Exit, Failure};
 use crate::core::names::DomuName;
 use crate::core::status_file::{MigrationState, Moment, StatusFile, StatusRow};
 use crate::host::context::Context;
+use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::shutdown_mark::goes_down;
 use crate::msg;
@@ -208,6 +210,12 @@ pub(crate) fn went_for_another_reason(context: Context<'_>, domu: &DomuName) {
     {
         context.console.tell(To::Err, &msg!("note: {}", stop.text));
     }
+}
+
+pub(super) fn audit(audit: &mut FileAudit<'_>) {
+    audit.lines(OwnFile::SentAtShutdown, PATH, |line| {
+        line.starts_with('#') || Sent::parse(line) != Sent::default()
+    });
 }
 
 #[cfg(test)]

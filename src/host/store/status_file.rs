@@ -1,5 +1,6 @@
 //! Reads the state file of this host, `/etc/xen/migrate-status.txt`, and changes it under a lock.
 
+use crate::core::damage::OwnFile;
 use crate::core::message::Message;
 use crate::core::migrate_tab::MOST_ENTRIES;
 use crate::core::names::HostName;
@@ -8,6 +9,7 @@ use crate::core::status_file::{self, COPY, PATH, StatusFile};
 use crate::core::{file_error, plain_text};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::LookError;
+use crate::host::store::audit::{FileAudit, at_line};
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::{migrate_tab, shutdown_mark};
 use crate::system::System;
@@ -202,4 +204,12 @@ fn write(system: &dyn System, text: &str) -> io::Result<()> {
         system.log(&format!("{COPY}: could not be written: {why}"));
     }
     Ok(())
+}
+
+/// Only the copy: no command goes on without the state file itself.
+pub(super) fn audit(audit: &mut FileAudit<'_>) {
+    audit.text(OwnFile::StateFileCopy, COPY, |text| {
+        let faults = status_file::parse(&plain_text::read(text.as_bytes())).err()?;
+        Some(at_line(faults.first()?.line as usize))
+    });
 }

@@ -266,6 +266,8 @@ impl System for ScriptSystem<'_> {
     }
 
     fn log(&self, line: &str) {
+        self.lab
+            .with(|f| f.host_mut(self.host).syslog.push(line.to_string()));
         let line = format!("{}: block-drbd: {line}", self.host);
         self.lab.with(|f| f.log(line));
     }

@@ -236,6 +236,10 @@ fn xml_one(f: &Fleet, host: &str, generation: DrbdVersion, resource: &Resource) 
             }
         }
     }
+    if f.has_handlers {
+        let handler = ("fence-peer", "/usr/bin/xen-drbd fence-peer".to_string());
+        out += &xml_sections(&vec![("handlers", vec![handler])], "    ", |_| true);
+    }
     out + &xml_sections(&sections, "    ", |_| true) + "</resource>\n"
 }
 

@@ -10,6 +10,9 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         ("false", _) => Printed::fail(1, ""),
         ("echo", words) => Printed::ok(words.join(" ") + "\n"),
         ("cat", [path]) => cat(ctx, path),
+        ("cp", [from, to]) => copy(ctx, from, to),
+        ("mv", [from, to]) => rename(ctx, from, to),
+        ("busctl", args) => busctl(ctx, args),
         ("chmod", [mode, path]) => {
             let mode = u32::from_str_radix(mode, 8).ok();
             let done = mode.and_then(|mode| {
@@ -49,6 +52,33 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         _ => return None,
     };
     Some(printed)
+}
+
+fn copy(ctx: &Ctx<'_>, from: &str, to: &str) -> Printed {
+    let Some(text) = ctx.lab.file(ctx.host, from) else {
+        return Printed::fail(
+            1,
+            format!("cannot stat '{from}': No such file or directory\n"),
+        );
+    };
+    ctx.lab.put(ctx.host, to, &text);
+    Printed::ok("")
+}
+
+fn rename(ctx: &Ctx<'_>, from: &str, to: &str) -> Printed {
+    let printed = copy(ctx, from, to);
+    ctx.lab.with(|f| f.host_mut(ctx.host).files.remove(from));
+    printed
+}
+
+/// `busctl` can only move processes to a new scope.
+fn busctl(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
+    let pids = args.iter().skip_while(|word| **word != "PIDs").skip(3);
+    for pid in pids.take_while(|word| word.parse::<u32>().is_ok()) {
+        let path = format!("/proc/{pid}/cgroup");
+        ctx.lab.put(ctx.host, &path, "0::/system.slice/new.scope\n");
+    }
+    Printed::ok("")
 }
 
 /// `dd` can only read a DRBD device.

@@ -93,6 +93,7 @@ pub(super) fn apply(lab: &Lab, words: &[&str], line: &str) -> Result<(), String>
             lab.with(|f| f.has_handlers = true);
             lab.configure(resource, |c| c.fencing = Fencing::Stonith)
         }
+        ["stonith", resource] => lab.configure(resource, |c| c.fencing = Fencing::Stonith),
         ["guarded", resource] => lab.configure(resource, |c| c.fencing = Fencing::ResourceOnly),
         ["split-brain", resource, host, policies @ ..] => lab.with(|f| {
             let replica = f

@@ -1,0 +1,77 @@
+//! Recognises the commands that name domUs, so that they can be advised for another host.
+
+use crate::applets::arguments::{Applet, applet_name};
+use crate::cli::migrate::DomuWord;
+use crate::cli::xen_drbd_auto::XenDrbdAutoVerb;
+use crate::cli::xen_migrate::{FailoverArgs, XenMigrateVerb};
+use crate::core::names::{DomuName, join};
+use crate::core::right_host::{CommandIntent, TypedCommand};
+use crate::system::quoted;
+
+/// `None` for the forms that programs use: they are not to wait for other hosts.
+pub(super) fn command(applet: &Applet, argv: &[String]) -> Option<TypedCommand> {
+    let (intent, domus) = match applet {
+        Applet::XenMigrate(cli) => of_xen_migrate(&cli.verb)?,
+        Applet::XenDrbdAuto(cli) => of_xen_drbd_auto(&cli.verb)?,
+        _ => return None,
+    };
+    let (program, args) = argv.split_first()?;
+    let args = join(args.iter().map(|word| quoted(word)), " ");
+    Some(TypedCommand {
+        line: format!("{} {args}", applet_name(program)),
+        intent,
+        domus,
+    })
+}
+
+fn of_xen_migrate(verb: &XenMigrateVerb) -> Option<(CommandIntent, Vec<DomuName>)> {
+    Some(match verb {
+        XenMigrateVerb::Migrate(args) if !args.which.json => {
+            (CommandIntent::OnDomain, args.which.meant([]))
+        }
+        XenMigrateVerb::Reverse(args) if !args.which.json => {
+            (CommandIntent::BringHere, args.which.meant([]))
+        }
+        XenMigrateVerb::Stop(args) => (CommandIntent::OnDomain, vec![args.domu.clone()]),
+        XenMigrateVerb::Start(args) => (CommandIntent::OnEntry, vec![args.domu.clone()]),
+        XenMigrateVerb::Recover {
+            domu: Some(DomuWord::Domu(domu)),
+            ..
+        } => (CommandIntent::OnEntry, vec![domu.clone()]),
+        XenMigrateVerb::History(args) if !args.json => {
+            (CommandIntent::OnEntry, vec![args.domu.clone()?])
+        }
+        XenMigrateVerb::Status(args) if !args.json && args.output.is_none() => {
+            (CommandIntent::OnDomain, names(&args.domus))
+        }
+        XenMigrateVerb::Check(args) if !args.json && args.output.is_none() => {
+            (CommandIntent::OnEntry, names(&args.domus))
+        }
+        XenMigrateVerb::Failover(args) => return of_failover(args),
+        _ => return None,
+    })
+}
+
+fn of_xen_drbd_auto(verb: &XenDrbdAutoVerb) -> Option<(CommandIntent, Vec<DomuName>)> {
+    match verb {
+        XenDrbdAutoVerb::Start {
+            domu: Some(domu), ..
+        }
+        | XenDrbdAutoVerb::Explain { domu } => Some((CommandIntent::OnEntry, vec![domu.clone()])),
+        XenDrbdAutoVerb::ForceStart(args) => of_failover(args),
+        _ => None,
+    }
+}
+
+fn of_failover(args: &FailoverArgs) -> Option<(CommandIntent, Vec<DomuName>)> {
+    match &args.which {
+        DomuWord::Domu(domu) if !args.only_up_to_date => {
+            Some((CommandIntent::Failover, vec![domu.clone()]))
+        }
+        _ => None,
+    }
+}
+
+fn names(words: &[String]) -> Vec<DomuName> {
+    words.iter().filter_map(|word| word.parse().ok()).collect()
+}

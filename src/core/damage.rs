@@ -1,0 +1,84 @@
+//! The files that xen-drbd keeps for itself, and what it means if one cannot be read.
+
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
+use crate::core::inventory::HostProblem;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName};
+use crate::core::status_file;
+use crate::msg;
+use serde::{Deserialize, Serialize};
+
+/// A file on which a decision depends. Caches are not among them: they are written anew.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum OwnFile {
+    Cap(DomuName),
+    DeadHosts,
+    Diary,
+    History,
+    Maintenance,
+    Notes(DomuName),
+    OwnList,
+    ReceivedList(HostName),
+    RewrittenUuids,
+    SentAtShutdown,
+    StateFileCopy,
+}
+
+/// A file that exists, and cannot be read or understood.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DamagedFile {
+    pub path: String,
+    #[serde(flatten)]
+    pub problem: HostProblem,
+}
+
+impl DamagedFile {
+    /// Whether the file has the notes of a domU that can start here. Only `start` or `stop` may
+    /// replace those, and `status` tells that with the domU.
+    pub(crate) fn is_problem_of_domu(&self) -> bool {
+        self.problem.fix.is_none()
+    }
+}
+
+impl OwnFile {
+    /// `has_config`: whether a domU has a config on this host.
+    pub(crate) fn damaged(
+        &self,
+        path: String,
+        why: &Message,
+        has_config: impl Fn(&DomuName) -> bool,
+    ) -> DamagedFile {
+        let what = msg!("{} is damaged ({}): {}", path, why, self.consequence());
+        let move_away = Advice::Fix(format!("mv {path} {path}.damaged"));
+        let advice = match self {
+            OwnFile::Notes(domu) if has_config(domu) => None,
+            OwnFile::Notes(domu) => Some(move_away.when(msg!("{} no longer exists", domu))),
+            OwnFile::Maintenance => Some(OwnCommand::EndMaintenance.when(msg!("it is over"))),
+            OwnFile::StateFileCopy => Some(Advice::Fix(format!("cp {} {path}", status_file::PATH))),
+            _ => Some(move_away),
+        };
+        DamagedFile {
+            path,
+            problem: HostProblem::new(what, advice),
+        }
+    }
+
+    fn consequence(&self) -> Message {
+        match self {
+            OwnFile::Cap(domu) => msg!("{} may still be slowed by a migration", domu),
+            OwnFile::DeadHosts => msg!("no host counts as dead until the next failover"),
+            OwnFile::Diary => msg!("the decisions of xen-drbd-auto since the boot are lost"),
+            OwnFile::History => msg!("the history is incomplete"),
+            OwnFile::Maintenance => msg!("this host stays in maintenance"),
+            OwnFile::Notes(domu) => msg!("it is not known whether {} should be off", domu),
+            OwnFile::OwnList => msg!("it is not known what the standbys have"),
+            OwnFile::ReceivedList(host) => {
+                msg!("a failover guesses until {} sends its list again", host)
+            }
+            OwnFile::RewrittenUuids => msg!("a start without a dead host may be refused"),
+            OwnFile::SentAtShutdown => msg!("domUs may not return after an evacuation"),
+            OwnFile::StateFileCopy => msg!("the state file has no copy"),
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! The host on which a command belongs that was typed on another one.
+
+use crate::core::advice::Note;
+use crate::core::command::OwnCommand;
+use crate::core::fleet::{Domu, DomuOnHost};
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, has_host};
+use crate::msg;
+
+/// A command about domUs that a person has typed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TypedCommand {
+    /// The whole command line, quoted for a shell.
+    pub(crate) line: String,
+    pub(crate) intent: CommandIntent,
+    /// The domUs that it names.
+    pub(crate) domus: Vec<DomuName>,
+}
+
+/// What a command wants with a domU, as far as that decides where it is typed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CommandIntent {
+    /// The command acts on the running domain.
+    OnDomain,
+    /// The command needs the domU's entry.
+    OnEntry,
+    /// `reverse`.
+    BringHere,
+    /// `failover`, which looks for a host that can start the domU by itself.
+    Failover,
+}
+
+impl TypedCommand {
+    pub(crate) fn again(&self) -> OwnCommand<'_> {
+        OwnCommand::Typed(&self.line)
+    }
+
+    /// Where `domu` is, and what to type. `named`: all domUs of the command that a host knows.
+    /// `None`: the command belongs on this host.
+    pub(crate) fn redirection(&self, domu: &Domu<'_>, named: &[Domu<'_>]) -> Option<Note> {
+        let (name, us) = (&domu.name, domu.here().host);
+        let right = self.host_for(domu);
+        if right == Some(us) || domu.location.host() == Some(us) {
+            return None;
+        }
+        let advice = match right {
+            _ if self.intent == CommandIntent::Failover => None,
+            // Without an entry on any host, this one may be its home.
+            None if self.intent == CommandIntent::BringHere && domu.runner().is_some() => {
+                return None;
+            }
+            Some(home) if self.intent == CommandIntent::BringHere && may_come_from_home(domu) => {
+                let migrate = OwnCommand::Migrate { domu: name, to: us };
+                Some(migrate.when(msg!("it should run here")).on(home))
+            }
+            Some(host) if named.iter().all(|other| self.host_for(other) == right) => {
+                Some(self.again().fix().on(host))
+            }
+            _ => Some(OwnCommand::StatusOfFleet.see()),
+        };
+        Some(Note::new(whereabouts(domu)?, advice))
+    }
+
+    /// The host that is up, and on which the command works for this domU.
+    fn host_for<'d>(&self, domu: &'d Domu<'_>) -> Option<&'d HostName> {
+        let runner = match domu.runner() {
+            Some(on) => Some(on.host),
+            None => domu.location.host().filter(|_| domu.is_shown_by_drbd()),
+        };
+        let home = answering_home(domu).map(|on| on.host);
+        match self.intent {
+            CommandIntent::OnDomain => runner.or(home),
+            CommandIntent::OnEntry => home.or(runner),
+            CommandIntent::BringHere | CommandIntent::Failover => home,
+        }
+    }
+}
+
+fn answering_home<'d, 'a>(domu: &'d Domu<'a>) -> Option<&'d DomuOnHost<'a>> {
+    domu.on(domu.home()?)
+}
+
+/// Whether the domU runs at home, and its entry names this host.
+fn may_come_from_home(domu: &Domu<'_>) -> bool {
+    answering_home(domu).is_some_and(|home| {
+        let targets = home.listed.unwrap_or_default();
+        home.running().is_some() && has_host(targets, domu.here().host)
+    })
+}
+
+/// `None`: the other hosts know no more than this one.
+fn whereabouts(domu: &Domu<'_>) -> Option<Message> {
+    let name = &domu.name;
+    if let Some(on) = domu.runner().filter(|on| on.running().is_some()) {
+        return Some(runs_elsewhere(name, on.host));
+    }
+    if let Some(home) = answering_home(domu) {
+        return Some(msg!("{} is not here; its home is {}.", name, home.host));
+    }
+    let host = *domu.shown_hosts().first()?;
+    if domu.is_shown_by_drbd() {
+        return Some(runs_elsewhere(name, host));
+    }
+    Some(msg!("{} is not here. It may be on {}.", name, host))
+}
+
+pub(crate) fn runs_elsewhere(domu: &DomuName, host: &HostName) -> Message {
+    msg!("{} is running on {}, not here.", domu, host)
+}

@@ -1,0 +1,37 @@
+//! Warns of disks outside DRBD at a start that goes ahead all the same, because `xl create` or
+//! Pacemaker has chosen this host.
+
+use crate::core::names::DomuName;
+use crate::core::start::local_disks;
+use crate::host::context::Context;
+use crate::host::observe::{hostname, inspect};
+use crate::host::store::migrate_tab;
+use crate::system::System;
+
+/// Prints and logs a warning for each disk outside DRBD, unless it has the domU's data on this host.
+pub(crate) fn warn(context: Context<'_>, domu: &DomuName) {
+    let system = context.system;
+    // Most starts are at home, and need not wait for a look at the host.
+    if is_home(system, domu) {
+        return;
+    }
+    let Ok(host_state) = inspect::host_state(system, context.toolstack) else {
+        return;
+    };
+    let (config, disks) = host_state.config(system, domu);
+    let path = config.as_ref().map(|config| config.path.as_str());
+    if host_state.placement(system, domu, path).has_local_data() {
+        return;
+    }
+    for warning in local_disks::warnings(&disks) {
+        system.log(&format!("{domu}: {}", warning.english()));
+        context.warn(warning);
+    }
+}
+
+fn is_home(system: &dyn System, domu: &DomuName) -> bool {
+    let (Ok(us), Ok(table)) = (hostname::host(system), migrate_tab::read(system)) else {
+        return false;
+    };
+    table.entry(domu).is_some_and(|entry| entry.is_own(&us))
+}

@@ -1,0 +1,44 @@
+//! Finds the processes of domUs that belong to a login session, as after a plain `xl create`.
+//! [`crate::host::act::login_scope`] takes them out.
+
+use crate::core::names::DomuName;
+use crate::core::xen::Domain;
+use crate::host::observe::inspect::HostState;
+use crate::system::System;
+use crate::xen;
+use std::path::Path;
+
+/// `process`: a pid, or `self`.
+pub(crate) fn is_in_login(system: &dyn System, process: &str) -> bool {
+    let groups = system.read(Path::new(&format!("/proc/{process}/cgroup")));
+    groups.is_ok_and(|groups| String::from_utf8_lossy(&groups).contains(":/user.slice/"))
+}
+
+/// The pids of the `xl` that monitors a domain, if that is in a login session.
+pub(crate) fn monitors(system: &dyn System, domain: &Domain) -> Vec<u32> {
+    let mut pids = xen::monitor_pids(system, domain);
+    pids.retain(|pid| is_in_login(system, &pid.to_string()));
+    pids
+}
+
+/// The domUs among the wanted ones whose qemu is in a login session. A domU without a qemu outlives
+/// the session.
+pub(crate) fn domus(
+    system: &dyn System,
+    host_state: &HostState,
+    is_wanted: impl Fn(&DomuName) -> bool,
+) -> Vec<DomuName> {
+    let mut found = Vec::new();
+    for domain in &host_state.domains {
+        // It takes a program to find qemu, so the monitor is looked at first.
+        if let Ok(domu) = domain.name.parse()
+            && is_wanted(&domu)
+            && !monitors(system, domain).is_empty()
+            && let Some(qemu) = xen::qemu_pid(system, domain.id)
+            && is_in_login(system, &qemu.to_string())
+        {
+            found.push(domu);
+        }
+    }
+    found
+}

@@ -1,0 +1,113 @@
+//! Reads every file that this host keeps, to find the damaged ones.
+//!
+//! The readers of these files go on without them, so that a damaged one prevents no failover. Only
+//! this module tells of the damage. A module that adds a file adds its `audit` to [`all`].
+
+use crate::core::damage::OwnFile;
+use crate::core::message::Message;
+use crate::host::store::{
+    autostart_files, caps, dead_hosts, domu_lists, domu_notes, history, maintenance,
+    rewritten_uuids, shutdown_list, status_file,
+};
+use crate::msg;
+use crate::system::System;
+use serde::de::DeserializeOwned;
+use std::io::ErrorKind;
+use std::path::Path;
+use std::str::FromStr;
+
+/// A file that has failed the audit.
+pub(crate) struct FailedFile {
+    pub file: OwnFile,
+    pub path: String,
+    pub why: Message,
+}
+
+/// Collects the files that cannot be read.
+pub(super) struct FileAudit<'a> {
+    system: &'a dyn System,
+    failed: Vec<FailedFile>,
+}
+
+pub(crate) fn all(system: &dyn System) -> Vec<FailedFile> {
+    let mut audit = FileAudit::new(system);
+    autostart_files::audit(&mut audit);
+    caps::audit(&mut audit);
+    dead_hosts::audit(&mut audit);
+    domu_lists::audit(&mut audit);
+    domu_notes::audit(&mut audit);
+    history::audit(&mut audit);
+    maintenance::audit(&mut audit);
+    rewritten_uuids::audit(&mut audit);
+    shutdown_list::audit(&mut audit);
+    status_file::audit(&mut audit);
+    audit.failed
+}
+
+/// Like [`all`], for the notes of the domUs alone.
+pub(crate) fn notes(system: &dyn System) -> Vec<FailedFile> {
+    let mut audit = FileAudit::new(system);
+    domu_notes::audit(&mut audit);
+    audit.failed
+}
+
+impl<'a> FileAudit<'a> {
+    fn new(system: &'a dyn System) -> Self {
+        FileAudit {
+            system,
+            failed: Vec::new(),
+        }
+    }
+
+    /// Reads a file, if it exists. `fault` returns what is wrong with its text.
+    pub(super) fn text(
+        &mut self,
+        file: OwnFile,
+        path: &str,
+        fault: impl Fn(&str) -> Option<Message>,
+    ) {
+        let why = match self.system.read(Path::new(path)) {
+            Ok(bytes) => fault(&String::from_utf8_lossy(&bytes)),
+            Err(why) if why.kind() == ErrorKind::NotFound => None,
+            Err(why) => Some(why.into()),
+        };
+        let path = path.to_string();
+        self.failed
+            .extend(why.map(|why| FailedFile { file, path, why }));
+    }
+
+    /// Reads a file that has a `T` in JSON.
+    pub(super) fn json<T: DeserializeOwned>(&mut self, file: OwnFile, path: &str) {
+        self.text(file, path, |text| {
+            let error = serde_json::from_str::<T>(text).err()?;
+            Some(at_line(error.line()))
+        });
+    }
+
+    /// Reads a file in which each line stands for itself.
+    pub(super) fn lines(&mut self, file: OwnFile, path: &str, is_valid: impl Fn(&str) -> bool) {
+        self.text(file, path, |text| {
+            let mut lines = text.lines();
+            let index = lines.position(|line| !line.trim().is_empty() && !is_valid(line))?;
+            Some(at_line(index + 1))
+        });
+    }
+
+    /// Reads each file of a folder whose name is that of a domU or a host, with this ending.
+    pub(super) fn json_in<N: FromStr, T: DeserializeOwned>(
+        &mut self,
+        file: fn(N) -> OwnFile,
+        folder: &str,
+        ending: &str,
+    ) {
+        for name in self.system.list(Path::new(folder)).unwrap_or_default() {
+            if let Some(Ok(owner)) = name.strip_suffix(ending).map(str::parse) {
+                self.json::<T>(file(owner), &format!("{folder}/{name}"));
+            }
+        }
+    }
+}
+
+pub(super) fn at_line(number: usize) -> Message {
+    msg!("line {}", number)
+}
