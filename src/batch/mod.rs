@@ -8,6 +8,7 @@ mod candidates;
 mod command;
 mod deadline;
 mod evacuation;
+mod forecast;
 mod going_down;
 mod lock;
 pub(crate) mod outgoing;

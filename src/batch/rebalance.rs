@@ -1,20 +1,18 @@
 //! `xen-migrate rebalance`: migrates every domU to its home, from whichever host it is run on.
 //! What needs `recover` is recovered first, unless that would connect a disconnected standby.
 
+use crate::batch::forecast::{self, Visitor};
 use crate::cli::xen_migrate::RebalanceArgs;
 use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
 use crate::core::drbd::mismatch::ReplicaMismatch;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location, Problem, Reach, is_resyncing};
-use crate::core::migration::{Migration, precheck};
-use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::{MigrationState, Moment};
+use crate::core::names::{DomuName, HostName};
+use crate::core::status_file::MigrationState;
 use crate::fleet::{self, KnownNames};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
-use crate::host::observe::inspect::Purpose;
 use crate::lifecycle::marks;
 use crate::migration::remote::run_on;
 use crate::migration::replicas::LONGEST_RESYNC;
@@ -24,13 +22,6 @@ use crate::msg;
 use crate::peer::RemoteHost;
 use crate::system::{Console, SleepEnd, To};
 use std::time::Duration;
-
-/// A domU that runs on another host than its home.
-struct Visitor {
-    domu: DomuName,
-    host: HostName,
-    home: HostName,
-}
 
 pub(crate) fn run(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
     verbosity::with(context, args.verbosity, &|context| rebalance(context, args))
@@ -272,12 +263,7 @@ fn migrate_all(
         return Ok(recover::of_several(&exits));
     }
     if args.dry_run {
-        for visitor in &visitors {
-            exits.push(forecast(context, us, visitor).unwrap_or_else(|failure| {
-                context.err(msg!("{}: {}", visitor.domu, failure.text));
-                failure.exit
-            }));
-        }
+        exits.extend(forecast::of_all(context, us, &visitors));
         context.out(msg!("No changes made (dry run)."));
         return Ok(recover::of_several(&exits));
     }
@@ -391,39 +377,6 @@ fn visitor(context: Context<'_>, cluster: &ClusterDomus, domu: &Domu<'_>) -> Opt
         domu: domu.name.clone(),
         host: host.clone(),
         home: home.clone(),
-    })
-}
-
-/// Makes the checks that the migration would make.
-fn forecast(context: Context<'_>, us: &HostName, visitor: &Visitor) -> CommandResult {
-    let Visitor { domu, host, home } = visitor;
-    let system = context.system;
-    let look = |host: &HostName, known: &[ResourceName]| -> CommandResult<DomuSnapshot> {
-        if host.same_host(us) {
-            let host_state = session::host_state(context)?;
-            return Ok(host_state.snapshot(system, domu, known, Purpose::General)?);
-        }
-        Ok(RemoteHost::new(system, us, host).look(domu, known)?)
-    };
-    let source = look(host, &[])?;
-    let target = look(home, &Vec::from_iter(source.resources().cloned()))?;
-    let migration = Migration {
-        home: Some(home.clone()),
-        ..Migration::to(home, Moment::from(system.now()))
-    };
-    let mut objections = precheck::objections(&source, Some(&target), &migration, &[]);
-    objections.extend(precheck::would_not_send(&source, home));
-    for objection in &objections {
-        let note = Note::new(
-            objection.seen.clone(),
-            [objection.advice.clone().on(host).read_on(us)],
-        );
-        session::tell_note(context, domu, &note);
-    }
-    Ok(if objections.is_empty() {
-        Exit::Done
-    } else {
-        Exit::Refused
     })
 }
 
