@@ -32,6 +32,9 @@ pub struct BootOutlook {
     /// Why `failover ALL` would refuse it: it writes to a disk that the host lacks the data of.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub local_disk: Option<Message>,
+    /// Its entry here has `--ignore disks`: the operator vouches for its disks outside DRBD.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ignores_disks: bool,
     /// No disk of it is one that two hosts can use in turn.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_left_out: bool,

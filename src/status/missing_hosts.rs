@@ -3,7 +3,7 @@
 use crate::core::advice::{self, Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::DrbdVersion;
-use crate::core::fleet::{Domu, Fleet, Location, NoAnswer, Orphan, Orphans};
+use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location, NoAnswer, Orphan, Orphans};
 use crate::core::names::{DomuName, HostName, has_host, join, unique};
 use crate::host::observe::conflicts::ClusterDomus;
 use crate::msg;
@@ -96,46 +96,38 @@ impl<'a> MissingHosts<'a> {
             }
         }
         let us = &self.fleet.here.host;
-        let commands = self.commands(dead, &orphans);
-        if commands.is_empty() {
-            advice.extend(self.for_next_starts(dead));
-        }
+        let mut commands = self.commands(dead, &orphans);
+        commands.extend(self.for_next_starts(dead, &commands));
         advice.extend(commands.iter().map(|command| command.read_on(us)));
         advice
     }
 
-    /// With nothing to fail over, the host still has to be called dead: otherwise the domUs that have
-    /// a disk there stay down after the next boot of their own host.
-    fn for_next_starts(&self, dead: &HostName) -> Vec<Advice> {
-        let (mut domus, mut hosts) = (Vec::new(), Vec::new());
+    /// A host that none of the `failovers` is typed on has to call the dead one dead, too. Otherwise
+    /// the domUs that it runs stay down after its next boot.
+    fn for_next_starts(&self, dead: &HostName, failovers: &[Advice]) -> Vec<Advice> {
+        let is_told = |on: &DomuOnHost<'_>| {
+            let is_typed_there = |it: &Advice| matches!(it, Advice::On(host, _) if host == on.host);
+            on.disks.iter().any(|disk| !disk.is_diskless()) && failovers.iter().any(is_typed_there)
+        };
+        let (mut domus, mut commands) = (Vec::new(), Vec::new());
         for domu in self.domus.iter().filter(|it| !self.cluster.has(&it.name)) {
-            let Some(runner) = domu.runner() else {
-                continue;
-            };
-            // With DRBD 8.3 no host counts as dead.
-            let version = runner.snapshot.and_then(|it| it.generation);
-            // Nor does one for a disk that is only in the config so far, or not here at all.
-            let mut in_use = runner.clone();
-            in_use
-                .disks
-                .retain(|it| it.is_primary() && !it.is_diskless());
-            if version != Some(DrbdVersion::V83) && has_host(&in_use.absent_and_not_dead(), dead) {
+            if let Some(runner) = domu.runner()
+                && would_wait_for(runner, dead)
+                && !domu.hosts.iter().any(is_told)
+            {
                 domus.push(&domu.name);
-                hosts.push(runner.host);
+                let command = failover_all(dead).when(msg!("{} is dead", dead));
+                commands.push(command.on(runner.host));
             }
         }
-        let Some(host) = hosts.iter().min_by_key(|it| ***it != self.fleet.here.host) else {
+        if domus.is_empty() {
             return Vec::new();
-        };
+        }
         let text = msg!(
             "These would wait for it at their next start: {}",
             join(domus, ", ")
         );
-        let command = failover_all(dead).when(msg!("{} is dead", dead));
-        vec![
-            Advice::Do(text),
-            command.on(host).read_on(&self.fleet.here.host),
-        ]
+        [vec![Advice::Do(text)], unique(commands)].concat()
     }
 
     fn places(&self, orphans: &[Orphan]) -> Vec<Advice> {
@@ -172,7 +164,8 @@ impl<'a> MissingHosts<'a> {
         let failover_all = failover_all(dead);
         if orphans.skipped.iter().any(|(_, why)| why.may_be_missed()) {
             // It says what each of them needs.
-            return vec![failover_all.when(msg!("{} is dead", dead))];
+            let command = failover_all.when(msg!("{} is dead", dead));
+            return vec![command.on(&self.fleet.here.host)];
         }
         if startable.iter().all(|(orphan, _)| orphan.disk.is_some()) {
             let condition = msg!("{} is dead and its last writes may be lost", dead);
@@ -202,6 +195,17 @@ impl<'a> MissingHosts<'a> {
         let host = &first.unwrap_or(&self.fleet.here).host;
         vec![command.when(msg!("{} is dead", dead)).on(host)]
     }
+}
+
+/// Whether a running domU would start without that host only once it counts as dead. No host does with
+/// DRBD 8.3, nor for a disk that is only in the config so far.
+fn would_wait_for(runner: &DomuOnHost<'_>, dead: &HostName) -> bool {
+    let version = runner.snapshot.and_then(|it| it.generation);
+    let mut in_use = runner.clone();
+    in_use
+        .disks
+        .retain(|it| it.is_primary() && !it.is_diskless());
+    version != Some(DrbdVersion::V83) && has_host(&in_use.absent_and_not_dead(), dead)
 }
 
 fn failover_all(dead: &HostName) -> OwnCommand<'_> {

@@ -139,7 +139,7 @@ impl FailoverRisk {
             }
             FailoverObstacle::Skipped(..) => OwnCommand::Sync.fix().on(&self.dead),
             FailoverObstacle::LocalDisk(_) => Advice::Do(msg!(
-                "Put that disk on DRBD. Until then, only a failover by its name starts it."
+                "Give it a DRBD resource. If both hosts share the disk, add --ignore disks to the domU's entry."
             )),
             FailoverObstacle::NoConfig {
                 sender: Some(sender),

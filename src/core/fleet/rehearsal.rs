@@ -369,11 +369,18 @@ impl RehearsedGuest<'_, '_> {
     /// Why the domU would not come up from the config on that host, or not with its data.
     fn config_obstacle(&self, host: &HostName) -> Option<FailoverObstacle> {
         let outlook = self.outlook(host);
-        if let Some(why) = outlook.and_then(|it| it.local_disk.clone()) {
-            return Some(FailoverObstacle::LocalDisk(why));
-        }
         if let Some(why) = outlook.and_then(|it| it.obstacle.clone()) {
             return Some(FailoverObstacle::CannotBoot(host.clone(), why));
+        }
+        let mut outlooks = self
+            .domu
+            .hosts
+            .iter()
+            .filter_map(|on| self.outlook(on.host));
+        if let Some(why) = outlook.and_then(|it| it.local_disk.clone())
+            && !outlooks.any(|it| it.ignores_disks)
+        {
+            return Some(FailoverObstacle::LocalDisk(why));
         }
         let missing = self.disks_missing_in_config(host);
         if !missing.is_empty() {

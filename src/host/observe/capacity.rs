@@ -3,6 +3,7 @@
 use crate::core::capacity::{BootOutlook, StartCapacity};
 use crate::core::inventory::{Inventory, Scope};
 use crate::core::message::Message;
+use crate::core::migration::precheck::{Check, ignored_checks};
 use crate::core::names::DomuName;
 use crate::core::settings::SettingsFile;
 use crate::core::snapshot::{ConfigSeen, DiskSeen, Promoter};
@@ -35,7 +36,10 @@ impl HostState {
         let mut configs = BTreeMap::new();
         for snapshot in &inventory.ends {
             if let Some(config) = snapshot.config.found() {
-                let outlook = self.boot_outlook(system, &snapshot.domu, config);
+                let outlook = BootOutlook {
+                    ignores_disks: ignored_checks(snapshot, None, &[]).contains(&Check::Disks),
+                    ..self.boot_outlook(system, &snapshot.domu, config)
+                };
                 configs.insert(snapshot.domu.clone(), outlook);
             }
             domus.remove(&snapshot.domu);
@@ -85,6 +89,7 @@ impl HostState {
             local_disk: local_disk
                 .filter(|_| !has_local_data())
                 .map(DiskSeen::why_local),
+            ignores_disks: false,
             is_left_out: why_left_out(&boot.disks).is_some(),
         }
     }
