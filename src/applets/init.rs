@@ -77,7 +77,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
                 continue;
             }
             let text = msg!("{} is visiting; its home is {}.", domu, home);
-            let command = "xen-migrate rebalance".to_string();
+            let command = OwnCommand::Rebalance.to_string();
             let bring = Advice::If(msg!("it should go home"), command);
             console.advise(To::Err, &text, &[bring], 2);
             continue;
@@ -130,7 +130,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let setup = peers
         .iter()
         .filter(|_| is_new)
-        .map(|peer| next(format!("xen-migrate setup {peer} --install")));
+        .map(|peer| next(format!("{} --install", OwnCommand::Setup(peer.as_str()))));
     // The list of domUs is sent now, if there is a key.
     let check = next(
         if is_new {

@@ -7,6 +7,7 @@
 
 use crate::cli::xen_migrate::Migrate2;
 use crate::core::action::Action;
+use crate::core::command::OwnCommand;
 use crate::core::exit::CommandResult;
 use crate::core::exit::Exit;
 use crate::core::history::Operation;
@@ -504,9 +505,9 @@ fn send(
     let row = status_file.row(domu);
     if let Some(row) = row.filter(|r| r.state.in_flight() && r.host.same_host(peer)) {
         return Err(msg!(
-            "its migration was interrupted ({}); run: xen-migrate recover {}",
+            "its migration was interrupted ({}); run: {}",
             row.in_words(),
-            domu
+            OwnCommand::Recover(&domu)
         ));
     }
     let listed = table.entry(domu).map(|entry| &entry.hosts[..]);

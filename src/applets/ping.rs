@@ -1,6 +1,7 @@
 //! `xen-migrate ping HOST`: tests the connection to a peer the way `reverse` uses it.
 
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::login;
 use crate::core::names::HostName;
@@ -38,7 +39,7 @@ pub(crate) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
     announce(context, &us);
     if !ssh::has_key(system, &us) {
         let text = msg!("there is no migration key {}", ssh::key(&us));
-        let setup = Advice::Fix(format!("xen-migrate setup {host}"));
+        let setup = OwnCommand::Setup(host.as_str()).fix();
         return Err(Failure::new(Exit::Unreachable, text).advise(setup));
     }
     let answer = RemoteHost::new(system, &us, host).ping();
@@ -58,7 +59,7 @@ fn explained(system: &dyn System, us: &HostName, host: &HostName, error: PeerErr
             let failure = Failure::new(Exit::Unreachable, error.message());
             let mut note = obstacle.note(host);
             if obstacle.needs_line() {
-                let show_line = format!("xen-migrate setup {host}");
+                let show_line = OwnCommand::Setup(host.as_str()).to_string();
                 note.advice.push(Advice::See(show_line));
             }
             return failure.explain(note);

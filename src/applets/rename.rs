@@ -2,6 +2,7 @@
 //! program. It is typed on that host and on each of its peers, in any order, and may be repeated.
 
 use crate::core::advice::{self, Advice};
+use crate::core::command::OwnCommand;
 use crate::core::drbd::Configured;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::migrate_tab;
@@ -99,7 +100,10 @@ fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResul
             "There are two migration keys, and the older one is not used: {}",
             from
         );
-        let again = format!("rm {to} {to}.pub; xen-migrate setup {us} --renamed-from {old}");
+        let again = format!(
+            "rm {to} {to}.pub; {} --renamed-from {old}",
+            OwnCommand::Setup(us.as_str())
+        );
         let advice = Advice::If(msg!("the peers accept only that one"), again);
         context.console.advise(To::Err, &what, &[advice], 2);
         return Ok(false);
@@ -145,7 +149,7 @@ pub(super) fn warn_of_old_key(context: Context<'_>, us: &HostName) {
             "Warning: there is a migration key for the host name {}.",
             old
         );
-        let command = format!("xen-migrate setup {us} --renamed-from {old}");
+        let command = format!("{} --renamed-from {old}", OwnCommand::Setup(us.as_str()));
         let advice = Advice::If(msg!("this host was renamed"), command);
         context.console.advise(To::Warning, &what, &[advice], 2);
     }

@@ -4,8 +4,9 @@
 //! It asks no other host, because it runs so often. An unknown value is left out: 0 would be wrong.
 
 use crate::core::autostart::diary::Diary;
+use crate::core::diagnostic::Severity;
 use crate::core::exit::CommandResult;
-use crate::core::fleet::{Domu, DomuState, DrbdHealth, Rehearsal, Severity};
+use crate::core::fleet::{Domu, DomuState, DrbdHealth, Rehearsal};
 use crate::core::inventory::Scope;
 use crate::core::names::{DomuName, join};
 use crate::core::status_file::{MigrationState, Moment, StatusFile};

@@ -3,6 +3,7 @@
 use crate::autostart::round::Trigger;
 use crate::autostart::{round, status};
 use crate::core::autostart::diary::Diary;
+use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Failure, failed};
 use crate::core::message::Message;
 use crate::core::status_file::Moment;
@@ -36,9 +37,10 @@ pub(crate) fn start(context: Context<'_>, trigger: Trigger) -> CommandResult<i32
         context.console.tell(To::Out, &text);
     }
     if system.stopping() {
-        return Err(failed(
-            "cancelled, some domUs were not checked\n  Fix: xen-drbd-auto start",
-        ));
+        return Err(failed(msg!(
+            "cancelled, some domUs were not checked\n  Fix: {}",
+            OwnCommand::Autostart("start")
+        )));
     }
     if round.diary.must_wait() {
         leave_to_daemon(context, &round.diary)?;
@@ -53,8 +55,9 @@ pub(crate) fn start(context: Context<'_>, trigger: Trigger) -> CommandResult<i32
 /// which DRBD options must be restored.
 fn cannot_save(why: &Message) -> Message {
     msg!(
-        "cannot write to /run/xen-drbd-auto, so no domU is started: {}\n  Free space in /run, then run: xen-drbd-auto reload",
-        why
+        "cannot write to /run/xen-drbd-auto, so no domU is started: {}\n  Free space in /run, then run: {}",
+        why,
+        OwnCommand::Autostart("reload")
     )
 }
 
@@ -81,8 +84,9 @@ fn leave_to_daemon(context: Context<'_>, diary: &Diary) -> Result<(), Failure> {
         while system.lock_holder(autostart_files::DAEMON).is_none() {
             if system.clock().saturating_sub(start) > START_LIMIT {
                 return Err(failed(msg!(
-                    "the daemon did not start, nothing waits for: {}\n  See: journalctl -t xen-drbd-auto\n  Fix: xen-drbd-auto start",
-                    waiting
+                    "the daemon did not start, nothing waits for: {}\n  See: journalctl -t xen-drbd-auto\n  Fix: {}",
+                    waiting,
+                    OwnCommand::Autostart("start")
                 )));
             }
             system.sleep_uninterrupted(Duration::from_millis(20));

@@ -2,13 +2,16 @@
 
 use crate::core::advice::{Advice, Note};
 use crate::core::autostart::diary::{Diary, DiaryEntry, DomuDiary, LookResult};
+use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::DomuState;
 use crate::core::message::{Message, ToMessage};
-use crate::core::names::{DomuName, join};
+use crate::core::names::DomuName;
+use crate::core::names::join;
 use crate::core::similar::did_you_mean;
 use crate::core::snapshot::DiskSeen;
-use crate::core::start::{Decision, Evidence};
+use crate::core::start::Decision;
+use crate::core::start::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::start::{PeerAnswers, StartCause};
 use crate::core::status_file::Moment;
 use crate::core::storage::is_shared_only;
@@ -101,6 +104,7 @@ fn remark(context: Context<'_>, about: &str, note: &Note) {
 /// A domU that nobody checks any more, and that was migrated, shut down or started since its last
 /// check.
 struct Change {
+    domu: DomuName,
     decision: Decision,
     /// As in `xen-migrate status`.
     state: DomuState,
@@ -151,6 +155,7 @@ fn changes(
     let mut changes = BTreeMap::new();
     for ((file, decision), domu) in decisions.into_iter().zip(status.domus()) {
         let change = Change {
+            domu: domu.name.clone(),
             decision,
             state: domu.state(),
             runs_here: domu.here().running().is_some(),
@@ -173,12 +178,11 @@ fn still_holds(last: &DiaryEntry, now: &Decision) -> bool {
 
 impl Change {
     /// The column STATE, and the evidence to show.
-    fn in_words(&self, name: &str) -> (TableCell, Evidence) {
+    fn in_words(&self) -> (TableCell, Note) {
         match (&self.decision, &self.state) {
             (Decision::Claim(_), state) => {
-                let command = format!("xen-drbd-auto start {name}");
-                let start = Advice::If(msg!("{} should run", name), command);
-                (state.cell(), Evidence::new(Message::default(), [start]))
+                let start = how_to_start(DownDomu::here(&self.domu, WhyDown::MaybeMeant));
+                (state.cell(), Note::new(Message::default(), [start]))
             }
             (Decision::Wait(why), DomuState::Unknown) => {
                 (Color::Yellow.cell(msg!("not here")), why.clone())
@@ -193,9 +197,9 @@ impl Change {
 }
 
 /// The column STATE, and the evidence to show.
-fn in_words(result: &LookResult) -> (TableCell, Evidence) {
+fn in_words(result: &LookResult) -> (TableCell, Note) {
     let evidence = if result.runs_here() {
-        Evidence::default()
+        Note::default()
     } else {
         result.evidence()
     };
@@ -291,14 +295,14 @@ impl StatusInput {
             };
             let name = domu.name(file);
             let ((state, evidence), since) = match self.changed.get(file) {
-                Some(change) => (change.in_words(name), "-".to_string()),
+                Some(change) => (change.in_words(), "-".to_string()),
                 None => (in_words(&last.outcome), context.console.time(began(last))),
             };
             rows.push(vec![
                 TableCell::plain(name),
                 state,
                 TableCell::plain(since),
-                first_line(context, &evidence.reason),
+                first_line(context, &evidence.what),
             ]);
             advice.extend(evidence.advice);
         }
@@ -313,7 +317,7 @@ impl StatusInput {
     fn daemon_state(&self, context: Context<'_>) -> (i32, Message, Option<String>) {
         let diary = &self.diary;
         let time = |at: Option<Moment>| at.map_or("-".to_string(), |at| context.console.time(at));
-        let start = Some("xen-drbd-auto start".to_string());
+        let start = Some(OwnCommand::Autostart("start").to_string());
         let is_known = |who: &&Holder| who.state != HolderState::Unknown;
         let late = i32::from(self.late.is_some());
         let (code, text, fix) = match (self.daemon.as_ref().filter(is_known), &self.round) {
@@ -324,7 +328,7 @@ impl StatusInput {
                     (late, text, Some(format!("kill -CONT {pid}")))
                 } else if self.late.is_some() {
                     let text = msg!("daemon: not responding since {}", time(self.late));
-                    (1, text, Some("xen-drbd-auto restart".to_string()))
+                    (1, text, Some(OwnCommand::Autostart("restart").to_string()))
                 } else if diary.next_look.is_none() {
                     let text = msg!(
                         "daemon: waiting for {} (pid {}), checking now",
@@ -418,18 +422,21 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
         let files = system.list(Path::new(FOLDER)).unwrap_or_default();
         if diary.version > 0 && files.iter().any(|file| *file == format!("{domu}.cfg")) {
             let text = msg!("{} has not been looked at since boot", domu);
-            let start = Advice::Fix("xen-drbd-auto start".to_string());
+            let start = OwnCommand::Autostart("start").fix();
             return Err(Failure::new(Exit::Usage, text).advise(start));
         }
         if let Some(note) = fleet::redirection(context, domu) {
             return Err(Failure::of_note(Exit::Usage, note));
         }
         let text = match diary.version {
-            0 => msg!("not run since boot\n  Fix: xen-drbd-auto start"),
+            0 => msg!(
+                "not run since boot\n  Fix: {}",
+                OwnCommand::Autostart("start")
+            ),
             _ => msg!("no config for {} in {}", domu, FOLDER),
         };
         let names: Vec<&str> = domus.iter().map(|(file, it)| it.name(file)).collect();
-        let find = Advice::See(format!("xen-migrate where {domu}"));
+        let find = OwnCommand::Where(domu).see();
         let advice = did_you_mean(domu.as_str(), &names).unwrap_or(find);
         return Err(Failure::new(Exit::Usage, text).advise(advice));
     };
@@ -443,7 +450,7 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
     let input = StatusInput::look(system);
     let changed = changes(context, &input, |other| other == file).unwrap_or_default();
     let now = match changed.get(file) {
-        Some(change) => Some(change.in_words(known.name(file))),
+        Some(change) => Some(change.in_words()),
         None => known.entries.last().map(|last| in_words(&last.outcome)),
     };
     for advice in now.into_iter().flat_map(|(_, evidence)| evidence.advice) {
@@ -464,7 +471,7 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
 /// The further lines of a config error show the place in the file, so they are not shortened.
 fn line(context: Context<'_>, entry: &DiaryEntry) -> String {
     let language = context.console.language();
-    let evidence = language.stored(&entry.outcome.evidence().reason);
+    let evidence = language.stored(&entry.outcome.evidence().what);
     let (first, rest) = evidence.split_at(evidence.find('\n').unwrap_or(evidence.len()));
     let times = match entry.times {
         1 => String::new(),

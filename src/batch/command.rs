@@ -9,8 +9,8 @@ use crate::batch::result::BatchEnd;
 use crate::batch::run::{Run, failed_look, patiently};
 use crate::batch::setbacks::Setbacks;
 use crate::batch::{lock, remaining};
-use crate::core::advice::Advice;
 use crate::core::batch::{Left, Plan};
+use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::migration::precheck::{Check, Objection};
 use crate::core::names::DomuName;
@@ -144,7 +144,7 @@ impl Run<'_> {
         let apart = &mut candidates.apart;
         let requests = &mut candidates.requests;
         for wanted in requests.extract_if(.., |it| self.given_up.contains(&it.domu)) {
-            let see = Advice::See(format!("xen-migrate history {}", wanted.domu));
+            let see = OwnCommand::History(&wanted.domu).see();
             let why = Objection::new(Check::Domu, msg!("failed, and not tried again"), see);
             apart.push(left(&wanted.domu, &self.here.host, why));
         }
@@ -229,9 +229,9 @@ impl Run<'_> {
         }
         let written = self.evacuated.end(context.system, file);
         let (why, command) = if status_file::is_only_in_memory(context.system) {
-            (msg!("cannot write {}", STATE_FILE), "xen-migrate rebalance")
+            (msg!("cannot write {}", STATE_FILE), OwnCommand::Rebalance)
         } else if let Err(failure) = written {
-            (failure.text, "xen-migrate reverse ALL")
+            (failure.text, OwnCommand::ReverseAll)
         } else {
             return;
         };

@@ -5,8 +5,8 @@ use crate::batch::progress::BatchProgress;
 use crate::batch::remaining::Here;
 use crate::batch::request::BatchRequest;
 use crate::batch::run::Run;
-use crate::core::advice::Advice;
 use crate::core::batch::{Left, Plan, emptied_target_warning};
+use crate::core::command::OwnCommand;
 use crate::core::event::{Apart, Event, PlannedMove, Stays};
 use crate::core::exit::{Exit, Failure};
 use crate::core::message::Message;
@@ -162,7 +162,7 @@ impl Run<'_> {
                 || !result.not_begun.is_empty()
                 || !progress.failed.is_empty();
             if !is_explained {
-                let see = Advice::See("xen-migrate check".to_string());
+                let see = OwnCommand::Check.see();
                 context.err(msg!("  {}", see));
             }
         }

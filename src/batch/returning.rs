@@ -5,6 +5,7 @@ use crate::batch::run::Run;
 use crate::batch::targets;
 use crate::core::advice::Advice;
 use crate::core::batch::{PlacementRequest, Target};
+use crate::core::command::OwnCommand;
 use crate::core::fleet::{DomuOnHost, Leads, Trail};
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Check, Objection};
@@ -210,7 +211,7 @@ impl Run<'_> {
         let all = msg!("they should run at home");
         let advice = match &elsewhere[..] {
             [only] => reverse(only),
-            _ => Advice::If(all, "xen-migrate rebalance".to_string()),
+            _ => Advice::If(all, OwnCommand::Rebalance.to_string()),
         };
         for domu in elsewhere {
             let seen = msg!("running elsewhere, but not migrated from here");
@@ -263,11 +264,11 @@ fn not_seen(domu: &DomuName) -> Objection {
 }
 
 fn where_is(domu: &DomuName) -> Advice {
-    Advice::See(format!("xen-migrate where {domu}"))
+    OwnCommand::Where(domu).see()
 }
 
 /// A person decides: this host need not be the only home of the domU.
 fn reverse(domu: &DomuName) -> Advice {
-    let command = format!("xen-migrate reverse {domu}");
+    let command = OwnCommand::Reverse(domu).to_string();
     Advice::If(msg!("it should run here"), command)
 }

@@ -1,7 +1,7 @@
 //! What all parts of one `migrate` or `reverse` for several domUs work on.
 
 use crate::batch::request::BatchRequest;
-use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::exit::{Failure, failed};
 use crate::core::names::{DomuName, HostName};
 use crate::host::context::Context;
@@ -81,7 +81,7 @@ pub(super) fn patiently<T, E>(
 /// Why a look has failed after migrations were begun.
 pub(super) fn failed_look(error: LookError) -> Failure {
     let why = error.after_a_change();
-    let advice = Advice::See("xen-migrate status".to_string());
+    let advice = OwnCommand::Status.see();
     failed(msg!(
         "{}\nSome domUs may have been migrated.\n  {}",
         why,

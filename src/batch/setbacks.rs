@@ -1,6 +1,6 @@
 //! What `--wait` remembers from one attempt to the next.
 
-use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::Location;
 use crate::core::names::{DomuName, join};
@@ -68,7 +68,7 @@ impl Setbacks {
         };
         let domus = join(self.bad_ends.keys(), ", ");
         let text = msg!("Not in order since an earlier attempt: {}", domus);
-        let see = Advice::See("xen-migrate status --fleet".to_string());
+        let see = OwnCommand::StatusOfFleet.see();
         Err(Failure::new(*exit, text).advise(see))
     }
 

@@ -1,7 +1,7 @@
 //! What the answers of the other hosts mean for a plan of migrations.
 
-use crate::core::advice::Advice;
 use crate::core::batch::{Choice, Target, obstacle};
+use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadHost;
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::names::{DomuName, HostName, has_host};
@@ -23,7 +23,7 @@ pub(super) fn snapshot(
         PeerState::NoKey => precheck::no_key(host),
         PeerState::Failed(error) | PeerState::Silent(error) => error.objection(),
         _ => {
-            let ping = Advice::See(format!("xen-migrate ping {host}"));
+            let ping = OwnCommand::Ping(host.as_str()).see();
             Objection::unreachable(msg!("{} is unreachable", host), ping)
         }
     })

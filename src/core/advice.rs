@@ -33,18 +33,6 @@ impl Advice {
         OwnCommand::failover(domu).when(msg!("{} is dead", host))
     }
 
-    /// For a domU that was migrated to `host`, and runs nowhere. `xen-drbd-auto start` would not
-    /// correct the state files.
-    pub(crate) fn start_after_stop_on(host: &HostName, domu: &DomuName) -> Advice {
-        let reason = format!("'stopped on {host}'");
-        let command = OwnCommand::Failover {
-            domu,
-            dead: &[],
-            reason: Some(&reason),
-        };
-        command.when(msg!("{} should run", domu))
-    }
-
     /// For a domU whose disk is Secondary below it. Promoting the disk does not attach it again.
     pub(crate) fn restart_with_disks(toolstack: Toolstack, domu: &DomuName) -> Advice {
         let command = format!("{toolstack} destroy {domu}; {}", OwnCommand::Start(domu));
@@ -134,7 +122,7 @@ impl Serialize for Advice {
 }
 
 /// Something that a person should know, and what to do about it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, Eq)]
 pub struct Note {
     pub what: Message,
     pub advice: Vec<Advice>,
@@ -146,6 +134,26 @@ impl Note {
             what,
             advice: advice.into_iter().collect(),
         }
+    }
+}
+
+impl From<Message> for Note {
+    fn from(what: Message) -> Note {
+        Note::new(what, [])
+    }
+}
+
+/// With each advice on an indented line.
+impl ToMessage for Note {
+    fn to_message(&self) -> Message {
+        msg!("{}{}", self.what, lines(&self.advice))
+    }
+}
+
+/// Compares the text, so that a note that was read from the diary equals the original.
+impl PartialEq for Note {
+    fn eq(&self, other: &Note) -> bool {
+        self.to_message() == other.to_message()
     }
 }
 

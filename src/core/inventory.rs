@@ -2,8 +2,8 @@
 //!
 //! It is sent as one answer, so that one ssh connection to each peer is enough for all domUs.
 
-use crate::core::capacity::StartCapacity;
 use crate::core::advice::Advice;
+use crate::core::capacity::StartCapacity;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Release;
 use crate::core::damage::DamagedFile;
@@ -17,9 +17,9 @@ use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::network::Bridges;
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
 use crate::core::standby::list::ReceivedLists;
-use crate::core::start::Evidence;
 use crate::core::status_file::{Moment, StatusRow};
 use crate::core::storage::DiskUser;
+use crate::core::stored_note::SentNote;
 use crate::core::xen::{Domain, Toolstack};
 use crate::core::xendomains::XendomainsSeen;
 use crate::msg;
@@ -123,7 +123,7 @@ pub struct Inventory {
     /// Why the gate would refuse to start a domU here in a `failover ALL`. It is asked about those that
     /// are down while a host with their disks is absent. Releases before 0.4.0 do not send it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub failover_refusals: BTreeMap<DomuName, Evidence>,
+    pub failover_refusals: BTreeMap<DomuName, SentNote>,
     /// The domains here that `status` does not list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<LeftOutDomain>,
@@ -316,7 +316,7 @@ impl HostProblem {
             "{} was started in a login session: a shutdown of the host kills its qemu before it can migrate or shut down",
             domu
         );
-        HostProblem::new(what, Some(OwnCommand::StartStopped(domu).fix()))
+        HostProblem::new(what, Some(OwnCommand::Start(domu).fix()))
     }
 
     /// The advice, as it is typed on the host that has the problem.

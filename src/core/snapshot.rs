@@ -520,21 +520,6 @@ impl DomuSnapshot {
         Message::join(copies.map(Domain::in_words), ", ")
     }
 
-    /// How to start a domU that is stopped and whose disks are Primary on no host.
-    pub(crate) fn start_advice(&self) -> Advice {
-        match self.config.found() {
-            Some(_) if self.is_kept_off() => {
-                let command = format!("xen-migrate start {}", self.domu);
-                Advice::If(msg!("{} should run", self.domu), command).on(&self.host)
-            }
-            Some(_) => {
-                let command = format!("xen-drbd-auto start {}", self.domu);
-                Advice::Fix(command).on(&self.host)
-            }
-            None => Advice::Do(msg!("Start {} from its config file.", self.domu)),
-        }
-    }
-
     /// The command that creates the domU. It promotes `phy:` disks first that nothing else
     /// promotes: `xl create` succeeds without that, but the domU has no disk.
     pub(crate) fn create_command(&self) -> String {

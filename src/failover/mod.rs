@@ -20,6 +20,7 @@ use crate::cli::common::Verbosity;
 use crate::cli::migrate::DomuWord;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::command::REASON_PLACEHOLDER;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::message::Message;
@@ -93,7 +94,7 @@ fn warn_of_maintenance(context: Context<'_>) {
             "Warning: no domU starts at boot while this host is {}.",
             mark
         );
-        let end = "xen-migrate maintenance --end".to_string();
+        let end = OwnCommand::EndMaintenance.to_string();
         let advice = Advice::If(msg!("it is over"), end);
         context.console.advise(To::Warning, &text, &[advice], 2);
     }

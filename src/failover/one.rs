@@ -321,9 +321,9 @@ fn tell_already_running(context: Context<'_>, here: &DomuSnapshot) {
 
 fn recover_later(row: &StatusRow) -> Message {
     msg!(
-        "When {} is back: xen-migrate recover {}",
+        "When {} is back: {}",
         row.host,
-        row.domu
+        OwnCommand::Recover(&row.domu)
     )
 }
 
@@ -413,7 +413,11 @@ fn record_as_guest(
         return Ok(None);
     }
     let dead = join(&plan.dead, ", ");
-    Ok(Some(msg!("When {} is back: xen-migrate rebalance", dead)))
+    Ok(Some(msg!(
+        "When {} is back: {}",
+        dead,
+        OwnCommand::Rebalance
+    )))
 }
 
 /// Removes the entry of the domU on every host that answers and still has it as a guest from here.

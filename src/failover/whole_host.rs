@@ -645,7 +645,7 @@ fn start(
         let text = msg!("{} of {} domUs of {} were started.", started, all, dead);
         console.tell(To::Out, &text);
         if started > 0 {
-            let later = msg!("When {} is back: xen-migrate rebalance", dead);
+            let later = msg!("When {} is back: {}", dead, OwnCommand::Rebalance);
             console.tell(To::Err, &later);
         }
     }

@@ -2,6 +2,7 @@
 
 use super::local;
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadHost;
 use crate::core::fleet::{
     Fleet, HostAnswer, NoAnswer, NoAnswerKind, find_mistyped, hosts_to_follow,
@@ -289,7 +290,7 @@ fn no_key(host: &HostName) -> HostAnswer {
         answer: Err(NoAnswer {
             kind: NoAnswerKind::NoKey,
             said: "no migration key here".to_string(),
-            advice: Some(Advice::Fix(format!("xen-migrate setup {host}"))),
+            advice: Some(OwnCommand::Setup(host.as_str()).fix()),
         }),
     }
 }

@@ -3,6 +3,7 @@
 use crate::core::inventory::{Inventory, Scope};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::start::{Decision, PeerAnswers, StartCause};
+use crate::core::stored_note::SentNote;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState, LookError};
 use crate::host::observe::inventory;
@@ -74,7 +75,7 @@ pub(crate) fn add_failover_refusals(
         let decision = wanted.decision(system, host_state, &diary, &PeerAnswers::default());
         if !matches!(decision, Decision::Claim(_)) {
             let refusals = &mut inventory.failover_refusals;
-            refusals.insert(config.domu.clone(), decision.evidence());
+            refusals.insert(config.domu.clone(), SentNote::of(&decision.evidence()));
         }
     }
 }

@@ -1,6 +1,7 @@
 //! `block-drbd add`: finds out why Xen wants the disk, and attaches it if that is safe.
 
 use crate::core::advice::{self, Advice};
+use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadPeer;
 use crate::core::domu_config::disks::script_target;
 use crate::core::fleet::DiskOnHost;
@@ -62,7 +63,7 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
         peers.probe(system, &hosts, &[]);
         if let Some(host) = hosts.iter().find(|host| peers.has_responded(host)) {
             let mut what = msg!("{} was called dead, and responds", host);
-            let see = Advice::See("xen-migrate status --fleet".to_string());
+            let see = OwnCommand::StatusOfFleet.see();
             what += advice::lines(&[see]);
             return Err(what);
         }

@@ -31,7 +31,7 @@ pub(super) fn warn_of_untold(
 ) {
     let again = match verb {
         MarkOf::Stop => OwnCommand::Stop(&domu.name),
-        MarkOf::Start => OwnCommand::StartStopped(&domu.name),
+        MarkOf::Start => OwnCommand::Start(&domu.name),
     };
     let later = |host: &HostName| again.when(msg!("{} is reachable again", host));
     let mut warnings = Vec::new();

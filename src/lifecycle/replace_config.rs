@@ -1,6 +1,7 @@
 //! `xen-migrate check DOMU --replace-config`: replaces the operator's config on this host by the one
 //! that the domU's home has sent. Nothing else ever writes such a file.
 
+use crate::core::command::OwnCommand;
 use crate::core::domu_config::settings::differences_in_words;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::history::Operation;
@@ -50,8 +51,8 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
             here.host
         ));
         context.warn(msg!(
-            "To send one, run on its home: xen-migrate check {} --sync",
-            domu
+            "To send one, run on its home: {}",
+            OwnCommand::SyncDomu(&domu)
         ));
         return Ok(Exit::Done);
     };

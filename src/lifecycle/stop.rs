@@ -78,9 +78,9 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
     } else {
         recording.end(Exit::Done);
         context.out(msg!(
-            "{} is stopped, and stays off until: xen-migrate start {}",
+            "{} is stopped, and stays off until: {}",
             name,
-            name
+            OwnCommand::Start(&name)
         ));
         let mut disks = locked.here.disks.iter();
         if remote.is_none() && disks.any(|disk| disk.is_local() && disk.stack.is_some()) {
@@ -209,7 +209,7 @@ fn not_stopped(domu: &Domu<'_>, runner: &DomuOnHost<'_>, why: Message) -> Failur
     let destroy = Advice::If(msg!("it hangs"), destroy).on(runner.host);
     failed(text)
         .advise(destroy.read_on(domu.here().host))
-        .advise(OwnCommand::StartStopped(name).when(msg!("it should run")))
+        .advise(OwnCommand::Start(name).when(msg!("it should run")))
 }
 
 /// Saves that a domU that was away is at home from now on. What fails here is made up for by `start`.

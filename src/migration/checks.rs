@@ -172,7 +172,7 @@ fn warnings(
         if is_asked {
             return vec![];
         }
-        let setup = Advice::Fix(format!("xen-migrate setup {to}"));
+        let setup = OwnCommand::Setup(to.as_str()).fix();
         return vec![msg!(
             "Warning: no migration key; {} was not checked.\n  {}",
             to,
@@ -184,7 +184,7 @@ fn warnings(
         .map(|what| msg!("Warning: {}", what))
         .collect();
     if !is_asked && precheck::has_no_way_back(here, there) {
-        let setup = Advice::Fix(format!("xen-migrate setup {us}")).on(to);
+        let setup = OwnCommand::Setup(us.as_str()).fix().on(to);
         warnings.push(msg!(
             "Warning: {} has no migration key, so {} cannot come back.\n  {}",
             to,

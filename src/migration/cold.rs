@@ -7,6 +7,7 @@
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::Domu;
@@ -347,7 +348,7 @@ fn stayed(domu: &DomuName, host: &HostName, cause: Option<&ColdFailure>) -> Mess
         Some(ColdFailure::Shutdown(_)) => {
             let start = Advice::If(
                 msg!("it shuts down later"),
-                format!("xen-migrate start {domu}"),
+                OwnCommand::Start(domu).to_string(),
             );
             msg!("{}\n  {}", text, start)
         }

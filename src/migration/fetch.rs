@@ -2,6 +2,7 @@
 
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::contact::Sending;
 use crate::core::event::Event;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
@@ -156,7 +157,7 @@ pub(super) fn live(
         ),
     };
     Err(Failure::new(exit, text).advise(if untouched {
-        Advice::See(format!("xen-migrate reverse {domu} --dry-run"))
+        Advice::See(format!("{} --dry-run", OwnCommand::Reverse(domu)))
     } else {
         Advice::recover(domu)
     }))

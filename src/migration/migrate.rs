@@ -3,6 +3,7 @@
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::advice::{Advice, Note};
 use crate::core::batch::{Left, emptied_target_warning};
+use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::file_error::Fault;
 use crate::core::fleet::{DiskOnHost, DomuOnHost, twice_warning};
@@ -82,9 +83,8 @@ pub(crate) fn run(
         let refused = matches!(failure.exit, Exit::Refused | Exit::Unreachable);
         match others.next() {
             Some(next) if refused => failure.advise(Advice::Do(msg!(
-                "Another host in its entry: xen-migrate migrate {} {}",
-                domu,
-                next
+                "Another host in its entry: {}",
+                OwnCommand::Migrate { domu, to: next }
             ))),
             _ => failure,
         }
@@ -189,9 +189,10 @@ pub(crate) fn tell_faults(context: Context<'_>, table: &Table, domu: &DomuName) 
 pub(crate) fn tell_others(context: Context<'_>, count: usize) {
     if count > 0 {
         let text = msg!(
-            "Warning: {} has errors in other entries ({}); see xen-migrate check",
+            "Warning: {} has errors in other entries ({}); see {}",
             migrate_tab::PATH,
-            count
+            count,
+            OwnCommand::Check
         );
         context.warn(text.clone());
     }
@@ -220,7 +221,7 @@ fn not_in_table(context: Context<'_>, host_state: &inspect::HostState, domu: &Do
     let row = host_state.status_file.row(domu);
     if let Some(row) = row.filter(|r| r.state == MigrationState::Visiting) {
         let home = row.home.as_ref().unwrap_or(&row.host);
-        let advice = Advice::Fix(format!("xen-migrate reverse {domu}")).on(home);
+        let advice = OwnCommand::Reverse(domu).fix().on(home);
         return usage(msg!("{} is visiting; its home is {}.", domu, home)).advise(advice);
     }
     // While the domU is on its way home, no second one may be started from a new entry.
@@ -259,7 +260,7 @@ pub(crate) fn no_entry(
         .advise(add_entry(system, host_state, domu))
         .advise(Advice::If(
             msg!("its home is another host"),
-            "xen-migrate rebalance".to_string(),
+            OwnCommand::Rebalance.to_string(),
         ))
 }
 
@@ -270,7 +271,7 @@ pub(crate) fn add_entry(
     domu: &DomuName,
 ) -> Advice {
     if host_state.has_domain(domu) {
-        let init = "xen-migrate init --write".to_string();
+        let init = OwnCommand::Init.to_string();
         return Advice::If(msg!("its home is here"), init);
     }
     Advice::Do(match fleet::elsewhere(system, host_state, domu) {

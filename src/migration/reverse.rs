@@ -142,11 +142,8 @@ pub(crate) fn refuse_while_closed(context: Context<'_>, how: &MigrateFlags) -> R
         return Ok(());
     };
     let (condition, command) = match maintenance::mark(context.system) {
-        Some(_) => (msg!("it is over"), "xen-migrate maintenance --end"),
-        None => (
-            msg!("this host stays up"),
-            "xen-migrate reverse ALL --evacuated",
-        ),
+        Some(_) => (msg!("it is over"), OwnCommand::EndMaintenance),
+        None => (msg!("this host stays up"), OwnCommand::ReverseEvacuated),
     };
     let advice = Advice::If(condition, command.to_string());
     Err(Failure::new(Exit::Refused, msg!("No changes made: {}", why)).advise(advice))
@@ -300,10 +297,8 @@ fn options(
     }
     // An older version does not compare CPUs.
     if let Some(check) = ignored.iter().find(|check| **check != Check::Cpu) {
-        let command = format!(
-            "xen-migrate migrate {domu} {} --ignore {check}",
-            host_state.host
-        );
+        let to = &host_state.host;
+        let command = format!("{} --ignore {check}", OwnCommand::Migrate { domu, to });
         context.warn(msg!(
             "Warning: the xen-migrate of {} is too old for reverse --ignore.\n  {}",
             there.host,
@@ -341,7 +336,7 @@ fn hosts_to_ask(
     }
     if here.contact().is_keyless() {
         let text = msg!("There is no migration key for {}.", first);
-        let setup = Advice::Fix(format!("xen-migrate setup {first}")).on(us);
+        let setup = OwnCommand::Setup(first.as_str()).fix().on(us);
         let setup = setup.read_on(context.asked_by.unwrap_or(us));
         return Err(Failure::new(Exit::Unreachable, text).advise(setup));
     }
@@ -369,8 +364,9 @@ pub(crate) fn at_home(context: Context<'_>, here: &DomuSnapshot) -> Result<Optio
     if let Some(row) = is(MigrationState::Visiting) {
         let home = row.home.as_ref().unwrap_or(&row.host);
         let text = msg!("{} is visiting; its home is {}.", domu, home);
-        return Err(Failure::new(Exit::Refused, text)
-            .advise(Advice::Fix(format!("xen-migrate reverse {domu}")).on(home)));
+        return Err(
+            Failure::new(Exit::Refused, text).advise(OwnCommand::Reverse(domu).fix().on(home))
+        );
     }
     context.out(msg!("{} is already running on {}.", domu, here.host));
     if let Some(note) = twice_warning(here) {
@@ -409,16 +405,18 @@ pub(crate) fn not_running(here: &DomuSnapshot, there: &DomuSnapshot) -> Failure 
                 "DRBD is Primary on {}: add that host to its entry.",
                 link.called()
             )),
-            None => Advice::See(format!("xen-migrate where {domu}")),
+            None => OwnCommand::Where(domu).see(),
         });
     }
     let text = msg!("{} is stopped on {} and {}.", domu, us, host);
     Failure::new(Exit::Undecided, text).advise(match here.went_on_to() {
-        // `xen-drbd-auto start` would not correct the state file.
-        Some(_) if here.is_at_home() => OwnCommand::StartStopped(domu).fix(),
-        Some(_) => Advice::Fix(format!(
-            "xen-migrate failover {domu} --reason 'stopped on both hosts'"
-        )),
-        None => here.start_advice().read_on(us),
+        Some(_) if here.is_at_home() => OwnCommand::Start(domu).fix(),
+        Some(_) => OwnCommand::Failover {
+            domu,
+            dead: &[],
+            reason: Some("'stopped on both hosts'"),
+        }
+        .fix(),
+        None => here.how_to_start().read_on(us),
     })
 }

@@ -2,6 +2,7 @@
 
 use crate::cli::migrate::Migrate;
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::migrate_options::Checked;
 use crate::core::migrate_tab;
 use crate::core::migration::precheck::{Check, Objection};
@@ -63,7 +64,7 @@ fn no_entry(context: Context<'_>, here: &HostState, domu: &DomuName) -> Objectio
     let (seen, advice) = match here.table.faulty_line(domu) {
         Some(line) => (
             msg!("the entry of {} has an error ({}:{})", domu, path, line),
-            Advice::See("xen-migrate check".to_string()),
+            OwnCommand::Check.see(),
         ),
         None => (
             msg!("{} has no entry in {}", domu, path),

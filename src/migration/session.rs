@@ -4,6 +4,7 @@
 use crate::core::action::{Action, Side, Step};
 use crate::core::advice::Advice;
 use crate::core::advice::Note;
+use crate::core::command::OwnCommand;
 use crate::core::exit::{Exit, Failure, failed};
 use crate::core::fleet::{Domu, Problem};
 use crate::core::message::Message;
@@ -557,7 +558,7 @@ impl<'a> Session<'a> {
                 to,
                 domu
             ));
-            advise(&Advice::Fix(format!("xen-migrate migrate {domu} {us}")).on(to));
+            advise(&OwnCommand::Migrate { domu, to: us }.fix().on(to));
         }
         if let Some(why) = failed {
             exit = exit.max(Exit::Failed);
@@ -681,7 +682,7 @@ pub(crate) fn locked(domu: &DomuName, holder: &Holder) -> Failure {
     if holder.state != HolderState::Gone {
         return failure.advise(Advice::Do(msg!("Try again later.")));
     }
-    let recover = format!("xen-migrate recover {domu}");
+    let recover = OwnCommand::Recover(domu).to_string();
     let lock = domu_lock::lock_name(domu);
     let fuser = format!("fuser -v /run/xen-migrate/{lock}.lock");
     let wait = msg!("Wait until it has finished, then: {}", recover);

@@ -18,6 +18,7 @@ pub(crate) mod ssh;
 use crate::core::absence::PeerAbsence;
 use crate::core::action::Action;
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::contact::{Ability, Release};
 use crate::core::exit::{Exit, Failure};
 use crate::core::fencing::{DataState, data_state};
@@ -160,7 +161,7 @@ impl PeerError {
 
     /// As a reason not to migrate to this host.
     pub(crate) fn objection(&self) -> Objection {
-        let ping = Advice::See(format!("xen-migrate ping {}", self.host));
+        let ping = OwnCommand::Ping(self.host.as_str()).see();
         Objection::unreachable(self.message(), self.advice.clone().unwrap_or(ping))
     }
 
@@ -643,9 +644,9 @@ impl<'a> RemoteHost<'a> {
         let said = format!("{} {}", output.stdout.trim(), output.stderr.trim());
         let said = format!("{} ({})", shortened(said.trim(), 160), output.ended);
         let install = msg!(
-            "Install xen-drbd on {}, then run: xen-migrate setup {}",
+            "Install xen-drbd on {}, then run: {}",
             self.host,
-            self.host
+            OwnCommand::Setup(self.host.as_str())
         );
         PeerError {
             advice: Some(Advice::Do(install)),

@@ -4,6 +4,7 @@
 //! forwarding, host keys are checked, and a dead connection is noticed within 15 seconds.
 
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::login::USUAL_PORT;
 use crate::core::names::HostName;
 use crate::core::protocol::without_place;
@@ -351,7 +352,7 @@ impl Trouble {
             format!("ssh root@{peer}")
         };
         match self {
-            Trouble::NotAuthorised => Advice::Fix(format!("xen-migrate setup {peer}")),
+            Trouble::NotAuthorised => OwnCommand::Setup(peer.as_str()).fix(),
             Trouble::HostKey => Advice::Do(msg!(
                 "Log in once, and compare the fingerprint before you say yes: {}",
                 by_hand

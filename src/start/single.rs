@@ -1,9 +1,9 @@
 //! Starts one domU by its name, with the same checks as at boot. If they fail, no
 //! daemon waits for it.
 
-use crate::core::advice::Advice;
 use crate::core::asked::Asked;
 use crate::core::autostart::diary::{Diary, LookResult, REBOOTS_WITHIN};
+use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadHost;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::{Domu, DrbdLink};
@@ -108,7 +108,7 @@ pub(crate) fn find_config(
         if !host_state.knows(system, domu) {
             return Err(fleet::not_found(context, host_state, domu));
         }
-        let find = Advice::See(format!("xen-migrate where {domu}"));
+        let find = OwnCommand::Where(domu).see();
         let why = msg!("no config for it on this host");
         return Err(not_started(domu, Exit::Usage, why).advise(find));
     };

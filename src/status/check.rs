@@ -7,14 +7,15 @@
 use crate::cli::status::CheckArgs;
 use crate::core::advice::Advice;
 use crate::core::batch::deadline;
+use crate::core::diagnostic::Subject;
 use crate::core::drbd::{Replica, Role};
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{Dependent, DrbdLink, HostAnswer, Rehearsal, links};
-use crate::core::health::{self, Finding, HostFacts, Key, KeyState, Level, Wanted};
+use crate::core::health::{self, CheckedDomu, Finding, HostFacts, Key, KeyState, Level};
 use crate::core::inventory::{Inventory, Scope};
 use crate::core::message::Message;
 use crate::core::migrate_options;
-use crate::core::names::{DomuName, HostName, ResourceName, add_host};
+use crate::core::names::{DomuName, HostName, ResourceName, add_host, join};
 use crate::core::protocol::scope_word;
 use crate::core::settings::SettingsFile;
 use crate::core::snapshot::DomuSnapshot;
@@ -47,7 +48,30 @@ const MOST_WORDS: usize = 3500;
 struct CheckJson<'a> {
     version: u32,
     host: &'a HostName,
-    findings: &'a [Finding],
+    findings: Vec<FindingJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct FindingJson<'a> {
+    level: Level,
+    about: String,
+    check: &'static str,
+    what: &'a Message,
+    advice: Option<&'a Advice>,
+    unreachable: bool,
+}
+
+impl<'a> FindingJson<'a> {
+    fn of(finding: &'a Finding) -> FindingJson<'a> {
+        FindingJson {
+            level: finding.level(),
+            about: finding.subject().to_string(),
+            check: finding.check,
+            what: finding.what(),
+            advice: finding.advice(),
+            unreachable: finding.unreachable,
+        }
+    }
 }
 
 /// This host, the findings, and the number of domUs that were checked.
@@ -58,7 +82,7 @@ pub(super) fn look(
     let host_state = session::host_state(context)?.for_many(context.system);
     let named = names(context, &host_state, &args.domus)?;
     let domus = named.into_iter().map(|domu| wanted(&host_state, domu));
-    let mut domus: Vec<Wanted> = domus.collect();
+    let mut domus: Vec<CheckedDomu> = domus.collect();
     if let Some(peer) = &args.peer {
         domus.retain(|domu| concerns(&host_state, domu, peer));
     }
@@ -144,7 +168,7 @@ fn stray_replicas(
     let status = LocalStatus::of(context, host_state, &[])?;
     let mut found = Vec::new();
     for split in status.stray_replicas(context.system) {
-        found.push(Finding::of_stray("DRBD", split.what));
+        found.push(Finding::of_stray(Subject::Drbd, split.what));
     }
     for domu in status.domus() {
         let is_apart = domu.here().links().any(DrbdLink::is_standalone);
@@ -202,14 +226,14 @@ pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
         let report = CheckJson {
             version: 1,
             host: &host,
-            findings: &found,
+            findings: found.iter().map(FindingJson::of).collect(),
         };
         json::print(context, &report)?;
     } else {
         tell(context, &host, &found, checked, args.verbose);
     }
-    let has_warnings = found.iter().any(|f| f.level == Level::Warning);
-    Ok(if health::is_stopped(&found) {
+    let has_warnings = found.iter().any(|f| f.level() == Level::Warning);
+    Ok(if health::has_faults(&found) {
         Exit::Refused
     } else if health::is_blind(&found) {
         Exit::Unreachable
@@ -221,7 +245,7 @@ pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
 }
 
 /// Whether a domU may migrate to this host, went there, or came from there.
-fn concerns(host_state: &HostState, domu: &Wanted, host: &HostName) -> bool {
+fn concerns(host_state: &HostState, domu: &CheckedDomu, host: &HostName) -> bool {
     let mut hosts = domu.partners.iter().chain(at(host_state, &domu.domu));
     hosts.any(|h| h.same_host(host))
 }
@@ -282,7 +306,7 @@ fn for_each_migration(
     }
 }
 
-fn send_lists(context: Context<'_>, args: &CheckArgs, domus: &[Wanted]) {
+fn send_lists(context: Context<'_>, args: &CheckArgs, domus: &[CheckedDomu]) {
     let cause = SyncCause::Operator {
         domus: domus.iter().map(|wanted| wanted.domu.clone()).collect(),
         peer: args.peer.clone(),
@@ -340,7 +364,7 @@ fn at<'a>(host_state: &'a HostState, domu: &DomuName) -> Option<&'a HostName> {
 }
 
 /// The home of a domU that is visiting this host comes first among its partners.
-fn wanted(host_state: &HostState, domu: DomuName) -> Wanted {
+fn wanted(host_state: &HostState, domu: DomuName) -> CheckedDomu {
     let entry = host_state.table.entry(&domu);
     let options = entry.and_then(|e| migrate_options::check(host_state.toolstack, &e.options).ok());
     let mut partners: Vec<HostName> = entry.map(|e| e.hosts.clone()).unwrap_or_default();
@@ -352,7 +376,7 @@ fn wanted(host_state: &HostState, domu: DomuName) -> Wanted {
     }
     partners.retain(|host| !host.same_host(&host_state.host));
     let faulty = host_state.table.faulty_line(&domu);
-    Wanted {
+    CheckedDomu {
         domu,
         partners,
         own_transport: options.is_some_and(|o| o.own_transport),
@@ -366,7 +390,7 @@ fn ask_peers(
     context: Context<'_>,
     host_state: &HostState,
     here: &Inventory,
-    domus: &[Wanted],
+    domus: &[CheckedDomu],
     args: &CheckArgs,
     everything: bool,
 ) -> Vec<HostAnswer> {
@@ -447,7 +471,7 @@ fn key(context: Context<'_>, us: &HostName) -> Key {
 /// Findings with the same text, about several hosts or domUs.
 struct Group<'a> {
     first: &'a Finding,
-    about: Vec<&'a str>,
+    about: Vec<&'a Subject>,
     advice: Vec<Advice>,
 }
 
@@ -455,47 +479,45 @@ fn tell(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, ve
     let mut groups: Vec<Group<'_>> = Vec::new();
     let mut positions = BTreeMap::new();
     // Nothing is wrong with a domU whose home is another host, and still it is not ready.
-    let is_well = |finding: &Finding| finding.level == Level::Ok && !finding.ready;
+    let is_well = |finding: &Finding| finding.level() == Level::Ok && !finding.ready;
     let tells_why = found.iter().all(is_well);
     let is_shown = |finding: &&Finding| {
         verbose
-            || finding.level != Level::Ok
+            || finding.level() != Level::Ok
             || finding.is_left_out()
             || tells_why && finding.check == "domu"
     };
     for finding in found.iter().filter(is_shown) {
-        let key = (finding.level, finding.what.english());
+        let key = (finding.level(), finding.what().english());
         let position = *positions.entry(key).or_insert(groups.len());
-        let advice = finding.advice.as_ref().map(|advice| advice.read_on(us));
+        let advice = finding.advice().map(|advice| advice.read_on(us));
         match groups.get_mut(position) {
             Some(group) => {
-                group.about.push(&finding.about);
+                group.about.push(finding.subject());
                 group
                     .advice
                     .extend(advice.filter(|a| !group.advice.contains(a)));
             }
             None => groups.push(Group {
                 first: finding,
-                about: vec![&finding.about],
+                about: vec![finding.subject()],
                 advice: advice.into_iter().collect(),
             }),
         }
     }
     for group in &groups {
-        let Finding {
-            what, about, check, ..
-        } = group.first;
-        let level = match group.first.level {
+        let what = group.first.what();
+        let level = match group.first.level() {
             Level::Ok if group.first.is_left_out() => "note     ",
             Level::Ok => "ok       ",
             Level::Warning => "WARNING  ",
             Level::Fault => "ERROR    ",
         };
         // The text of such a finding begins with the name of a file.
-        let what = if about == check {
+        let what = if matches!(group.first.subject(), Subject::File(_)) {
             msg!("{}{}", level, what)
         } else {
-            msg!("{}{}: {}", level, group.about.join(", "), what)
+            msg!("{}{}: {}", level, join(&group.about, ", "), what)
         };
         context
             .console
@@ -504,9 +526,9 @@ fn tell(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, ve
     if !groups.is_empty() {
         context.console.say(To::Out, "");
     }
-    let count = |level| groups.iter().filter(|g| g.first.level == level).count();
+    let count = |level| groups.iter().filter(|g| g.first.level() == level).count();
     let (errors, warnings) = (count(Level::Fault), count(Level::Warning));
-    let ready: BTreeSet<&str> = found.iter().filter_map(Finding::ready_domu).collect();
+    let ready: BTreeSet<_> = found.iter().filter_map(Finding::ready_domu).collect();
     let domus_checked = match domus {
         1 => msg!("1 domU checked"),
         n => msg!("{} domUs checked", n),

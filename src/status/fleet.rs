@@ -6,8 +6,9 @@ use super::rehearsal;
 use super::report::ProblemReport;
 use super::table::{self, StatusLine};
 use crate::cli::status::StatusArgs;
+use crate::core::diagnostic::Severity;
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::fleet::{DiskOnHost, Domu, DomuProblem, Fleet, Location, Severity};
+use crate::core::fleet::{DiskOnHost, Domu, DomuProblem, Fleet, Location};
 use crate::core::names::DomuName;
 use crate::fleet::ask_all;
 use crate::host::context::Context;
@@ -36,7 +37,6 @@ pub(super) fn run(
     let domus = fleet.domus_with(&named);
     let missing = MissingHosts::new(context.system, &fleet, &domus);
     *report = problems(&fleet, &domus, &missing);
-    report.add_domus(&domus);
     let rehearsal = rehearsal::rehearse(context.system, &fleet, &domus);
     rehearsal::add_to_report(report, &rehearsal, &fleet.here.host);
     if args.json {
@@ -91,9 +91,9 @@ pub(super) fn print_strangers(context: Context<'_>, fleet: &Fleet) {
 }
 
 /// The problems of the hosts, and then those of the domUs.
-pub(super) fn problems(
+pub(super) fn problems<'a>(
     fleet: &Fleet,
-    domus: &[Domu<'_>],
+    domus: &'a [Domu<'a>],
     missing: &MissingHosts<'_>,
 ) -> ProblemReport {
     let us = &fleet.here.host;
@@ -107,6 +107,7 @@ pub(super) fn problems(
         of_domus.extend(problems);
     }
     let mut report = ProblemReport::default();
+    report.add_domus(domus);
     for inventory in fleet.inventories() {
         let host = &inventory.host;
         report.add_unseen(host, &inventory.unseen);

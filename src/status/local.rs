@@ -6,6 +6,7 @@ use super::table::{self, StatusLine};
 use crate::cli::status::StatusArgs;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
+use crate::core::diagnostic::Subject;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::file_error;
 use crate::core::fleet::{Domu, is_resyncing};
@@ -72,7 +73,7 @@ pub(super) fn run(
     // Only for `--notify`: they were printed above, with the line in question.
     for fault in &faults {
         let place = format!("{}:{}:{}", migrate_tab::PATH, fault.line, fault.column);
-        report.add(place, Note::new(fault.what.clone(), None));
+        report.add(Subject::Place(place), Note::new(fault.what.clone(), None));
     }
     if let Some(domu) = unknown.first() {
         return Err(not_found(context, host_state, &domu.name));
@@ -102,11 +103,11 @@ fn line<'a>(system: &dyn System, domu: &'a Domu<'a>) -> StatusLine<'a> {
 fn add_unlisted_resources(system: &dyn System, status: &LocalStatus, report: &mut ProblemReport) {
     for split in status.stray_replicas(system) {
         let advice = OwnCommand::RecoverAll.fix();
-        report.add("DRBD", Note::new(split.what, [advice]));
+        report.add(Subject::Drbd, Note::new(split.what, [advice]));
     }
     for (host, resources) in status.unconnected_hosts() {
         let what = msg!("not connected to {}: {}", host, join(resources, ", "));
-        let advice = Advice::Do(msg!("All hosts: {}", "xen-migrate status --fleet"));
-        report.add("DRBD", Note::new(what, [advice]));
+        let advice = Advice::Do(msg!("All hosts: {}", OwnCommand::StatusOfFleet));
+        report.add(Subject::Drbd, Note::new(what, [advice]));
     }
 }

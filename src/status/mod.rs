@@ -15,6 +15,7 @@ pub(crate) mod where_is;
 
 use crate::cli::status::StatusArgs;
 use crate::core::advice::Note;
+use crate::core::diagnostic::Subject;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::names::{BadName, DomuName};
 use crate::host::context::Context;
@@ -28,7 +29,7 @@ pub(crate) fn run(context: Context<'_>, args: &StatusArgs) -> CommandResult {
         let result = look(context, args, &mut report);
         if let Some(program) = &args.notify {
             if let Err(failure) = &result {
-                report.add("xen-migrate", Note::new(failure.text.clone(), None));
+                report.add(Subject::Program, Note::new(failure.text.clone(), None));
             }
             notify::notify(context, program, args, &report, &result);
         }

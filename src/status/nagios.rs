@@ -6,14 +6,14 @@
 use super::report::{DomuSummary, ProblemReport};
 use crate::cli::status::{CheckArgs, StatusArgs};
 use crate::core::advice::{Advice, Note};
+use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::file_error::printable;
-use crate::core::fleet::{DomuState, DrbdHealth, Severity};
+use crate::core::fleet::{DomuState, DrbdHealth};
 use crate::core::health::{Finding, Level};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::join;
 use crate::host::context::Context;
-use crate::msg;
 use crate::system::console::Redirected;
 use crate::system::{To, shortened};
 use std::cmp::Reverse;
@@ -25,15 +25,9 @@ const LONGEST_SUMMARY: usize = 120;
 pub(crate) struct PluginOutput {
     /// The summary if there is no alert.
     all_well: String,
-    alerts: Vec<Alert>,
+    alerts: Vec<Diagnostic>,
     /// The performance data. Its labels do not change.
     counts: Vec<(&'static str, usize)>,
-}
-
-struct Alert {
-    severity: Severity,
-    what: String,
-    advice: Vec<String>,
 }
 
 pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
@@ -58,29 +52,24 @@ pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
     }
 }
 
-fn status_alerts(report: &ProblemReport) -> Vec<Alert> {
+/// The domUs of hosts that do not answer are one alert.
+fn status_alerts(report: &ProblemReport) -> Vec<Diagnostic> {
+    let is_unreachable = |outage: &&Diagnostic| {
+        let domu = outage.subject.domu();
+        domu.and_then(|it| report.state_of(it.as_str())) == Some(&DomuState::Unreachable)
+    };
+    let (lost, stopped): (Vec<_>, Vec<_>) = report.outages.iter().partition(is_unreachable);
     let mut alerts = Vec::new();
-    let (lost, stopped): (Vec<&DomuSummary>, _) = report
-        .down_without_entry()
-        .partition(|domu| domu.state == DomuState::Unreachable);
-    if !lost.is_empty() {
-        let names = join(lost.iter().map(|domu| &domu.name), ", ");
-        let what = format!("{names}: {}", lost[0].how_down());
-        alerts.push(Alert::new(Severity::Critical, what, &[]));
+    if let Some(first) = lost.first() {
+        let domus = lost.iter().filter_map(|outage| outage.subject.domu());
+        let subject = Subject::Domus(domus.cloned().collect());
+        alerts.push(Diagnostic::new(subject, first.severity, first.note.clone()));
     }
-    for domu in stopped {
-        let what = format!("{}: {}", domu.name, domu.how_down());
-        alerts.push(Alert::new(Severity::Critical, what, &[]));
-    }
-    for entry in &report.entries {
-        let Note { what, advice } = &entry.note;
-        let what = format!("{}: {}", entry.about, what.english());
-        alerts.push(Alert::new(report.severity(entry), what, advice));
-    }
+    alerts.extend(stopped.into_iter().chain(&report.entries).cloned());
     alerts
 }
 
-fn failure_alert(args: &StatusArgs, result: CommandResult) -> Option<Alert> {
+fn failure_alert(args: &StatusArgs, result: CommandResult) -> Option<Diagnostic> {
     let what = match result {
         Err(failure) => failure.text.english(),
         Ok(Exit::Usage) if args.fleet => {
@@ -88,7 +77,7 @@ fn failure_alert(args: &StatusArgs, result: CommandResult) -> Option<Alert> {
         }
         Ok(_) => return None,
     };
-    Some(Alert::of_failure(&what))
+    Some(of_failure(&what))
 }
 
 fn status_counts(report: &ProblemReport) -> Vec<(&'static str, usize)> {
@@ -125,11 +114,12 @@ pub(crate) fn check(context: Context<'_>, args: &CheckArgs) -> PluginOutput {
         Ok(looked) => looked,
         Err(failure) => return PluginOutput::unknown(&failure.text.english()),
     };
-    let count = |level| found.iter().filter(|it| it.level == level).count();
-    let ready: BTreeSet<&str> = found.iter().filter_map(Finding::ready_domu).collect();
+    let count = |level| found.iter().filter(|it| it.level() == level).count();
+    let problems = found.iter().filter(|it| it.level() != Level::Ok);
+    let ready: BTreeSet<_> = found.iter().filter_map(Finding::ready_domu).collect();
     PluginOutput {
         all_well: format!("{} checked, no problems", count_of_domus(checked)),
-        alerts: found.iter().filter_map(finding_alert).collect(),
+        alerts: problems.map(|it| it.diagnostic.clone()).collect(),
         counts: vec![
             ("domus", checked),
             ("ready", ready.len()),
@@ -137,25 +127,6 @@ pub(crate) fn check(context: Context<'_>, args: &CheckArgs) -> PluginOutput {
             ("warnings", count(Level::Warning)),
         ],
     }
-}
-
-fn finding_alert(finding: &Finding) -> Option<Alert> {
-    let severity = match finding.level {
-        Level::Ok => return None,
-        Level::Warning => Severity::Warning,
-        Level::Fault => Severity::Critical,
-    };
-    // The text of such a finding begins with the name of a file.
-    let what: Message = if finding.about == finding.check {
-        finding.what.clone()
-    } else {
-        msg!("{}: {}", finding.about, finding.what)
-    };
-    Some(Alert::new(
-        severity,
-        what.english(),
-        finding.advice.as_slice(),
-    ))
 }
 
 fn count_of_domus(count: usize) -> String {
@@ -182,24 +153,12 @@ pub(crate) fn is_asked_for(words: &[String]) -> bool {
     false
 }
 
-impl Alert {
-    fn new(severity: Severity, what: String, advice: &[Advice]) -> Alert {
-        Alert {
-            severity,
-            what,
-            advice: advice.iter().map(|it| it.to_message().english()).collect(),
-        }
-    }
-
-    fn of_failure(text: &str) -> Alert {
-        let lines = text.lines().map(str::trim);
-        let mut lines = lines.filter(|line| !line.is_empty()).map(String::from);
-        Alert {
-            severity: Severity::Unknown,
-            what: lines.next().unwrap_or_default(),
-            advice: lines.collect(),
-        }
-    }
+/// The further lines of the text stay lines of their own.
+fn of_failure(text: &str) -> Diagnostic {
+    let lines = text.lines().map(str::trim);
+    let mut lines = lines.filter(|line| !line.is_empty()).map(Message::plain);
+    let note = Note::new(lines.next().unwrap_or_default(), lines.map(Advice::Do));
+    Diagnostic::new(Subject::Program, Severity::Unknown, note)
 }
 
 impl PluginOutput {
@@ -207,7 +166,7 @@ impl PluginOutput {
     pub(crate) fn unknown(why: &str) -> PluginOutput {
         PluginOutput {
             all_well: String::new(),
-            alerts: vec![Alert::of_failure(why)],
+            alerts: vec![of_failure(why)],
             counts: Vec::new(),
         }
     }
@@ -233,9 +192,9 @@ impl PluginOutput {
         }
         for alert in &self.alerts {
             let (word, _) = word_and_exit_code(alert.severity);
-            text += &format!("\n{word}: {}", harmless(&alert.what));
-            for advice in &alert.advice {
-                text += &format!("\n  {}", harmless(advice));
+            text += &format!("\n{word}: {}", harmless(&alert.headline().english()));
+            for advice in &alert.note.advice {
+                text += &format!("\n  {}", harmless(&advice.to_message().english()));
             }
         }
         (text, exit_code)
@@ -245,7 +204,7 @@ impl PluginOutput {
         let Some((worst, others)) = self.alerts.split_first() else {
             return self.all_well.clone();
         };
-        let what = shortened(&worst.what, LONGEST_SUMMARY);
+        let what = shortened(&worst.headline().english(), LONGEST_SUMMARY);
         if others.is_empty() {
             what
         } else {
@@ -290,12 +249,15 @@ mod tests {
 
     #[test]
     fn the_worst_comes_first_and_no_text_can_pass_for_performance_data() {
+        let alert = |severity, what: &str| {
+            Diagnostic::new(Subject::Program, severity, Message::plain(what).into())
+        };
         let output = PluginOutput {
             all_well: String::new(),
             alerts: vec![
-                Alert::new(Severity::Warning, "a".to_string(), &[]),
-                Alert::new(Severity::Unknown, "b".to_string(), &[]),
-                Alert::new(Severity::Critical, "c | x=1\nd\x1b".to_string(), &[]),
+                alert(Severity::Warning, "a"),
+                alert(Severity::Unknown, "b"),
+                alert(Severity::Critical, "c | x=1\nd\x1b"),
             ],
             counts: vec![("domus", 2)],
         };

@@ -2,12 +2,13 @@
 //! `--resolved` of those that are over.
 
 use crate::cli::status::StatusArgs;
+use crate::core::diagnostic::{Diagnostic, Severity};
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::fleet::{DomuState, DrbdHealth, Severity};
+use crate::core::fleet::{DomuState, DrbdHealth};
 use crate::core::message::ToMessage;
 use crate::host::context::Context;
 use crate::msg;
-use crate::status::report::{DomuSummary, ProblemReport, ReportEntry};
+use crate::status::report::{DomuSummary, ProblemReport};
 use crate::system::{Call, To};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -31,11 +32,8 @@ pub(super) fn notify(
     let before = system.read(Path::new(TOLD)).unwrap_or_default();
     let before = String::from_utf8_lossy(&before).into_owned();
     let known: BTreeSet<&str> = before.lines().collect();
-    let mut all: Vec<(String, String)> = report.entries.iter().map(key_and_text).collect();
-    for domu in report.down_without_entry() {
-        let text = format!("{}: {}", domu.name, domu.how_down());
-        all.push((text.clone(), text));
-    }
+    let problems = report.entries.iter().chain(&report.outages);
+    let all: Vec<(String, String)> = problems.map(key_and_text).collect();
     let is_new = |line: &&(String, String)| !known.contains(line.0.as_str());
     let mut news: Vec<String> = all
         .iter()
@@ -86,7 +84,7 @@ fn is_seen(about: &str, args: &StatusArgs, report: &ProblemReport, result: &Comm
         return false;
     };
     let mut entries = report.entries.iter();
-    if entries.any(|entry| report.severity(entry) == Severity::Unknown) {
+    if entries.any(|entry| entry.severity == Severity::Unknown) {
         return false;
     }
     // The exit code for a domU that runs twice does not tell whether all hosts have answered.
@@ -113,17 +111,17 @@ fn lacks_a_peer(domu: &DomuSummary) -> bool {
 
 /// The key of a problem, and its text. The key has no times and figures, because they change
 /// while the problem stays the same.
-fn key_and_text(problem: &ReportEntry) -> (String, String) {
+fn key_and_text(problem: &Diagnostic) -> (String, String) {
     let one_line = |text: String| text.replace(|c: char| c.is_control(), " ");
     let what = one_line(problem.note.what.english());
-    let key = format!("{}: {}", problem.about, without_figures(&what));
+    let key = format!("{}: {}", problem.subject, without_figures(&what));
     let advice = problem
         .note
         .advice
         .iter()
         .map(|a| one_line(a.to_message().english()));
     let advice: String = advice.map(|line| format!("\n  {line}")).collect();
-    (key, format!("{}: {what}{advice}", problem.about))
+    (key, format!("{}: {what}{advice}", problem.subject))
 }
 
 /// Removes the digits of numbers and times, and keeps those of names such as `xen1`.
@@ -152,11 +150,12 @@ fn is_figure(word: &str) -> bool {
 mod tests {
     use super::*;
     use crate::core::advice::Note;
+    use crate::core::diagnostic::Subject;
     use crate::core::message::Message;
 
     fn key(what: &str) -> String {
         let mut report = ProblemReport::default();
-        report.add("DRBD", Note::new(Message::plain(what), None));
+        report.add(Subject::Drbd, Note::new(Message::plain(what), None));
         key_and_text(&report.entries[0]).0
     }
 

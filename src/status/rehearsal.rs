@@ -30,11 +30,12 @@ pub(super) fn rehearse(system: &dyn System, fleet: &Fleet, domus: &[Domu<'_>]) -
 
 /// Adds what does not follow from a problem that the report has already.
 pub(super) fn add_to_report(report: &mut ProblemReport, rehearsal: &Rehearsal, us: &HostName) {
-    let mut troubled: HashSet<String> = report.entries.iter().map(|it| it.about.clone()).collect();
+    let subjects = report.entries.iter().filter_map(|it| it.subject.domu());
+    let mut troubled: HashSet<DomuName> = subjects.cloned().collect();
     let with_silent_host = report.domus.iter().filter(|domu| domu.has_silent_host);
-    troubled.extend(with_silent_host.map(|domu| domu.name.to_string()));
+    troubled.extend(with_silent_host.map(|domu| domu.name.clone()));
     for risk in &rehearsal.risks {
-        if !risk.obstacle.is_consequence() || !troubled.contains(risk.domu.as_str()) {
+        if !risk.obstacle.is_consequence() || !troubled.contains(&risk.domu) {
             report.add(&risk.domu, risk.note(us));
         }
     }

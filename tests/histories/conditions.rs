@@ -64,6 +64,7 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         | "HOST stays up"
         | "this host stays up"
         | "it is over"
+        | "the maintenance is over"
         | "you do not keep it as a backup"
         | "no snapshot is being taken"
         | "nothing uses it" => true,

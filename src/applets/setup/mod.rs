@@ -7,6 +7,7 @@ mod way_back;
 
 use crate::applets::{ping, rename};
 use crate::cli::xen_migrate::{Setup, program as plain_path};
+use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::login::{self, LoginObstacle};
 use crate::core::message::Message;
@@ -41,7 +42,7 @@ fn program_here() -> String {
 
 /// This command, for a person to repeat it.
 fn again(args: &Setup) -> String {
-    let mut command = format!("xen-migrate setup {}", args.host);
+    let mut command = OwnCommand::Setup(args.host.as_str()).to_string();
     for (option, value) in [("from", &args.from), ("program", &args.program)] {
         if let Some(value) = value {
             command += &format!(" --{option} {value}");
@@ -135,10 +136,10 @@ fn our_addresses(context: Context<'_>, peer: &HostName) -> CommandResult<String>
             Err(failure.advise(ssh::no_such_host(peer)))
         }
         Err(NoSource::Other(why)) => Err(failed(msg!(
-            "unknown from which address this host connects to {}: {}\n  Name it: xen-migrate setup {} --from ADDRESS",
+            "unknown from which address this host connects to {}: {}\n  Name it: {} --from ADDRESS",
             peer,
             why,
-            peer
+            OwnCommand::Setup(peer.as_str())
         ))),
     }
 }
@@ -184,10 +185,10 @@ fn not_accepted(peer: &HostName, error: &PeerError) -> Failure {
         _ => error.to_string(),
     };
     let text = msg!(
-        "{} does not accept the key yet.\n  {}\n  When the line is there: xen-migrate ping {}",
+        "{} does not accept the key yet.\n  {}\n  When the line is there: {}",
         peer,
         said,
-        peer
+        OwnCommand::Ping(peer.as_str())
     );
     Failure::new(Exit::Unreachable, text)
 }

@@ -4,6 +4,7 @@
 use super::{program, program_here};
 use crate::cli::xen_migrate::{Setup, addresses};
 use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
 use crate::core::login::{self, AUTHORIZED_KEYS};
 use crate::core::message::Message;
 use crate::core::names::HostName;
@@ -33,11 +34,11 @@ pub(super) fn install(context: Context<'_>, args: &Setup, root: &RootLogin<'_>, 
     };
     let mut text = msg!("{} cannot log in here yet.", peer);
     // On the peer, this command shows the line that is missing here.
-    let mut advice = vec![Advice::Fix(format!("xen-migrate setup {us}")).on(peer)];
+    let mut advice = vec![OwnCommand::Setup(us.as_str()).fix().on(peer)];
     match why {
         NoWayBack::NotAsked => {
             text = msg!("Whether {} can log in here is not known.", peer);
-            advice = vec![Advice::See(format!("xen-migrate ping {us}")).on(peer)];
+            advice = vec![OwnCommand::Ping(us.as_str()).see().on(peer)];
         }
         NoWayBack::NotWritten(why) => text += msg!("\n  {}: {}", AUTHORIZED_KEYS, why),
         NoWayBack::Denied(line) => {

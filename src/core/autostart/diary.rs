@@ -1,10 +1,12 @@
 //! The decisions since boot, for `status`, `explain` and the next start.
 
+use crate::core::advice::Note;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName, join};
+use crate::core::start::Decision;
 use crate::core::start::LeftAlone;
-use crate::core::start::{Decision, Evidence};
 use crate::core::status_file::Moment;
+use crate::core::stored_note::as_lines;
 use crate::core::table_cell::{Color, TableCell};
 use crate::msg;
 use serde::{Deserialize, Serialize};
@@ -97,7 +99,8 @@ pub enum LookResult {
     /// The domU was started. The text is the evidence from before the start.
     Started(Message),
     /// The start was rolled back for this reason, and is tried again later.
-    SteppedBack(Evidence),
+    #[serde(with = "as_lines")]
+    SteppedBack(Note),
     /// `xen-migrate failover` has started the domU, for this reason.
     Forced(Message),
 }
@@ -167,7 +170,7 @@ impl LookResult {
         }
     }
 
-    pub fn evidence(&self) -> Evidence {
+    pub fn evidence(&self) -> Note {
         match self {
             LookResult::Decided(decision) => decision.evidence(),
             LookResult::Started(reason) | LookResult::Forced(reason) => reason.clone().into(),

@@ -3,6 +3,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::batch::Move;
+use crate::core::command::OwnCommand;
 use crate::core::history::{HistoryRecord, MemoryCopy};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join};
@@ -154,7 +155,7 @@ impl Overrun {
         let seconds = self.needed.as_secs();
         let minutes = seconds.saturating_add(seconds / 4).div_ceil(60);
         if minutes > LONGEST_MINUTES {
-            let before = "xen-migrate migrate ALL".to_string();
+            let before = OwnCommand::MigrateAll.to_string();
             return Advice::If(msg!("you plan a shutdown"), before);
         }
         let path = SettingsFile::Evacuation.path();

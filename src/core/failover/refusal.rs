@@ -7,7 +7,6 @@ use crate::core::exit::{Exit, Failure};
 use crate::core::fleet::NoAnswer;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, join};
-use crate::core::start::Evidence;
 use crate::core::status_file::StatusRow;
 use crate::core::xen::Domain;
 use crate::msg;
@@ -24,7 +23,7 @@ pub enum FailoverRefusal {
     /// DRBD has changed while the other hosts were asked.
     Changed,
     /// Something that refuses every start.
-    NotPermitted(Evidence),
+    NotPermitted(Note),
 
     // A host that answers.
     CopyElsewhere {
@@ -123,7 +122,7 @@ impl FailoverRefusal {
             Self::CopyHere(why)
             | Self::PeerIsPrimary { evidence: why, .. }
             | Self::WitnessUnsure { doubt: why, .. } => why.clone(),
-            Self::NotPermitted(evidence) => evidence.reason.clone(),
+            Self::NotPermitted(evidence) => evidence.what.clone(),
             Self::MayBeOld(name) => msg!("the data of DRBD {} here may be old", name),
             Self::Changed => msg!("DRBD has changed while the other hosts were asked; try again"),
             Self::CopyElsewhere { host, domain, .. } => msg!(
@@ -303,7 +302,7 @@ fn again(
 }
 
 fn ping(host: &HostName) -> Advice {
-    Advice::See(format!("xen-migrate ping {host}"))
+    OwnCommand::Ping(host.as_str()).see()
 }
 
 fn reached(host: &HostName, witness: &HostName, how: &str) -> Message {

@@ -207,7 +207,7 @@ fn a_primary_that_an_interrupted_failover_has_left_here_does_not() {
     let hosts = TestHosts::trio().isolate("beta").primary("alpha");
     let fleet = testified(hosts.asked("alpha", &["beta"]), Reachability::Silent);
     assert!(
-        matches!(refusal(&fleet, &[]), Refusal::NotPermitted(why) if why.reason.english().contains("in use"))
+        matches!(refusal(&fleet, &[]), Refusal::NotPermitted(why) if why.what.english().contains("in use"))
     );
     let promoted = local_for(&fleet, StartCause::Failover, &["r0".parse().unwrap()]);
     assert!(matches!(
@@ -252,7 +252,7 @@ fn old_data_needs_consent_and_an_unusable_disk_is_never_started() {
     ));
     assert!(matches!(
         refusal(&with_disk(Disk::Inconsistent), &[]),
-        Refusal::NotPermitted(why) if why.reason.english().contains("no usable disk")
+        Refusal::NotPermitted(why) if why.what.english().contains("no usable disk")
     ));
 }
 

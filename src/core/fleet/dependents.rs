@@ -7,6 +7,7 @@ use super::hosts::{Fleet, NoAnswer, NoAnswerKind, Reach};
 use super::links::{DrbdLink, links};
 use super::resync::is_in_resync;
 use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
 use crate::core::drbd::{Configured, Disk, Replica, Role};
 use crate::core::inventory::Inventory;
 use crate::core::message::Message;
@@ -354,16 +355,16 @@ impl Dependent {
         for (third, absence) in &self.absent {
             what += msg!("; {}", absence.in_words(third));
             if let Absence::MayGoDown(third) = absence {
-                let command = "xen-migrate reverse ALL --evacuated".to_string();
+                let command = OwnCommand::ReverseEvacuated.to_string();
                 advice.push(Advice::If(msg!("{} stays up", third), command).on(third));
             }
             if *absence == Absence::NoKey {
-                let setup = format!("xen-migrate setup {third}");
+                let setup = OwnCommand::Setup(third.as_str()).to_string();
                 advice.push(Advice::If(msg!("{} is a Dom0", third), setup));
             }
         }
         if advice.is_empty() {
-            advice.push(Advice::See("xen-migrate status --fleet".to_string()));
+            advice.push(OwnCommand::StatusOfFleet.see());
         }
         Note::new(what, advice)
     }

@@ -8,7 +8,6 @@ use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuCopy, DomuOnHost};
 use super::problem::{
     DomuProblem, Interruption, LinkEffect, LinkFix, PeerName, PrimaryFix, Problem, RunningCopy,
-    StartFix,
 };
 use crate::core::advice::Note;
 use crate::core::drbd::connect;
@@ -23,21 +22,6 @@ use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::shared::{SharedSplit, how_to_prepare};
 use crate::core::xen::ShutdownReason;
 use crate::msg;
-
-impl DomuOnHost<'_> {
-    /// For the home of a domU that has ended on `host`.
-    pub(crate) fn start_after_stop_on(&self, host: &HostName) -> StartFix {
-        let is_unused_there =
-            |disk: &DiskOnHost<'_>| disk.link_to(host).is_some_and(DrbdLink::is_secondary);
-        if self.is_stopped_everywhere()
-            || !self.disks.is_empty() && self.own_disks().all(is_unused_there)
-        {
-            StartFix::Start
-        } else {
-            StartFix::Failover
-        }
-    }
-}
 
 impl<'a> Domu<'a> {
     /// Everything that is wrong, host by host.
@@ -205,6 +189,7 @@ impl<'a> Domu<'a> {
             domu: self.name.clone(),
             host: on.host.clone(),
             toolstack: on.toolstack,
+            how_to_start: on.how_to_start(&self.name),
             problem,
         }
     }
@@ -314,11 +299,10 @@ impl<'a> Domu<'a> {
                 Some(Problem::RunsHereButRecordedOn(host))
             }
             MigrationState::Away if self.is_stopped_away(on) => {
-                let fix = on.start_after_stop_on(&host);
                 if self.reach(&host) == Reach::NotAsked {
-                    Some(Problem::StoppedOrRebootingAway(host, fix))
+                    Some(Problem::StoppedOrRebootingAway(host))
                 } else {
-                    Some(Problem::StoppedAway(host, fix))
+                    Some(Problem::StoppedAway(host))
                 }
             }
             MigrationState::Passed

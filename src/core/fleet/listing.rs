@@ -257,6 +257,7 @@ impl<'a> InventoryIndex<'a> {
             mark: inventory.marks.get(domu),
             damaged_mark,
             takeover: inventory.taken_over.get(domu),
+            is_in_maintenance: inventory.maintenance.is_some(),
             release: inventory.release(),
             bridges: Some(&inventory.bridges),
             unseen: &inventory.unseen,

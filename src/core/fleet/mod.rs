@@ -16,7 +16,7 @@
 //! | what is wrong | [`Problem`] | `diagnosis.rs`, `disk_in_use.rs`; its words and advice: `problem.rs` |
 //! | whether connected disks disagree | [`Domu::mismatches`] | `mismatches.rs` |
 //! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
-//! | how urgent it is | [`Severity`] | `severity.rs` |
+//! | how urgent it is | [`Problem::severity`] | `severity.rs` |
 //! | with which host `recover` works | [`Domu::recovery_peer`] | `recovery.rs` |
 //! | which standby was disconnected | [`Domu::disconnected_standby`] | `standby.rs` |
 //! | whom to ask for a domU that has left | [`Trail`] | `trail.rs` |
@@ -75,7 +75,6 @@ pub use problem::Problem;
 pub(crate) use recovery::EntryCorrection;
 pub(crate) use rehearsal::Rehearsal;
 pub(crate) use resync::{ResyncProgress, is_resyncing, resync_progress, stalled_resyncs};
-pub(crate) use severity::Severity;
 pub(crate) use state_column::DomuState;
 pub(crate) use trail::{Leads, Trail, third_primary};
 pub(crate) use write_reach::WriteReach;

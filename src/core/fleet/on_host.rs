@@ -38,6 +38,7 @@ pub struct DomuOnHost<'a> {
     pub damaged_mark: Option<&'a str>,
     /// This host keeps the domU in place of its home.
     pub takeover: Option<&'a Takeover>,
+    pub is_in_maintenance: bool,
     pub release: Release,
     pub bridges: Option<&'a Bridges>,
     /// What the host could not find out about itself.
@@ -125,6 +126,7 @@ impl<'a> DomuOnHost<'a> {
             mark: snapshot.mark(),
             damaged_mark: None,
             takeover: snapshot.takeover(),
+            is_in_maintenance: snapshot.maintenance.is_some(),
             release: snapshot.contact().release,
             bridges: snapshot.bridges(),
             unseen: &[],

@@ -4,13 +4,13 @@ use super::hosts::{Fleet, Reach};
 use super::links::DrbdLink;
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost, has_left, has_never_run};
+use crate::core::advice::Note;
 use crate::core::drbd::{Configured, Disk};
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, add_host, has_host};
 use crate::core::placement::{Keeper, Wanted};
 use crate::core::standby::selection::{Selection, SelectionFacts, SkipReason, select};
-use crate::core::start::Evidence;
 use crate::core::status_file::MigrationState;
 use crate::msg;
 use serde::Serialize;
@@ -137,9 +137,7 @@ impl Orphans {
         let orphan = domu.orphan();
         let host = orphan.start_on.as_ref();
         match host.and_then(|host| domu.failover_refusal(host)) {
-            Some(why) => self
-                .skipped
-                .push((orphan, SkipReason::Refused(why.clone()))),
+            Some(why) => self.skipped.push((orphan, SkipReason::Refused(why))),
             None => self.to_start.push(orphan),
         }
     }
@@ -236,10 +234,10 @@ impl Domu<'_> {
     }
 
     /// Why the gate on a host would refuse to start it in a `failover ALL`.
-    fn failover_refusal(&self, host: &HostName) -> Option<&Evidence> {
+    fn failover_refusal(&self, host: &HostName) -> Option<Note> {
         let mut inventories = self.fleet?.inventories().into_iter();
         let inventory = inventories.find(|it| it.host == *host)?;
-        inventory.failover_refusals.get(&self.name)
+        Some(inventory.failover_refusals.get(&self.name)?.note())
     }
 
     /// Why a stopped domU no longer exists. Only a leftover config here still names it.

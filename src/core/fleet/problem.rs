@@ -2,7 +2,6 @@
 
 use super::links::DrbdLink;
 use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::drbd::connect::ConnectRefusal;
 use crate::core::drbd::{Connection, Suspension};
 use crate::core::lifecycle::notes::AbandonedData;
@@ -22,6 +21,8 @@ pub struct DomuProblem {
     pub host: HostName,
     pub toolstack: Toolstack,
     pub problem: Problem,
+    /// How the domU gets started on that host.
+    pub(super) how_to_start: Advice,
     /// Why the usual advice, which connects DRBD, must not be followed.
     pub(super) connect_refusal: Option<ConnectRefusal>,
     /// The usual advice attaches a disk between two others that are apart. DRBD could pass the data
@@ -55,10 +56,10 @@ pub enum Problem {
     /// The domU has not shut down after `stop`, or was created by hand since.
     RunningButKeptOff,
     /// The domU was migrated to this host, and runs nowhere.
-    StoppedAway(HostName, StartFix),
+    StoppedAway(HostName),
     /// The domU was migrated to a host that was not asked, and seems stopped. DRBD looks the same
     /// while a domU reboots.
-    StoppedOrRebootingAway(HostName, StartFix),
+    StoppedOrRebootingAway(HostName),
     /// The domU runs on another host than its home, and no migration took it there.
     StartedElsewhere,
     /// This is its home. It is on a shared resource, whose other hosts have not said whether they run it.
@@ -243,23 +244,6 @@ pub enum LinkEffect {
     Other,
 }
 
-/// How its home starts a domU that has ended on another host.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum StartFix {
-    Start,
-    /// A failover is needed: the last host cannot confirm that the domU has stopped.
-    Failover,
-}
-
-impl StartFix {
-    pub(crate) fn advice(self, host: &HostName, domu: &DomuName) -> Advice {
-        match self {
-            StartFix::Start => OwnCommand::StartStopped(domu).when(msg!("{} should run", domu)),
-            StartFix::Failover => Advice::start_after_stop_on(host, domu),
-        }
-    }
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LinkFix {
     /// The domU may have run on the peer, and the peer may be dead.
@@ -410,8 +394,8 @@ impl DomuProblem {
                     resource
                 )
             }
-            Problem::StoppedAway(host, _) => msg!("stopped on {}", host),
-            Problem::StoppedOrRebootingAway(host, _) => {
+            Problem::StoppedAway(host) => msg!("stopped on {}", host),
+            Problem::StoppedOrRebootingAway(host) => {
                 msg!("stopped on {}, or rebooting there", host)
             }
             Problem::StartedElsewhere => msg!("started on the peer, not migrated"),

@@ -77,14 +77,14 @@ impl DomuProblem {
             Problem::DamagedMark(_, teller) => start_or_stop(domu, teller),
             Problem::MissedStop(teller) => vec![OwnCommand::Stop(domu).fix().on(teller)],
             Problem::MissedStart { teller, is_running } => {
-                let start = OwnCommand::StartStopped(domu);
+                let start = OwnCommand::Start(domu);
                 if *is_running {
                     vec![start.fix().on(teller)]
                 } else {
                     vec![start.when(msg!("it should run")).on(teller)]
                 }
             }
-            Problem::Stopped => vec![OwnCommand::Start(domu).fix()],
+            Problem::Stopped => vec![self.how_to_start.clone()],
             Problem::StoppedOnOldData(_) => {
                 vec![OwnCommand::failover(domu).when(msg!("the newer data cannot be rescued"))]
             }
@@ -93,8 +93,8 @@ impl DomuProblem {
                 outdated,
                 attach,
             } => choose_older_disk(resource, outdated, attach.clone()),
-            Problem::StoppedAway(host, fix) => vec![fix.advice(host, domu)],
-            Problem::StoppedOrRebootingAway(host, fix) => vec![look, fix.advice(host, domu)],
+            Problem::StoppedAway(_) => vec![self.how_to_start.clone()],
+            Problem::StoppedOrRebootingAway(_) => vec![look, self.how_to_start.clone()],
             Problem::StartedElsewhere => {
                 vec![OwnCommand::Reverse(domu).when(msg!("{} should run at home", domu))]
             }
@@ -163,7 +163,7 @@ impl DomuProblem {
             } => {
                 let mut advice = vec![attach_again(resource), Advice::replace_disk(resource)];
                 if *can_migrate {
-                    let migrate = format!("xen-migrate migrate {domu}");
+                    let migrate = OwnCommand::MigrateAway(domu).to_string();
                     advice.push(Advice::If(
                         msg!("it should run on a good disk meanwhile"),
                         migrate,
@@ -274,7 +274,7 @@ impl DomuProblem {
 }
 
 fn start_or_stop(domu: &DomuName, host: &HostName) -> Vec<Advice> {
-    let start = OwnCommand::StartStopped(domu).when(msg!("it should run"));
+    let start = OwnCommand::Start(domu).when(msg!("it should run"));
     let stop = OwnCommand::Stop(domu).when(msg!("it should be off"));
     vec![start.on(host), stop.on(host)]
 }

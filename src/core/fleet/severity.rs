@@ -1,19 +1,12 @@
 //! How urgent a problem is, in the terms of monitoring systems.
 
+use super::drbd_column::DrbdHealth;
+use super::location::Domu;
 use super::problem::{LinkFix, Problem};
 use super::state_column::DomuState;
-
-/// The least urgent first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Severity {
-    Ok,
-    /// Every domU does its work, and something needs attention.
-    Warning,
-    /// Something could not be looked at.
-    Unknown,
-    /// A domU is down, or its data is in danger.
-    Critical,
-}
+use crate::core::advice::Note;
+use crate::core::diagnostic::{Diagnostic, Severity};
+use crate::core::message::Message;
 
 impl DomuState {
     /// Whether the domU does not run, or nothing shows that it does. That may be meant, as with a
@@ -64,5 +57,32 @@ impl Problem {
             _ if state.may_be_down() => Severity::Critical,
             _ => Severity::Warning,
         }
+    }
+}
+
+impl Domu<'_> {
+    /// The diagnostic for a domU that is or may be down, if none of its problems says so: a host that
+    /// does not answer is reported once for all its domUs, and another problem may come first.
+    /// Monitoring names the domU all the same.
+    pub(crate) fn outage(&self) -> Option<Diagnostic> {
+        let what = match self.state() {
+            DomuState::Unreachable => "host unreachable",
+            DomuState::Stopped if self.is_stop_untold() => "stopped",
+            _ => return None,
+        };
+        let note = Note::from(Message::plain(what));
+        Some(Diagnostic::new(&self.name, Severity::Critical, note))
+    }
+
+    fn is_stop_untold(&self) -> bool {
+        let mut problems = self.problems();
+        problems.retain(|found| !matches!(found.problem, Problem::SharedSplit(_)));
+        let misses_a_host = self.has_silent_host()
+            || matches!(
+                self.drbd_health(),
+                DrbdHealth::NotConnected | DrbdHealth::Degraded
+            );
+        (misses_a_host || !problems.is_empty())
+            && !problems.iter().any(|found| found.problem.is_only_a_stop())
     }
 }

@@ -25,7 +25,7 @@ pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         unnamed_sharers(inventory, health, found);
         // Options that differ during a migration are reported with the domU.
         let changed = |r: &ReplicaSeen| r.replica.is_up() && r.is_changed();
-        if found[before..].iter().all(|f| f.level == Level::Ok)
+        if found[before..].iter().all(|f| f.level() == Level::Ok)
             && !health.resources.is_empty()
             && !health.resources.iter().any(changed)
         {

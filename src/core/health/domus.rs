@@ -5,8 +5,10 @@
 
 use crate::core::advice::{Advice, Note};
 use crate::core::batch::{Choice, PlacementRequest, Plan, Target};
+use crate::core::command::OwnCommand;
+use crate::core::diagnostic::Subject;
 use crate::core::fleet::{Domu, Location, Problem, twice_warning};
-use crate::core::health::{Finding, HostFacts, KeyState, Wanted};
+use crate::core::health::{CheckedDomu, Finding, HostFacts, KeyState};
 use crate::core::lifecycle::configs;
 use crate::core::migrate_tab;
 use crate::core::migration::Migration;
@@ -28,7 +30,7 @@ pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     all_at_once(facts, found);
 }
 
-fn one(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot, found: &mut Vec<Finding>) {
+fn one(facts: &HostFacts<'_>, wanted: &CheckedDomu, here: &DomuSnapshot, found: &mut Vec<Finding>) {
     let domu = &wanted.domu;
     let whole = Domu::of_several(here, facts.snapshots_of_peers(wanted));
     for problem in whole.problems() {
@@ -88,7 +90,7 @@ fn one(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot, found: &mut 
         }
         let path = migrate_tab::PATH;
         let what = msg!("no entry in {}, so migrate ALL leaves it here", path);
-        let init = "xen-migrate init --write".to_string();
+        let init = OwnCommand::Init.to_string();
         let advice = Advice::If(msg!("no other host lists it"), init);
         return found.push(Finding::warning(domu, "table", what, advice));
     }
@@ -101,7 +103,12 @@ fn one(facts: &HostFacts<'_>, wanted: &Wanted, here: &DomuSnapshot, found: &mut 
         let others: Vec<&DomuName> = facts.names.iter().filter(|name| *name != domu).collect();
         let meant = similar::nearest(domu.as_str(), &others);
         let advice = meant.map(|name| Advice::Do(msg!("Did you mean \"{}\"?", name)));
-        return found.push(Finding::fault("table", "table", what, advice));
+        return found.push(Finding::fault(
+            Subject::File("table"),
+            "table",
+            what,
+            advice,
+        ));
     }
     to_partners(facts, wanted, here, &whole, found);
 }
@@ -126,7 +133,7 @@ fn lost_at_start(facts: &HostFacts<'_>, whole: &Domu<'_>, here: &DomuSnapshot) -
 /// From here to each host of its entry.
 fn to_partners(
     facts: &HostFacts<'_>,
-    wanted: &Wanted,
+    wanted: &CheckedDomu,
     here: &DomuSnapshot,
     whole: &Domu<'_>,
     found: &mut Vec<Finding>,
@@ -144,7 +151,7 @@ fn to_partners(
         }
         _ => vec![],
     };
-    found.extend(common.iter().map(|o| finding(domu.as_str(), o)));
+    found.extend(common.iter().map(|o| finding(&domu.into(), o)));
     let is_lost = whole.here().row_is(MigrationState::Away)
         && whole.location == Location::Stopped
         && !whole.is_kept_off();
@@ -152,14 +159,13 @@ fn to_partners(
         && is_lost
     {
         let what = msg!("stopped on {}", row.host);
-        let fix = whole.here().start_after_stop_on(&row.host);
-        let advice = fix.advice(&row.host, domu);
+        let advice = whole.here().how_to_start(domu);
         found.push(Finding::fault(domu, "domu", what, advice));
     }
     // `migrate` refuses an entry that has a fault.
     let is_ignored = facts.table.iter().any(|f| Some(f.line) == wanted.line);
     for partner in &partners {
-        let about = format!("{domu} -> {}", partner.host);
+        let about = Subject::Migration(domu.clone(), partner.host.clone());
         let own = partner.against.iter();
         let own = own.filter(|o| !common.iter().any(|c| c.seen == o.seen));
         found.extend(own.map(|o| finding(&about, o)));
@@ -167,7 +173,7 @@ fn to_partners(
             continue;
         };
         for what in configs::missed_changes(here, there) {
-            let fix = Advice::Fix("xen-migrate check --sync".to_string());
+            let fix = OwnCommand::Sync.fix();
             found.push(Finding::warning(&about, "config", what, fix));
         }
         if configs::has_other_disks_in_copy(here, there) {
@@ -192,7 +198,7 @@ fn to_partners(
                 partner.host,
                 domu
             );
-            let setup = Advice::Fix(format!("xen-migrate setup {}", here.host)).on(partner.host);
+            let setup = OwnCommand::Setup(here.host.as_str()).fix().on(partner.host);
             found.push(Finding::warning(&about, "way-back", what, setup));
         }
         let is_free = partner.against.iter().all(|o| o.check == Check::Busy);
@@ -235,7 +241,7 @@ struct PartnerCheck<'a> {
 impl<'a> PartnerCheck<'a> {
     fn new(
         facts: &'a HostFacts<'_>,
-        wanted: &Wanted,
+        wanted: &CheckedDomu,
         host: &'a HostName,
         here: &DomuSnapshot,
     ) -> PartnerCheck<'a> {
@@ -274,20 +280,20 @@ impl<'a> PartnerCheck<'a> {
 /// The migration from `host` back home.
 fn back(
     facts: &HostFacts<'_>,
-    wanted: &Wanted,
+    wanted: &CheckedDomu,
     host: &HostName,
     there: &DomuSnapshot,
     here: &DomuSnapshot,
     found: &mut Vec<Finding>,
 ) {
-    let about = format!("{} <- {host}", wanted.domu);
+    let about = Subject::Return(wanted.domu.clone(), host.clone());
     let us = &here.host;
     let migration = Migration {
         home: Some(us.clone()),
         ..Migration::to(us, facts.here.now)
     };
     for what in configs::missed_changes(here, there) {
-        let fix = Advice::Fix("xen-migrate check --sync".to_string());
+        let fix = OwnCommand::Sync.fix();
         found.push(Finding::warning(&about, "config", what, fix));
     }
     bridge_settings(there, here, found);
@@ -295,7 +301,7 @@ fn back(
     for objection in &objections {
         // The messages say "here" and "there" as seen from the sending host.
         let mut told = finding(&about, objection);
-        told.what = msg!("{} (reported by {})", told.what, host);
+        told.diagnostic.note.what = msg!("{} (reported by {})", told.what(), host);
         found.push(told);
     }
     if let Some(o) = precheck::would_not_send(there, us) {
@@ -322,7 +328,7 @@ fn objections(
     found
 }
 
-fn finding(about: &str, objection: &Objection) -> Finding {
+fn finding(about: &Subject, objection: &Objection) -> Finding {
     let word = match objection.check {
         Check::Domu => "domu",
         Check::Interrupted => "flight",
@@ -405,7 +411,12 @@ fn all_at_once(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         && let Some(overrun) = facts.speeds.overrun(&plan.moves, deadline)
     {
         let (what, advice) = (overrun.in_words(), overrun.longer_deadline());
-        found.push(Finding::warning("shutdown", "deadline", what, advice));
+        found.push(Finding::warning(
+            Subject::Shutdown,
+            "deadline",
+            what,
+            advice,
+        ));
     }
     if plan.is_whole() || requests.len() < 2 {
         return;
@@ -416,16 +427,16 @@ fn all_at_once(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         names
     );
     let advice = Advice::Do(msg!("Free memory there, or use --partial."));
-    found.push(facts.low_memory("ALL", "memory", Note::new(what, [advice])));
+    found.push(facts.low_memory(Subject::AllDomus, "memory", Note::new(what, [advice])));
 }
 
 impl HostFacts<'_> {
-    fn snapshot_here(&self, wanted: &Wanted) -> Option<&DomuSnapshot> {
+    fn snapshot_here(&self, wanted: &CheckedDomu) -> Option<&DomuSnapshot> {
         self.here.health.as_deref()?.end(&wanted.domu)
     }
 
     /// `None`: the host did not answer.
-    fn snapshot_on(&self, host: &HostName, wanted: &Wanted) -> Option<&DomuSnapshot> {
+    fn snapshot_on(&self, host: &HostName, wanted: &CheckedDomu) -> Option<&DomuSnapshot> {
         self.answer(host)?.1.end(&wanted.domu)
     }
 
@@ -436,7 +447,7 @@ impl HostFacts<'_> {
             .is_some()
     }
 
-    fn snapshots_of_peers(&self, wanted: &Wanted) -> impl Iterator<Item = &DomuSnapshot> {
+    fn snapshots_of_peers(&self, wanted: &CheckedDomu) -> impl Iterator<Item = &DomuSnapshot> {
         let hosts = self.asked.iter().map(|asked| &asked.host);
         hosts.filter_map(|host| self.snapshot_on(host, wanted))
     }

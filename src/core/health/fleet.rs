@@ -1,8 +1,10 @@
 //! What the model of the fleet finds, and the checks of a single migration do not.
 
 use crate::core::advice::Note;
+use crate::core::diagnostic::Subject;
 use crate::core::fleet::{Dependent, Fleet};
 use crate::core::health::{Finding, HostFacts};
+use crate::core::names::DomuName;
 use crate::msg;
 
 /// A domU that hangs is not ready.
@@ -11,7 +13,7 @@ pub(super) fn hangs(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     for domu in fleet.named(facts.domus.iter().map(|wanted| &wanted.domu)) {
         for hang in domu.problems().iter().filter(|it| it.problem.is_hang()) {
             let note = hang.note(&facts.here.host);
-            found.retain(|it| it.ready_domu() != Some(domu.name.as_str()));
+            found.retain(|it| it.ready_domu() != Some(&domu.name));
             let advice = note.advice.into_iter().next();
             found.push(Finding::fault(&domu.name, "drbd", note.what, advice));
         }
@@ -26,14 +28,14 @@ pub(super) fn failovers(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         found.push(Finding::warning(&risk.domu, "failover", note.what, advice));
     }
     for shortage in &facts.rehearsal.shortages {
-        let about = shortage.dead.as_str();
+        let about = Subject::Host(shortage.dead.clone());
         found.push(facts.low_memory(about, "failover", shortage.note()));
     }
 }
 
 impl HostFacts<'_> {
     /// The warning that the other hosts cannot hold all domUs of one, unless that is accepted.
-    pub(super) fn low_memory(&self, about: &str, check: &'static str, note: Note) -> Finding {
+    pub(super) fn low_memory(&self, about: Subject, check: &'static str, note: Note) -> Finding {
         if self.rehearsal.accepts_low_memory {
             Finding::ok(about, check, msg!("accepted: {}", note.what))
         } else {
@@ -47,7 +49,12 @@ impl Finding {
     pub(crate) fn of_dependent(dependent: &Dependent) -> Finding {
         let note = dependent.note();
         let advice = note.advice.into_iter().next();
-        Finding::fault(&dependent.name, "dependent", note.what, advice)
+        Finding::fault(
+            Subject::Named(dependent.name.clone()),
+            "dependent",
+            note.what,
+            advice,
+        )
     }
 
     /// The warning for a domU that is still here, and will need this host after `migrate ALL`.
@@ -59,15 +66,15 @@ impl Finding {
             note.what
         );
         Finding::warning(
-            &dependent.name,
+            Subject::Named(dependent.name.clone()),
             "dependent",
             what,
             note.advice.into_iter().next(),
         )
     }
 
-    /// The domU of `web -> dom0-beta` or `web <- dom0-beta`, if this finds it ready.
-    pub(crate) fn ready_domu(&self) -> Option<&str> {
-        self.about.split(' ').next().filter(|_| self.ready)
+    /// The domU that this finds ready to migrate or to return.
+    pub(crate) fn ready_domu(&self) -> Option<&DomuName> {
+        self.subject().domu().filter(|_| self.ready)
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
+use crate::core::diagnostic::Subject;
 use crate::core::drbd::DrbdVersion;
 use crate::core::fleet::HostAnswer;
 use crate::core::health::{Finding, HostFacts, KeyState, Level, hotplug};
@@ -25,7 +26,7 @@ pub(crate) fn key(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
             let first = peers.next().map_or("HOST", HostName::as_str);
             (
                 msg!("{} is missing", path),
-                format!("xen-migrate setup {first}"),
+                OwnCommand::Setup(first).to_string(),
             )
         }
         KeyState::Passphrase => (
@@ -41,28 +42,42 @@ pub(crate) fn key(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
             format!("chmod 600 {path}"),
         ),
         KeyState::Mode(_) | KeyState::Unseen => {
-            return found.push(Finding::ok("key", "key", msg!("{}", path)));
+            return found.push(Finding::ok(Subject::File("key"), "key", msg!("{}", path)));
         }
     };
-    found.push(Finding::fault("key", "key", what, Advice::Fix(command)));
+    found.push(Finding::fault(
+        Subject::File("key"),
+        "key",
+        what,
+        Advice::Fix(command),
+    ));
 }
 
 pub(crate) fn table(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     for fault in &facts.table {
         let what = msg!("{}:{}; entry ignored", migrate_tab::PATH, fault.message());
-        found.push(Finding::fault("table", "table", what, None));
+        found.push(Finding::fault(Subject::File("table"), "table", what, None));
     }
     if !facts.has_table {
         let what = msg!("no {}, no domU has its home here", migrate_tab::PATH);
         // A host that is only a standby needs none.
         if facts.domus.iter().any(|domu| domu.partners.is_empty()) {
-            let init = Advice::See("xen-migrate init".to_string());
-            found.push(Finding::warning("table", "table", what, init));
+            let init = OwnCommand::ProposeEntries.see();
+            found.push(Finding::warning(
+                Subject::File("table"),
+                "table",
+                what,
+                init,
+            ));
         } else {
-            found.push(Finding::ok("table", "table", what));
+            found.push(Finding::ok(Subject::File("table"), "table", what));
         }
     } else if facts.table.is_empty() {
-        found.push(Finding::ok("table", "table", msg!("{}", migrate_tab::PATH)));
+        found.push(Finding::ok(
+            Subject::File("table"),
+            "table",
+            msg!("{}", migrate_tab::PATH),
+        ));
     }
 }
 
@@ -77,7 +92,12 @@ pub(crate) fn status_file(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         let advice = Advice::Do(msg!(
             "Free space in /var/lib; the next migration writes it."
         ));
-        found.push(Finding::warning("record", "record", what, advice));
+        found.push(Finding::warning(
+            Subject::File("record"),
+            "record",
+            what,
+            advice,
+        ));
     }
 }
 
@@ -86,7 +106,7 @@ pub(crate) fn this_host(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     if let Some(health) = facts.here.health.as_deref() {
         one_host(facts, facts.here, health, found);
     }
-    if found[before..].iter().all(|f| f.level == Level::Ok) {
+    if found[before..].iter().all(|f| f.level() == Level::Ok) {
         found.push(Finding::ok(&facts.here.host, "host", versions(facts.here)));
     }
 }
@@ -98,7 +118,7 @@ pub(crate) fn peer(facts: &HostFacts<'_>, one: &HostAnswer, found: &mut Vec<Find
         Err(none) => {
             let finding = match facts.key.state {
                 KeyState::Missing => {
-                    let setup = Advice::Fix(format!("xen-migrate setup {host}"));
+                    let setup = OwnCommand::Setup(host.as_str()).fix();
                     Finding::warning(host, "peer", msg!("not checked without the key"), setup)
                 }
                 _ => {
@@ -141,7 +161,7 @@ pub(crate) fn peer(facts: &HostFacts<'_>, one: &HostAnswer, found: &mut Vec<Find
                 us
             ))
         } else {
-            facts.fix(host, format!("xen-migrate setup {us}"))
+            facts.fix(host, OwnCommand::Setup(us.as_str()).to_string())
         };
         found.push(Finding::fault(host, "way-back", what, advice));
     }
@@ -150,7 +170,7 @@ pub(crate) fn peer(facts: &HostFacts<'_>, one: &HostAnswer, found: &mut Vec<Find
     one_host(facts, inventory, health, found);
     // Another release is one warning, and no reason to doubt the peer.
     let harmless = usize::from(inventory.version != facts.here.version);
-    let doubts = found[before..].iter().filter(|f| f.level != Level::Ok);
+    let doubts = found[before..].iter().filter(|f| f.level() != Level::Ok);
     if doubts.count() == harmless {
         found.push(Finding::ok(host, "peer", versions(inventory)));
     }
@@ -265,7 +285,7 @@ fn one_host(
         }
     };
     if let Some(mark) = &inventory.maintenance {
-        let end = "xen-migrate maintenance --end".to_string();
+        let end = OwnCommand::EndMaintenance.to_string();
         let advice = Advice::If(msg!("it is over"), end).on(host);
         let what = Message::plain(mark);
         add(
@@ -291,7 +311,7 @@ fn one_host(
     let advice = fix(&format!("{boot}; {now}"));
     add(is_wrong, Level::Warning, "sendpage", what, advice);
     let what = msg!("xen-drbd-auto has crashed, a domU is still waiting");
-    let advice = fix("xen-drbd-auto start");
+    let advice = fix(&OwnCommand::Autostart("start").to_string());
     add(health.daemon_died, Level::Warning, "daemon", what, advice);
     let what = msg!("/etc is read-only, so no migration can be recorded");
     let advice = fix("mount -o remount,rw /");

@@ -1,5 +1,6 @@
 //! What attaches `drbd:` disks on a host, and what xendomains does there.
 
+use crate::core::command::OwnCommand;
 use crate::core::health::{Finding, HostFacts};
 use crate::core::inventory::{Config, Health, Inventory};
 use crate::core::message::Message;
@@ -7,8 +8,6 @@ use crate::core::names::{HostName, ResourceName, join};
 use crate::core::snapshot::{DomuSnapshot, Promoter};
 use crate::core::xendomains::{NoShutdown, SAVE, XendomainsSeen, clear_setting};
 use crate::msg;
-
-const REPLACE: &str = "xen-drbd replace-block-drbd";
 
 pub(super) fn script(
     facts: &HostFacts<'_>,
@@ -22,7 +21,7 @@ pub(super) fn script(
     if users.is_empty() {
         return;
     }
-    let fix = facts.fix(host, REPLACE.to_string());
+    let fix = facts.fix(host, OwnCommand::ReplaceBlockDrbd.to_string());
     if !health.block_drbd {
         let what = msg!(
             "/etc/xen/scripts/block-drbd is missing, {} cannot start",

@@ -14,9 +14,10 @@ pub(crate) mod host;
 mod hotplug;
 pub(crate) mod settings;
 
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, Note};
 use crate::core::batch::deadline::Speeds;
 use crate::core::command::OwnCommand;
+use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::file_error::Fault;
 use crate::core::fleet::{HostAnswer, Rehearsal};
 use crate::core::inventory::{Health, Inventory, LeftOutDomain};
@@ -25,11 +26,11 @@ use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::msg;
 use serde::Serialize;
-use std::fmt;
 use std::time::Duration;
 
 const LEFT_OUT: &str = "left-out";
 
+/// The [`Severity`] of a finding, in the words of `check`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Level {
@@ -41,19 +42,15 @@ pub(crate) enum Level {
     Fault,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+/// A diagnostic of `check`.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Finding {
-    pub level: Level,
-    /// `key`, `table`, a host or a domU.
-    pub about: String,
+    pub diagnostic: Diagnostic,
     /// A fixed word for `--json`: `key`, `peer`, `clock`, `window`, …
     pub check: &'static str,
-    pub what: Message,
-    pub advice: Option<Advice>,
     /// A peer is unreachable, so its other problems are unknown.
     pub unreachable: bool,
     /// This domU could migrate now.
-    #[serde(skip)]
     pub ready: bool,
 }
 
@@ -74,7 +71,7 @@ pub(crate) struct HostFacts<'a> {
     /// seconds since 1970.
     pub between: (u64, u64),
     /// The domUs in question.
-    pub domus: Vec<Wanted>,
+    pub domus: Vec<CheckedDomu>,
     /// The deadline of the evacuation at shutdown, if that is enabled.
     pub evacuation: Option<Duration>,
     pub speeds: Speeds,
@@ -82,7 +79,7 @@ pub(crate) struct HostFacts<'a> {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Wanted {
+pub(crate) struct CheckedDomu {
     pub domu: DomuName,
     /// The hosts of its entry. A migration goes to the first.
     pub partners: Vec<HostName>,
@@ -131,10 +128,10 @@ pub(crate) fn findings(facts: &HostFacts<'_>) -> Vec<Finding> {
 }
 
 /// A migration would be refused or fail.
-pub(crate) fn is_stopped(found: &[Finding]) -> bool {
+pub(crate) fn has_faults(found: &[Finding]) -> bool {
     found
         .iter()
-        .any(|f| f.level == Level::Fault && !f.unreachable)
+        .any(|f| f.level() == Level::Fault && !f.unreachable)
 }
 
 pub(crate) fn is_blind(found: &[Finding]) -> bool {
@@ -144,32 +141,59 @@ pub(crate) fn is_blind(found: &[Finding]) -> bool {
 impl Finding {
     fn new(
         level: Level,
-        about: impl fmt::Display,
+        about: impl Into<Subject>,
         check: &'static str,
         what: Message,
         advice: Option<Advice>,
     ) -> Finding {
+        let severity = match level {
+            Level::Ok => Severity::Ok,
+            Level::Warning => Severity::Warning,
+            Level::Fault => Severity::Critical,
+        };
         Finding {
-            level,
-            about: about.to_string(),
+            diagnostic: Diagnostic::new(about, severity, Note::new(what, advice)),
             check,
-            what,
-            advice,
             unreachable: false,
             ready: false,
         }
     }
 
-    fn ok(about: impl fmt::Display, check: &'static str, what: Message) -> Finding {
+    pub(crate) fn level(&self) -> Level {
+        match self.diagnostic.severity {
+            Severity::Ok => Level::Ok,
+            Severity::Warning => Level::Warning,
+            Severity::Unknown | Severity::Critical => Level::Fault,
+        }
+    }
+
+    pub(crate) fn subject(&self) -> &Subject {
+        &self.diagnostic.subject
+    }
+
+    pub(crate) fn what(&self) -> &Message {
+        &self.diagnostic.note.what
+    }
+
+    /// A finding has at most one advice, as in `check --json`.
+    pub(crate) fn advice(&self) -> Option<&Advice> {
+        self.diagnostic.note.advice.first()
+    }
+
+    fn ok(about: impl Into<Subject>, check: &'static str, what: Message) -> Finding {
         Finding::new(Level::Ok, about, check, what, None)
     }
 
     /// A domU may be meant to stay on its host, so this is no warning.
     pub(crate) fn of_left_out(domain: &LeftOutDomain) -> Finding {
-        Finding::ok(&domain.name, LEFT_OUT, msg!("left out: {}", domain.why))
+        Finding::ok(
+            Subject::Named(domain.name.clone()),
+            LEFT_OUT,
+            msg!("left out: {}", domain.why),
+        )
     }
 
-    pub(crate) fn of_stray(about: impl fmt::Display, what: Message) -> Finding {
+    pub(crate) fn of_stray(about: impl Into<Subject>, what: Message) -> Finding {
         Finding::warning(about, "drbd", what, OwnCommand::RecoverAll.fix())
     }
 
@@ -177,7 +201,7 @@ impl Finding {
         self.check == LEFT_OUT
     }
 
-    fn ready(about: impl fmt::Display, what: Message) -> Finding {
+    fn ready(about: impl Into<Subject>, what: Message) -> Finding {
         Finding {
             ready: true,
             ..Finding::ok(about, "domu", what)
@@ -185,7 +209,7 @@ impl Finding {
     }
 
     fn warning(
-        about: impl fmt::Display,
+        about: impl Into<Subject>,
         check: &'static str,
         what: Message,
         advice: impl Into<Option<Advice>>,
@@ -194,7 +218,7 @@ impl Finding {
     }
 
     fn fault(
-        about: impl fmt::Display,
+        about: impl Into<Subject>,
         check: &'static str,
         what: Message,
         advice: impl Into<Option<Advice>>,

@@ -1,10 +1,11 @@
 //! The files in `/etc/default`.
 
+use crate::core::diagnostic::Subject;
 use crate::core::health::Finding;
 use crate::core::message::Message;
 
 /// A warning, because no migration that a person begins is refused for it. `what` begins with the
 /// name of the file.
 pub(crate) fn wrong_setting(what: Message) -> Finding {
-    Finding::warning("settings", "settings", what, None)
+    Finding::warning(Subject::File("settings"), "settings", what, None)
 }

@@ -140,7 +140,7 @@ impl Fixture {
             is_copied: self.is_copied,
             asked: &asked,
             between: (99, 101),
-            domus: vec![Wanted {
+            domus: vec![CheckedDomu {
                 domu: "web".parse().unwrap(),
                 partners: vec!["dom0-b".parse().unwrap()],
                 own_transport: false,
@@ -169,8 +169,8 @@ fn set(option: &str, policy: &str) -> AfterSplitBrain {
 #[test]
 fn a_healthy_pair_is_all_ok_and_lists_what_was_checked() {
     let found = well().findings();
-    assert!(found.iter().all(|f| f.level == Level::Ok), "{found:#?}");
-    let abouts: Vec<&str> = found.iter().map(|f| f.about.as_str()).collect();
+    assert!(found.iter().all(|f| f.level() == Level::Ok), "{found:#?}");
+    let abouts: Vec<String> = found.iter().map(|f| f.subject().to_string()).collect();
     assert_eq!(
         abouts,
         [
@@ -183,7 +183,7 @@ fn a_healthy_pair_is_all_ok_and_lists_what_was_checked() {
             "web -> dom0-b"
         ]
     );
-    assert!(!is_stopped(&found) && !is_blind(&found));
+    assert!(!has_faults(&found) && !is_blind(&found));
 }
 
 /// Each thing that can be wrong: a part of its message, and its level. Each has advice.
@@ -352,19 +352,19 @@ fn everything_that_can_be_wrong_is_reported() {
         let found = fixture.findings();
         let said: Vec<&Finding> = found
             .iter()
-            .filter(|f| f.what.english().contains(words))
+            .filter(|f| f.what().english().contains(words))
             .collect();
         assert!(!said.is_empty(), "{words}: {found:#?}");
         // These are messages of a parser or a program, which need no advice.
         let speaks_for_itself = ["entry ignored", "drbd.conf: broken"].contains(&words);
         assert!(
             said.iter()
-                .all(|f| f.level == level && f.advice.is_some() != speaks_for_itself),
+                .all(|f| f.level() == level && f.advice().is_some() != speaks_for_itself),
             "{words}: {said:#?}"
         );
-        let worst = found.iter().map(|f| f.level).max();
+        let worst = found.iter().map(|f| f.level()).max();
         assert_eq!(worst, Some(level), "{words}: {found:#?}");
-        assert_eq!(is_stopped(&found), level == Level::Fault, "{words}");
+        assert_eq!(has_faults(&found), level == Level::Fault, "{words}");
     }
 }
 
@@ -379,9 +379,9 @@ fn an_entry_without_a_domu_is_a_typing_error() {
         end.replicas.clear();
     }
     let found = fixture.findings();
-    let said = found.iter().find(|f| f.level == Level::Fault).unwrap();
+    let said = found.iter().find(|f| f.level() == Level::Fault).unwrap();
     assert_eq!(
-        said.what.english(),
+        said.what().english(),
         "/etc/xen/migrate-tab.txt:1: no domU or config named \"web\""
     );
 }
@@ -422,7 +422,7 @@ fn a_policy_that_discards_no_written_data_is_no_warning() {
         both(&mut fixture, set("after-sb-1pri", one));
         let found = fixture.findings();
         assert_eq!(
-            found.iter().map(|f| f.level).max(),
+            found.iter().map(|f| f.level()).max(),
             Some(level),
             "{zero} {one}: {found:#?}"
         );
@@ -447,11 +447,11 @@ fn options_may_differ_while_a_migration_runs() {
     assert!(
         !found
             .iter()
-            .any(|f| f.what.english().contains("without a migration")),
+            .any(|f| f.what().english().contains("without a migration")),
         "{found:#?}"
     );
     assert!(
-        !is_stopped(&found),
+        !has_faults(&found),
         "it will have ended tomorrow: {found:#?}"
     );
 }
@@ -459,15 +459,18 @@ fn options_may_differ_while_a_migration_runs() {
 #[test]
 fn an_unreachable_peer_is_one_fault() {
     let found = well().asked(Err(no_answer("No route to host", Some("ssh root@dom0-b"))));
-    let said: Vec<&Finding> = found.iter().filter(|f| f.level == Level::Fault).collect();
+    let said: Vec<&Finding> = found.iter().filter(|f| f.level() == Level::Fault).collect();
     assert_eq!(said.len(), 1, "{found:#?}");
-    assert_eq!(said[0].what, msg!("unreachable ({})", "No route to host"));
-    assert!(is_blind(&found) && !is_stopped(&found));
+    assert_eq!(
+        *said[0].what(),
+        msg!("unreachable ({})", "No route to host")
+    );
+    assert!(is_blind(&found) && !has_faults(&found));
     // Together with a fault that was found here.
     let mut fixture = well();
     fixture.key = KeyState::Mode(0o644);
     let found = fixture.asked(Err(no_answer("no", None)));
-    assert!(is_blind(&found) && is_stopped(&found));
+    assert!(is_blind(&found) && has_faults(&found));
 }
 
 #[test]
@@ -477,12 +480,12 @@ fn a_name_that_leads_to_another_host_is_a_fault() {
     assert!(
         found
             .iter()
-            .any(|f| f.level == Level::Fault && f.what.english().contains("leads to this host")),
+            .any(|f| f.level() == Level::Fault && f.what().english().contains("leads to this host")),
         "{found:#?}"
     );
     let mut other = fixture.there.clone();
     other.host = "dom0-c".parse().unwrap();
-    assert!(is_stopped(&fixture.asked(Ok(other))));
+    assert!(has_faults(&fixture.asked(Ok(other))));
 }
 
 #[test]
@@ -502,14 +505,14 @@ fn for_a_domu_that_is_away_its_return_is_checked() {
     assert!(
         found
             .iter()
-            .any(|f| f.about == "web <- dom0-b" && f.level == Level::Ok),
+            .any(|f| f.subject().to_string() == "web <- dom0-b" && f.level() == Level::Ok),
         "{found:#?}"
     );
     fixture.health_here().ends[0].free_memory = 10;
     let found = fixture.findings();
     let said = found.iter().find(|f| f.check == "memory").unwrap();
     assert!(
-        said.level == Level::Fault && said.what.english().starts_with("dom0-a has 10 MiB free"),
+        said.level() == Level::Fault && said.what().english().starts_with("dom0-a has 10 MiB free"),
         "{said:#?}"
     );
 
@@ -520,11 +523,11 @@ fn for_a_domu_that_is_away_its_return_is_checked() {
     let found = fixture.findings();
     let said = found.iter().find(|f| f.check == "way-back").unwrap();
     assert!(
-        said.level == Level::Fault && said.what.english().contains("no entry for web"),
+        said.level() == Level::Fault && said.what().english().contains("no entry for web"),
         "{said:#?}"
     );
     fixture.health_there().ends[0].listed = Some(vec!["dom0-a".parse().unwrap()]);
-    assert!(!is_stopped(&fixture.findings()));
+    assert!(!has_faults(&fixture.findings()));
 }
 
 /// A third host like dom0-b.
@@ -559,7 +562,7 @@ fn with_two(
             answer,
         })
         .collect();
-    let wanted = |domu: &&str| Wanted {
+    let wanted = |domu: &&str| CheckedDomu {
         domu: domu.parse().unwrap(),
         partners: hosts.clone(),
         own_transport: false,
@@ -592,11 +595,11 @@ fn each_host_of_an_entry_is_checked_and_a_problem_here_is_reported_once() {
         [Ok(fixture.there.clone()), Ok(third(&fixture))],
         &["web"],
     );
-    assert!(found.iter().all(|f| f.level == Level::Ok), "{found:#?}");
+    assert!(found.iter().all(|f| f.level() == Level::Ok), "{found:#?}");
     assert_eq!(
         found
             .iter()
-            .filter(|f| f.about.starts_with("web -> "))
+            .filter(|f| f.subject().to_string().starts_with("web -> "))
             .count(),
         2
     );
@@ -605,13 +608,13 @@ fn each_host_of_an_entry_is_checked_and_a_problem_here_is_reported_once() {
     let mut spoilt = third(&fixture);
     spoilt.health.as_mut().unwrap().ends[0].interfaces.clear();
     let found = with_two(&fixture, [Ok(fixture.there.clone()), Ok(spoilt)], &["web"]);
-    let faults: Vec<&str> = found
+    let faults: Vec<String> = found
         .iter()
-        .filter(|f| f.level == Level::Fault)
-        .map(|f| f.about.as_str())
+        .filter(|f| f.level() == Level::Fault)
+        .map(|f| f.subject().to_string())
         .collect();
     assert_eq!(faults, ["web -> dom0-c"], "{found:#?}");
-    assert!(is_stopped(&found));
+    assert!(has_faults(&found));
 
     let mut fixture = well();
     fixture.health_here().ends[0].row = Some(testing::row(MigrationState::Leaving));
@@ -620,10 +623,10 @@ fn each_host_of_an_entry_is_checked_and_a_problem_here_is_reported_once() {
         [Ok(fixture.there.clone()), Ok(third(&fixture))],
         &["web"],
     );
-    let faults: Vec<&str> = found
+    let faults: Vec<String> = found
         .iter()
-        .filter(|f| f.level == Level::Fault)
-        .map(|f| f.about.as_str())
+        .filter(|f| f.level() == Level::Fault)
+        .map(|f| f.subject().to_string())
         .collect();
     assert_eq!(faults, ["web"], "{found:#?}");
 }
@@ -635,26 +638,26 @@ fn problems_of_this_host_are_reported_if_no_peer_answers() {
     let found = with_two(&fixture, [no(), no()], &["web"]);
     assert!(
         found.iter().any(|f| f
-            .what
+            .what()
             .english()
             .contains("not checked, its peers are unreachable")),
         "{found:#?}"
     );
-    assert!(is_blind(&found) && !is_stopped(&found));
+    assert!(is_blind(&found) && !has_faults(&found));
     fixture.health_here().ends[0].row = Some(testing::row(MigrationState::Leaving));
     let found = with_two(&fixture, [no(), no()], &["web"]);
     assert!(
-        is_stopped(&found)
+        has_faults(&found)
             && !found
                 .iter()
-                .any(|f| f.what.english().contains("not checked")),
+                .any(|f| f.what().english().contains("not checked")),
         "{found:#?}"
     );
     // A replication link that is down together with its host has no finding of its own.
     let mut fixture = well();
     fixture.health_here().ends[0].replicas[0].replica.peers[0].connection =
         crate::core::drbd::Connection::Connecting;
-    assert!(!is_stopped(&with_two(&fixture, [no(), no()], &["web"])));
+    assert!(!has_faults(&with_two(&fixture, [no(), no()], &["web"])));
 }
 
 #[test]
@@ -662,10 +665,10 @@ fn without_the_key_a_migration_is_checked_by_what_this_host_shows() {
     let mut fixture = well();
     fixture.key = KeyState::Missing;
     let found = fixture.asked(Err(no_answer("no key", None)));
-    let faults: Vec<&str> = found
+    let faults: Vec<String> = found
         .iter()
-        .filter(|f| f.level == Level::Fault)
-        .map(|f| f.about.as_str())
+        .filter(|f| f.level() == Level::Fault)
+        .map(|f| f.subject().to_string())
         .collect();
     assert_eq!(faults, ["key"], "{found:#?}");
     assert!(is_blind(&found));
@@ -676,7 +679,7 @@ fn without_the_key_a_migration_is_checked_by_what_this_host_shows() {
     assert!(
         found
             .iter()
-            .any(|f| f.level == Level::Fault && f.what.english().contains("is phy:")),
+            .any(|f| f.level() == Level::Fault && f.what().english().contains("is phy:")),
         "{found:#?}"
     );
 }
@@ -709,14 +712,17 @@ fn all_domus_together_are_planned_as_by_migrate_all() {
         [Ok(two.clone()), Ok(three.clone())],
         &["web", "mail"],
     );
-    assert!(!is_stopped(&found), "{found:#?}");
+    assert!(!has_faults(&found), "{found:#?}");
     free(&mut three, 100);
     let found = with_two(&fixture, [Ok(two), Ok(three)], &["web", "mail"]);
-    let all = found.iter().find(|f| f.about == "ALL").unwrap();
+    let all = found
+        .iter()
+        .find(|f| f.subject().to_string() == "ALL")
+        .unwrap();
     assert!(
-        all.level == Level::Warning
+        all.level() == Level::Warning
             && all
-                .what
+                .what()
                 .english()
                 .contains("not enough memory on the other hosts"),
         "{found:#?}"

@@ -1,6 +1,7 @@
 //! Compares the configs of a domU on two hosts, and decides what brings a peer up to date.
 
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::domu_config::settings::differences_in_words;
 use crate::core::message::Message;
@@ -191,9 +192,9 @@ pub(crate) fn advice_for_difference(one: &DomuSnapshot, other: &DomuSnapshot) ->
     let is_right = msg!("the config on {} is right", home.host);
     let domu = &home.domu;
     if update(home, peer) == Some(ConfigUpdate::Offer) {
-        Advice::If(is_right, format!("xen-migrate check {domu} --sync")).on(&home.host)
+        OwnCommand::SyncDomu(domu).when(is_right).on(&home.host)
     } else if readable(home).is_some_and(|ours| has_received(peer, ours)) {
-        let command = format!("xen-migrate check {domu} --replace-config");
+        let command = OwnCommand::ReplaceConfig(domu).to_string();
         Advice::If(is_right, command).on(&peer.host)
     } else {
         Advice::Do(msg!("Make its config the same on both hosts."))

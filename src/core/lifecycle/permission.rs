@@ -2,6 +2,7 @@
 //! what the peer says.
 
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::fleet::DomuOnHost;
 use crate::core::lifecycle::request::LifecycleRequest;
@@ -139,7 +140,13 @@ pub(crate) fn refusal_to_halt(source: &DomuSnapshot, target: &HostName) -> Optio
         return None;
     }
     let seen = msg!("{} has {} as its own", source.host, source.domu);
-    let command = format!("xen-migrate migrate {} {target} --cold", source.domu);
+    let command = format!(
+        "{} --cold",
+        OwnCommand::Migrate {
+            domu: &source.domu,
+            to: target
+        }
+    );
     Some(Objection::new(
         Check::Host,
         seen,

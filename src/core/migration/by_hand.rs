@@ -2,6 +2,7 @@
 //! may lack its last writes.
 
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::drbd::connect::{Intent, LinkEnd, may_connect};
 use crate::core::migration::split_brain;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
@@ -23,7 +24,7 @@ pub(crate) fn pause_all<'a>(
     let pause =
         |(host, tool): (&HostName, Toolstack)| Advice::Fix(format!("{tool} pause {domu}")).on(host);
     let mut advice: Vec<Advice> = ends.map(pause).collect();
-    advice.push(Advice::Then(format!("xen-migrate recover {domu}")));
+    advice.push(Advice::Then(OwnCommand::Recover(domu).to_string()));
     advice
 }
 
@@ -37,7 +38,7 @@ pub(super) fn choose_copy(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Advi
     // By its name: on the wrong host, the number could be that of another domU.
     let destroy = |wrong: &DomuSnapshot| {
         let (tool, domu) = (wrong.toolstack, &wrong.domu);
-        let destroy = format!("{tool} destroy {domu}; xen-migrate recover {domu}");
+        let destroy = format!("{tool} destroy {domu}; {}", OwnCommand::Recover(domu));
         Advice::If(msg!("the copy on {} is the wrong one", wrong.host), destroy).on(&wrong.host)
     };
     vec![
@@ -60,7 +61,7 @@ pub(super) fn choose_disk(
     lost: &[&ResourceName],
 ) -> Vec<Advice> {
     let (domu, tool, id) = (&here.domu, there.toolstack, copy_id(there));
-    let recover = format!("xen-migrate recover {domu}");
+    let recover = OwnCommand::Recover(domu).to_string();
     let pause = Advice::Fix(format!("{tool} pause {domu}")).on(&there.host);
     for name in lost {
         let source = LinkEnd::of(here, name, &there.host);
@@ -151,7 +152,7 @@ pub(super) fn resume_command(here: &DomuSnapshot, copy: &CopySeen) -> String {
 /// memory is older than the disk.
 pub(super) fn resume_or_restart(here: &DomuSnapshot, copy: &CopySeen) -> Vec<Advice> {
     let (domu, tool, id) = (&here.domu, here.toolstack, copy.domain.id);
-    let restart = format!("{tool} destroy {id}; xen-migrate recover {domu}");
+    let restart = format!("{tool} destroy {id}; {}", OwnCommand::Recover(domu));
     let is_latest = msg!("{} has certainly not run on another host since", domu);
     let may_be_old = msg!("it has, or you are unsure");
     vec![

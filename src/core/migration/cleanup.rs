@@ -3,6 +3,7 @@
 
 use crate::core::action::{Action, Side, Step};
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::drbd::connect::{self, Intent, LinkEnd, may_connect};
 use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::fleet::third_primary;
@@ -412,7 +413,7 @@ impl Cleanup<'_> {
                         "the shared resource {} has lost its connection, which may be a split brain",
                         name
                     ),
-                    commands: vec![Advice::See("xen-migrate status --fleet".to_string())],
+                    commands: vec![OwnCommand::StatusOfFleet.see()],
                 });
             }
         }

@@ -149,7 +149,7 @@ pub(crate) fn settle(
     let mut found = cleanup::clean_up(found, here, there, migration);
     let is_stuck = found.waits || matches!(found.ending, Outcome::Undecided(_));
     if is_stuck && matches!(there, PeerView::Blind) {
-        let setup = Advice::Fix(format!("xen-migrate setup {}", migration.to));
+        let setup = OwnCommand::Setup(migration.to.as_str()).fix();
         found.commands.insert(0, setup.on(&here.host));
     }
     found
@@ -460,10 +460,10 @@ impl BothHosts<'_> {
             .map(HostName::to_string)
             .or_else(|| Some(third_primary(here, there)?.called()))?;
         let domu = &here.domu;
-        let mut commands = vec![Advice::See(format!("xen-migrate where {domu}"))];
+        let mut commands = vec![OwnCommand::Where(domu).see()];
         commands.extend(stale.map(|copy| {
             let (tool, id) = (here.toolstack, copy.domain.id);
-            let destroy = format!("{tool} destroy {id}; xen-migrate recover {domu}");
+            let destroy = format!("{tool} destroy {id}; {}", OwnCommand::Recover(domu));
             Advice::If(msg!("it is running there"), destroy).on(&here.host)
         }));
         let what = match trail {
@@ -484,7 +484,7 @@ impl BothHosts<'_> {
         let mut commands = Vec::new();
         if !doubts.is_empty() {
             let (tool, id) = (there.toolstack, copy_id(there));
-            let destroy = format!("{tool} destroy {id}; xen-migrate recover {}", here.domu);
+            let destroy = format!("{tool} destroy {id}; {}", OwnCommand::Recover(&here.domu));
             commands = vec![
                 Advice::See(format!("{tool} block-list {id}")).on(&there.host),
                 Advice::If(msg!("its disks stay disconnected"), destroy).on(&there.host),

@@ -6,6 +6,7 @@
 //! commands that discard data, unless the third host shows changes of its own.
 
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::drbd::connect::{self, Intent, LinkEnd, may_connect, unless_refused};
 use crate::core::drbd::{Configured, Connection, DrbdVersion, Peer, Role};
 use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink, is_left_over};
@@ -209,7 +210,10 @@ fn if_standalone_again(
     let is_primary = seen.replica.role != Role::Secondary;
     let mut commands = Vec::new();
     if !is_alone || is_primary {
-        let recover = Advice::If(msg!("it is StandAlone again"), "xen-migrate recover".into());
+        let recover = Advice::If(
+            msg!("it is StandAlone again"),
+            OwnCommand::RecoverAll.to_string(),
+        );
         commands.extend(names.iter().map(|third| on(third, recover.clone())));
     }
     // DRBD compares two disks only when they connect. So this one may have other data than a host
@@ -574,7 +578,7 @@ fn has_never_run(end: &DomuSnapshot) -> bool {
 /// started the domU on a disk that had been disconnected for long.
 fn keep_instead(end: &DomuSnapshot, keeper: &DomuSnapshot) -> Advice {
     let (domu, other, host) = (&end.domu, &end.host, &keeper.host);
-    let recover = format!("xen-migrate recover {domu}");
+    let recover = OwnCommand::Recover(domu).to_string();
     // A paused guest cannot shut down.
     Advice::Do(match keeper.running() {
         Some(_) => msg!(

@@ -1,9 +1,9 @@
 //! Decides from the lists whether `failover ALL` starts a domU that no living host claims.
 
 use super::list::{ListedDomu, ReceivedLists};
+use crate::core::advice::Note;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
-use crate::core::start::Evidence;
 use crate::msg;
 
 /// What the lists say about a domU that is down.
@@ -30,7 +30,7 @@ pub enum SkipReason {
     /// The domU last ran on these disks, which the config here does not have.
     OtherDisks(Vec<ResourceName>),
     /// The gate refuses it on every host that has its config and disks.
-    Refused(Evidence),
+    Refused(Note),
 }
 
 /// A domU that is down, on the host that could start it.
@@ -141,7 +141,7 @@ impl SkipReason {
                 "it last ran on DRBD {}, which its config here lacks",
                 join(disks, ", ")
             ),
-            SkipReason::Refused(evidence) => evidence.reason.clone(),
+            SkipReason::Refused(evidence) => evidence.what.clone(),
         }
     }
 }

@@ -1,7 +1,8 @@
 //! What is decided about a domU, as the diary stores it.
 
+use crate::core::advice::Note;
 use crate::core::message::Message;
-use crate::core::start::Evidence;
+use crate::core::stored_note::as_lines;
 use serde::{Deserialize, Serialize};
 
 /// What to do with a domU, with the evidence for it.
@@ -20,13 +21,15 @@ pub enum Decision {
     /// DRBD proves that no other host runs the domU, so it may be started.
     Claim(Message),
     /// The state is not certain, or another process works on the domU. It is checked again later.
-    Wait(Evidence),
+    #[serde(with = "as_lines")]
+    Wait(Note),
 }
 
 /// Why a domU is not started, and whether an admin has to do something.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeftAlone {
-    pub evidence: Evidence,
+    #[serde(with = "as_lines")]
+    pub evidence: Note,
     /// As far as this host knows, the domU runs, and nothing needs to be repaired.
     pub well: bool,
     /// Somebody has stopped it, so it is left alone although it runs nowhere. Older versions read
@@ -72,7 +75,7 @@ impl Decision {
         }
     }
 
-    pub fn evidence(&self) -> Evidence {
+    pub fn evidence(&self) -> Note {
         match self {
             Decision::Exists(seen) | Decision::Migrated(seen) | Decision::Ignored(seen) => {
                 seen.evidence.clone()

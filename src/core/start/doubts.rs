@@ -1,9 +1,10 @@
 //! Reasons not to trust a disk that DRBD calls UpToDate.
 
+use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
 use crate::core::lifecycle::notes::AbandonedData;
 use crate::core::message::Message;
-use crate::core::start::{Evidence, StartCause, StartFacts};
+use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::MappingFault;
 use crate::msg;
 
@@ -51,7 +52,7 @@ impl DiskDoubt {
 }
 
 /// The first doubt that forbids this start.
-pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Evidence> {
+pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
     let mut doubts = facts.doubts.iter();
     let doubt = doubts.find(|doubt| !doubt.is_accepted_by(facts.cause))?;
     let failover = OwnCommand::failover(facts.domu);
@@ -61,5 +62,5 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Evidence> {
         DiskDoubt::UnreadGeneration { .. } => failover.when(msg!("its last writes may be lost")),
         DiskDoubt::OldData(_) => failover.when(msg!("the newer data cannot be rescued")),
     };
-    Some(Evidence::new(doubt.in_words(), [advice]))
+    Some(Note::new(doubt.in_words(), [advice]))
 }

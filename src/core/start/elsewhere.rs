@@ -1,13 +1,15 @@
 //! Whether a `stop`, or the answers of other hosts, forbid a start that DRBD allows.
 
+use crate::core::advice::Note;
 use crate::core::advice::{self, Advice};
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::names::ResourceName;
 use crate::core::placement::Wanted;
 use crate::core::snapshot::{DomuSnapshot, resources_of};
+use crate::core::start::Decision;
 use crate::core::start::LeftAlone;
-use crate::core::start::{Decision, Evidence};
+use crate::core::start::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::xen::{Domain, ShutdownReason};
 use crate::msg;
@@ -69,14 +71,14 @@ pub(super) fn kept_off(facts: &StartFacts<'_>) -> Option<Decision> {
     }
     match &facts.placement.wanted {
         Wanted::Stopped(mark) => Some(Decision::Ignored(LeftAlone {
-            evidence: with_start_advice(mark.in_words(), facts.domu),
+            evidence: if_it_should_run(mark.in_words(), facts.domu),
             well: true,
             stopped: true,
         })),
         Wanted::Running => None,
         Wanted::Unreadable { why, .. } => {
             let why = Message::plain(why.clone());
-            Some(Decision::Wait(with_start_advice(why, facts.domu)))
+            Some(Decision::Wait(if_it_should_run(why, facts.domu)))
         }
     }
 }
@@ -85,18 +87,15 @@ pub(super) fn kept_off(facts: &StartFacts<'_>) -> Option<Decision> {
 fn shut_down_at_home(others: &[DomuSnapshot]) -> Option<Decision> {
     let home = others.iter().find(|there| there.was_shut_down)?;
     Some(Decision::Ignored(LeftAlone {
-        evidence: with_start_advice(msg!("shut down on {}", home.host), &home.domu),
+        evidence: if_it_should_run(msg!("shut down on {}", home.host), &home.domu),
         well: false,
         stopped: true,
     }))
 }
 
-fn with_start_advice(what: Message, domu: &DomuName) -> Evidence {
-    let start = Advice::If(
-        msg!("{} should run", domu),
-        format!("xen-migrate start {domu}"),
-    );
-    Evidence::new(what, [start])
+fn if_it_should_run(what: Message, domu: &DomuName) -> Note {
+    let start = how_to_start(DownDomu::here(domu, WhyDown::MaybeMeant));
+    Note::new(what, [start])
 }
 
 /// The guest runs, or can go on running.

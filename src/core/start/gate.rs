@@ -1,6 +1,7 @@
 //! The one decision that permits a start.
 
 use crate::core::advice::Advice;
+use crate::core::advice::Note;
 use crate::core::dead_host::{DeadHost, DeadPeer};
 use crate::core::drbd::{Configured, Replica, Role};
 use crate::core::fleet::{DrbdLink, links};
@@ -10,11 +11,12 @@ use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::placement::Placement;
 use crate::core::snapshot::{DiskSeen, DomuSnapshot, Promoter, resources_of};
 use crate::core::start::claim::{self, Proof};
+use crate::core::start::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::start::outlived::OutlivedDisk;
 use crate::core::start::replicas::{self, demote};
 use crate::core::start::{
-    Decision, DiskDoubt, Evidence, LeftAlone, StartCause, absent, doubts, elsewhere, local_disks,
-    shared, visit,
+    Decision, DiskDoubt, LeftAlone, StartCause, absent, doubts, elsewhere, local_disks, shared,
+    visit,
 };
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::{self, shared_resources_of};
@@ -216,8 +218,8 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
                 proofs.push((name.clone(), proof));
                 evidence.extend(facts.replica(name).map(|it| replicas::in_words(it, proof)));
             }
-            Err((reason, advice)) => {
-                reasons.push(reason);
+            Err(Note { what, advice }) => {
+                reasons.push(what);
                 all_advice.extend(advice);
             }
         }
@@ -229,22 +231,22 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
                 shared.push((name.clone(), proof));
                 evidence.extend(facts.replica(name).map(|it| shared::in_words(it, proof)));
             }
-            Err((reason, advice)) => {
-                reasons.push(reason);
+            Err(Note { what, advice }) => {
+                reasons.push(what);
                 all_advice.extend(advice);
             }
         }
     }
     if reasons.is_empty()
-        && let Err((reason, advice)) = shared::check_below_one_host_disks(facts)
+        && let Err(Note { what, advice }) = shared::check_below_one_host_disks(facts)
     {
-        reasons.push(reason);
+        reasons.push(what);
         all_advice.extend(advice);
     }
     if !reasons.is_empty() {
         all_advice.dedup();
         let reasons = Message::join(reasons, "; ");
-        return Err(Decision::Wait(Evidence::new(reasons, all_advice)));
+        return Err(Decision::Wait(Note::new(reasons, all_advice)));
     }
     let mut dead_peers = facts.dead_peers.to_vec();
     dead_peers.retain(|dead| {
@@ -322,12 +324,12 @@ fn has_ended_elsewhere(facts: &StartFacts<'_>, row: &StatusRow, own: &Replicas<'
 
 /// The daemon recovers an interrupted migration by itself. The advice is for an admin who does not
 /// want to wait.
-fn interrupted(row: &StatusRow) -> Evidence {
+fn interrupted(row: &StatusRow) -> Note {
     let what = match row.state {
         MigrationState::Leaving => msg!("interrupted migration to {}", row.host),
         _ => msg!("interrupted migration from {}", row.host),
     };
-    Evidence::new(what, [Advice::recover(&row.domu)])
+    Note::new(what, [Advice::recover(&row.domu)])
 }
 
 /// The reason for [`Decision::Migrated`].
@@ -355,13 +357,13 @@ fn migrated(facts: &StartFacts<'_>, row: &StatusRow, replicas: &Replicas<'_>) ->
             .iter()
             .any(|link| !link.is_connected() && link.may_lead_to(host));
     let evidence = if is_stopped && is_away {
-        let advice = Advice::start_after_stop_on(host, domu);
-        Evidence::new(msg!("stopped on {}", host), [advice])
+        let advice = facts.how_to_start_after_end_on(host);
+        Note::new(msg!("stopped on {}", host), [advice])
     } else if is_stopped {
-        Evidence::new(msg!("stopped on {}", host), [Advice::recover(domu)])
+        Note::new(msg!("stopped on {}", host), [Advice::recover(domu)])
     } else if is_away && is_cut_off && primary.is_none() {
         // A disconnected peer may be dead, so failover is offered.
-        Evidence::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
+        Note::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
     } else if let Some(third) = all_links.iter().find(|link| link.is_lost())
         && !is_cut_off
         && primary.is_none()
@@ -371,7 +373,7 @@ fn migrated(facts: &StartFacts<'_>, row: &StatusRow, replicas: &Replicas<'_>) ->
             host,
             third.called()
         );
-        Evidence::new(what, [Advice::failover_if_dead(third.called(), domu)])
+        Note::new(what, [Advice::failover_if_dead(third.called(), domu)])
     } else {
         msg!("on {}", primary.and_then(DrbdLink::host).unwrap_or(host)).into()
     };
@@ -397,7 +399,7 @@ fn primary_elsewhere(facts: &StartFacts<'_>, replicas: &Replicas<'_>) -> Option<
     let is_double = replica.role == Role::Primary && !facts.may_be_primary(name);
     let evidence = if is_double {
         let what = msg!("DRBD {} is Primary here and on {}", name, host);
-        Evidence::new(what, [demote(name)])
+        Note::new(what, [demote(name)])
     } else {
         msg!("DRBD {} is Primary on {}", name, host).into()
     };
@@ -412,6 +414,15 @@ impl<'a> StartFacts<'a> {
     /// The resource in drbd.conf.
     pub(super) fn file(&self, name: &ResourceName) -> Option<&'a Configured> {
         self.configured.iter().find(|c| c.resource == *name)
+    }
+
+    /// `xen-migrate start` ends the visit of a domU that is down. If it has come this far, it could not.
+    pub(super) fn how_to_start_after_end_on(&self, host: &HostName) -> Advice {
+        let why = match self.cause {
+            StartCause::Operator => WhyDown::UnconfirmedEndOn(host),
+            _ => WhyDown::MaybeMeant,
+        };
+        how_to_start(DownDomu::here(self.domu, why))
     }
 
     /// `xl create` asks nobody.

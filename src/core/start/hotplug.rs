@@ -7,7 +7,8 @@
 #[path = "hotplug_tests.rs"]
 mod tests;
 
-use crate::core::advice::{self, Advice};
+use crate::core::advice::{self};
+use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadPeer;
 use crate::core::drbd::{Configured, Connection, Replica, Role};
 use crate::core::lock_holder::Holder;
@@ -149,9 +150,9 @@ fn refusal(facts: &AttachFacts<'_>, decision: &Decision) -> Message {
     }
     let is_away = facts.row.is_some_and(|r| r.state == MigrationState::Away);
     if !is_away {
-        text += advice::lines(&[Advice::See(format!("xen-migrate where {domu}"))]);
+        text += advice::lines(&[OwnCommand::Where(domu).see()]);
     } else if facts.replica.is_connected() {
-        text += advice::lines(&[Advice::Fix(format!("xen-migrate reverse {domu}"))]);
+        text += advice::lines(&[OwnCommand::Reverse(domu).fix()]);
     }
     text
 }

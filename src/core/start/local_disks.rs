@@ -1,6 +1,7 @@
 //! Writable disks outside DRBD. A standby may have one of the same name, but never with its data.
 
 use crate::core::advice::Advice;
+use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
 use crate::core::message::Message;
 use crate::core::migrate_tab;
@@ -8,12 +9,12 @@ use crate::core::migration::precheck::{Check, ignored_checks};
 use crate::core::names::HostName;
 use crate::core::placement::Home;
 use crate::core::snapshot::DiskSeen;
-use crate::core::start::{Evidence, StartCause, StartFacts};
+use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::all_resources_of;
 use crate::msg;
 
 /// Why the domU must not start on what this host has of its disks outside DRBD.
-pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Evidence> {
+pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
     let disk = facts.disks.iter().find(|disk| disk.is_local())?;
     if facts.placement.has_local_data() {
         return None;
@@ -24,7 +25,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Evidence> {
         StartCause::Boot | StartCause::Waited | StartCause::Operator => {}
         StartCause::FailoverOfHost => {
             let advice = OwnCommand::failover(domu).when(msg!("that disk is good enough here"));
-            return Some(Evidence::new(what, [advice]));
+            return Some(Note::new(what, [advice]));
         }
         // Somebody has chosen this host for it. A cold move has the check `disks`.
         StartCause::Cluster
@@ -40,9 +41,9 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Evidence> {
         if ignored_checks(home, None, &[]).contains(&Check::Disks) {
             return None;
         }
-        let start = Advice::Fix(format!("xen-migrate start {domu}")).on(&home.host);
+        let start = OwnCommand::Start(domu).fix().on(&home.host);
         let what = msg!("{}, and its home is {}", what, home.host);
-        return Some(Evidence::new(what, [start]));
+        return Some(Note::new(what, [start]));
     }
     let add_entry = Advice::Do(msg!(
         "If its home is here, give it an entry in {}.",
@@ -50,11 +51,11 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Evidence> {
     ));
     if let Some(host) = facts.answers.silent.iter().find(|it| has_disks(facts, it)) {
         let what = msg!("{}, and its home may be {}", what, host);
-        return Some(Evidence::new(what, [add_entry]));
+        return Some(Note::new(what, [add_entry]));
     }
     let is_standby =
         matches!(facts.placement.home, Home::On(_) | Home::Unnamed) && facts.answers.were_asked;
-    is_standby.then(|| Evidence::new(msg!("{}, and this is not its home", what), [add_entry]))
+    is_standby.then(|| Note::new(msg!("{}, and this is not its home", what), [add_entry]))
 }
 
 /// For a failover by name, which starts the domU all the same.

@@ -1,6 +1,8 @@
 //! Whether one DRBD resource allows a start: all its volumes and peers must be safe.
 
 use crate::core::advice::Advice;
+use crate::core::advice::Note;
+use crate::core::command::OwnCommand;
 use crate::core::drbd::connect;
 use crate::core::drbd::mismatch::{HostReplica, ReplicaMismatch};
 use crate::core::drbd::{
@@ -14,42 +16,45 @@ use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent, outlived, shared};
 use crate::msg;
 
-/// A reason against a start, and what to do about it.
-pub(super) type StartObjection = (Message, Option<Advice>);
-
 /// What proves that no other host uses this resource.
-pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof, StartObjection> {
+pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof, Note> {
     let Some(replica) = facts.replica(name) else {
         let up = Advice::Fix(format!("drbdadm up {name}"));
         let up = connect::checked(up, facts.file(name), None);
-        return Err((msg!("DRBD {} is down", name), Some(up)));
+        return Err(Note::new(msg!("DRBD {} is down", name), Some(up)));
     };
     match replica.role {
         Role::Secondary => {}
         Role::Primary if facts.may_be_primary(name) => {}
         Role::Primary if facts.cause.is_failover() => {
             let what = msg!("DRBD resource {} is Primary here, and in use", name);
-            return Err((what, Some(Advice::See("fuser -v /dev/drbd*".to_string()))));
+            return Err(Note::new(
+                what,
+                Some(Advice::See("fuser -v /dev/drbd*".to_string())),
+            ));
         }
         Role::Primary => {
             let what = msg!("DRBD {} is Primary here without the domU", name);
-            return Err((what, Some(demote(name))));
+            return Err(Note::new(what, Some(demote(name))));
         }
         Role::Unknown | Role::Other(_) => {
-            return Err((msg!("DRBD {} is {} here", name, replica.role), None));
+            return Err(Note::new(
+                msg!("DRBD {} is {} here", name, replica.role),
+                None,
+            ));
         }
     }
     if replica.peers.is_empty() && !facts.cause.is_failover() {
-        return Err((msg!("DRBD {} has no peer", name), None));
+        return Err(Note::new(msg!("DRBD {} has no peer", name), None));
     }
     let Some(file) = facts.file(name) else {
-        return Err((msg!("DRBD {} is not in drbd.conf", name), None));
+        return Err(Note::new(msg!("DRBD {} is not in drbd.conf", name), None));
     };
     if facts.cause.is_failover() {
         return proof_for_failover(facts, replica, file);
     }
-    if let Some(unshown) = file.unshown(replica) {
-        return Err(unshown);
+    if let Some((what, advice)) = file.unshown(replica) {
+        return Err(Note::new(what, advice));
     }
     let proof = match absent::proof(facts, replica, file) {
         Some(proof) => proof,
@@ -70,7 +75,7 @@ fn check_no_writes_missed(
     facts: &StartFacts<'_>,
     replica: &Replica,
     file: &Configured,
-) -> Result<(), StartObjection> {
+) -> Result<(), Note> {
     // The guest has just run on this disk.
     if facts.cause == StartCause::ColdRollback {
         return Ok(());
@@ -95,7 +100,10 @@ fn check_no_writes_missed(
         if let Some(found) = ReplicaMismatch::between(here, HostReplica::of(&there.host, seen))
             && found.has_missed_writes_on(host)
         {
-            return Err((found.message(), Some(Advice::recover(facts.domu))));
+            return Err(Note::new(
+                found.message(),
+                Some(Advice::recover(facts.domu)),
+            ));
         }
     }
     Ok(())
@@ -151,11 +159,11 @@ fn proof_for_failover(
     facts: &StartFacts<'_>,
     replica: &Replica,
     file: &Configured,
-) -> Result<Proof, StartObjection> {
+) -> Result<Proof, Note> {
     check_usable(replica)?;
     let is_understood = replica.strange.is_none() && file.unshown_volumes(replica).is_empty();
-    if !is_understood && let Some(unshown) = file.unshown(replica) {
-        return Err(unshown);
+    if !is_understood && let Some((what, advice)) = file.unshown(replica) {
+        return Err(Note::new(what, advice));
     }
     let links = links(replica, Some(file));
     let is_connected = !links.is_empty() && links.iter().all(DrbdLink::is_connected);
@@ -166,7 +174,7 @@ fn proof_for_failover(
     }
 }
 
-pub(super) fn check_usable(replica: &Replica) -> Result<(), StartObjection> {
+pub(super) fn check_usable(replica: &Replica) -> Result<(), Note> {
     let Some(volume) = replica.volumes.iter().find(|it| it.disk.is_unusable()) else {
         return Ok(());
     };
@@ -175,14 +183,14 @@ pub(super) fn check_usable(replica: &Replica) -> Result<(), StartObjection> {
         replica.resource,
         volume.disk
     );
-    Err((what, None))
+    Err(Note::new(what, None))
 }
 
 fn proof_by_peers(
     facts: &StartFacts<'_>,
     replica: &Replica,
     file: &Configured,
-) -> Result<Proof, StartObjection> {
+) -> Result<Proof, Note> {
     let (name, missing) = (&replica.resource, missing_peers(replica));
     let are_outdated = facts.cause == StartCause::ClusterWithOutdatedPeers;
     let proof = claim::proof(replica, file);
@@ -194,7 +202,7 @@ fn proof_by_peers(
                 .min_by_key(|p| absent::is_called_dead(facts, name, &DrbdLink::of(p, Some(file))));
             Err(match peer {
                 Some(peer) => objection_to_peer(facts, file, peer),
-                None => (msg!("DRBD {} does not show who is Primary", name), None),
+                None => Note::new(msg!("DRBD {} does not show who is Primary", name), None),
             })
         }
         Some(Proof::Quorum) if !facts.trust_quorum => {
@@ -205,7 +213,7 @@ fn proof_by_peers(
                 name,
                 missing
             );
-            Err((what, Some(advice)))
+            Err(Note::new(what, Some(advice)))
         }
         // A DRBD quorum can need more than a majority of the nodes (quorum-minimum-redundancy), so
         // DRBD's `may_promote` counts as well.
@@ -215,18 +223,17 @@ fn proof_by_peers(
                 name,
                 missing
             );
-            Err((what, Some(Advice::failover_if_dead(missing, facts.domu))))
+            Err(Note::new(
+                what,
+                Some(Advice::failover_if_dead(missing, facts.domu)),
+            ))
         }
         Some(proof) => Ok(proof),
     }
 }
 
 /// Why this peer does not prove that its host does not run the domU.
-pub(super) fn objection_to_peer(
-    facts: &StartFacts<'_>,
-    file: &Configured,
-    peer: &Peer,
-) -> StartObjection {
+pub(super) fn objection_to_peer(facts: &StartFacts<'_>, file: &Configured, peer: &Peer) -> Note {
     let link = DrbdLink::of(peer, Some(file));
     let (domu, name, host) = (facts.domu, &file.resource, link.called());
     match &peer.connection {
@@ -238,12 +245,14 @@ pub(super) fn objection_to_peer(
             let command = if file.options.two_primaries && may_adjust {
                 format!("drbdadm adjust {name}")
             } else {
-                format!("xen-migrate recover {domu}")
+                OwnCommand::Recover(domu).to_string()
             };
             let what = msg!("DRBD {} is StandAlone, perhaps a split brain", name);
-            (what, Some(Advice::Fix(command)))
+            Note::new(what, Some(Advice::Fix(command)))
         }
-        Connection::Connected => (msg!("DRBD {} is {} on {}", name, peer.role, host), None),
+        Connection::Connected => {
+            Note::new(msg!("DRBD {} is {} on {}", name, peer.role, host), None)
+        }
         _ if absent::is_called_dead(facts, name, &link) => {
             let what = msg!(
                 "{} was called dead, but the other hosts of DRBD {} have not confirmed that it stayed away",
@@ -252,11 +261,11 @@ pub(super) fn objection_to_peer(
             );
             // `block-drbd` asks no other host.
             let advice = if facts.cause == StartCause::Hotplug {
-                Advice::Fix(format!("xen-migrate start {domu}"))
+                OwnCommand::Start(domu).fix()
             } else {
                 Advice::failover_if_dead(host, domu)
             };
-            (what, Some(advice))
+            Note::new(what, Some(advice))
         }
         state => {
             if let Some(there) = absent::answer_of(facts, &link) {
@@ -264,13 +273,13 @@ pub(super) fn objection_to_peer(
             }
             let what = absent::lapsed_word(facts, name, &link)
                 .unwrap_or_else(|| msg!("{} unreachable (DRBD {} {})", host, name, state));
-            (what, Some(Advice::failover_if_dead(host, domu)))
+            Note::new(what, Some(Advice::failover_if_dead(host, domu)))
         }
     }
 }
 
 /// The host answers over ssh, so `failover` would refuse to call it dead.
-fn objection_to_answer(there: &DomuSnapshot, name: &ResourceName) -> StartObjection {
+fn objection_to_answer(there: &DomuSnapshot, name: &ResourceName) -> Note {
     let host = &there.host;
     let what = msg!("{} is up, but DRBD {} is not connected to it", host, name);
     let advice = match there.any_replica(name) {
@@ -283,7 +292,7 @@ fn objection_to_answer(there: &DomuSnapshot, name: &ResourceName) -> StartObject
             host
         )),
     };
-    (what, Some(advice))
+    Note::new(what, Some(advice))
 }
 
 /// Why the data on this host may be old or incomplete.
@@ -291,7 +300,7 @@ pub(super) fn objection_to_data(
     replica: &Replica,
     file: &Configured,
     facts: &StartFacts<'_>,
-) -> Option<StartObjection> {
+) -> Option<Note> {
     let (name, domu) = (&replica.resource, facts.domu);
     // The guest of a cold move has just run on these data, so a failed disk has none that are newer.
     if !facts.cause.is_cold_move()
@@ -304,18 +313,21 @@ pub(super) fn objection_to_data(
             DrbdLink::of(peer, Some(file)).called(),
             volume.disk
         );
-        let command = format!("xen-migrate failover {domu} --reason '...'");
+        let command = OwnCommand::failover(domu).to_string();
         let advice = Advice::If(msg!("its data is not newer"), command);
-        return Some((what, Some(advice)));
+        return Some(Note::new(what, Some(advice)));
     }
     let volume = replica.volumes.iter().find(|v| v.disk != Disk::UpToDate)?;
     let disk = &volume.disk;
     if file.is_diskless() {
-        return Some((msg!("DRBD {} has no disk here (disk none)", name), None));
+        return Some(Note::new(
+            msg!("DRBD {} has no disk here (disk none)", name),
+            None,
+        ));
     }
     if matches!(disk, Disk::Diskless | Disk::Failed) {
         let what = msg!("local disk {} is {}", name, disk);
-        return Some((what, Some(Advice::replace_disk(name))));
+        return Some(Note::new(what, Some(Advice::replace_disk(name))));
     }
     let is_resync =
         |v: &PeerVolume| !matches!(v.replication, Replication::Established | Replication::Off);
@@ -325,5 +337,5 @@ pub(super) fn objection_to_data(
     } else {
         msg!("local disk {} is {}", name, disk)
     };
-    Some((what, None))
+    Some(Note::new(what, None))
 }

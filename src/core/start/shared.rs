@@ -9,6 +9,8 @@
 //! asked twice: the second list is younger than the first look at the lock.
 
 use crate::core::advice::Advice;
+use crate::core::advice::Note;
+use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::drbd::connect;
 use crate::core::drbd::{Configured, Peer, Replica, Role};
@@ -18,17 +20,15 @@ use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DiskSeen, DomuSnapshot};
 use crate::core::start::claim::Proof;
-use crate::core::start::replicas::{self, StartObjection};
-use crate::core::start::{
-    Decision, Evidence, LeftAlone, StartCause, StartFacts, absent, idle_peer,
-};
+use crate::core::start::replicas::{self};
+use crate::core::start::{Decision, LeftAlone, StartCause, StartFacts, absent, idle_peer};
 use crate::core::status_file::{MigrationState, StatusRow};
 use crate::core::storage::shared::{SharedSplit, how_to_prepare, how_to_promote, unnamed_hosts};
 use crate::core::storage::{DiskKind, DiskUse, DiskUser, Exclusive, only_in, shared_resources_of};
 use crate::msg;
 
 /// Why a disk is not there, as far as DRBD tells.
-pub(super) fn missing_disk(facts: &StartFacts<'_>) -> Option<Evidence> {
+pub(super) fn missing_disk(facts: &StartFacts<'_>) -> Option<Note> {
     let disk = facts.disks.iter().find(|disk| disk.is_missing())?;
     let mut advice = Vec::new();
     for name in &disk.may_be_on {
@@ -36,26 +36,29 @@ pub(super) fn missing_disk(facts: &StartFacts<'_>) -> Option<Evidence> {
     }
     advice.push(disk.how_to_activate(None));
     let what = msg!("disk {} ({}) is not there", disk.vdev, disk.target);
-    Some(Evidence::new(what, advice))
+    Some(Note::new(what, advice))
 }
 
 /// What shows that this host has the current data of a shared resource.
-pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof, StartObjection> {
+pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof, Note> {
     let (Some(replica), Some(file)) = (facts.replica(name), facts.file(name)) else {
         let up = Advice::Fix(format!("drbdadm up {name}"));
         let up = connect::checked(up, facts.file(name), None);
-        return Err((msg!("DRBD {} is down", name), Some(up)));
+        return Err(Note::new(msg!("DRBD {} is down", name), Some(up)));
     };
-    if let Some(unshown) = file.unshown(replica) {
-        return Err(unshown);
+    if let Some((what, advice)) = file.unshown(replica) {
+        return Err(Note::new(what, advice));
     }
     if replica.role != Role::Primary {
         let what = msg!("DRBD {} is {} here", name, replica.role);
-        return Err((what, Some(how_to_promote(replica, Some(file)))));
+        return Err(Note::new(what, Some(how_to_promote(replica, Some(file)))));
     }
     if !replica.suspended.is_empty() || file.lacks_quorum(replica) {
         let what = msg!("DRBD {} does not take writes here", name);
-        return Err((what, Some(Advice::See(format!("drbdadm status {name}")))));
+        return Err(Note::new(
+            what,
+            Some(Advice::See(format!("drbdadm status {name}"))),
+        ));
     }
     let proof = proof_by_peers(facts, replica, file)?;
     if facts.cause.is_failover() {
@@ -70,7 +73,7 @@ fn proof_by_peers(
     facts: &StartFacts<'_>,
     replica: &Replica,
     file: &Configured,
-) -> Result<Proof, StartObjection> {
+) -> Result<Proof, Note> {
     let links = links(replica, Some(file));
     let Some(absent) = links.iter().find(|link| !link.is_connected()) else {
         return Ok(Proof::EveryPeer);
@@ -101,15 +104,15 @@ fn proof_by_peers(
     let answer = absent::answer_of(facts, absent);
     if let Some(split) = answer.and_then(|there| SharedSplit::of(&replica.resource, &[there])) {
         let note = split.note();
-        return Err((note.what, note.advice.into_iter().next()));
+        return Err(note);
     }
     Err(match absent.peer {
         Some(peer) => replicas::objection_to_peer(facts, file, peer),
-        None => (msg!("DRBD {} has no peer", replica.resource), None),
+        None => Note::new(msg!("DRBD {} has no peer", replica.resource), None),
     })
 }
 
-fn check_not_split(replica: &Replica, links: &[DrbdLink<'_>]) -> Result<(), StartObjection> {
+fn check_not_split(replica: &Replica, links: &[DrbdLink<'_>]) -> Result<(), Note> {
     if !links.iter().any(|it| it.is_standalone() && !it.is_diskless) {
         return Ok(());
     }
@@ -117,12 +120,12 @@ fn check_not_split(replica: &Replica, links: &[DrbdLink<'_>]) -> Result<(), Star
         "DRBD {} is StandAlone, perhaps a split brain",
         replica.resource
     );
-    let see = Advice::See("xen-migrate status --fleet".to_string());
-    Err((what, Some(see)))
+    let see = OwnCommand::StatusOfFleet.see();
+    Err(Note::new(what, Some(see)))
 }
 
 /// A thin volume may lie on a shared resource, too. After a split brain it may be the old one.
-pub(super) fn check_below_one_host_disks(facts: &StartFacts<'_>) -> Result<(), StartObjection> {
+pub(super) fn check_below_one_host_disks(facts: &StartFacts<'_>) -> Result<(), Note> {
     if facts.cause == StartCause::ColdRollback {
         return Ok(());
     }
@@ -197,12 +200,12 @@ pub(super) fn migrated(facts: &StartFacts<'_>, row: &StatusRow) -> LeftAlone {
     let is_cut_off = sharers.any(|link| !link.is_connected() && link.may_lead_to(host));
     let is_away = row.state == MigrationState::Away;
     let evidence = if is_stopped && is_away {
-        let advice = Advice::start_after_stop_on(host, domu);
-        Evidence::new(msg!("stopped on {}", host), [advice])
+        let advice = facts.how_to_start_after_end_on(host);
+        Note::new(msg!("stopped on {}", host), [advice])
     } else if is_stopped {
-        Evidence::new(msg!("stopped on {}", host), [Advice::recover(domu)])
+        Note::new(msg!("stopped on {}", host), [Advice::recover(domu)])
     } else if is_away && is_cut_off {
-        Evidence::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
+        Note::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
     } else {
         msg!("on {}", host).into()
     };
@@ -215,7 +218,7 @@ pub(super) fn migrated(facts: &StartFacts<'_>, row: &StatusRow) -> LeftAlone {
 
 /// Why the answers do not show that no other host has the domU or is starting it. [`proof`] has
 /// dealt with the hosts that have a disk and are not connected.
-pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Evidence> {
+pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Note> {
     let answers = facts.answers;
     for there in answers.seen.iter().chain(&answers.earlier) {
         if is_at_work(there, facts.cause, facts.row) {
@@ -223,7 +226,7 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Evidence> {
         }
         if there.in_flight() && !facts.cause.is_cold_move() {
             let what = msg!("{} has an unfinished migration of it", there.host);
-            return Err(Evidence::new(what, [Advice::recover(facts.domu)]));
+            return Err(Note::new(what, [Advice::recover(facts.domu)]));
         }
         if let Some(copy) = there.copies.iter().find(|it| !it.domain.state.dying) {
             let state = copy.domain.state.to_message();
@@ -255,7 +258,7 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Evidence> {
         if there.is_some_and(|there| !there.contact().has(Ability::SharedDisks)) {
             let what = msg!("{} has an older xen-drbd", link.called());
             let install = Advice::Do(msg!("Install the same version on both hosts."));
-            return Err(Evidence::new(what, [install]));
+            return Err(Note::new(what, [install]));
         }
     }
     Ok(())
@@ -284,7 +287,7 @@ fn must_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
 
 /// Refuses if another host has lost its link to this one. It may have written alone, before DRBD
 /// notices that here.
-fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
+fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note> {
     for seen in &there.shared_replicas {
         let name = &seen.replica.resource;
         let Some(replica) = facts.replica(name) else {
@@ -296,15 +299,15 @@ fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
             |link: &DrbdLink<'_>| link.is_connected() && link.may_lead_to(&there.host);
         if ours.iter().any(seems_connected) && seen.links().iter().any(has_lost_us) {
             let what = msg!("DRBD {} is not connected on {}", name, there.host);
-            let see = Advice::See("xen-migrate status --fleet".to_string());
-            return Err(Evidence::new(what, [see]));
+            let see = OwnCommand::StatusOfFleet.see();
+            return Err(Note::new(what, [see]));
         }
     }
     Ok(())
 }
 
 /// A Primary that has lost only this host goes on writing to that one, and the disk here stays UpToDate.
-fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
+fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note> {
     let out_of_sync = |link: &DrbdLink<'_>| link.peer.map_or(0, Peer::differing_kib);
     let shared = shared_resources_of(facts.disks);
     for seen in &there.differing_replicas {
@@ -333,7 +336,7 @@ fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Resul
                 "Start it on {}, with a copy of its config. To repair the disk here, see \"After an online verify\" in docs/shared-storage.md.",
                 there.host
             ));
-            return Err(Evidence::new(what, [advice]));
+            return Err(Note::new(what, [advice]));
         }
     }
     Ok(())
@@ -347,12 +350,12 @@ pub(super) fn leads_back(link: &DrbdLink<'_>, ours: &[DrbdLink<'_>]) -> bool {
 
 /// Refuses if another host uses the disks. It may run the domU under another name, or the guest
 /// from whose config this one was copied.
-fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
+fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note> {
     // A target that is in trouble must not keep the guest from starting again where it was.
     if there.has_unread_disks && facts.cause != StartCause::ColdRollback {
         let what = msg!("{} does not tell which disks its domUs use", there.host);
         let see = Advice::See("xl list -l".to_string()).on(&there.host);
-        return Err(Evidence::new(what, [see]));
+        return Err(Note::new(what, [see]));
     }
     for user in &there.disk_users {
         if let Some(disk) = taken_by(facts, user) {
@@ -365,21 +368,21 @@ fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evide
                 ),
                 _ => msg!("{} uses {} on {}", user.domu, disk.target, there.host),
             };
-            return Err(Evidence::new(what, [correct_copied_config()]));
+            return Err(Note::new(what, [correct_copied_config()]));
         }
     }
     Ok(())
 }
 
 /// Xen notices that only for the very same device, and not at all for a disk that qemu serves.
-pub(super) fn used_here(facts: &StartFacts<'_>) -> Option<Evidence> {
+pub(super) fn used_here(facts: &StartFacts<'_>) -> Option<Note> {
     for user in facts.local_users {
         if let Some(disk) = taken_by(facts, user) {
             let what = match user.how {
                 DiskUse::Locked => msg!("{} may be starting here with {}", user.domu, disk.target),
                 _ => msg!("{} uses {} here", user.domu, disk.target),
             };
-            return Some(Evidence::new(what, [correct_copied_config()]));
+            return Some(Note::new(what, [correct_copied_config()]));
         }
     }
     None
@@ -403,7 +406,7 @@ fn correct_copied_config() -> Advice {
 
 /// Under the path of a written disk, another host has a shared one that is not the same. One of the two is
 /// a mapping from before a `pvmove`, or a file in the bare mount point.
-pub(super) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence> {
+pub(super) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
     if facts.cause == StartCause::ColdRollback {
         return None;
     }
@@ -427,7 +430,7 @@ pub(super) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence> {
                 let advice = Advice::Do(msg!(
                     "If it is a volume, run lvchange --refresh on both hosts. If it is an image, mount its file system."
                 ));
-                return Some(Evidence::new(what, [advice]));
+                return Some(Note::new(what, [advice]));
             }
         }
     }
@@ -436,7 +439,7 @@ pub(super) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence> {
 
 /// The config at its home, or on a host that keeps it, has another disk in the place of one here, as
 /// after a move to a resource of its own. One of the two has been left behind with old data.
-pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence> {
+pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
     if facts.cause.is_cold_move() {
         return None;
     }
@@ -456,7 +459,7 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence
             there.host
         );
         let advice = Advice::Do(msg!("Correct {} on {}.", config.path, there.host));
-        return Some(Evidence::new(what, [advice]));
+        return Some(Note::new(what, [advice]));
     }
     let theirs = there.disks.iter().as_slice();
     // Without such a disk, one has only been added here.
@@ -464,12 +467,12 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Evidence
     let is_shared = |disk: &&DiskSeen| matches!(disk.kind(), DiskKind::Shared(_));
     let ours = only_in(facts.disks, theirs).find(is_shared)?;
     let what = msg!("its config on {} does not have {}", there.host, ours.target);
-    Some(Evidence::new(what, [configs::compare_them()]))
+    Some(Note::new(what, [configs::compare_them()]))
 }
 
 /// Refuses if another host knows that a volume has grown, or has a snapshot. Writes here would
 /// bypass that.
-fn check_volumes(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evidence> {
+fn check_volumes(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note> {
     for disk in facts.disks {
         let DiskKind::Shared(ours) = disk.kind() else {
             continue;
@@ -477,7 +480,7 @@ fn check_volumes(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evi
         for theirs in there.disks.iter().filter_map(|disk| disk.stack.as_ref()) {
             if theirs.identity == ours.identity && theirs.sectors > ours.sectors {
                 let what = msg!("{} has another size on {}", disk.target, there.host);
-                return Err(Evidence::new(what, [disk.how_to_refresh()]));
+                return Err(Note::new(what, [disk.how_to_refresh()]));
             }
             // A guest that has just run here is not left down for a backup.
             if theirs.top() == ours.top()
@@ -486,21 +489,21 @@ fn check_volumes(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Evi
                 && facts.cause != StartCause::ColdRollback
             {
                 let (what, advice) = disk.exclusive_on(&there.host, &Exclusive::LvmPool);
-                return Err(Evidence::new(what, [advice]));
+                return Err(Note::new(what, [advice]));
             }
         }
     }
     Ok(())
 }
 
-fn no_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Evidence {
+fn no_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Note {
     let host = link.called();
     let shared = shared_resources_of(facts.disks).into_iter();
     let mut files = shared.filter_map(|name| facts.file(name));
     if link.host().is_none()
         && let Some((what, advice)) = files.find_map(unnamed_hosts)
     {
-        return Evidence::new(what, [advice]);
+        return Note::new(what, [advice]);
     }
     // Only a host that has a key knows of silent hosts.
     if facts.answers.were_asked && facts.answers.silent.is_empty() && facts.answers.seen.is_empty()
@@ -509,16 +512,16 @@ fn no_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Evidence {
             "it is on a shared resource, and there is no migration key to ask {}",
             host
         );
-        return Evidence::new(what, [Advice::Fix(format!("xen-migrate setup {host}"))]);
+        return Note::new(what, [OwnCommand::Setup(host.as_str()).fix()]);
     }
     let what = msg!(
         "it is on a shared resource, and {} does not say whether it runs there",
         host
     );
     if link.is_connected() || facts.cause.is_cold_move() {
-        Evidence::new(what, [Advice::See(format!("xen-migrate ping {host}"))])
+        Note::new(what, [OwnCommand::Ping(host.as_str()).see()])
     } else {
-        Evidence::new(what, [Advice::failover_if_dead(host, facts.domu)])
+        Note::new(what, [Advice::failover_if_dead(host, facts.domu)])
     }
 }
 

@@ -3,11 +3,12 @@
 //! While this host was down, the domU may have been failed over, and since then stopped, removed or
 //! given other disks. DRBD shows none of that.
 
+use crate::core::advice::Note;
 use crate::core::lifecycle::configs;
 use crate::core::names::join;
 use crate::core::placement::AtBoot;
 use crate::core::snapshot::{ConfigSeen, DomuSnapshot, resources_of};
-use crate::core::start::{Decision, Evidence, LeftAlone, StartFacts};
+use crate::core::start::{Decision, LeftAlone, StartFacts};
 use crate::core::status_file::MigrationState;
 use crate::core::storage::all_resources_of;
 use crate::msg;
@@ -50,7 +51,7 @@ fn other_disks(facts: &StartFacts<'_>, home: &DomuSnapshot) -> Option<Decision> 
             home.host,
             join(missing, ", ")
         );
-        Decision::Wait(Evidence::new(what, [configs::compare_them()]))
+        Decision::Wait(Note::new(what, [configs::compare_them()]))
     })
 }
 

@@ -1,6 +1,7 @@
 //! The configs in `/etc/xen/drbd-auto`, and the files of `xen-drbd-auto` in `/run`.
 
 use crate::core::autostart::diary::Diary;
+use crate::core::command::OwnCommand;
 use crate::core::damage::OwnFile;
 use crate::core::domu_config;
 use crate::core::domu_config::DomuConfig;
@@ -284,7 +285,10 @@ pub(crate) fn diary_to_continue(system: &dyn System, console: &dyn Console) -> D
             Ok(()) => format!("kept as {aside}"),
             Err(why) => format!("not kept as {aside}: {why}"),
         };
-        let text = format!("{damage}\n  {kept}\n  If a start was interrupted: xen-migrate check");
+        let text = format!(
+            "{damage}\n  {kept}\n  If a start was interrupted: {}",
+            OwnCommand::Check
+        );
         console.say(To::Err, &text);
         system.log(&text);
         Diary::default()

@@ -9,6 +9,7 @@
 //!
 //! What an earlier shutdown has migrated away and is still away stays on the list, with its time.
 
+use crate::core::command::OwnCommand;
 use crate::core::damage::OwnFile;
 use crate::core::exit::{Exit, Failure};
 use crate::core::names::DomuName;
@@ -122,8 +123,8 @@ impl Sent {
         let begun = self.begun.filter(|begun| row.since < *begun && is_listed)?;
         (row.state == MigrationState::Away && !self.has(row)).then(|| {
             format!(
-                "{} was migrated at {}, not by the shutdown that began at {begun}, and stays there; to bring it back: xen-migrate reverse {}",
-                row.domu, row.since, row.domu
+                "{} was migrated at {}, not by the shutdown that began at {begun}, and stays there; to bring it back: {}",
+                row.domu, row.since, OwnCommand::Reverse(&row.domu)
             )
         })
     }

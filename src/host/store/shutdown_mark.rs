@@ -6,6 +6,7 @@
 //! removes. `reverse --evacuated` clears it; the systemd units run that at boot and after rescue
 //! mode.
 
+use crate::core::command::OwnCommand;
 use crate::core::message::Message;
 use crate::core::names::{HostName, join};
 use crate::core::status_file::{Moment, StatusRow};
@@ -48,8 +49,9 @@ pub(crate) fn goes_down(system: &dyn System) -> Option<String> {
         // The mark was cleared.
         Ok(text) if text.trim_ascii().is_empty() => None,
         Ok(text) => Some(format!(
-            "since {}; to stay up: xen-migrate reverse ALL --evacuated",
-            String::from_utf8_lossy(&text).trim()
+            "since {}; to stay up: {}",
+            String::from_utf8_lossy(&text).trim(),
+            OwnCommand::ReverseEvacuated
         )),
     }
 }

@@ -1,5 +1,6 @@
 //! Reads the state file of this host, `/etc/xen/migrate-status.txt`, and changes it under a lock.
 
+use crate::core::command::OwnCommand;
 use crate::core::damage::OwnFile;
 use crate::core::message::Message;
 use crate::core::migrate_tab::MOST_ENTRIES;
@@ -67,8 +68,10 @@ pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, Loo
     Err(LookError::Faulty {
         why: format!("{path} belongs to {of}, but this host is {us}"),
         advice: format!(
-            "If it was copied from {of}: delete it, and run xen-migrate status --fleet\n  \
-             If this host was renamed: xen-migrate setup {us} --renamed-from {of}"
+            "If it was copied from {of}: delete it, and run {}\n  \
+             If this host was renamed: {} --renamed-from {of}",
+            OwnCommand::StatusOfFleet,
+            OwnCommand::Setup(us.as_str())
         ),
     })
 }
@@ -137,10 +140,13 @@ fn read_file(system: &dyn System, path: &str) -> Result<Option<StatusFile>, Look
     migrate_tab::check_length(path, &text)?;
     status_file::parse(&text).map(Some).map_err(|faults| {
         let faults = file_error::render_all(&faults, path, &text);
-        let advice = "Correct the file, or move it away and run xen-migrate status --fleet";
+        let advice = format!(
+            "Correct the file, or move it away and run {}",
+            OwnCommand::StatusOfFleet
+        );
         LookError::Faulty {
             why: Message::join(faults, "\n").english(),
-            advice: advice.to_string(),
+            advice,
         }
     })
 }

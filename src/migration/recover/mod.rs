@@ -410,7 +410,7 @@ fn only_stopped(
     msg!(
         "{}: nothing to recover, but it is stopped.\n  {}",
         here.domu,
-        context.advice(&here.start_advice(), &here.host)
+        context.advice(&here.how_to_start(), &here.host)
     )
 }
 

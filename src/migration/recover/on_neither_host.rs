@@ -102,7 +102,7 @@ pub(crate) fn close(
         here.host,
         there.host,
         disks,
-        context.advice(&here.start_advice(), &here.host)
+        context.advice(&here.how_to_start(), &here.host)
     ));
     Ok(Some(Exit::Undecided))
 }

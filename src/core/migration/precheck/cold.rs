@@ -3,6 +3,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::asked::Asked;
+use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::drbd::Role;
 use crate::core::fleet::DrbdLink;
@@ -197,7 +198,7 @@ impl Checks<'_> {
         }
         if source.is_kept_off() || target.is_kept_off() {
             let seen = msg!("{} is marked as stopped", domu);
-            let start = Advice::Fix(format!("xen-migrate start {domu}")).on(&source.host);
+            let start = OwnCommand::Start(domu).fix().on(&source.host);
             self.object(Check::Domu, seen, start);
         }
     }
@@ -406,7 +407,7 @@ impl Checks<'_> {
             "{} could not start on {}: {}",
             host.domu,
             host.host,
-            evidence.reason
+            evidence.what
         );
         let advice = match evidence.advice.into_iter().next() {
             // An absent host that shares the resource cannot be held off.

@@ -13,6 +13,7 @@ pub(crate) use guest::cautions;
 pub(crate) use replicas::{objections_of_thirds, thirds_to_ask};
 
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migrate_tab;
 use crate::core::migration::Migration;
@@ -326,7 +327,7 @@ pub(crate) fn this_very_host(to: &HostName) -> Objection {
 }
 
 pub(crate) fn no_key(host: &HostName) -> Objection {
-    let setup = Advice::Fix(format!("xen-migrate setup {host}"));
+    let setup = OwnCommand::Setup(host.as_str()).fix();
     Objection::unreachable(msg!("there is no migration key for {}", host), setup)
 }
 

@@ -2,6 +2,7 @@
 //! DRBD can allow two Primaries. The source may have no disk: its guest then uses that of the target.
 
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::drbd::connect;
 use crate::core::drbd::mismatch::{HostReplica, ReplicaMismatch};
 use crate::core::drbd::verify;
@@ -144,7 +145,7 @@ impl Checks<'_> {
         let is_phy = |d: &&DiskSeen| d.promoter == Promoter::Nobody && d.resource.is_some();
         if let Some(phy) = self.here.disks.iter().find(is_phy) {
             let what = msg!("disk {} is phy:, which needs the migration key", phy.vdev);
-            let setup = Advice::Fix(format!("xen-migrate setup {}", self.migration.to));
+            let setup = OwnCommand::Setup(self.migration.to.as_str()).fix();
             self.object(Check::Drbd, what, setup.on(&self.here.host));
         }
     }
@@ -184,7 +185,7 @@ pub(crate) fn objections_of_thirds(
                 target.host,
                 name
             );
-            let see = Advice::See(format!("xen-migrate ping {host}"));
+            let see = OwnCommand::Ping(host.as_str()).see();
             objections.push(Objection::new(Check::Drbd, what, see));
             continue;
         };

@@ -1,6 +1,7 @@
 //! Checks of the source: the domU runs there, and no other command works on it.
 
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::migration::by_hand::go_on;
 use crate::core::migration::precheck::{
     Check, Checks, does_not_end, fix_that, this_very_host, try_later,
@@ -69,8 +70,8 @@ impl Checks<'_> {
 
 fn how_to_start(here: &DomuSnapshot) -> Advice {
     if here.config.found().is_some() && here.row.is_none() && here.is_stopped_everywhere() {
-        here.start_advice()
+        here.how_to_start()
     } else {
-        Advice::See(format!("xen-migrate where {}", here.domu))
+        OwnCommand::Where(&here.domu).see()
     }
 }

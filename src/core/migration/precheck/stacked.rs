@@ -2,6 +2,7 @@
 //! one host at a time can use, and those outside DRBD.
 
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::drbd::Role;
 use crate::core::message::Message;
@@ -59,7 +60,7 @@ impl<'a> Checks<'a> {
         for name in there.shared_resources() {
             let seen = there.shared_replica(name);
             if let Some(Err(what)) = seen.map(|seen| check_handover(seen, &self.here.host)) {
-                let see = Advice::See("xen-migrate status".to_string());
+                let see = OwnCommand::Status.see();
                 self.object(Check::Drbd, what, see.on(&there.host));
             }
         }
@@ -163,7 +164,7 @@ impl<'a> Checks<'a> {
         let to = &self.migration.to;
         let what = msg!("{} has not shown what {} is there", to, disk.target);
         let advice = match self.there {
-            None => Advice::Fix(format!("xen-migrate setup {to}")),
+            None => OwnCommand::Setup(to.as_str()).fix(),
             Some(_) if self.can_target_show_disks() => super::try_later(),
             Some(_) => Advice::Do(msg!("Install the same version on both hosts.")),
         };
@@ -237,7 +238,7 @@ impl<'a> Checks<'a> {
         if let Some(end) = needs_key.iter().find(|end| end.contact().is_keyless()) {
             let other = if end.host == here.host { there } else { here };
             let what = msg!("{} has no migration key", end.host);
-            let setup = Advice::Fix(format!("xen-migrate setup {}", other.host)).on(&end.host);
+            let setup = OwnCommand::Setup(other.host.as_str()).fix().on(&end.host);
             if !is_cold {
                 self.object(Check::Disks, what, setup);
             } else if needs_answers(here.disks.iter().as_slice()) {

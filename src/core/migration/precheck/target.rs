@@ -1,6 +1,7 @@
 //! Checks of the target: it is the right host, has no copy of the domU, and has the same config.
 
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::lifecycle::configs;
 use crate::core::migrate_tab;
 use crate::core::migration::Transfer;
@@ -68,10 +69,10 @@ impl Checks<'_> {
                 here.host,
                 to
             );
-            let setup = Advice::Fix(format!("xen-migrate setup {to}")).on(&here.host);
+            let setup = OwnCommand::Setup(to.as_str()).fix().on(&here.host);
             self.object(Check::Host, seen, setup);
         }
-        let evacuated = "xen-migrate reverse ALL --evacuated".to_string();
+        let evacuated = OwnCommand::ReverseEvacuated.to_string();
         let stay_up = Advice::If(msg!("{} stays up", there.host), evacuated).on(&there.host);
         if there.shutting_down {
             self.object(
@@ -84,7 +85,7 @@ impl Checks<'_> {
             self.object(Check::Host, seen, stay_up);
         }
         if let Some(mark) = &there.maintenance {
-            let end = "xen-migrate maintenance --end".to_string();
+            let end = OwnCommand::EndMaintenance.to_string();
             let advice = Advice::If(msg!("it is over"), end).on(&there.host);
             self.object(Check::Host, msg!("{} is {}", there.host, mark), advice);
         }
@@ -116,7 +117,7 @@ impl Checks<'_> {
                 _ if runs_twice => Advice::Do(msg!(
                     "First pause it on both hosts ({}), then: {}",
                     format!("{} pause {domu}", here.toolstack),
-                    format!("xen-migrate recover {domu}")
+                    OwnCommand::Recover(domu).to_string()
                 )),
                 true => Advice::Do(msg!("Rename or stop the one that is not wanted.")),
                 false => Advice::recover(domu),

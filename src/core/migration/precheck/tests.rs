@@ -286,7 +286,7 @@ fn a_start_is_recommended_only_if_the_domu_certainly_runs_nowhere() {
             .read_on(&here.host)
     };
     let fix = |command: &str| Advice::Fix(command.to_string());
-    assert_eq!(advice(&here), fix("xen-drbd-auto start web"));
+    assert_eq!(advice(&here), fix("xen-migrate start web"));
     here.replicas[0].replica.peers[0].role = Role::Primary;
     assert_eq!(
         advice(&here),

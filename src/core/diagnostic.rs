@@ -1,0 +1,118 @@
+//! What `status`, `where` and `check` find. Their tables, Nagios, `--notify` and the JSON of `check` are
+//! views of it.
+
+use crate::core::advice::Note;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, join};
+use crate::msg;
+use std::fmt;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Diagnostic {
+    pub subject: Subject,
+    pub severity: Severity,
+    pub note: Note,
+}
+
+/// What a diagnostic is about.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Subject {
+    Host(HostName),
+    Domu(DomuName),
+    Domus(Vec<DomuName>),
+    AllDomus,
+    /// The migration of a domU to a host.
+    Migration(DomuName, HostName),
+    /// The way back of a domU from a host.
+    Return(DomuName, HostName),
+    /// A domain or a resource that need not belong to a domU.
+    Named(String),
+    /// Resources that belong to no single domU.
+    Drbd,
+    /// The evacuation at this host's shutdown.
+    Shutdown,
+    /// A file, by its word in `check --json`. The text begins with its path.
+    File(&'static str),
+    /// A place in a file, as `PATH:LINE:COLUMN`.
+    Place(String),
+    /// This program could not do its work.
+    Program,
+}
+
+/// How urgent something is, in the terms of monitoring systems. The least urgent comes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Severity {
+    Ok,
+    /// Every domU does its work, and something needs attention.
+    Warning,
+    /// Something could not be looked at.
+    Unknown,
+    /// A domU is down, its data is in danger, or `check` finds that it could not migrate.
+    Critical,
+}
+
+impl Diagnostic {
+    pub(crate) fn new(subject: impl Into<Subject>, severity: Severity, note: Note) -> Diagnostic {
+        Diagnostic {
+            subject: subject.into(),
+            severity,
+            note,
+        }
+    }
+
+    /// The subject and what is wrong with it, without the advice.
+    pub(crate) fn headline(&self) -> Message {
+        match self.subject {
+            Subject::File(_) | Subject::Program => self.note.what.clone(),
+            _ => msg!("{}: {}", self.subject, self.note.what),
+        }
+    }
+}
+
+impl Subject {
+    pub(crate) fn domu(&self) -> Option<&DomuName> {
+        match self {
+            Subject::Domu(domu) | Subject::Migration(domu, _) | Subject::Return(domu, _) => {
+                Some(domu)
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The words are those of `check --json`, and of the keys in the file of `--notify`.
+impl fmt::Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Subject::Host(host) => write!(f, "{host}"),
+            Subject::Domu(domu) => write!(f, "{domu}"),
+            Subject::Domus(domus) => f.write_str(&join(domus, ", ")),
+            Subject::AllDomus => f.write_str("ALL"),
+            Subject::Migration(domu, to) => write!(f, "{domu} -> {to}"),
+            Subject::Return(domu, from) => write!(f, "{domu} <- {from}"),
+            Subject::Named(name) | Subject::Place(name) => f.write_str(name),
+            Subject::Drbd => f.write_str("DRBD"),
+            Subject::Shutdown => f.write_str("shutdown"),
+            Subject::File(word) => f.write_str(word),
+            Subject::Program => f.write_str("xen-migrate"),
+        }
+    }
+}
+
+impl From<&HostName> for Subject {
+    fn from(host: &HostName) -> Subject {
+        Subject::Host(host.clone())
+    }
+}
+
+impl From<&DomuName> for Subject {
+    fn from(domu: &DomuName) -> Subject {
+        Subject::Domu(domu.clone())
+    }
+}
+
+impl From<&Subject> for Subject {
+    fn from(subject: &Subject) -> Subject {
+        subject.clone()
+    }
+}

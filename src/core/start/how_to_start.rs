@@ -1,0 +1,103 @@
+//! The advice for a domU that is down.
+
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
+use crate::core::contact::Ability;
+use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink};
+use crate::core::names::{DomuName, HostName};
+use crate::core::snapshot::DomuSnapshot;
+use crate::msg;
+
+/// A domU that is down, on the host that would start it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct DownDomu<'a> {
+    pub name: &'a DomuName,
+    pub why: WhyDown<'a>,
+    pub is_in_maintenance: bool,
+    /// The host's release has `xen-migrate start`.
+    pub has_start_verb: bool,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum WhyDown<'a> {
+    /// Nothing shows that it is meant to be down.
+    Unexpected,
+    /// Somebody may have stopped it on purpose.
+    MaybeMeant,
+    /// It has ended on the host that it was visiting, and that host cannot confirm it.
+    UnconfirmedEndOn(&'a HostName),
+}
+
+/// How a domU gets started.
+pub(crate) fn how_to_start(domu: DownDomu<'_>) -> Advice {
+    let should_run = msg!("{} should run", domu.name);
+    if let WhyDown::UnconfirmedEndOn(host) = domu.why {
+        let failover = OwnCommand::Failover {
+            domu: domu.name,
+            dead: &[],
+            reason: Some(&format!("'stopped on {host}'")),
+        };
+        return failover.when(should_run);
+    }
+    let start = if domu.has_start_verb {
+        OwnCommand::Start(domu.name)
+    } else {
+        OwnCommand::StartAsAtBoot(domu.name)
+    };
+    if domu.is_in_maintenance {
+        let commands = format!("{}; {start}", OwnCommand::EndMaintenance);
+        return Advice::If(msg!("the maintenance is over"), commands);
+    }
+    match domu.why {
+        WhyDown::Unexpected => start.fix(),
+        _ => start.when(should_run),
+    }
+}
+
+impl<'a> DownDomu<'a> {
+    /// A domU on this host, which is not in maintenance.
+    pub(crate) fn here(name: &'a DomuName, why: WhyDown<'a>) -> DownDomu<'a> {
+        DownDomu {
+            name,
+            why,
+            is_in_maintenance: false,
+            has_start_verb: true,
+        }
+    }
+}
+
+impl DomuOnHost<'_> {
+    /// How the domU gets started on this host, if it is down.
+    pub(crate) fn how_to_start(&self, name: &DomuName) -> Advice {
+        let why = match self.sent_to() {
+            Some(host) if !self.sees_unused_on(host) => WhyDown::UnconfirmedEndOn(host),
+            Some(_) => WhyDown::MaybeMeant,
+            None if self.is_kept_off() => WhyDown::MaybeMeant,
+            None => WhyDown::Unexpected,
+        };
+        how_to_start(DownDomu {
+            name,
+            why,
+            is_in_maintenance: self.is_in_maintenance,
+            has_start_verb: self.release.has(Ability::Lifecycle),
+        })
+    }
+
+    /// Whether DRBD shows that a host does not use the domU's disks.
+    fn sees_unused_on(&self, host: &HostName) -> bool {
+        let is_unused_there =
+            |disk: &DiskOnHost<'_>| disk.link_to(host).is_some_and(DrbdLink::is_secondary);
+        self.is_stopped_everywhere()
+            || !self.disks.is_empty() && self.own_disks().all(is_unused_there)
+    }
+}
+
+impl DomuSnapshot {
+    /// How the domU gets started on the host of this snapshot, for a reader on any host.
+    pub(crate) fn how_to_start(&self) -> Advice {
+        if self.config.found().is_none() {
+            return Advice::Do(msg!("Start {} from its config file.", self.domu));
+        }
+        DomuOnHost::of(self).how_to_start(&self.domu).on(&self.host)
+    }
+}
