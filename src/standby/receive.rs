@@ -9,6 +9,7 @@ use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::placement::events::PlacementEvent;
+use crate::core::placement::{Home, Keeper};
 use crate::core::protocol;
 use crate::core::standby::accept::{Accepted, accept};
 use crate::core::standby::list::{
@@ -99,7 +100,11 @@ impl Standby<'_> {
                 Err(why) => refused.push((domu, why.english())),
             }
         }
-        let Accepted { list, receipt } = accept(&self.stored, transfer, &denied, refused);
+        let is_back = |domu: &DomuName| {
+            let placement = self.host_state.placement(self.system, domu, None);
+            placement.home == Home::Here && placement.keeper == Keeper::Home
+        };
+        let Accepted { list, receipt } = accept(&self.stored, transfer, &denied, refused, is_back);
         // The list is saved last, so that the next sync repeats whatever a crash has left out.
         for (domu, config) in configs {
             if !receipt.newer.contains(&domu) {

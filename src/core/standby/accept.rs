@@ -11,12 +11,14 @@ pub(crate) struct Accepted {
 }
 
 /// Merges a list into the one that the same host had sent before. `refused`: the domUs whose
-/// configs are not taken. `denied`: those of them that the sender may not describe.
+/// configs are not taken. `denied`: those of them that the sender may not describe. `is_back`: whether
+/// this host is a domU's home, and the domU is not away.
 pub(crate) fn accept(
     stored: &DomuList,
     transfer: &ListTransfer,
     denied: &[DomuName],
     refused: Vec<(DomuName, String)>,
+    is_back: impl Fn(&DomuName) -> bool,
 ) -> Accepted {
     let mut list = stored.clone();
     let mut receipt = ListReceipt::default();
@@ -42,6 +44,12 @@ pub(crate) fn accept(
     }
     for domu in &transfer.gone {
         if let Some(listed) = list.domus.get_mut(domu) {
+            listed.is_removed = true;
+        }
+    }
+    // A host that has lost its files cannot say that it no longer runs a domU for this one.
+    for (domu, listed) in &mut list.domus {
+        if listed.entry.is_none() && !transfer.list.domus.contains_key(domu) && is_back(domu) {
             listed.is_removed = true;
         }
     }

@@ -131,7 +131,7 @@ fn an_edit_replaces_a_config_and_a_restore_does_not() {
     let first = describe(None, &running()).unwrap();
     let second = after(&first, |it| it.config = config('2', &["r0", "r1"]));
     let undone = after(&second, |_| ());
-    let take = |stored, sent| accept(&list_of(stored), &transfer_of(sent), &[], vec![]);
+    let take = |stored, sent| accept(&list_of(stored), &transfer_of(sent), &[], vec![], |_| false);
     assert_eq!(take(&first, &second).list, list_of(&second));
     assert_eq!(take(&second, &undone).list, list_of(&undone));
 
@@ -143,7 +143,7 @@ fn an_edit_replaces_a_config_and_a_restore_does_not() {
         ..transfer_of(&first)
     };
     assert_eq!(
-        accept(&list_of(&second), &confirmed, &[], vec![]).list,
+        accept(&list_of(&second), &confirmed, &[], vec![], |_| false).list,
         list_of(&first)
     );
 }
@@ -151,14 +151,14 @@ fn an_edit_replaces_a_config_and_a_restore_does_not() {
 #[test]
 fn only_a_domu_that_is_named_as_gone_is_removed() {
     let stored = list_of(&describe(None, &running()).unwrap());
-    let blank = accept(&stored, &ListTransfer::default(), &[], vec![]);
+    let blank = accept(&stored, &ListTransfer::default(), &[], vec![], |_| false);
     assert_eq!(blank.list.domus, stored.domus);
     assert_eq!(blank.receipt.unmentioned, [web()]);
     let gone = ListTransfer {
         gone: vec![web()],
         ..ListTransfer::default()
     };
-    let accepted = accept(&stored, &gone, &[], vec![]);
+    let accepted = accept(&stored, &gone, &[], vec![], |_| false);
     assert_eq!(accepted.list.kept(&web()), None);
     assert_eq!(accepted.receipt, ListReceipt::default());
 }
@@ -219,4 +219,15 @@ fn the_file_name_of_a_peer_cannot_leave_the_boot_folder() {
     assert_eq!(path("10-web.cfg", true), "/etc/xen/drbd-auto/10-web.cfg");
     assert_eq!(path("../../cron.d/x", true), "/etc/xen/drbd-auto/web.cfg");
     assert_eq!(path("xl.conf", false), "/etc/xen/web.cfg");
+}
+
+#[test]
+fn a_replaced_host_no_longer_runs_a_domu_that_is_back_at_its_home() {
+    let mut visit = running();
+    visit.placement.stay = Stay::Visitor;
+    let stored = list_of(&describe(None, &visit).unwrap());
+    for is_back in [false, true] {
+        let blank = accept(&stored, &ListTransfer::default(), &[], vec![], |_| is_back);
+        assert_eq!(blank.list.all_kept().count(), usize::from(!is_back));
+    }
 }
