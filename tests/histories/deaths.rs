@@ -44,7 +44,7 @@ pub fn die(game: &mut Game<'_>, death: Death, domu: &Domu, host: &'static str) -
     if is_stopped && let Some(survivor) = first_survivor(game, domu) {
         let start = game.run(survivor, &format!("xen-migrate start {}", domu.name))?;
         let is_left_out = |ran: &Ran| ran.err.contains(&format!("but not for DRBD {}", domu.name));
-        // docs/emergency.md: such a domU needs a failover of its own.
+        // docs/limits.md: such a domU needs a failover of its own.
         if start.code != 0 && said.iter().any(is_left_out) {
             said.extend(fail_over(game, domu)?);
         }

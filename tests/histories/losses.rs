@@ -92,7 +92,7 @@ impl Losses {
     }
 }
 
-/// `failover ALL` makes the disks of a stopped domU Primary for a moment, as docs/emergency.md says.
+/// `failover ALL` makes the disks of a stopped domU Primary for a moment, as docs/limits.md says.
 fn has_gone_on_while_stopped(ran: &Ran, domu: &Domu) -> bool {
     let is_named_as = |words: &str| ran.out.contains(&format!("{} {words}", domu.name));
     ran.command.starts_with("xen-migrate failover ALL")

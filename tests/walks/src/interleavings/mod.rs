@@ -403,7 +403,7 @@ fn without_guard_and_second_look_two_run_everywhere() {
 }
 
 /// DRBD 8.3 cannot set `fencing` at run time. With the two lines in drbd.conf from
-/// docs/reference.md it is not necessary.
+/// docs/older-hosts.md it is not necessary.
 #[test]
 fn drbd_8_3_needs_the_guard_in_its_file() {
     let label = "DRBD 8.3";
