@@ -8,6 +8,7 @@ use crate::core::settings::SettingsFile;
 use crate::core::similar::nearest;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
+use crate::host::observe::inspect;
 use crate::host::store::{settings, shutdown_mark, status_file};
 use crate::migration::placement;
 use crate::migration::{json, migrate as migrate_one};
@@ -79,7 +80,14 @@ fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
         };
         hosts.extend(&refuges);
         let listed = hosts.iter().any(|listed| listed.same_host(&host));
-        if listed || nearest(host.as_str(), &hosts).is_some() {
+        let is_drbd_peer = |us: &HostName| {
+            let drbd = inspect::drbd_files(context.system, us);
+            drbd.peer_names().any(|name| name == host.as_str())
+        };
+        if listed
+            || nearest(host.as_str(), &hosts).is_some()
+            || us.as_ref().is_some_and(is_drbd_peer)
+        {
             args.to = Some(host);
             args.which.words.pop();
         }

@@ -258,6 +258,7 @@ fn look_at(
     resources: &[ResourceName],
 ) -> Result<DomuSnapshot, Message> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
+    signs_of_life::note_from_drbd(context.system, &host_state.drbd);
     Ok(host_state.snapshot(context.system, domu, resources, Purpose::General)?)
 }
 
@@ -335,6 +336,7 @@ fn looks(
     domus: &[(DomuName, Vec<ResourceName>)],
 ) -> Result<Vec<DomuSnapshot>, Message> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
+    signs_of_life::note_from_drbd(context.system, &host_state.drbd);
     let all = host_state.for_many(context.system);
     let mut snapshots = Vec::new();
     for (domu, known) in domus {
@@ -507,7 +509,7 @@ fn send(
         return Err(msg!(
             "its migration was interrupted ({}); run: {}",
             row.in_words(),
-            OwnCommand::Recover(&domu)
+            OwnCommand::Recover(domu)
         ));
     }
     let listed = table.entry(domu).map(|entry| &entry.hosts[..]);

@@ -7,7 +7,6 @@ use crate::core::autostart::diary::Diary;
 use crate::core::diagnostic::Severity;
 use crate::core::exit::CommandResult;
 use crate::core::fleet::{Domu, DomuState, DrbdHealth, Rehearsal};
-use crate::core::inventory::Scope;
 use crate::core::names::{DomuName, join};
 use crate::core::status_file::{MigrationState, Moment, StatusFile};
 use crate::fleet::LocalStatus;
@@ -40,7 +39,7 @@ pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
 fn local_status(context: Context<'_>) -> Option<LocalStatus> {
     let host_state = inspect::host_state(context.system, context.toolstack).ok()?;
     let mut status = LocalStatus::of(context, host_state, &[]).ok()?;
-    status.add_capacity(context.system, &Scope::default());
+    status.add_capacity(context.system);
     Some(status)
 }
 

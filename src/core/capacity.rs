@@ -2,6 +2,7 @@
 
 use crate::core::message::Message;
 use crate::core::names::DomuName;
+use crate::core::standby::volumes::SharedVolume;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StartCapacity {
-    /// The memory that the host can give domUs, in MiB. Only a survey of all domUs has it.
+    /// The memory that the host can give domUs, in MiB.
     pub free_memory: Option<u64>,
     /// The setting `ACCEPT_LOW_MEMORY`.
     pub accepts_low_memory: bool,
@@ -26,6 +27,8 @@ pub struct BootOutlook {
     pub memory: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub bridges: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<SharedVolume>,
     /// Why the start would fail, such as a missing kernel.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<Message>,

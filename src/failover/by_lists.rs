@@ -1,13 +1,13 @@
 //! What a failover says about the lists of domUs that the dead hosts had sent.
 
 use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::fleet::{Domu, DomuOnHost, Fleet, Orphans};
+use crate::core::fleet::{Domu, Fleet, Orphans};
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, has_host, join};
+use crate::core::names::{DomuName, HostName, join};
 use crate::core::standby::selection::start_order;
 use crate::host::context::Context;
 use crate::msg;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 
 /// Sorts domUs as the boot of their home would, or else by their config files on this host.
 pub(super) fn sort_as_at_boot(domus: &mut [DomuName], fleet: &Fleet) {
@@ -51,27 +51,11 @@ pub(super) fn tell_without_config(
     fleet: &Fleet,
     dead: &[HostName],
 ) -> bool {
-    let mut wanted = BTreeSet::new();
-    for (host, list) in &fleet.here.lists {
-        let running = list.all_kept().filter(|(_, listed)| listed.should_run);
-        wanted.extend(
-            running
-                .map(|(domu, _)| domu)
-                .filter(|_| has_host(dead, host)),
-        );
+    let mut domus = fleet.listed_without_config(dead);
+    domus.retain(|domu| !args.except.contains(domu));
+    for domu in &domus {
+        let why = msg!("no config for it on this host");
+        context.err(msg!("{} may be down, and cannot be started: {}", domu, why));
     }
-    wanted.retain(|domu| !args.except.contains(domu));
-    let mut is_any = false;
-    for domu in fleet.named(wanted) {
-        if !domu.hosts.iter().any(DomuOnHost::has_any_part) && !domu.is_kept_off() {
-            let why = msg!("no config for it on this host");
-            context.err(msg!(
-                "{} may be down, and cannot be started: {}",
-                domu.name,
-                why
-            ));
-            is_any = true;
-        }
-    }
-    is_any
+    !domus.is_empty()
 }

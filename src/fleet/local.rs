@@ -105,9 +105,9 @@ impl LocalStatus {
     }
 
     /// Adds what the rehearsal of another host's death needs to know of this one.
-    pub(crate) fn add_capacity(&mut self, system: &dyn System, scope: &Scope) {
+    pub(crate) fn add_capacity(&mut self, system: &dyn System) {
         let here = &mut self.fleet.here;
-        here.capacity = Some(self.host_state.capacity(system, here, scope));
+        here.capacity = Some(self.host_state.capacity(system, here));
     }
 
     pub(crate) fn domus(&self) -> Vec<Domu<'_>> {
@@ -305,7 +305,7 @@ pub(crate) fn survey(
     } else {
         Vec::new()
     };
-    status.add_capacity(context.system, scope);
+    status.add_capacity(context.system);
     let mut inventory = status.fleet.here;
     own_inventory::add_failover_refusals(context.system, &status.host_state, &mut inventory);
     inventory.replicas.retain(Replica::is_up);

@@ -134,7 +134,12 @@ pub(crate) fn elsewhere(
 
 /// A mistyped name is not a host without domUs.
 pub(crate) fn check_host(fleet: &Fleet, host: &HostName) -> Result<(), Failure> {
-    let known = unique(fleet.inventories().iter().flat_map(|it| it.known_hosts()));
+    let named = fleet
+        .inventories()
+        .into_iter()
+        .flat_map(|it| it.known_hosts());
+    // With `floating` resources, only its list shows a host's name.
+    let known = unique(named.chain(fleet.here.lists.keys().cloned()));
     if has_host(&known, host) {
         return Ok(());
     }

@@ -1,10 +1,13 @@
 //! Collects what this host knows about a domU, and has it decided.
 
+use crate::core::advice::Note;
 use crate::core::autostart::diary::Diary;
+use crate::core::command::OwnCommand;
 use crate::core::fleet::is_left_over;
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::snapshot::{copy_name, resources_of};
-use crate::core::start::{self, Decision, PeerAnswers, Permit, StartCause, StartFacts};
+use crate::core::standby::volumes;
+use crate::core::start::{self, Decision, DiskDoubt, PeerAnswers, Permit, StartCause, StartFacts};
 use crate::core::storage::{all_resources_of, shared_resources_of};
 use crate::core::xen::Domain;
 use crate::host::disk_doubts;
@@ -13,6 +16,7 @@ use crate::host::outlived_disks;
 use crate::host::peers::signs_of_life;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::{domu_lock, maintenance};
+use crate::msg;
 use crate::system::{Holder, System};
 
 /// A domU that is to be started from this config.
@@ -99,15 +103,22 @@ impl<'a> WantedStart<'a> {
             let others = Vec::from_iter(&answers.seen);
             doubts = disk_doubts::old_data(system, host_state, self.planned, &others);
         }
+        let placement = host_state.placement(system, domu, Some(&self.planned.path));
+        // After a takeover the lists are older than the config here.
+        if self.cause.is_failover() && !placement.is_taken_over() {
+            let configured = volumes::of_disks(&self.planned.disks);
+            let replaced = volumes::replaced(host_state.received_lists(system), domu, &configured);
+            doubts.extend(replaced.map(|volume| DiskDoubt::OtherVolume(volume.path.clone())));
+        }
         disk_doubts::remember(system, domu, &doubts);
         decide(&StartFacts {
             cause: self.cause,
             domu,
             disks: &self.planned.disks,
-            placement: host_state.placement(system, domu, Some(&self.planned.path)),
+            placement,
             copies,
             row: host_state.status_file.row(domu),
-            closed: maintenance::closed(system),
+            closed: why_closed(system),
             replicas: &host_state.drbd.replicas,
             ours: &diary.guarded_for(domu),
             configured: &host_state.drbd.files.resources,
@@ -133,6 +144,12 @@ impl<'a> WantedStart<'a> {
         let busy = worker(system, &self.planned.domu).filter(|_| !self.cause.is_failover());
         self.with_facts(system, host_state, diary, busy, answers, start::decide)
     }
+}
+
+fn why_closed(system: &dyn System) -> Option<Note> {
+    let why = maintenance::closed(system)?;
+    let end = OwnCommand::EndMaintenance.when(msg!("the maintenance is over"));
+    Some(Note::new(why, maintenance::mark(system).map(|_| end)))
 }
 
 /// The process that migrates, receives or starts the domU.

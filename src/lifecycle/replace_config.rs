@@ -52,7 +52,7 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
         ));
         context.warn(msg!(
             "To send one, run on its home: {}",
-            OwnCommand::SyncDomu(&domu)
+            OwnCommand::SyncDomu(domu)
         ));
         return Ok(Exit::Done);
     };

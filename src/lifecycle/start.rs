@@ -87,7 +87,10 @@ fn tell_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
         && here.row.is_none()
         && here.copies.is_empty()
     {
-        let text = msg!("Warning: the home of {} is {}.", name, home);
+        let mut text = msg!("Warning: the home of {} is {}.", name, home);
+        if !here.has_config_for_boot && !placement::has_takeover(context.system, name) {
+            text = msg!("{} {}", text, msg!("It does not start at boot here."));
+        }
         let reverse = OwnCommand::Reverse(name).when(msg!("{} should run at home", name));
         context
             .console

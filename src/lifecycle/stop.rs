@@ -80,7 +80,7 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
         context.out(msg!(
             "{} is stopped, and stays off until: {}",
             name,
-            OwnCommand::Start(&name)
+            OwnCommand::Start(name)
         ));
         let mut disks = locked.here.disks.iter();
         if remote.is_none() && disks.any(|disk| disk.is_local() && disk.stack.is_some()) {

@@ -668,7 +668,9 @@ pub(crate) fn tell_unwatched(context: Context<'_>, here: &DomuSnapshot) {
 }
 
 pub(crate) fn host_state(context: Context<'_>) -> Result<HostState, Failure> {
-    Ok(inspect::host_state(context.system, context.toolstack)?)
+    let host_state = inspect::host_state(context.system, context.toolstack)?;
+    signs_of_life::note_from_drbd(context.system, &host_state.drbd);
+    Ok(host_state)
 }
 
 /// Another command holds the domU's lock.

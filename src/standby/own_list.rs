@@ -5,8 +5,10 @@ use crate::core::inventory::{Config, domu_of};
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::protocol::hex;
+use crate::core::snapshot::DiskSeen;
 use crate::core::standby::describe::{FileLookup, FoundFile, ListFacts, Presence, describe};
 use crate::core::standby::list::{ConfigTexts, DomuList, ListedDomu, ListedEntry};
+use crate::core::standby::volumes;
 use crate::core::storage::all_resources_of;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
@@ -47,6 +49,7 @@ pub(super) fn build(
             entry: entry(host_state, &domu),
             config: config_file(system, host_state, &domu, config, before, &mut texts),
             presence: presence(system, host_state, &domu),
+            volumes: disks_of_domain(system, host_state, &domu).map(volumes::of_disks),
             has_other_home: host_state.has_other_home(system, &domu),
             is_listed_elsewhere: others.values().any(|list| list.kept(&domu).is_some()),
         };
@@ -98,6 +101,7 @@ fn config_file(
         digest: seen.digest,
         resources: config.all_resources().cloned().collect(),
         is_copy: config.path.starts_with(COPIES),
+        is_in_boot_folder: config.is_for_boot(),
     })
 }
 
@@ -121,13 +125,24 @@ fn has_lost_its_file(
 
 fn presence(system: &dyn System, host_state: &HostState, domu: &DomuName) -> Presence {
     if host_state.has_domain(domu) {
-        let mut domains = host_state.domains_with_disks(system);
-        let found = domains.find(|(domain, _)| domain.name == domu.as_str());
-        let resources = found.map(|(_, disks)| all_resources_of(disks));
+        let resources = disks_of_domain(system, host_state, domu).map(all_resources_of);
         Presence::Here(resources.map(|names| names.into_iter().cloned().collect()))
     } else if host_state.is_written_elsewhere(system, domu) {
         Presence::UsedElsewhere
     } else {
         Presence::NotSeen
     }
+}
+
+fn disks_of_domain<'a>(
+    system: &dyn System,
+    host_state: &'a HostState,
+    domu: &DomuName,
+) -> Option<&'a [DiskSeen]> {
+    if !host_state.has_domain(domu) {
+        return None;
+    }
+    let mut domains = host_state.domains_with_disks(system);
+    let (_, disks) = domains.find(|(domain, _)| domain.name == domu.as_str())?;
+    Some(disks)
 }

@@ -102,7 +102,9 @@ impl Standby<'_> {
         }
         let is_back = |domu: &DomuName| {
             let placement = self.host_state.placement(self.system, domu, None);
-            placement.home == Home::Here && placement.keeper == Keeper::Home
+            placement.home == Home::Here
+                && placement.keeper == Keeper::Home
+                && !self.host_state.is_written_elsewhere(self.system, domu)
         };
         let Accepted { list, receipt } = accept(&self.stored, transfer, &denied, refused, is_back);
         // The list is saved last, so that the next sync repeats whatever a crash has left out.

@@ -97,6 +97,16 @@ impl<'a> MissingHosts<'a> {
         }
         let us = &self.fleet.here.host;
         let mut commands = self.commands(dead, &orphans);
+        let unseen = self.fleet.listed_without_config(std::slice::from_ref(dead));
+        if !unseen.is_empty() {
+            let text = msg!(
+                "These were running there, and have no usable config here: {}",
+                join(unseen, ", ")
+            );
+            advice.push(Advice::Do(text));
+            // It makes the copies that are missing, or says what is wrong.
+            commands = vec![failover_all(dead).when(msg!("{} is dead", dead)).on(us)];
+        }
         commands.extend(self.for_next_starts(dead, &commands));
         advice.extend(commands.iter().map(|command| command.read_on(us)));
         advice

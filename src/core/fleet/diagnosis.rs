@@ -475,6 +475,9 @@ impl<'a> Domu<'a> {
                 return None;
             }
             return Some(match user_of_disks(on).or(disk.user) {
+                Some(user) if self.runner().is_some() => {
+                    Problem::ConfigHasDiskOf(name, user.clone())
+                }
                 Some(user) => Problem::DiskUsedBy(name, user.clone()),
                 None if is_dual => Problem::DualPrimary(name, fix),
                 None => Problem::PrimaryWithoutDomu(name, fix),

@@ -47,6 +47,8 @@ pub(crate) enum FailoverObstacle {
     },
     /// The config lacks these resources, which the domU uses.
     OtherDisks(HostName, Vec<ResourceName>),
+    /// Only one of the two hosts has this shared volume in its config.
+    OtherVolume(HostName, String),
     /// The config has a writable disk outside DRBD.
     LocalDisk(Message),
     CannotBoot(HostName, Message),
@@ -103,6 +105,9 @@ impl FailoverObstacle {
             FailoverObstacle::OtherDisks(host, names) => {
                 msg!("its config on {} lacks DRBD {}", host, join(names, ", "))
             }
+            FailoverObstacle::OtherVolume(host, path) => {
+                msg!("its config on {} differs in the volume {}", host, path)
+            }
             FailoverObstacle::LocalDisk(why) => why.clone(),
             FailoverObstacle::CannotBoot(host, why) => msg!("on {}, {}", host, why),
             FailoverObstacle::NoBridge(host, bridge) => msg!("{} has no bridge {}", host, bridge),
@@ -148,9 +153,9 @@ impl FailoverRisk {
             FailoverObstacle::NoConfig { standby, .. } => {
                 Advice::Do(msg!("Put its config into /etc/xen on {}.", standby))
             }
-            FailoverObstacle::OtherDisks(host, _) | FailoverObstacle::CannotBoot(host, _) => {
-                Advice::Do(msg!("Correct it on {}.", host))
-            }
+            FailoverObstacle::OtherDisks(host, _)
+            | FailoverObstacle::OtherVolume(host, _)
+            | FailoverObstacle::CannotBoot(host, _) => Advice::Do(msg!("Correct it on {}.", host)),
             FailoverObstacle::NoBridge(host, bridge) => {
                 Advice::Do(msg!("Create {} on {}.", bridge, host))
             }
@@ -177,6 +182,7 @@ impl MemoryShortage {
 /// The advice for a fleet that cannot hold all of its domUs without one of its hosts.
 fn accept_low_memory() -> Advice {
     let path = SettingsFile::Migrate.path();
-    let command = format!("echo {ACCEPT_LOW_MEMORY}=yes >> {path}");
+    // The last line of the file may have no end.
+    let command = format!("printf '\\n{ACCEPT_LOW_MEMORY}=yes\\n' >> {path}");
     Advice::If(msg!("that is acceptable"), command)
 }

@@ -14,6 +14,7 @@ use crate::core::standby::selection::{Selection, SelectionFacts, SkipReason, sel
 use crate::core::status_file::MigrationState;
 use crate::msg;
 use serde::Serialize;
+use std::collections::BTreeSet;
 
 /// The domUs that share a disk or a migration with a dead host, and run on no host that answers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -166,6 +167,26 @@ impl Orphans {
     /// Whether no domU is down that may be wanted.
     pub(crate) fn is_empty(&self) -> bool {
         self.missed() == 0 && self.stopped_at_home.is_empty() && self.elsewhere.is_empty()
+    }
+}
+
+impl Fleet {
+    /// The domUs that were running on these hosts by their lists, and of which no host that answers has
+    /// a usable config.
+    pub(crate) fn listed_without_config(&self, dead: &[HostName]) -> Vec<DomuName> {
+        let mut wanted = BTreeSet::new();
+        for (_, list) in self
+            .here
+            .lists
+            .iter()
+            .filter(|(host, _)| has_host(dead, host))
+        {
+            let running = list.all_kept().filter(|(_, listed)| listed.should_run);
+            wanted.extend(running.map(|(domu, _)| domu));
+        }
+        let mut domus = self.named(wanted);
+        domus.retain(|it| !it.hosts.iter().any(DomuOnHost::has_any_part) && !it.is_kept_off());
+        domus.into_iter().map(|domu| domu.name).collect()
     }
 }
 
@@ -323,7 +344,7 @@ impl Domu<'_> {
             .map(|on| (on, on.disks.iter().find_map(old_data)))
             .min_by_key(|(on, old)| {
                 let is_refused = self.failover_refusal(on.host).is_some();
-                (old.is_some(), !on.in_flight(), is_refused, !on.is_home())
+                (old.is_some(), !on.in_flight(), !on.is_home(), is_refused)
             });
         Orphan {
             domu: self.name.clone(),

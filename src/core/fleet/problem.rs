@@ -123,6 +123,8 @@ pub enum Problem {
     /// The domU runs, and this disk is Secondary.
     WithoutDisk(ResourceName),
     DiskUsedBy(ResourceName, DomuName),
+    /// The domU runs on another host, and its config here names a disk of this other one.
+    ConfigHasDiskOf(ResourceName, DomuName),
     PrimaryWithoutDomu(ResourceName, PrimaryFix),
     DualPrimary(ResourceName, PrimaryFix),
     DualPrimaryLeftEnabled(ResourceName),
@@ -457,7 +459,9 @@ impl DomuProblem {
             Problem::WithoutDisk(name) => {
                 msg!("running without its disk: DRBD {} is Secondary here", name)
             }
-            Problem::DiskUsedBy(name, user) => msg!("its disk {} is in use by {}", name, user),
+            Problem::DiskUsedBy(name, user) | Problem::ConfigHasDiskOf(name, user) => {
+                msg!("its disk {} is in use by {}", name, user)
+            }
             Problem::PrimaryWithoutDomu(name, _) => {
                 msg!("DRBD {} is Primary here without a domU", name)
             }

@@ -129,6 +129,9 @@ impl DomuProblem {
                 let create = Advice::If(msg!("the disk has been replaced"), create);
                 vec![Advice::Fix(up), create]
             }
+            Problem::ConfigHasDiskOf(..) => {
+                vec![Advice::Do(msg!("Correct its config on {}.", self.host))]
+            }
             Problem::DiskUsedBy(_, user) => vec![
                 Advice::If(
                     msg!("{} should be called {}", user, domu),

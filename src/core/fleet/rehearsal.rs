@@ -18,6 +18,7 @@ use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::network::{Uplink, lost_uplinks};
 use crate::core::standby::list::ListedDomu;
 use crate::core::standby::selection::{missing_disks, start_order};
+use crate::core::standby::volumes::first_not_in;
 use crate::core::xen::{DEFAULT_BRIDGE, Toolstack};
 use std::collections::{BTreeMap, HashMap};
 use std::slice;
@@ -104,7 +105,9 @@ impl Rehearsal {
                 }),
             }
         }
-        self.shortages.extend(memory_shortage(hosts, dead, starts));
+        let mut firsts = 0..hosts.inventories.len();
+        let shortage = firsts.find_map(|first| memory_shortage(hosts, first, dead, starts.clone()));
+        self.shortages.extend(shortage);
     }
 
     /// Whether the domU would run again after the death of its host, or may stay down.
@@ -239,6 +242,7 @@ fn disconnect(replica: &mut Replica, file: Option<&Configured>, dead: &HostName)
 }
 
 /// A domU whose host is about to die.
+#[derive(Clone, Copy)]
 struct RehearsedGuest<'r, 'a> {
     hosts: &'r RehearsedHosts<'r>,
     /// The domU as it is now.
@@ -386,6 +390,15 @@ impl RehearsedGuest<'_, '_> {
         if !missing.is_empty() {
             return Some(FailoverObstacle::OtherDisks(host.clone(), missing));
         }
+        if let Some((theirs, running)) = outlook.zip(self.outlook(self.dead))
+            && let Some(volume) = first_not_in(&running.volumes, &theirs.volumes)
+                .or(first_not_in(&theirs.volumes, &running.volumes))
+        {
+            return Some(FailoverObstacle::OtherVolume(
+                host.clone(),
+                volume.path.clone(),
+            ));
+        }
         self.network_obstacle(host, &outlook?.bridges)
     }
 
@@ -443,15 +456,17 @@ impl RehearsedGuest<'_, '_> {
 }
 
 /// Starts the domUs on one survivor after the other, in the order of a failover there. Each comes
-/// with the hosts that would start it.
+/// with the hosts that would start it. `first`: the place of the host on which the operator begins.
 fn memory_shortage(
     hosts: &RehearsedHosts<'_>,
+    first: usize,
     dead: &HostName,
     mut waiting: Vec<(RehearsedGuest<'_, '_>, Vec<HostName>)>,
 ) -> Option<MemoryShortage> {
     waiting.retain(|(_, starters)| !starters.is_empty());
     let mut left_free = Vec::new();
-    for inventory in &hosts.inventories {
+    let (later, earlier) = hosts.inventories.split_at(first);
+    for inventory in earlier.iter().chain(later) {
         let host = &inventory.host;
         let (mut tried, others): (Vec<_>, Vec<_>) = waiting
             .into_iter()

@@ -155,7 +155,11 @@ fn starting(domu: &Domu<'_>) -> Vec<HostWrite> {
 /// A host that could not be asked, or cannot read its mark, may know of a later `stop`. Only a new
 /// mark keeps that from turning the domU off when the host is back.
 fn started(domu: &Domu<'_>, order: &Order) -> Vec<HostWrite> {
-    let is_certain = domu.placement.wanted == Wanted::Running && domu.missing_hosts().is_empty();
+    let mut links = domu.here().links();
+    let misses_unnamed_host = links.any(|link| link.hosts.is_empty() && !link.is_connected());
+    let is_certain = domu.placement.wanted == Wanted::Running
+        && domu.missing_hosts().is_empty()
+        && !misses_unnamed_host;
     if !is_certain {
         return mark_everywhere(domu, &new_mark(domu, order, false));
     }

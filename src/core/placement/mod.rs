@@ -239,12 +239,10 @@ fn listed_by_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     listed.find(|listed| !listed.is_removed && listed.entry.is_some())
 }
 
-/// The record of a host that has handed the domU over to this one, which has no config of its own. An
-/// entry here is not enough, because it may only forward a visitor: the domU must have run here, and no
-/// other host may have an entry.
+/// The record of a host that has handed the domU over to this one. An entry here is not enough, because
+/// it may only forward a visitor: the domU must have run here, and no other host may have an entry.
 fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
-    let has_own_config = here.config_path.is_some() && !here.has_received_config();
-    if !here.has_own_entry() || has_own_config || listed_by_home(here).is_some() {
+    if !here.has_own_entry() || here.has_config_in_boot_folder() || listed_by_home(here).is_some() {
         return None;
     }
     let own = here.in_own_list.filter(|own| own.entry.is_some())?;
@@ -252,6 +250,11 @@ fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     if !has_run_here {
         return None;
     }
-    let listed = here.in_received_lists.iter().copied();
-    listed.max_by_key(|listed| listed.config.is_some())
+    let mut listed = here.in_received_lists.iter().copied();
+    if here.config_path.is_none() || here.has_received_config() {
+        return listed.max_by_key(|listed| listed.config.is_some());
+    }
+    // The operator's own file was there before the domU came. Once it has been in the boot folder, its
+    // place decides.
+    listed.find(|it| it.starts_at_boot && !it.is_taken_over && !own.was_in_boot_folder)
 }

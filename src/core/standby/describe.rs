@@ -2,6 +2,7 @@
 //! before. What cannot be read stays as it was.
 
 use super::list::{ConfigVersion, ListedDomu, ListedEntry};
+use super::volumes::SharedVolume;
 use crate::core::names::ResourceName;
 use crate::core::placement::{AtBoot, Placement, Stay};
 
@@ -12,6 +13,8 @@ pub(crate) struct ListFacts {
     pub entry: FileLookup<ListedEntry>,
     pub config: FileLookup<FoundFile>,
     pub presence: Presence,
+    /// The shared volumes of its domain here, if it has one whose disks could be read.
+    pub volumes: Option<Vec<SharedVolume>>,
     /// The list of another host has an entry for it.
     pub has_other_home: bool,
     /// The list of another host has it, with or without an entry.
@@ -33,6 +36,7 @@ pub(crate) struct FoundFile {
     pub resources: Vec<ResourceName>,
     /// A peer has sent it.
     pub is_copy: bool,
+    pub is_in_boot_folder: bool,
 }
 
 /// Where a domU is, as far as this host can tell alone.
@@ -58,14 +62,23 @@ pub(crate) fn describe(previous: Option<&ListedDomu>, facts: &ListFacts) -> Opti
         FileLookup::Unreadable => kept.and_then(|listed| listed.entry.clone()),
     };
     let entry = entry.filter(|_| facts.placement.stay != Stay::Visitor);
+    let is_in_boot_folder =
+        matches!(&facts.config, FileLookup::Found(file) if file.is_in_boot_folder);
     let mut listed = ListedDomu {
         entry,
         in_use: disks_in_use(kept, facts),
         mark: facts.placement.mark.clone(),
+        is_taken_over: facts.placement.is_taken_over(),
+        was_in_boot_folder: is_in_boot_folder || kept.is_some_and(|it| it.was_in_boot_folder),
         is_visitor: false,
         is_removed: false,
         ..previous.cloned().unwrap_or_default()
     };
+    if let Some(volumes) = &facts.volumes {
+        listed.volumes_in_use.clone_from(volumes);
+    } else if listed.in_use.is_empty() {
+        listed.volumes_in_use.clear();
+    }
     update_config(&mut listed, facts);
     if listed.resources.is_empty() || !is_kept_here(kept.is_some(), &listed, facts) {
         return previous.map(removed);
@@ -95,6 +108,7 @@ fn visitor(previous: Option<&ListedDomu>, facts: &ListFacts) -> Option<ListedDom
         should_run: true,
         resources: in_use.clone(),
         in_use: in_use.clone(),
+        volumes_in_use: facts.volumes.clone().unwrap_or_default(),
         is_visitor: true,
         ..ListedDomu::default()
     })

@@ -1,5 +1,6 @@
 //! The contents of a list of domUs. The names of the fields are those of the protocol and the files.
 
+use super::volumes::SharedVolume;
 use crate::core::domu_config::{BOOT_FOLDER, is_config_file_name};
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::names::{DomuName, HostName, ResourceName};
@@ -28,6 +29,11 @@ pub struct ListedDomu {
     /// The name of its config file, which gives the start order.
     pub file: String,
     pub starts_at_boot: bool,
+    /// The host keeps the domU in place of its home, and starts it at boot only for that reason.
+    pub is_taken_over: bool,
+    /// The config has been in the boot folder since the host has kept the domU. Outside it, it is no
+    /// longer meant to start at boot.
+    pub was_in_boot_folder: bool,
     /// The domU runs, is away, or starts at boot. A `stop` is in `mark`.
     pub should_run: bool,
     /// `None`: the host has no config to pass on.
@@ -36,6 +42,9 @@ pub struct ListedDomu {
     pub resources: Vec<ResourceName>,
     /// The DRBD resources that it used when it last ran there; none if it has run elsewhere since.
     pub in_use: Vec<ResourceName>,
+    /// Its volumes on the shared ones among these.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub volumes_in_use: Vec<SharedVolume>,
     pub mark: Option<StopMark>,
     /// The domU only visits the host, which lists it for the disks in use.
     pub is_visitor: bool,

@@ -17,3 +17,4 @@ pub mod list;
 pub mod selection;
 #[cfg(test)]
 mod tests;
+pub mod volumes;

@@ -20,6 +20,7 @@ fn config(digit: char, disks: &[&str]) -> FileLookup<FoundFile> {
         digest: digit.to_string().repeat(64),
         resources: resources(disks),
         is_copy: false,
+        is_in_boot_folder: false,
     })
 }
 
@@ -33,6 +34,7 @@ fn running() -> ListFacts {
         }),
         config: config('1', &["r0", "r1"]),
         presence: Presence::Here(Some(resources(&["r0", "r1"]))),
+        volumes: None,
         has_other_home: false,
         is_listed_elsewhere: false,
     }

@@ -1,5 +1,6 @@
 //! Reasons not to trust a disk that DRBD calls UpToDate.
 
+use crate::core::advice::Advice;
 use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
 use crate::core::lifecycle::notes::AbandonedData;
@@ -14,6 +15,8 @@ pub enum DiskDoubt {
     Mapping { path: String, fault: MappingFault },
     /// The disk has the data again that a failover has left behind.
     OldData(AbandonedData),
+    /// The domU last ran on this shared volume, and the config has another one in its place.
+    OtherVolume(String),
     /// A failover has left data behind, and the generation of the disk could not be read.
     UnreadGeneration { why: String },
 }
@@ -35,6 +38,9 @@ impl DiskDoubt {
                 why
             ),
             DiskDoubt::OldData(old) => old.in_words(),
+            DiskDoubt::OtherVolume(path) => {
+                msg!("it last ran on {}, which its config here lacks", path)
+            }
         }
     }
 
@@ -60,6 +66,9 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         DiskDoubt::Mapping { fault, .. } if fault.is_certain() => fault.advice(),
         DiskDoubt::Mapping { .. } => failover.when(msg!("no other host has changed the volume")),
         DiskDoubt::UnreadGeneration { .. } => failover.when(msg!("its last writes may be lost")),
+        DiskDoubt::OtherVolume(_) => {
+            Advice::Do(msg!("Put a config with the right disks into /etc/xen."))
+        }
         DiskDoubt::OldData(_) => failover.when(msg!("the newer data cannot be rescued")),
     };
     Some(Note::new(doubt.in_words(), [advice]))

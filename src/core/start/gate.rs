@@ -35,7 +35,7 @@ pub struct StartFacts<'a> {
     pub copies: Vec<&'a Domain>,
     pub row: Option<&'a StatusRow>,
     /// Why this host takes no domUs: it is in maintenance, or shuts down.
-    pub closed: Option<Message>,
+    pub closed: Option<Note>,
     /// All resources that the kernel shows, also those of other domUs.
     pub replicas: &'a [Replica],
     /// Resources that may be Primary because a claim of this host was interrupted.
@@ -147,7 +147,7 @@ fn finds_nothing_against(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
         return Err(Decision::Wait(evidence));
     }
     match &facts.closed {
-        Some(why) if facts.cause.heeds_maintenance() => Err(Decision::wait(why.clone())),
+        Some(why) if facts.cause.heeds_maintenance() => Err(Decision::Wait(why.clone())),
         _ => Ok(permit),
     }
 }

@@ -73,7 +73,7 @@ struct Situation {
     trust_quorum: bool,
     cause: StartCause,
     placement: Placement,
-    closed: Option<Message>,
+    closed: Option<Note>,
     answers: PeerAnswers,
     busy: Option<Holder>,
     unseen: Vec<String>,
@@ -672,7 +672,7 @@ fn a_host_in_maintenance_starts_only_what_was_running_a_moment_ago() {
     ] {
         let situation = Situation {
             cause,
-            closed: Some(msg!("the host is {}", "in maintenance")),
+            closed: Some(msg!("the host is {}", "in maintenance").into()),
             ..healthy_domu()
         };
         assert_eq!(decided(&situation).word(), word, "{cause:?}");

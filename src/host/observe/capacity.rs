@@ -1,12 +1,13 @@
 //! Finds out this host's [`StartCapacity`]. It takes no program but `xl info`.
 
 use crate::core::capacity::{BootOutlook, StartCapacity};
-use crate::core::inventory::{Inventory, Scope};
+use crate::core::inventory::Inventory;
 use crate::core::message::Message;
 use crate::core::migration::precheck::{Check, ignored_checks};
 use crate::core::names::DomuName;
 use crate::core::settings::SettingsFile;
 use crate::core::snapshot::{ConfigSeen, DiskSeen, Promoter};
+use crate::core::standby::volumes;
 use crate::core::storage::why_left_out;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory::BLOCK_DRBD;
@@ -17,22 +18,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 impl HostState {
-    /// What this host has for the domUs of its inventory, which was made for `scope`.
-    pub(crate) fn capacity(
-        &self,
-        system: &dyn System,
-        inventory: &Inventory,
-        scope: &Scope,
-    ) -> StartCapacity {
+    /// What this host has for the domUs of its inventory.
+    pub(crate) fn capacity(&self, system: &dyn System, inventory: &Inventory) -> StartCapacity {
         let mut domus: BTreeSet<&DomuName> = inventory.configs.iter().map(|it| &it.domu).collect();
         // The inventory leaves out a config with an error.
         for list in inventory.lists.values() {
             domus.extend(list.all_kept().map(|(domu, _)| domu));
         }
-        let mut free_memory = None;
-        if scope.domus.is_empty() && !domus.is_empty() {
-            free_memory = self.memory_available(system).ok();
-        }
+        let memory = (!domus.is_empty()).then(|| self.memory_available(system));
         let mut configs = BTreeMap::new();
         for snapshot in &inventory.ends {
             if let Some(config) = snapshot.config.found() {
@@ -49,8 +42,16 @@ impl HostState {
                 configs.insert(domu.clone(), self.boot_outlook(system, domu, &config));
             }
         }
+        // Memory that cannot be seen must not count as enough.
+        if let Some(Err(why)) = &memory {
+            for outlook in configs.values_mut() {
+                outlook
+                    .obstacle
+                    .get_or_insert(msg!("the free memory is unknown: {}", why));
+            }
+        }
         StartCapacity {
-            free_memory,
+            free_memory: memory.and_then(Result::ok),
             accepts_low_memory: settings::peek(system, SettingsFile::Migrate).accepts_low_memory,
             interfaces: self.interfaces.clone(),
             configs,
@@ -85,6 +86,7 @@ impl HostState {
         BootOutlook {
             memory: memory.map(|memory| boot.needs.with_overhead(memory, xen)),
             bridges: boot.bridges.clone(),
+            volumes: volumes::of_disks(&boot.disks),
             obstacle,
             local_disk: local_disk
                 .filter(|_| !has_local_data())

@@ -75,8 +75,10 @@ impl Peers {
         self.find(host).map_or(&PeerState::NotAsked, |it| &it.state)
     }
 
+    /// Whether the host has shown a sign of life, under any of its names.
     pub(crate) fn has_responded(&self, host: &HostName) -> bool {
-        self.find(host).is_some_and(|peer| peer.has_responded)
+        let mut responders = self.hosts.iter().filter(|peer| peer.has_responded);
+        responders.any(|peer| peer.address.same_host(host) || peer.is_called(host))
     }
 
     /// The host's own name if it has answered, else the given one.
@@ -240,10 +242,8 @@ impl Peers {
 
     /// A host by the name under which it was asked, or else by its own.
     fn find(&self, host: &HostName) -> Option<&KnownPeer> {
-        let has_the_name =
-            |peer: &&KnownPeer| peer.name.as_ref().is_some_and(|it| it.same_host(host));
         let asked = self.hosts.iter().find(|peer| peer.address.same_host(host));
-        asked.or_else(|| self.hosts.iter().find(has_the_name))
+        asked.or_else(|| self.hosts.iter().find(|peer| peer.is_called(host)))
     }
 
     fn entry(&mut self, host: &HostName) -> &mut KnownPeer {
@@ -268,6 +268,13 @@ impl Peers {
     ) -> Vec<RemoteHost<'s>> {
         let remote = |host| RemoteHost::new(system, &self.us, host);
         hosts.into_iter().map(remote).collect()
+    }
+}
+
+impl KnownPeer {
+    /// Whether the host has answered that this is its name.
+    fn is_called(&self, name: &HostName) -> bool {
+        self.name.as_ref().is_some_and(|own| own.same_host(name))
     }
 }
 

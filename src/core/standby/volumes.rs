@@ -1,0 +1,58 @@
+//! The volumes and images of a domU on a shared resource. All domUs there have the same resource, so
+//! only these tell whether a config has the right disks.
+
+use super::list::ReceivedLists;
+use crate::core::names::DomuName;
+use crate::core::snapshot::DiskSeen;
+use crate::core::storage::DiskKind;
+use serde::{Deserialize, Serialize};
+
+/// A disk on a shared resource to which a domU writes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedVolume {
+    pub path: String,
+    /// See [`crate::core::storage::Stack::identity`].
+    pub identity: String,
+}
+
+pub(crate) fn of_disks(disks: &[DiskSeen]) -> Vec<SharedVolume> {
+    let mut volumes = Vec::new();
+    for disk in disks.iter().filter(|disk| disk.is_written()) {
+        if let DiskKind::Shared(stack) = disk.kind() {
+            volumes.push(SharedVolume {
+                path: disk.target.clone(),
+                identity: stack.identity.clone(),
+            });
+        }
+    }
+    volumes
+}
+
+/// The first of the volumes that the others lack. Two hosts may have different paths for a volume, and
+/// moving it changes its identity.
+pub(crate) fn first_not_in<'a>(
+    volumes: &'a [SharedVolume],
+    others: &[SharedVolume],
+) -> Option<&'a SharedVolume> {
+    volumes.iter().find(|volume| {
+        let mut others = others.iter();
+        !others.any(|other| other.path == volume.path || other.identity == volume.identity)
+    })
+}
+
+/// A volume on which the domU last ran elsewhere, if a config with these volumes has another one in its
+/// place. A list that agrees with the config may be the newer one, so it clears the doubt.
+pub(crate) fn replaced<'a>(
+    lists: &'a ReceivedLists,
+    domu: &DomuName,
+    configured: &[SharedVolume],
+) -> Option<&'a SharedVolume> {
+    let mut found = None;
+    for listed in lists.values().filter_map(|list| list.kept(domu)) {
+        if !listed.volumes_in_use.is_empty() {
+            first_not_in(configured, &listed.volumes_in_use)?;
+            found = Some(first_not_in(&listed.volumes_in_use, configured)?);
+        }
+    }
+    found
+}
