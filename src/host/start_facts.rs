@@ -107,8 +107,8 @@ impl<'a> WantedStart<'a> {
         // After a takeover the lists are older than the config here.
         if self.cause.is_failover() && !placement.is_taken_over() {
             let configured = volumes::of_disks(&self.planned.disks);
-            let replaced = volumes::replaced(host_state.received_lists(system), domu, &configured);
-            doubts.extend(replaced.map(|volume| DiskDoubt::OtherVolume(volume.path.clone())));
+            let missing = volumes::missing(host_state.received_lists(system), domu, &configured);
+            doubts.extend(missing.map(|volume| DiskDoubt::OtherVolume(volume.path.clone())));
         }
         disk_doubts::remember(system, domu, &doubts);
         decide(&StartFacts {

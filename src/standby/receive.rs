@@ -106,7 +106,8 @@ impl Standby<'_> {
                 && placement.keeper == Keeper::Home
                 && !self.host_state.is_written_elsewhere(self.system, domu)
         };
-        let Accepted { list, receipt } = accept(&self.stored, transfer, &denied, refused, is_back);
+        let Accepted { mut list, receipt } =
+            accept(&self.stored, transfer, &denied, refused, is_back);
         // The list is saved last, so that the next sync repeats whatever a crash has left out.
         for (domu, config) in configs {
             if !receipt.newer.contains(&domu) {
@@ -114,7 +115,8 @@ impl Standby<'_> {
             }
         }
         for (domu, _) in self.stored.all_kept() {
-            if list.kept(domu).is_none() {
+            if let Some(gone) = list.domus.get_mut(domu).filter(|it| it.is_removed) {
+                gone.is_handed_over = self.host_state.has_domain(domu);
                 self.hide_copy(domu)?;
             }
         }

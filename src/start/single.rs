@@ -162,13 +162,9 @@ fn record_start(
     let (system, domu) = (context.system, &planned.domu);
     let mut here = host_state.snapshot_with_disks(system, domu, &planned.disks);
     here.config = Asked::Yes(host_state.config(system, domu).0);
-    let mut lost = absent_and_not_called_dead(system, host_state, planned, others);
-    // A home in maintenance would not start the domU after a reboot of this host.
-    let closed = others.iter().filter(|there| there.maintenance.is_some());
-    lost.extend(closed.map(|there| there.host.clone()));
     let event = PlacementEvent::RunsOn {
         host: &here.host,
-        lost: &lost,
+        lost: &absent_and_not_called_dead(system, host_state, planned, others),
     };
     placement::record(context, &Domu::of_several(&here, others), event);
 }

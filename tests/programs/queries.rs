@@ -94,7 +94,11 @@ fn all_peers_are_asked_at_the_same_time() {
         at_once(&lab, &["xen-migrate", "status", "ALL", "--fleet"]),
         ["ssh, ssh"]
     );
-    assert_eq!(at_once(&lab, &["xen-migrate", "check"]), ["ssh, ssh"]);
+    // Once about the domUs here, and once about all of them, to rehearse the death of each host.
+    assert_eq!(
+        at_once(&lab, &["xen-migrate", "check"]),
+        ["ssh, ssh", "ssh, ssh"]
+    );
     lab.run(A, &["xen-migrate", "migrate", "ALL"]);
     assert_eq!(
         at_once(&lab, &["xen-migrate", "reverse", "ALL", "--dry-run"]),

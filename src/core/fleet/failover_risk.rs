@@ -47,7 +47,7 @@ pub(crate) enum FailoverObstacle {
     },
     /// The config lacks these resources, which the domU uses.
     OtherDisks(HostName, Vec<ResourceName>),
-    /// Only one of the two hosts has this shared volume in its config.
+    /// The config differs from the running domU in this shared volume.
     OtherVolume(HostName, String),
     /// The config has a writable disk outside DRBD.
     LocalDisk(Message),

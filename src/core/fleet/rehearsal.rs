@@ -18,7 +18,7 @@ use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::network::{Uplink, lost_uplinks};
 use crate::core::standby::list::ListedDomu;
 use crate::core::standby::selection::{missing_disks, start_order};
-use crate::core::standby::volumes::first_not_in;
+use crate::core::standby::volumes::{self, SharedVolume, first_not_in};
 use crate::core::xen::{DEFAULT_BRIDGE, Toolstack};
 use std::collections::{BTreeMap, HashMap};
 use std::slice;
@@ -390,16 +390,23 @@ impl RehearsedGuest<'_, '_> {
         if !missing.is_empty() {
             return Some(FailoverObstacle::OtherDisks(host.clone(), missing));
         }
-        if let Some((theirs, running)) = outlook.zip(self.outlook(self.dead))
-            && let Some(volume) = first_not_in(&running.volumes, &theirs.volumes)
-                .or(first_not_in(&theirs.volumes, &running.volumes))
-        {
+        if let Some(volume) = self.other_volume(host) {
             return Some(FailoverObstacle::OtherVolume(
                 host.clone(),
                 volume.path.clone(),
             ));
         }
         self.network_obstacle(host, &outlook?.bridges)
+    }
+
+    /// A shared volume that only one of the two configs has, or that is in use and not in the standby's.
+    fn other_volume(&self, host: &HostName) -> Option<&SharedVolume> {
+        let theirs = &self.outlook(host)?.volumes;
+        let lists = &self.hosts.inventory(host)?.lists;
+        volumes::missing(lists, &self.domu.name, theirs).or_else(|| {
+            let running = &self.outlook(self.dead)?.volumes;
+            first_not_in(running, theirs).or(first_not_in(theirs, running))
+        })
     }
 
     /// A list would tell that only a minute later, and with `xm` there is none.

@@ -250,11 +250,18 @@ fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     if !has_run_here {
         return None;
     }
-    let mut listed = here.in_received_lists.iter().copied();
+    let listed = here.in_received_lists.iter().copied();
     if here.config_path.is_none() || here.has_received_config() {
         return listed.max_by_key(|listed| listed.config.is_some());
     }
     // The operator's own file was there before the domU came. Once it has been in the boot folder, its
     // place decides.
-    listed.find(|it| it.starts_at_boot && !it.is_taken_over && !own.was_in_boot_folder)
+    let is_former_home = |it: &&ListedDomu| {
+        !it.is_visitor && !it.is_taken_over && (it.is_handed_over || !it.is_removed)
+    };
+    // Of several former homes, the last is not known.
+    let most_cautious = listed
+        .filter(is_former_home)
+        .min_by_key(|it| it.starts_at_boot);
+    most_cautious.filter(|it| it.starts_at_boot && !own.was_in_boot_folder)
 }

@@ -51,6 +51,9 @@ pub struct ListedDomu {
     /// The host no longer keeps it. Only such a record removes a domU from a standby, so a host
     /// that has lost its files removes nothing.
     pub is_removed: bool,
+    /// The standby ran the domU when it learned that the host no longer keeps it. Only a standby sets it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_handed_over: bool,
 }
 
 /// An entry of the table, without the name of the domU.

@@ -40,9 +40,9 @@ pub(crate) fn first_not_in<'a>(
     })
 }
 
-/// A volume on which the domU last ran elsewhere, if a config with these volumes has another one in its
-/// place. A list that agrees with the config may be the newer one, so it clears the doubt.
-pub(crate) fn replaced<'a>(
+/// A volume on which the domU last ran elsewhere, and which a config with these volumes lacks.
+/// A list that agrees with the config may be the newer one, so it clears the doubt.
+pub(crate) fn missing<'a>(
     lists: &'a ReceivedLists,
     domu: &DomuName,
     configured: &[SharedVolume],
@@ -50,7 +50,6 @@ pub(crate) fn replaced<'a>(
     let mut found = None;
     for listed in lists.values().filter_map(|list| list.kept(domu)) {
         if !listed.volumes_in_use.is_empty() {
-            first_not_in(configured, &listed.volumes_in_use)?;
             found = Some(first_not_in(&listed.volumes_in_use, configured)?);
         }
     }

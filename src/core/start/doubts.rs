@@ -15,7 +15,7 @@ pub enum DiskDoubt {
     Mapping { path: String, fault: MappingFault },
     /// The disk has the data again that a failover has left behind.
     OldData(AbandonedData),
-    /// The domU last ran on this shared volume, and the config has another one in its place.
+    /// The domU last ran on this shared volume, which its config here lacks.
     OtherVolume(String),
     /// A failover has left data behind, and the generation of the disk could not be read.
     UnreadGeneration { why: String },
@@ -51,6 +51,7 @@ impl DiskDoubt {
             (DiskDoubt::Mapping { fault, .. }, StartCause::Failover) => !fault.is_certain(),
             (DiskDoubt::Mapping { .. }, _) => false,
             (_, StartCause::Failover | StartCause::ColdArrival) => true,
+            (DiskDoubt::OtherVolume(_), _) => false,
             // A cluster has its own notes of old data, and no `failover` that could end this one.
             _ => cause.is_for_cluster(),
         }
