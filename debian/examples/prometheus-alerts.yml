@@ -45,7 +45,7 @@ groups:
           summary: "{{ $labels.domu }} on {{ $labels.instance }} is replicated, but one of its hosts is not connected"
           fix: xen-migrate status --fleet
       - alert: XenDomuCannotFailOver
-        expr: count by (job, domu) (xen_drbd_domu{state="running",drbd!="-"}) unless on (job, domu) (xen_drbd_failover_ready == 1)
+        expr: count by (job, domu) (xen_drbd_domu{state="running",drbd="ok"}) unless on (job, domu) (xen_drbd_failover_ready == 1)
         for: 30m
         labels: {severity: warning}
         annotations:

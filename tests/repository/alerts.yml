@@ -9,6 +9,8 @@ tests:
     input_series:
       - series: xen_drbd_domu{domu="web",state="running",drbd="ok",instance="dom0-alpha"}
         values: 1x120
+      - series: xen_drbd_failover_ready{domu="web",host="dom0-alpha",instance="dom0-beta"}
+        values: 1x120
       - series: xen_drbd_domu{domu="db",state="running",drbd="resync",instance="dom0-alpha"}
         values: 1x120
       - series: xen_drbd_domu{domu="mail",state="migrating",drbd="dual-primary",instance="dom0-alpha"}
@@ -28,6 +30,25 @@ tests:
       - expr: ALERTS
         eval_time: 90m
         exp_samples: []
+  - name: a replicated guest is told if no standby could start it
+    interval: 1m
+    input_series:
+      - series: xen_drbd_domu{domu="web",state="running",drbd="ok",instance="dom0-alpha"}
+        values: 1x120
+      - series: xen_drbd_failover_ready{domu="web",host="dom0-alpha",instance="dom0-beta"}
+        values: 0x120
+      - series: xen_drbd_domu{domu="db",state="running",drbd="ok",instance="dom0-alpha"}
+        values: 1x120
+      - series: xen_drbd_failover_ready{domu="db",host="dom0-alpha",instance="dom0-beta"}
+        values: 0x120
+      - series: xen_drbd_failover_ready{domu="db",host="dom0-alpha",instance="dom0-gamma"}
+        values: 1x120
+    promql_expr_test:
+      - expr: count by (alertname, domu) (ALERTS{alertstate="firing"})
+        eval_time: 90m
+        exp_samples:
+          - labels: '{alertname="XenDomuCannotFailOver",domu="web"}'
+            value: 1
   - name: each problem is told
     interval: 1m
     input_series:
