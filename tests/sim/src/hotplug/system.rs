@@ -93,10 +93,16 @@ impl<'a> ScriptSystem<'a> {
         let code = xen_drbd::applets::run(self, self, &argv, &environment);
         assert!(self.lab.clock() - began < 40_000, "xl kills block-drbd");
         for program in self.started.take() {
-            self.log(&format!("{verb} started {program}"));
+            self.note_in_journal(&format!("{verb} started {program}"));
         }
-        self.log(&format!("{verb} {}: exit {code}", disk.target));
+        self.note_in_journal(&format!("{verb} {}: exit {code}", disk.target));
         code
+    }
+
+    /// Writes to the simulator's own journal, and not to the host's syslog.
+    fn note_in_journal(&self, line: &str) {
+        let line = format!("{}: block-drbd: {line}", self.host);
+        self.lab.with(|f| f.log(line));
     }
 
     fn unlisted(&self) -> Option<&Domain> {
@@ -268,8 +274,7 @@ impl System for ScriptSystem<'_> {
     fn log(&self, line: &str) {
         self.lab
             .with(|f| f.host_mut(self.host).syslog.push(line.to_string()));
-        let line = format!("{}: block-drbd: {line}", self.host);
-        self.lab.with(|f| f.log(line));
+        self.note_in_journal(line);
     }
 
     fn stopping(&self) -> bool {
@@ -318,6 +323,6 @@ impl System for ScriptSystem<'_> {
 
 impl Console for ScriptSystem<'_> {
     fn say(&self, _: To, text: &str) {
-        self.log(text);
+        self.note_in_journal(text);
     }
 }
