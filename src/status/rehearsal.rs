@@ -78,7 +78,12 @@ pub(super) fn of_all_hosts(
     let mut rehearsal = rehearse(context.system, &fleet, &fleet.domus());
     for silent in asked.iter().filter(|it| it.answer.is_err()) {
         rehearsal.risks.retain(|risk| {
-            !matches!(&risk.obstacle, FailoverObstacle::NoAnswer(host) if host.same_host(&silent.host))
+            let (FailoverObstacle::NoAnswer(host) | FailoverObstacle::NotReplicated(host)) =
+                &risk.obstacle
+            else {
+                return true;
+            };
+            !host.same_host(&silent.host)
         });
     }
     if !named.is_empty() {

@@ -1,9 +1,11 @@
 //! What the model of the fleet finds, and the checks of a single migration do not.
 
+use std::collections::HashSet;
+
 use crate::core::advice::Note;
 use crate::core::diagnostic::Subject;
 use crate::core::fleet::{Dependent, Fleet};
-use crate::core::health::{Finding, HostFacts};
+use crate::core::health::{Finding, HostFacts, Level};
 use crate::core::names::DomuName;
 use crate::msg;
 
@@ -22,7 +24,16 @@ pub(super) fn hangs(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
 
 /// What the death of a host would leave down. Nothing is refused for it.
 pub(super) fn failovers(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
+    let faults = found.iter().filter(|it| it.level() == Level::Fault);
+    let with_fault: HashSet<DomuName> = faults
+        .filter_map(|it| it.subject().domu())
+        .cloned()
+        .collect();
     for risk in &facts.rehearsal.risks {
+        // A lost connection, say, is reported once, as the fault that it is.
+        if risk.obstacle.is_consequence() && with_fault.contains(&risk.domu) {
+            continue;
+        }
         let note = risk.note(&facts.here.host);
         let advice = note.advice.into_iter().next();
         found.push(Finding::warning(&risk.domu, "failover", note.what, advice));
