@@ -32,10 +32,11 @@ pub(crate) enum WhyDown<'a> {
 pub(crate) fn how_to_start(domu: DownDomu<'_>) -> Advice {
     let should_run = msg!("{} should run", domu.name);
     if let WhyDown::UnconfirmedEndOn(host) = domu.why {
+        let reason = format!("'stopped on {host}'");
         let failover = OwnCommand::Failover {
             domu: domu.name,
             dead: &[],
-            reason: Some(&format!("'stopped on {host}'")),
+            reason: Some(&reason),
         };
         return failover.when(should_run);
     }
