@@ -214,8 +214,16 @@ fn a_file_says_the_same_whatever_editor_has_saved_it() {
     let clean = status_file::parse(text).unwrap();
     for (editor, bytes, _) in as_saved(text) {
         let read = status_file::parse(&plain_text::read(&bytes)).unwrap();
-        assert!(read.rows[0].host.same_host(&clean.rows[0].host), "{editor}");
-        assert_eq!(read.rows[0].open, clean.rows[0].open, "{editor}");
+        assert!(
+            read.state_entries[0]
+                .host
+                .same_host(&clean.state_entries[0].host),
+            "{editor}"
+        );
+        assert_eq!(
+            read.state_entries[0].open, clean.state_entries[0].open,
+            "{editor}"
+        );
     }
 }
 
@@ -253,11 +261,11 @@ fn meaning(config: &DomuConfig) -> String {
     let used: Result<Vec<DrbdUse>, _> = config.disks.iter().map(|d| d.drbd_use()).collect();
     match used {
         Err(_) => "fault".to_string(),
-        Ok(used) => used.iter().map(in_words).collect::<Vec<_>>().join(", "),
+        Ok(used) => used.iter().map(describe).collect::<Vec<_>>().join(", "),
     }
 }
 
-fn in_words(used: &DrbdUse) -> String {
+fn describe(used: &DrbdUse) -> String {
     match used {
         DrbdUse::Resource(name) => name.to_string(),
         DrbdUse::ResourceVolume(name, volume) => format!("{name}/{volume}"),

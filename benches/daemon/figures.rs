@@ -205,7 +205,7 @@ fn waiting(stage: &Stage) -> Daemon {
 
 /// Lets the daemon check all domUs again, and waits until it listens for events again.
 fn again(stage: &Stage, daemon: &Daemon, events: Events) -> Events {
-    daemon.look_again();
+    daemon.refresh();
     drop(events);
     stage.events()
 }

@@ -299,7 +299,7 @@ impl Daemon {
     }
 
     /// Lets the daemon check all domUs now.
-    pub fn look_again(&self) {
+    pub fn refresh(&self) {
         rustix::process::kill_process(self.0, Signal::HUP).expect("a daemon that can be called");
     }
 }

@@ -207,7 +207,7 @@ fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<
                 language,
             );
             let to = if error.use_stderr() { To::Err } else { To::Out };
-            let text = match usage::in_words(&error, name) {
+            let text = match usage::describe(&error, name) {
                 Some(message) if is_translated => language.text(&message),
                 _ => error.render().to_string(),
             };

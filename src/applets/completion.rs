@@ -62,9 +62,12 @@ fn migrated_names(system: &dyn System) -> Names {
         let hosts = entry.hosts.iter().map(HostName::to_string);
         names.hosts.extend(hosts);
     }
-    for row in status.map(|status| status.rows).unwrap_or_default() {
-        names.domus.push(row.domu.to_string());
-        names.hosts.push(row.host.to_string());
+    for state_entry in status
+        .map(|status| status.state_entries)
+        .unwrap_or_default()
+    {
+        names.domus.push(state_entry.domu.to_string());
+        names.hosts.push(state_entry.host.to_string());
     }
     for file in system.list(Path::new(COPIES)).unwrap_or_default() {
         names

@@ -29,7 +29,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let mut domus = fleet::known_domus(context, &host_state);
     for left_out in fleet::left_out(system, &host_state, &domus) {
         let text = msg!("{} is left out: {}", left_out.name, left_out.why);
-        console.tell(To::Err, &text);
+        console.print_message(To::Err, &text);
     }
     let owners = host_state.owners(system).into_iter().map(|(_, domu)| domu);
     for domu in owners.chain(host_state.sharers(system).cloned()) {
@@ -65,7 +65,11 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
             .iter()
             .any(|r| r.replica.peer_is_primary())
             || snapshot.copies.is_empty() && fleet.domu(domu).runner().is_some();
-        if snapshot.listed.is_some() || snapshot.row.is_some() || hosts.is_empty() || is_elsewhere {
+        if snapshot.listed.is_some()
+            || snapshot.state_entry.is_some()
+            || hosts.is_empty()
+            || is_elsewhere
+        {
             continue;
         }
         let home = fleet.inventories().into_iter().skip(1).find_map(|peer| {
@@ -92,7 +96,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
                 host,
                 line
             );
-            console.tell(To::Err, &text);
+            console.print_message(To::Err, &text);
         } else if snapshot.running().is_some() {
             lines.push(line);
             let new = |host: &HostName| !peers.iter().any(|peer| peer.same_host(host));
@@ -104,15 +108,15 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
                 domu,
                 line
             );
-            console.tell(To::Err, &text);
+            console.print_message(To::Err, &text);
         } else {
             let text = msg!("{} is stopped. If its home is here, add: {}", domu, line);
-            console.tell(To::Err, &text);
+            console.print_message(To::Err, &text);
         }
     }
     let exit = restore_configs(context, args, &restoration)?;
     if lines.is_empty() {
-        console.tell(To::Out, &msg!("Nothing to add to {}.", migrate_tab::PATH));
+        console.print_message(To::Out, &msg!("Nothing to add to {}.", migrate_tab::PATH));
         return Ok(exit);
     }
     lines.iter().for_each(|line| console.say(To::Out, line));
@@ -124,7 +128,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     }
     add_lines(system, migrate_tab::PATH, HEAD, &lines)
         .map_err(|why| Failure::new(Exit::Failed, msg!("{}: {}", migrate_tab::PATH, why)))?;
-    console.tell(To::Out, &msg!("Added to {}.", migrate_tab::PATH));
+    console.print_message(To::Out, &msg!("Added to {}.", migrate_tab::PATH));
     let next = |command: String| Advice::Do(Message::plain(command));
     let is_new = !ssh::has_key(system, &us);
     let setup = peers

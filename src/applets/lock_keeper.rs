@@ -48,8 +48,8 @@ pub(crate) fn keep(
             }
         }
         // The caller turns this exit code into a [`CallError::TimedOut`] again.
-        Err(CallError::TimedOut { said, .. }) => {
-            console.say(To::Err, said.trim_end());
+        Err(CallError::TimedOut { detail, .. }) => {
+            console.say(To::Err, detail.trim_end());
             BROKE_ITS_LIMIT
         }
         Err(error) => {
@@ -65,7 +65,7 @@ pub(crate) fn bound(console: &dyn Console, parent: u32, words: &[String]) -> i32
     let Some((program, args)) = words.split_first() else {
         return NOT_RUN;
     };
-    console.tell(
+    console.print_message(
         To::Err,
         &msg!("{}: {}", program, become_bound(parent, program, args)),
     );

@@ -20,13 +20,13 @@ pub(crate) fn run(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult
         maintenance::end(system).map_err(failed)?;
         system.log("maintenance ended");
         let text = msg!("{} is no longer in maintenance.", us);
-        context.console.tell(To::Out, &text);
+        context.console.print_message(To::Out, &text);
         return Ok(Exit::Done);
     }
     let text = match maintenance::mark(system) {
         Some(mark) => msg!("{} is {}.", us, mark),
         None => msg!("{} is not in maintenance.", us),
     };
-    context.console.tell(To::Out, &text);
+    context.console.print_message(To::Out, &text);
     Ok(Exit::Done)
 }

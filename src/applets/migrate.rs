@@ -1,7 +1,7 @@
 //! `xen-migrate migrate` and `reverse`: for one domU, or for several as a batch.
 
 use crate::batch::{self, BatchRequest};
-use crate::cli::migrate::{DomuSelection, DomuWord, Migrate, Reverse};
+use crate::cli::migrate::{DomuArgument, DomuSelection, Migrate, Reverse};
 use crate::core::exit::CommandResult;
 use crate::core::names::HostName;
 use crate::core::settings::SettingsFile;
@@ -60,7 +60,7 @@ fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
     let Ok(table) = crate::host::store::migrate_tab::read(context.system) else {
         return args;
     };
-    if let [others @ .., DomuWord::Domu(last)] = args.which.words.as_slice()
+    if let [others @ .., DomuArgument::Domu(last)] = args.which.words.as_slice()
         && !others.is_empty()
         && args.to.is_none()
         && table.entry(last).is_none()
@@ -73,9 +73,14 @@ fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
         // A visiting domU has no entry here, and may migrate to the hosts in its row.
         let status = us.as_ref().map(|us| status_file::read(context.system, us));
         let status = status.and_then(Result::ok).unwrap_or_default();
-        hosts.extend(status.rows.iter().map(|row| &row.host));
+        hosts.extend(
+            status
+                .state_entries
+                .iter()
+                .map(|state_entry| &state_entry.host),
+        );
         let refuges = match others {
-            [DomuWord::Domu(domu)] => placement::refuges(context, domu).unwrap_or_default(),
+            [DomuArgument::Domu(domu)] => placement::refuges(context, domu).unwrap_or_default(),
             _ => Vec::new(),
         };
         hosts.extend(&refuges);

@@ -16,7 +16,7 @@ use crate::core::migration::{arrival, authorize::permit};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::{self, BadRequest, REFUSAL, RequestKind};
 use crate::core::snapshot::{DomuSnapshot, may_fetch_by_files};
-use crate::core::status_file::StatusRow;
+use crate::core::status_file::StateEntry;
 use crate::core::wire::options::WireOptions;
 use crate::fleet;
 use crate::host::act::actions::{self, Cause};
@@ -118,23 +118,25 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
         }
         (_, None) => return Err(msg!("the request does not say who asks")),
         (RequestKind::Ping, Some(peer)) => pong(context, peer.clone())?,
-        (RequestKind::Look { domu, resources }, Some(_)) => {
-            Answer::Look(Box::new(look_at(context, &domu, &resources)?))
+        (RequestKind::Snapshot { domu, resources }, Some(_)) => {
+            Answer::Snapshot(Box::new(inspect_at(context, &domu, &resources)?))
         }
         (RequestKind::Glance { domu }, Some(peer)) => {
-            Answer::Look(Box::new(glance_at(context, peer, &domu)?))
+            Answer::Snapshot(Box::new(glance_at(context, peer, &domu)?))
         }
         (RequestKind::Finish { domu, resources }, Some(peer)) => {
-            Answer::Look(Box::new(finish(context, peer, &domu, &resources)?))
+            Answer::Snapshot(Box::new(finish(context, peer, &domu, &resources)?))
         }
-        (RequestKind::Looks { domus }, Some(_)) => Answer::Looks(looks(context, &domus)?),
+        (RequestKind::Snapshots { domus }, Some(_)) => {
+            Answer::Snapshots(inspect_several(context, &domus)?)
+        }
         (RequestKind::Details(inquiry), Some(peer)) => {
             Answer::Details(details::answer(system, &inquiry, peer))
         }
         (RequestKind::Survey(scope), Some(peer)) => {
             Answer::Survey(Box::new(fleet::survey(context, &scope, Some(peer))?))
         }
-        (RequestKind::Hear { hosts }, Some(_)) => Answer::Heard(peers::reachability(
+        (RequestKind::Hear { hosts }, Some(_)) => Answer::Probed(peers::reachability(
             system,
             &hostname::host(system)?,
             &hosts,
@@ -252,7 +254,7 @@ fn pong(context: Context<'_>, peer: HostName) -> Result<Answer, Message> {
     }))
 }
 
-fn look_at(
+fn inspect_at(
     context: Context<'_>,
     domu: &DomuName,
     resources: &[ResourceName],
@@ -270,12 +272,15 @@ fn glance_at(
     let system = context.system;
     let host_state = inspect::host_state_without_drbd(system, context.toolstack)?;
     let here = host_state.snapshot_of_domains(system, domu);
-    let is_visitor = here.row.as_ref().is_some_and(|row| row.visits_from(peer));
+    let is_visitor = here
+        .state_entry
+        .as_ref()
+        .is_some_and(|entry| entry.visits_from(peer));
     // For a host without a key, the peer makes the checks, and needs everything for them.
     if is_visitor && here.running().is_some() && !here.contact().is_keyless() {
         return Ok(here);
     }
-    look_at(context, domu, &[])
+    inspect_at(context, domu, &[])
 }
 
 /// How long [`finish`] waits for the process that received the memory. It ends at the same time as
@@ -310,28 +315,28 @@ fn finish(
         let done =
             permit(&action, &snapshot, peer).and_then(|()| actions::act(system, &cause, &action));
         if logged(context, domu, peer, &action, done).is_err() {
-            return look_at(context, domu, resources);
+            return inspect_at(context, domu, resources);
         }
         if action == Action::Arrived {
-            record_arrival(context, &snapshot.host, snapshot.row.as_ref());
+            record_arrival(context, &snapshot.host, snapshot.state_entry.as_ref());
         }
         // The action has checked its result, so the options need not be read again.
         if let Action::RestoreOptions(name) = &action {
             let mut replicas = snapshot.replicas.iter_mut();
-            if let Some(seen) = replicas.find(|r| r.replica.resource == *name) {
-                seen.options = Some(seen.configured.options.clone());
-                seen.connections.clear();
+            if let Some(resource) = replicas.find(|r| r.replica.resource == *name) {
+                resource.options = Some(resource.configured.options.clone());
+                resource.connections.clear();
             }
         }
-        snapshot.row = status_file::read(system, &snapshot.host)?
-            .row(domu)
+        snapshot.state_entry = status_file::read(system, &snapshot.host)?
+            .state_entry(domu)
             .cloned();
     }
     Ok(snapshot)
 }
 
 /// The state of several domUs, for which the state of this host is read only once.
-fn looks(
+fn inspect_several(
     context: Context<'_>,
     domus: &[(DomuName, Vec<ResourceName>)],
 ) -> Result<Vec<DomuSnapshot>, Message> {
@@ -387,7 +392,7 @@ fn act(
             };
             actions::act(system, &cause, action)?;
             if *action == Action::Arrived {
-                record_arrival(context, &now.host, now.status_file.row(domu));
+                record_arrival(context, &now.host, now.status_file.state_entry(domu));
             }
             before = is_light(action).then_some(now);
             Ok(())
@@ -405,7 +410,9 @@ fn act(
 fn has_nothing_open(context: Context<'_>, domu: &DomuName) -> Result<bool, Message> {
     let us = hostname::host(context.system)?;
     let status_file = status_file::read(context.system, &us)?;
-    Ok(status_file.row(domu).is_none_or(|row| row.open.is_empty()))
+    Ok(status_file
+        .state_entry(domu)
+        .is_none_or(|entry| entry.open.is_empty()))
 }
 
 /// Logs an action, and returns why it failed.
@@ -425,14 +432,19 @@ fn logged(
 }
 
 /// Writes the history. `expected`: the domU's row from before its arrival.
-fn record_arrival(context: Context<'_>, us: &HostName, expected: Option<&StatusRow>) {
-    let Some(row) = expected.filter(|row| row.state.in_flight()) else {
+fn record_arrival(context: Context<'_>, us: &HostName, expected: Option<&StateEntry>) {
+    let Some(entry) = expected.filter(|entry| entry.state.in_flight()) else {
         return;
     };
     // A `reverse` on this host holds the lock, and writes an entry of its own.
-    if context.system.lock_holder(&lock_name(&row.domu)).is_none() {
-        let recording = Recording::begin(context, Operation::Receive, &row.domu).since(row.since);
-        recording.source(&row.host).target(us).end(Exit::Done);
+    if context
+        .system
+        .lock_holder(&lock_name(&entry.domu))
+        .is_none()
+    {
+        let recording =
+            Recording::begin(context, Operation::Receive, &entry.domu).since(entry.since);
+        recording.source(&entry.host).target(us).end(Exit::Done);
     }
 }
 
@@ -465,9 +477,9 @@ fn permitted(
     // The short check is enough if the action or the state file has all resources, and no options
     // in force are needed, as for a promotion.
     let known = resources(action);
-    let row = now.status_file.row(domu);
+    let entry = now.status_file.state_entry(domu);
     let has_all = matches!(action, Action::ExpectIncoming { .. })
-        || row.is_none_or(|row| known.iter().all(|name| row.open.contains(name)));
+        || entry.is_none_or(|entry| known.iter().all(|name| entry.open.contains(name)));
     let snapshot = if has_all && !matches!(action, Action::Promote(_)) {
         now.snapshot_to_permit(system, domu, &known)
     } else {
@@ -481,7 +493,7 @@ fn resources(action: &Action) -> Vec<ResourceName> {
     match action {
         Action::ExpectIncoming { open, .. } => open.clone(),
         Action::AllowTwoPrimaries(r)
-        | Action::HoldOff(r)
+        | Action::DisconnectThirds(r)
         | Action::RestoreOptions(r)
         | Action::Connect(r)
         | Action::ConnectTo(r, _)
@@ -504,18 +516,19 @@ fn send(
     let us = hostname::host(context.system)?;
     let table = migrate_tab::read(context.system)?;
     let status_file = status_file::read(context.system, &us)?;
-    let row = status_file.row(domu);
-    if let Some(row) = row.filter(|r| r.state.in_flight() && r.host.same_host(peer)) {
+    let state_entry = status_file.state_entry(domu);
+    if let Some(state_entry) = state_entry.filter(|r| r.state.in_flight() && r.host.same_host(peer))
+    {
         return Err(msg!(
             "its migration was interrupted ({}); run: {}",
-            row.in_words(),
+            state_entry.describe(),
             OwnCommand::Recover(domu)
         ));
     }
     let listed = table.entry(domu).map(|entry| &entry.hosts[..]);
-    let may_fetch = match may_fetch_by_files(listed, row, peer) {
+    let may_fetch = match may_fetch_by_files(listed, state_entry, peer) {
         Some(may_fetch) => may_fetch,
-        None => look_at(context, domu, &[])?.may_be_fetched_by(peer),
+        None => inspect_at(context, domu, &[])?.may_be_fetched_by(peer),
     };
     if !may_fetch {
         return Err(msg!(
@@ -534,13 +547,15 @@ fn send(
 fn settle(context: Context<'_>, peer: &HostName, domu: &DomuName) -> Result<Answer, Message> {
     let us = hostname::host(context.system)?;
     let status_file = status_file::read(context.system, &us)?;
-    match status_file.row(domu) {
-        Some(row) if row.host.same_host(peer) => Ok(ended_as(context, recover::one(context, domu))),
-        Some(row) => Err(msg!(
+    match status_file.state_entry(domu) {
+        Some(entry) if entry.host.same_host(peer) => {
+            Ok(ended_as(context, recover::one(context, domu)))
+        }
+        Some(entry) => Err(msg!(
             "{} is {} {} here, {} is not involved",
             domu,
-            row.state,
-            row.host,
+            entry.state,
+            entry.host,
             peer
         )),
         None => Err(msg!("{} is not in the state file here", domu)),
@@ -551,7 +566,7 @@ fn ended_as(context: Context<'_>, ended: CommandResult) -> Answer {
     Answer::Ended(match ended {
         Ok(exit) => exit.code(),
         Err(failure) => {
-            context.console.tell(To::Err, &failure.text);
+            context.console.print_message(To::Err, &failure.text);
             failure.exit.code()
         }
     })

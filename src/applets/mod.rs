@@ -80,7 +80,7 @@ pub fn main(argv: Vec<OsString>) -> ExitCode {
             "the answer could not be written to standard output: {}",
             why
         );
-        real.tell(To::Err, &text);
+        real.print_message(To::Err, &text);
         code = 1;
     }
     ExitCode::from(u8::try_from(code).unwrap_or(1))
@@ -177,7 +177,7 @@ fn start(
         Applet::DrbdHandler(cli) => ("xen-drbd", Ok(pacemaker::handler::run(context, cli.event))),
     };
     ended.unwrap_or_else(|Failure { exit, text }| {
-        console.tell(To::Err, &msg!("{}: {}", name, text));
+        console.print_message(To::Err, &msg!("{}: {}", name, text));
         exit.code()
     })
 }

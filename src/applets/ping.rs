@@ -48,7 +48,7 @@ pub(crate) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
 
 pub(super) fn announce(context: Context<'_>, us: &HostName) {
     let text = msg!("PING from {} ...", hostname::fqdn(context.system, us));
-    context.console.tell(To::Out, &text);
+    context.console.print_message(To::Out, &text);
 }
 
 /// The failure of a ping, with its cause as far as this host can find it.
@@ -98,12 +98,12 @@ pub(super) fn report(
         return Err(Failure::new(Exit::Refused, text).advise(advice));
     }
     signs_of_life::note(system, host, "it answers");
-    console.tell(To::Out, &msg!("PONG from {} ...", there.fqdn));
+    console.print_message(To::Out, &msg!("PONG from {} ...", there.fqdn));
     let ours = env!("CARGO_PKG_VERSION");
     if there.version != ours {
         let text = msg!("note: xen-migrate {} there, {} here", there.version, ours);
-        console.tell(To::Err, &text);
+        console.print_message(To::Err, &text);
     }
-    console.tell(To::Out, &msg!("Success."));
+    console.print_message(To::Out, &msg!("Success."));
     Ok(Exit::Done)
 }

@@ -29,19 +29,19 @@ pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult
     let is_renamed_here = rename.new.same_host(&us);
     let mut is_changed = status_file::rename_host(system, rename)?;
     if is_changed {
-        tell_changed(context, STATE_FILE, rename);
+        print_changed(context, STATE_FILE, rename);
     }
     if is_renamed_here {
         is_changed |= move_key(context, rename.old, &us)?;
     } else if bind_key(system, rename).map_err(|why| file_failure(AUTHORIZED_KEYS, &why))? {
-        tell_changed(context, AUTHORIZED_KEYS, rename);
+        print_changed(context, AUTHORIZED_KEYS, rename);
         is_changed = true;
     }
     let has_old_key = is_renamed_here && key_of(system, rename.old).is_some();
     if !is_changed && !has_old_key {
         context.out(msg!("No file of xen-migrate here names {}.", rename.old));
     }
-    tell_of_table(context, rename);
+    print_table_advice(context, rename);
     Ok(Exit::Done)
 }
 
@@ -51,7 +51,7 @@ fn refuse_if_two_hosts(
     us: &HostName,
 ) -> CommandResult<()> {
     let drbd = drbd_files(system, us);
-    if let Some(what) = drbd.unseen.first() {
+    if let Some(what) = drbd.read_errors.first() {
         return Err(Failure::new(
             Exit::Refused,
             msg!("{}\nNo changes made.", what),
@@ -79,7 +79,7 @@ fn peers_without_key(system: &dyn System, resources: &[Configured]) -> Vec<HostN
     hosts.filter(|host| !has_host(&bound, host)).collect()
 }
 
-fn tell_changed(context: Context<'_>, path: &str, rename: HostRename<'_>) {
+fn print_changed(context: Context<'_>, path: &str, rename: HostRename<'_>) {
     context.out(msg!("{}: {} is now {}.", path, rename.old, rename.new));
 }
 
@@ -184,7 +184,7 @@ fn bind_key(system: &dyn System, rename: HostRename<'_>) -> io::Result<bool> {
 }
 
 /// The table is the administrator's.
-fn tell_of_table(context: Context<'_>, rename: HostRename<'_>) {
+fn print_table_advice(context: Context<'_>, rename: HostRename<'_>) {
     let Ok(table) = store::migrate_tab::read(context.system) else {
         return;
     };

@@ -1,7 +1,7 @@
 //! Recognises the commands that name domUs, so that they can be advised for another host.
 
 use crate::applets::arguments::{Applet, applet_name};
-use crate::cli::migrate::DomuWord;
+use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_drbd_auto::XenDrbdAutoVerb;
 use crate::cli::xen_migrate::{FailoverArgs, XenMigrateVerb};
 use crate::core::names::{DomuName, join};
@@ -35,7 +35,7 @@ fn of_xen_migrate(verb: &XenMigrateVerb) -> Option<(CommandIntent, Vec<DomuName>
         XenMigrateVerb::Stop(args) => (CommandIntent::OnDomain, vec![args.domu.clone()]),
         XenMigrateVerb::Start(args) => (CommandIntent::OnEntry, vec![args.domu.clone()]),
         XenMigrateVerb::Recover {
-            domu: Some(DomuWord::Domu(domu)),
+            domu: Some(DomuArgument::Domu(domu)),
             ..
         } => (CommandIntent::OnEntry, vec![domu.clone()]),
         XenMigrateVerb::History(args) if !args.json => {
@@ -65,7 +65,7 @@ fn of_xen_drbd_auto(verb: &XenDrbdAutoVerb) -> Option<(CommandIntent, Vec<DomuNa
 
 fn of_failover(args: &FailoverArgs) -> Option<(CommandIntent, Vec<DomuName>)> {
     match &args.which {
-        DomuWord::Domu(domu) if !args.only_up_to_date => {
+        DomuArgument::Domu(domu) if !args.only_up_to_date => {
             Some((CommandIntent::Failover, vec![domu.clone()]))
         }
         _ => None,

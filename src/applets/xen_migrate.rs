@@ -3,7 +3,7 @@
 use crate::applets::history;
 use crate::applets::migrate;
 use crate::applets::{init, maintenance, migrate2, ping, setup};
-use crate::cli::migrate::{DomuWord, Migrate};
+use crate::cli::migrate::{DomuArgument, Migrate};
 use crate::cli::status::{CheckFormat, StatusColumns};
 use crate::cli::xen_migrate::XenMigrateVerb;
 use crate::core::exit::{CommandResult, Exit};
@@ -44,8 +44,8 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Failover(args) => failover::run(context, args),
         XenMigrateVerb::Recover { domu, verbosity } => {
             let domu = match domu {
-                Some(DomuWord::Domu(domu)) => Some(domu),
-                Some(DomuWord::All) | None => None,
+                Some(DomuArgument::Domu(domu)) => Some(domu),
+                Some(DomuArgument::All) | None => None,
             };
             let recovered = recover::run(context, domu, *verbosity);
             lifecycle::marks::repeat(context, domu, *verbosity);

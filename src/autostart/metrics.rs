@@ -3,7 +3,7 @@
 //!
 //! It asks no other host, because it runs so often. An unknown value is left out: 0 would be wrong.
 
-use crate::core::autostart::diary::Diary;
+use crate::core::autostart::boot_state::BootState;
 use crate::core::diagnostic::Severity;
 use crate::core::exit::CommandResult;
 use crate::core::fleet::{Domu, DomuState, DrbdHealth, Rehearsal};
@@ -22,7 +22,7 @@ pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
     let system = context.system;
     let status = local_status(context);
     let input = MetricsInput {
-        diary: autostart_files::try_diary(system).ok(),
+        boot_state: autostart_files::try_boot_state(system).ok(),
         daemon: system.lock_holder(autostart_files::DAEMON),
         status_file: hostname::host(system)
             .ok()
@@ -83,7 +83,7 @@ impl DomuLabels {
 
 struct MetricsInput {
     /// `None` if the file cannot be read.
-    diary: Option<Diary>,
+    boot_state: Option<BootState>,
     daemon: Option<Holder>,
     /// `None` if the file is damaged.
     status_file: Option<StatusFile>,
@@ -110,8 +110,8 @@ impl MetricsInput {
                 u64::from(self.daemon.is_some()),
             );
         }
-        if let Some(diary) = &self.diary {
-            self.write_autostart(&mut output, diary);
+        if let Some(boot_state) = &self.boot_state {
+            self.write_autostart(&mut output, boot_state);
         }
         output.one(
             "xen_drbd_record_readable",
@@ -173,8 +173,13 @@ impl MetricsInput {
         output.0
     }
 
-    fn write_autostart(&self, output: &mut MetricsText, diary: &Diary) {
-        let last = || diary.domus.values().filter_map(|domu| domu.entries.last());
+    fn write_autostart(&self, output: &mut MetricsText, boot_state: &BootState) {
+        let last = || {
+            boot_state
+                .domus
+                .values()
+                .filter_map(|domu| domu.entries.last())
+        };
         let count = |word| {
             let count = last().filter(|e| e.outcome.word() == word).count();
             (labels(&[("decision", word)]), count as u64)
@@ -185,7 +190,9 @@ impl MetricsInput {
             DECISIONS.map(count),
         );
         // If an admin has stopped the daemon, no domU is waiting, and there must be no alert.
-        let waiting = diary.waiting().filter(|_| diary.stopped.is_none());
+        let waiting = boot_state
+            .waiting()
+            .filter(|_| boot_state.stopped.is_none());
         output.metric(
             "xen_drbd_waiting_seconds",
             "How long a domU has been waiting to be started.",
@@ -203,9 +210,9 @@ impl MetricsInput {
         output.one(
             "xen_drbd_daemon_wanted",
             "Whether there is something to wait for.",
-            u64::from(diary.wants_a_daemon()),
+            u64::from(boot_state.wants_a_daemon()),
         );
-        if let Some(at) = diary.next_look.filter(|_| self.daemon.is_some()) {
+        if let Some(at) = boot_state.next_check.filter(|_| self.daemon.is_some()) {
             output.one(
                 "xen_drbd_next_look_timestamp_seconds",
                 "When the daemon looks again at the latest.",
@@ -215,25 +222,25 @@ impl MetricsInput {
         output.one(
             "xen_drbd_guards",
             "DRBD resources under a guard that a claim has not taken off.",
-            diary.guarded.len() as u64,
+            boot_state.guarded.len() as u64,
         );
     }
 }
 
 fn write_status_file(output: &mut MetricsText, status_file: &StatusFile) {
-    let rows = &status_file.rows;
+    let entries = &status_file.state_entries;
     output.metric(
         "xen_drbd_record_domus",
         "DomUs on the record, by state; away: sent to another host.",
         MigrationState::ALL.map(|(state, word)| {
-            let count = rows.iter().filter(|row| row.state == state).count();
+            let count = entries.iter().filter(|entry| entry.state == state).count();
             (labels(&[("state", word)]), count as u64)
         }),
     );
     output.one(
         "xen_drbd_open_windows",
         "DRBD resources whose options may still differ from drbd.conf after a migration.",
-        rows.iter().map(|row| row.open.len() as u64).sum(),
+        entries.iter().map(|entry| entry.open.len() as u64).sum(),
     );
 }
 
@@ -277,35 +284,35 @@ fn labels(labels: &[(&str, &str)]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::autostart::diary::LookResult;
+    use crate::core::autostart::boot_state::StartOutcome;
     use crate::core::migration::testing::pair;
     use crate::core::start::Decision;
-    use crate::core::status_file::StatusRow;
+    use crate::core::status_file::StateEntry;
     use std::collections::BTreeSet;
 
     fn input() -> MetricsInput {
-        let mut diary = Diary {
+        let mut boot_state = BootState {
             version: 1,
-            ..Diary::default()
+            ..BootState::default()
         };
         let wait = |why: &str| {
-            LookResult::Decided(Decision::wait(crate::core::message::Message::plain(why)))
+            StartOutcome::Decided(Decision::wait(crate::core::message::Message::plain(why)))
         };
-        diary.note(
+        boot_state.note(
             "mail.cfg",
             Some("mail"),
             Moment(100),
-            LookResult::Started(crate::msg!("all well")),
+            StartOutcome::Started(crate::msg!("all well")),
         );
-        diary.note("web.cfg", Some("web"), Moment(100), wait("not connected"));
-        diary.note("web.cfg", Some("web"), Moment(160), wait("a resync"));
-        diary.note(
+        boot_state.note("web.cfg", Some("web"), Moment(100), wait("not connected"));
+        boot_state.note("web.cfg", Some("web"), Moment(160), wait("a resync"));
+        boot_state.note(
             "a\"b\\c",
             None,
             Moment(170),
-            LookResult::SteppedBack(crate::msg!("lost").into()),
+            StartOutcome::SteppedBack(crate::msg!("lost").into()),
         );
-        let row = |domu: &str, state, open: &[&str]| StatusRow {
+        let state_entry = |domu: &str, state, open: &[&str]| StateEntry {
             domu: domu.parse().unwrap(),
             state,
             host: "dom0-beta".parse().unwrap(),
@@ -315,10 +322,10 @@ mod tests {
             from: None,
             never: false,
         };
-        let rows = vec![
-            row("db", MigrationState::Away, &[]),
-            row("ftp", MigrationState::Away, &["r0", "r1"]),
-            row("x", MigrationState::Visiting, &[]),
+        let state_entries = vec![
+            state_entry("db", MigrationState::Away, &[]),
+            state_entry("ftp", MigrationState::Away, &["r0", "r1"]),
+            state_entry("x", MigrationState::Visiting, &[]),
         ];
         let took = Took {
             domu: "db".parse().unwrap(),
@@ -328,10 +335,10 @@ mod tests {
             ended: Moment(50),
         };
         MetricsInput {
-            diary: Some(diary),
+            boot_state: Some(boot_state),
             daemon: Some(Holder::awake("waiting")),
             status_file: Some(StatusFile {
-                rows,
+                state_entries,
                 ..StatusFile::default()
             }),
             took: Some(took),
@@ -400,7 +407,7 @@ mod tests {
     #[test]
     fn an_unreadable_diary_or_lock_is_not_zero() {
         let text = MetricsInput {
-            diary: None,
+            boot_state: None,
             ..input()
         }
         .text();
@@ -428,7 +435,7 @@ mod tests {
         well_formed(&input().text());
         well_formed(
             &MetricsInput {
-                diary: Some(Diary::default()),
+                boot_state: Some(BootState::default()),
                 daemon: None,
                 status_file: None,
                 took: None,

@@ -7,13 +7,13 @@
 use crate::autostart::round::{self, Trigger};
 use crate::autostart::service;
 use crate::cli::xen_drbd_auto::StartOptions;
-use crate::core::autostart::diary::{
-    Diary, LONGEST_PAUSE, PRIMARY_FOR_GOOD, REBOOTS_WITHIN, SHORTEST_PAUSE,
+use crate::core::autostart::boot_state::{
+    BootState, LONGEST_PAUSE, PRIMARY_FOR_GOOD, REBOOTS_WITHIN, SHORTEST_PAUSE,
 };
 use crate::core::drbd::Replica;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::names::{DomuName, ResourceName};
-use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::drbd::{self, Events2State};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, KnownHost};
@@ -53,7 +53,7 @@ pub struct Daemon {
     /// `daemon --start` are not lost.
     trigger: Trigger,
     /// The watched resources in the last turn; `None` if DRBD could not be read.
-    seen: Option<Vec<Replica>>,
+    last_replicas: Option<Vec<Replica>>,
     /// The name of this host and its toolstack, and when they were detected. That is not repeated
     /// for every DRBD event.
     known: Option<(KnownHost, Duration)>,
@@ -71,7 +71,7 @@ impl Daemon {
         Ok(Daemon {
             all: false,
             trigger: Trigger::Recheck,
-            seen: None,
+            last_replicas: None,
             known: None,
             lock: Some(lock),
             interrupted: None,
@@ -86,7 +86,7 @@ impl Daemon {
             let lock = lock(system, autostart_files::ROUND, "xen-drbd-auto ending");
             return self.end(context, lock.is_ok());
         }
-        self.seen = None;
+        self.last_replicas = None;
         recover_interrupted(context, self.interrupted.as_deref().unwrap_or_default());
         let all = std::mem::take(&mut self.all) | system.reloading();
         // Held until the end of the turn, so that a `start` finds this daemon either waiting or
@@ -111,35 +111,35 @@ impl Daemon {
         };
         self.trigger = Trigger::Recheck;
         let host_state = round.host_state.take();
-        let recover_now = self.plan_recovery(host_state.as_ref(), &round.diary);
-        let seen = host_state
+        let recover_now = self.plan_recovery(host_state.as_ref(), &round.boot_state);
+        let observed = host_state
             .as_ref()
             .map(|state| &state.drbd)
-            .filter(|drbd| drbd.unseen.is_empty() && drbd.generation.is_some())
+            .filter(|drbd| drbd.read_errors.is_empty() && drbd.major_version.is_some())
             .map(|drbd| drbd.replicas.clone());
         self.known = host_state.map(|state| (state.known(), detected.unwrap_or(now)));
-        if !round.diary.must_wait() || system.stopping() {
+        if !round.boot_state.must_wait() || system.stopping() {
             return self.end(context, true);
         }
 
         round.watched.sort_unstable();
         round.watched.dedup();
-        self.seen = seen.map(|seen| select(seen, &round.watched));
+        self.last_replicas = observed.map(|observed| select(observed, &round.watched));
         let mut pause = random_pause(system);
         if round.waits_without_event {
             pause = pause.min(self.early_pause(all));
         }
-        if round.diary.awaits_a_reboot() {
+        if round.boot_state.awaits_a_reboot() {
             pause = pause.min(Duration::from_secs(REBOOTS_WITHIN));
         }
-        if round.diary.awaits_a_peers_start() {
+        if round.boot_state.awaits_a_peers_start() {
             pause = pause.min(Duration::from_secs(PRIMARY_FOR_GOOD));
         }
         if recover_now {
             pause = Duration::ZERO;
         }
-        round.diary.next_look = Some(Moment::from(system.now() + pause));
-        if let Err(why) = autostart_files::save(system, &round.diary) {
+        round.boot_state.next_check = Some(Moment::from(system.now() + pause));
+        if let Err(why) = autostart_files::save(system, &round.boot_state) {
             system.log(&why.english());
         }
         Turn::Wait {
@@ -150,10 +150,10 @@ impl Daemon {
 
     fn early_pause(&mut self, begins_anew: bool) -> Duration {
         let pause = match self.early.take() {
-            Some((pause, seen)) if seen == self.seen && !begins_anew => pause,
+            Some((pause, observed)) if observed == self.last_replicas && !begins_anew => pause,
             _ => EARLY_PAUSE,
         };
-        self.early = Some((pause.saturating_mul(2), self.seen.clone()));
+        self.early = Some((pause.saturating_mul(2), self.last_replicas.clone()));
         pause
     }
 
@@ -177,17 +177,19 @@ impl Daemon {
     /// Notes which interrupted migrations the next turn recovers, and returns whether that turn
     /// follows at once. After a power failure both hosts of a migration may boot together. To keep
     /// them from recovering it at the same time, the source begins at once, and the target later.
-    fn plan_recovery(&mut self, host_state: Option<&HostState>, diary: &Diary) -> bool {
-        let mut in_flight: Vec<&StatusRow> = Vec::new();
+    fn plan_recovery(&mut self, host_state: Option<&HostState>, boot_state: &BootState) -> bool {
+        let mut in_flight: Vec<&StateEntry> = Vec::new();
         if let Some(state) = host_state {
-            let rows = state.status_file.rows.iter();
-            in_flight.extend(rows.filter(|row| row.state.in_flight()));
-            in_flight.retain(|row| !is_left_to_home(row, state, diary));
+            let entries = state.status_file.state_entries.iter();
+            in_flight.extend(entries.filter(|entry| entry.state.in_flight()));
+            in_flight.retain(|entry| !is_left_to_home(entry, state, boot_state));
         }
-        let is_source = |row: &StatusRow| row.state == MigrationState::Leaving;
-        let at_once = self.interrupted.is_none() && in_flight.iter().any(|row| is_source(row));
-        let next = in_flight.iter().filter(|row| !at_once || is_source(row));
-        self.interrupted = Some(next.map(|row| row.domu.clone()).collect());
+        let is_source = |entry: &StateEntry| entry.state == MigrationState::Leaving;
+        let at_once = self.interrupted.is_none() && in_flight.iter().any(|entry| is_source(entry));
+        let next = in_flight
+            .iter()
+            .filter(|entry| !at_once || is_source(entry));
+        self.interrupted = Some(next.map(|entry| entry.domu.clone()).collect());
         at_once
     }
 
@@ -195,12 +197,12 @@ impl Daemon {
     /// running a round, and writes the diary itself.
     fn end(&mut self, context: Context<'_>, may_write: bool) -> Turn {
         let system = context.system;
-        let mut diary = autostart_files::diary(system, context.console);
-        diary.next_look = None;
-        diary.stopped =
-            (system.stopping() && diary.must_wait()).then(|| Moment::from(system.now()));
+        let mut boot_state = autostart_files::boot_state(system, context.console);
+        boot_state.next_check = None;
+        boot_state.stopped =
+            (system.stopping() && boot_state.must_wait()).then(|| Moment::from(system.now()));
         if may_write {
-            let _ = autostart_files::save(system, &diary);
+            let _ = autostart_files::save(system, &boot_state);
         }
         self.lock = None;
         // A `reload` may have sent its signal just before the lock was released. A later one finds
@@ -218,7 +220,7 @@ impl Daemon {
                 watched: vec![],
             };
         }
-        system.log(if diary.must_wait() {
+        system.log(if boot_state.must_wait() {
             "the waiting was ended"
         } else {
             "nothing waits any more: the daemon goes"
@@ -229,11 +231,14 @@ impl Daemon {
 
 /// The domU has left for its home, which may have lost its power with it. A recovery from here would leave
 /// it stopped on this host, which starts no domU twice in one boot. The home starts it after its own.
-fn is_left_to_home(row: &StatusRow, host_state: &HostState, diary: &Diary) -> bool {
-    row.state == MigrationState::Leaving
-        && row.home.as_ref().is_some_and(|it| it.same_host(&row.host))
-        && diary.has_run_here(&row.domu)
-        && !host_state.has_domain(&row.domu)
+fn is_left_to_home(entry: &StateEntry, host_state: &HostState, boot_state: &BootState) -> bool {
+    entry.state == MigrationState::Leaving
+        && entry
+            .home
+            .as_ref()
+            .is_some_and(|it| it.same_host(&entry.host))
+        && boot_state.has_run_here(&entry.domu)
+        && !host_state.has_domain(&entry.domu)
 }
 
 fn random_pause(system: &dyn System) -> Duration {
@@ -265,7 +270,7 @@ pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i
     // If the diary wants a daemon and none was running, the last one has crashed, and the service
     // manager has restarted it. Then the earlier decisions stay valid. Otherwise a domU that an
     // admin has shut down since would be started again.
-    let before = autostart_files::diary(system, context.console);
+    let before = autostart_files::boot_state(system, context.console);
     let resumes = start.is_some() && !replaced && before.wants_a_daemon() && !before.unfinished;
     let mut daemon = Daemon::new(system)?;
     daemon.all = start.is_some() && !resumes;
@@ -281,7 +286,10 @@ pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i
         let turn = daemon.turn(context);
         if std::mem::take(&mut is_first) {
             // `start` prints these warnings, and a service has them in its journal.
-            service::remark(context, &autostart_files::diary(system, context.console));
+            service::remark(
+                context,
+                &autostart_files::boot_state(system, context.console),
+            );
         }
         match turn {
             Turn::Done => {
@@ -297,7 +305,13 @@ pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i
                 // The service is ready when every domU was checked once. Each turn resets the
                 // watchdog of the service manager.
                 system.notify("READY=1\nWATCHDOG=1\nSTATUS=waiting; xen-drbd-auto status");
-                wait(system, until, &watched, daemon.seen.take(), &mut last_start);
+                wait(
+                    system,
+                    until,
+                    &watched,
+                    daemon.last_replicas.take(),
+                    &mut last_start,
+                );
                 rest(system, began);
             }
         }
@@ -309,13 +323,13 @@ fn wait(
     system: &dyn System,
     until: Duration,
     watched: &[ResourceName],
-    seen: Option<Vec<Replica>>,
+    observed: Option<Vec<Replica>>,
     last_start: &mut Option<WaitStart>,
 ) {
     let call = (!watched.is_empty()).then(drbd::argv::events2);
     let mut filter = ChangeFilter {
         watched,
-        before: seen,
+        before: observed,
         last_start,
         state: Events2State::default(),
     };
@@ -449,15 +463,15 @@ mod tests {
         while system.clock() < ms(100_000) {
             let began = system.clock();
             turns.push(began.as_millis());
-            let mut seen = Events2State::default();
+            let mut snapshot = Events2State::default();
             let past = events.iter().filter(|(at, _)| *at <= began);
-            past.for_each(|(_, line)| seen.apply(line));
+            past.for_each(|(_, line)| snapshot.apply(line));
             system.sleep(ms(30));
             wait(
                 &system,
                 ms(100_000),
                 &names(&["r0"]),
-                Some(seen.replicas()),
+                Some(snapshot.replicas()),
                 &mut None,
             );
             rest(&system, began);
@@ -483,7 +497,7 @@ mod tests {
         let files = drbd::dump_xml::configuration(&xml, "a").unwrap();
         let minors = drbd::proc_drbd::minors(proc_drbd).unwrap();
         let watched = names(&["r0"]);
-        let seen = select(
+        let observed = select(
             drbd::proc_drbd::replicas(&minors, &files.resources),
             &watched,
         );
@@ -500,7 +514,7 @@ mod tests {
                 &system,
                 until,
                 &watched,
-                Some(seen.clone()),
+                Some(observed.clone()),
                 &mut last_start,
             );
             rest(&system, began);
@@ -523,9 +537,9 @@ mod tests {
     }
 
     /// Whether an event of the dump or of these lines is a change since `seen`.
-    fn is_change(watched: &[&str], seen: &str, lines: &[&str]) -> bool {
+    fn is_change(watched: &[&str], observed: &str, lines: &[&str]) -> bool {
         let watched = names(watched);
-        let before = select(Events2State::of(seen).replicas(), &watched);
+        let before = select(Events2State::of(observed).replicas(), &watched);
         let mut filter = ChangeFilter {
             watched: &watched,
             before: Some(before),
@@ -539,8 +553,8 @@ mod tests {
 
     #[test]
     fn an_unchanged_state_is_no_change() {
-        let seen = DUMP.join("\n");
-        assert!(!is_change(&["r0", "r1"], &seen, &[]));
+        let observed = DUMP.join("\n");
+        assert!(!is_change(&["r0", "r1"], &observed, &[]));
         // Progress of a resync, repeated events, and events of other resources.
         let same = [
             "change peer-device name:r0 peer-node-id:1 conn-name:b volume:0 done:12.00",
@@ -549,17 +563,17 @@ mod tests {
             "change connection name:r2 peer-node-id:1 conn-name:b connection:Connected role:Secondary",
             "change resource name:r0 write-ordering:flush",
         ];
-        assert!(!is_change(&["r0", "r1"], &seen, &same));
+        assert!(!is_change(&["r0", "r1"], &observed, &same));
         assert!(!is_change(
             &["r0"],
-            &seen,
+            &observed,
             &["change connection name:r1 peer-node-id:1 connection:StandAlone"]
         ));
     }
 
     #[test]
     fn changes_are_noticed() {
-        let seen = DUMP.join("\n");
+        let observed = DUMP.join("\n");
         for line in [
             "change connection name:r0 peer-node-id:1 conn-name:b connection:Connected role:Secondary",
             "change resource name:r0 role:Primary",
@@ -577,15 +591,15 @@ mod tests {
                 vec![]
             };
             let lines: Vec<&str> = first.into_iter().chain([line]).collect();
-            assert!(is_change(&["r0", "r1"], &seen, &lines), "{line}");
+            assert!(is_change(&["r0", "r1"], &observed, &lines), "{line}");
         }
     }
 
     #[test]
     fn changes_before_the_first_event_are_noticed() {
-        let seen = DUMP.join("\n").replace("role:Primary", "role:Secondary");
-        assert!(is_change(&["r0", "r1"], &seen, &[]));
-        assert!(!is_change(&["r0"], &seen, &[]));
+        let observed = DUMP.join("\n").replace("role:Primary", "role:Secondary");
+        assert!(is_change(&["r0", "r1"], &observed, &[]));
+        assert!(!is_change(&["r0"], &observed, &[]));
     }
 
     #[test]

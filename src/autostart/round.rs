@@ -2,7 +2,7 @@
 
 use crate::autostart::pause::StartPause;
 use crate::cli::xen_drbd_auto::StartOptions;
-use crate::core::autostart::diary::{Diary, DiaryEntry, LookResult};
+use crate::core::autostart::boot_state::{BootState, DecisionEntry, StartOutcome};
 use crate::core::exit::{Exit, Failure, failed};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName};
@@ -15,7 +15,7 @@ use crate::fleet::survivors;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
-use crate::host::observe::inspect::{self, HostState, KnownHost, LookError};
+use crate::host::observe::inspect::{self, HostState, InspectError, KnownHost};
 use crate::host::placement;
 use crate::host::start_facts::{WantedStart, copies};
 use crate::host::store::autostart_files::{self, NamedConfig, PlannedStart};
@@ -43,7 +43,7 @@ pub(crate) enum Trigger {
 /// The result of a round.
 #[derive(Debug)]
 pub(crate) struct Round {
-    pub diary: Diary,
+    pub boot_state: BootState,
     /// The DRBD resources of the waiting domUs. If one changes, the daemon checks again.
     pub watched: Vec<ResourceName>,
     /// A domU on a shared resource waits. DRBD sends no event for its volume, or for another host's sshd.
@@ -66,14 +66,14 @@ pub(crate) fn run(
 ) -> Result<Round, Failure> {
     let system = context.system;
     let is_start = matches!(trigger, Trigger::Start(_));
-    let mut diary = begin_diary(context, trigger, all);
-    let refreshed = known.and_then(|known| known.look(system).ok());
+    let mut boot_state = begin_boot_state(context, trigger, all);
+    let refreshed = known.and_then(|known| known.inspect(system).ok());
     let host_state = refreshed.map_or_else(|| inspect::host_state(system, context.toolstack), Ok);
     let host_state = match host_state {
         Ok(host_state) => host_state,
         Err(error) => {
-            let is_in_a_file = matches!(error, LookError::Faulty { .. });
-            let mut round = all_wait(context, diary, all, error.into());
+            let is_in_a_file = matches!(error, InspectError::Faulty { .. });
+            let mut round = all_wait(context, boot_state, all, error.into());
             if is_in_a_file {
                 round.exit = Exit::Usage;
             }
@@ -83,20 +83,20 @@ pub(crate) fn run(
     let configs = match autostart_files::configs(system, &host_state) {
         Ok(configs) => configs,
         Err(why) if is_start => return Err(failed(why)),
-        Err(why) => return Ok(all_wait(context, diary, all, why)),
+        Err(why) => return Ok(all_wait(context, boot_state, all, why)),
     };
     let files = configs.iter().map(|(file, _)| file).collect();
-    forget_missing_files(context, &mut diary, &files, is_start);
+    forget_missing_files(context, &mut boot_state, &files, is_start);
 
-    let mut round = Round::new(diary);
+    let mut round = Round::new(boot_state);
     round.renew_proofs(system, &host_state, all);
     let kept_elsewhere = round.check_configs(context, &host_state, &configs, all);
     if !system.stopping() {
         placement::follow_taken_over(context, &host_state, &kept_elsewhere);
     }
-    round.diary.unfinished &= !all || system.stopping();
-    restore_interrupted(context, &mut round.diary);
-    let guarded = round.diary.guarded.keys().cloned();
+    round.boot_state.unfinished &= !all || system.stopping();
+    restore_interrupted(context, &mut round.boot_state);
+    let guarded = round.boot_state.guarded.keys().cloned();
     round.watched.extend(guarded);
     if round.waits_without_event {
         // A volume that is not active may be on any of these.
@@ -110,85 +110,88 @@ pub(crate) fn run(
 }
 
 /// Reads the diary and notes the options of this round.
-fn begin_diary(context: Context<'_>, trigger: Trigger, all: bool) -> Diary {
+fn begin_boot_state(context: Context<'_>, trigger: Trigger, all: bool) -> BootState {
     let system = context.system;
-    let mut diary = autostart_files::diary_to_continue(system, context.console);
+    let mut boot_state = autostart_files::boot_state_to_continue(system, context.console);
     match trigger {
         Trigger::Start(options) => {
-            diary.trust_quorum = options.trust_quorum;
-            diary.jobs = options.jobs.get();
+            boot_state.trust_quorum = options.trust_quorum;
+            boot_state.jobs = options.jobs.get();
         }
         // An admin may have started the crashed daemon without `--trust-quorum`.
         Trigger::Resume(options) => {
-            diary.trust_quorum &= options.trust_quorum;
-            diary.jobs = options.jobs.get();
+            boot_state.trust_quorum &= options.trust_quorum;
+            boot_state.jobs = options.jobs.get();
         }
         Trigger::Recheck => {}
     }
-    diary.version = 1;
-    diary.stopped = None;
+    boot_state.version = 1;
+    boot_state.stopped = None;
     if all {
-        diary.unfinished = true;
-        let _ = autostart_files::save(system, &diary);
+        boot_state.unfinished = true;
+        let _ = autostart_files::save(system, &boot_state);
     }
-    diary
+    boot_state
 }
 
 /// Removes domUs without a config file from the diary. Only a `start` removes those that are
 /// still waiting: the folder may not be mounted, or an editor may be replacing the file.
 fn forget_missing_files(
     context: Context<'_>,
-    diary: &mut Diary,
+    boot_state: &mut BootState,
     files: &BTreeSet<&String>,
     is_start: bool,
 ) {
-    diary.forget_returned(files);
-    for file in diary.keep_only(files, !is_start) {
+    boot_state.forget_returned(files);
+    for file in boot_state.keep_only(files, !is_start) {
         let why = format!(
             "{}/{file} is gone\n  If it was removed on purpose: xen-drbd-auto start",
             autostart_files::FOLDER
         );
         let text = msg!("{}: waiting: {}", file, why);
-        context.console.tell(To::Out, &text);
-        note_wait(context.system, diary, &file, Message::plain(why));
+        context.console.print_message(To::Out, &text);
+        note_wait(context.system, boot_state, &file, Message::plain(why));
     }
 }
 
 /// Notes that the domU of a config waits, if the config itself could not be read.
-fn note_wait(system: &dyn System, diary: &mut Diary, file: &str, why: Message) {
-    let domu = diary.domus.get(file).and_then(|domu| domu.domu.clone());
-    let result = LookResult::Decided(Decision::wait(why));
-    diary.note(file, domu.as_deref(), Moment::from(system.now()), result);
+fn note_wait(system: &dyn System, boot_state: &mut BootState, file: &str, why: Message) {
+    let domu = boot_state
+        .domus
+        .get(file)
+        .and_then(|domu| domu.domu.clone());
+    let result = StartOutcome::Decided(Decision::wait(why));
+    boot_state.note(file, domu.as_deref(), Moment::from(system.now()), result);
 }
 
 /// The round if the state of this host could not be read: all domUs wait.
-fn all_wait(context: Context<'_>, mut diary: Diary, all: bool, why: Message) -> Round {
+fn all_wait(context: Context<'_>, mut boot_state: BootState, all: bool, why: Message) -> Round {
     let system = context.system;
     let files = match autostart_files::names(system) {
         // Every domU has a decision now, and the next checks include them all.
         Ok(files) => {
-            diary.unfinished &= !all;
+            boot_state.unfinished &= !all;
             files
         }
-        Err(_) => diary.domus.keys().cloned().collect(),
+        Err(_) => boot_state.domus.keys().cloned().collect(),
     };
     for file in files {
-        if all || !diary.last(&file).is_some_and(DiaryEntry::is_final) {
-            note_wait(system, &mut diary, &file, why.clone());
+        if all || !boot_state.last(&file).is_some_and(DecisionEntry::is_final) {
+            note_wait(system, &mut boot_state, &file, why.clone());
         }
     }
     context
         .console
-        .tell(To::Err, &msg!("no domU can be started: {}", why));
-    let mut round = Round::new(diary);
+        .print_message(To::Err, &msg!("no domU can be started: {}", why));
+    let mut round = Round::new(boot_state);
     round.save(system);
     round
 }
 
 impl Round {
-    fn new(diary: Diary) -> Round {
+    fn new(boot_state: BootState) -> Round {
         Round {
-            diary,
+            boot_state,
             watched: vec![],
             waits_without_event: false,
             host_state: None,
@@ -199,7 +202,7 @@ impl Round {
 
     /// Saves the diary. An error does not stop the round, and the daemon goes on waiting.
     fn save(&mut self, system: &dyn System) {
-        self.save_error = autostart_files::save(system, &self.diary).err();
+        self.save_error = autostart_files::save(system, &self.boot_state).err();
     }
 
     /// Keeps dead hosts dead for the disks that are resynced after a boot, whichever host uses them.
@@ -210,9 +213,9 @@ impl Round {
             .iter()
             .map(|replica| &replica.resource)
             .collect();
-        names.retain(|name| all || self.diary.resyncing.contains(name));
-        self.diary.resyncing = survivors::renew_proofs(system, &host_state.host, drbd, &names);
-        self.watched.extend_from_slice(&self.diary.resyncing);
+        names.retain(|name| all || self.boot_state.resyncing.contains(name));
+        self.boot_state.resyncing = survivors::renew_proofs(system, &host_state.host, drbd, &names);
+        self.watched.extend_from_slice(&self.boot_state.resyncing);
     }
 
     /// Decides about each domU in the order of the file names, and creates those that are safe, as
@@ -235,15 +238,20 @@ impl Round {
         let inquiry = &mut StartInquiry::new(system, host_state);
         let pause = &mut StartPause::read(context);
         for (file, planned) in configs {
-            let last = self.diary.last(file);
-            if !all && last.is_some_and(DiaryEntry::is_final) {
+            let last = self.boot_state.last(file);
+            if !all && last.is_some_and(DecisionEntry::is_final) {
                 continue;
             }
             // Before the claim, so that no disk is Primary for nothing during the pause.
             if let Ok(planned) = planned
                 && pause.is_set()
-                && let Decision::Claim(_) = WantedStart::as_saved(planned, cause, &self.diary)
-                    .decision(system, host_state, &self.diary, &PeerAnswers::default())
+                && let Decision::Claim(_) = WantedStart::as_saved(planned, cause, &self.boot_state)
+                    .decision(
+                        system,
+                        host_state,
+                        &self.boot_state,
+                        &PeerAnswers::default(),
+                    )
             {
                 pause.wait(context);
                 if system.stopping() {
@@ -256,18 +264,18 @@ impl Round {
                 file,
                 planned,
                 cause,
-                &mut self.diary,
+                &mut self.boot_state,
                 inquiry,
             ) {
                 Err(result) => self.add_result(context, file, planned.as_ref().ok(), result),
                 Ok(claim) => {
-                    let mut answers = inquiry.last_seen.iter();
+                    let mut answers = inquiry.last_snapshots.iter();
                     let keeper = answers.find(|there| there.takeover().is_some());
                     kept_elsewhere.extend(keeper.map(|there| there.domu.clone()));
                     claims.push(claim);
                 }
             }
-            if claims.len() >= usize::from(self.diary.jobs).max(1) {
+            if claims.len() >= usize::from(self.boot_state.jobs).max(1) {
                 self.create(context, std::mem::take(&mut claims), pause);
             }
             if system.stopping() {
@@ -287,10 +295,10 @@ impl Round {
             .iter()
             .map(|claim| claim.recording(context).at_boot(context))
             .collect();
-        let results = claim::create(context.system, claims, &mut self.diary);
+        let results = claim::create(context.system, claims, &mut self.boot_state);
         for ((planned, result), recording) in results.into_iter().zip(recordings) {
             // A start that fails is tried again and again, and would fill the history.
-            if matches!(result, LookResult::Started(_)) {
+            if matches!(result, StartOutcome::Started(_)) {
                 recording.end(Exit::Done);
                 pause.note_start(context);
             }
@@ -305,15 +313,15 @@ impl Round {
         context: Context<'_>,
         file: &str,
         planned: Option<&PlannedStart>,
-        result: LookResult,
+        result: StartOutcome,
     ) {
         let system = context.system;
         let domu = planned.map(|planned| planned.domu.as_str());
-        let line = msg!("{}: {}", domu.unwrap_or(file), result.in_words());
-        let is_fault = matches!(result, LookResult::Decided(Decision::Fault(_)));
+        let line = msg!("{}: {}", domu.unwrap_or(file), result.describe());
+        let is_fault = matches!(result, StartOutcome::Decided(Decision::Fault(_)));
         let stream = if is_fault { To::Err } else { To::Out };
-        context.console.tell(stream, &line);
-        let last = self.diary.last(file);
+        context.console.print_message(stream, &line);
+        let last = self.boot_state.last(file);
         if last.is_none_or(|last| last.outcome != result) {
             system.log(&line.english().replace('\n', "; "));
         }
@@ -323,7 +331,7 @@ impl Round {
         let is_settled = is_fault
             || matches!(
                 result,
-                LookResult::Started(_) | LookResult::Decided(Decision::Exists(_))
+                StartOutcome::Started(_) | StartOutcome::Decided(Decision::Exists(_))
             );
         if let Some(planned) = planned.filter(|_| !is_settled) {
             let resources = all_resources_of(&planned.disks);
@@ -334,9 +342,9 @@ impl Round {
                 .any(|it| it.is_missing() || it.stack.is_some());
             self.waits_without_event |= has_shared;
         }
-        let was_claimed = !matches!(result, LookResult::Decided(_));
+        let was_claimed = !matches!(result, StartOutcome::Decided(_));
         let now = Moment::from(system.now());
-        self.diary.note(file, domu, now, result);
+        self.boot_state.note(file, domu, now, result);
         // A crash during the next claim must not lose this result. Mere decisions are saved with
         // the next claim, or at the end of the round.
         if was_claimed {
@@ -351,11 +359,11 @@ fn check_config<'a>(
     file: &str,
     planned: &'a Result<PlannedStart, ConfigError>,
     cause: StartCause,
-    diary: &mut Diary,
+    boot_state: &mut BootState,
     inquiry: &mut StartInquiry,
-) -> Result<Claim<'a>, LookResult> {
+) -> Result<Claim<'a>, StartOutcome> {
     let decision = match planned {
-        Err(ConfigError::Unseen(why)) => Decision::wait(why.into()),
+        Err(ConfigError::ReadError(why)) => Decision::wait(why.into()),
         Err(why) => Decision::Fault(why.into()),
         Ok(planned) => match conflicts::cluster_resource(system, &planned.domu) {
             Some(id) => Decision::Fault(msg!(
@@ -365,19 +373,19 @@ fn check_config<'a>(
                 file
             )),
             None => {
-                let wanted = WantedStart::as_saved(planned, cause, diary);
-                return check_domu(system, host_state, wanted, diary, inquiry);
+                let wanted = WantedStart::as_saved(planned, cause, boot_state);
+                return check_domu(system, host_state, wanted, boot_state, inquiry);
             }
         },
     };
-    Err(LookResult::Decided(decision))
+    Err(StartOutcome::Decided(decision))
 }
 
 /// Restores the DRBD roles and options that an interrupted claim has left, if no claim of this
 /// round has done so. During a migration of the domU they belong to the migration.
-fn restore_interrupted(context: Context<'_>, diary: &mut Diary) {
+fn restore_interrupted(context: Context<'_>, boot_state: &mut BootState) {
     let system = context.system;
-    for (name, domu) in diary.guarded.clone() {
+    for (name, domu) in boot_state.guarded.clone() {
         let purpose = format!("xen-drbd-auto: the options of {name} again");
         let Ok(_lock) = system.lock(&domu_lock::lock_name(&domu), &purpose) else {
             continue;
@@ -389,14 +397,14 @@ fn restore_interrupted(context: Context<'_>, diary: &mut Diary) {
         let is_received = system
             .lock_holder(&domu_lock::receive_lock_name(&domu))
             .is_some();
-        let mut rows = host_state.status_file.rows.iter();
+        let mut entries = host_state.status_file.state_entries.iter();
         let is_migrating =
-            rows.any(|r| r.open.contains(&name) || (r.state.in_flight() && r.domu == domu));
+            entries.any(|r| r.open.contains(&name) || (r.state.in_flight() && r.domu == domu));
         if is_received || is_migrating {
             continue;
         }
-        let seen = host_state.drbd.replica_without_options(&name);
-        let is_up = seen.is_some_and(|seen| seen.replica.is_up());
+        let resource = host_state.drbd.replica_without_options(&name);
+        let is_up = resource.is_some_and(|resource| resource.replica.is_up());
         let restore = || {
             if copies(&host_state, &domu).is_empty() {
                 actions::demote(system, &name)?;
@@ -404,15 +412,15 @@ fn restore_interrupted(context: Context<'_>, diary: &mut Diary) {
             actions::put_options_back(system, &name)
         };
         // A resource that is down has no role, and gets the options of drbd.conf when it comes up.
-        let restored = if is_up || !host_state.drbd.unseen.is_empty() {
+        let restored = if is_up || !host_state.drbd.read_errors.is_empty() {
             restore()
         } else {
             Ok(())
         };
         match restored {
             Ok(()) => {
-                diary.release(&name);
-                let _ = autostart_files::save(system, diary);
+                boot_state.release(&name);
+                let _ = autostart_files::save(system, boot_state);
             }
             Err(why) => system.log(&format!(
                 "{name}: the options of drbd.conf are not restored yet: {}",

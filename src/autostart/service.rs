@@ -2,7 +2,7 @@
 
 use crate::autostart::round::Trigger;
 use crate::autostart::{round, status};
-use crate::core::autostart::diary::Diary;
+use crate::core::autostart::boot_state::BootState;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Failure, failed};
 use crate::core::message::Message;
@@ -31,10 +31,10 @@ pub(crate) fn start(context: Context<'_>, trigger: Trigger) -> CommandResult<i32
     // unnoticed.
     let _lock = lock_round(context, "xen-drbd-auto start")?;
     let round = round::run(context, trigger, true, None)?;
-    remark(context, &round.diary);
-    if round.diary.domus.is_empty() {
+    remark(context, &round.boot_state);
+    if round.boot_state.domus.is_empty() {
         let text = msg!("No domU configs in {}.", autostart_files::FOLDER);
-        context.console.tell(To::Out, &text);
+        context.console.print_message(To::Out, &text);
     }
     if system.stopping() {
         return Err(failed(msg!(
@@ -42,8 +42,8 @@ pub(crate) fn start(context: Context<'_>, trigger: Trigger) -> CommandResult<i32
             OwnCommand::Autostart("start")
         )));
     }
-    if round.diary.must_wait() {
-        leave_to_daemon(context, &round.diary)?;
+    if round.boot_state.must_wait() {
+        leave_to_daemon(context, &round.boot_state)?;
     }
     match round.save_error {
         Some(why) => Err(failed(cannot_save(&why))),
@@ -68,9 +68,9 @@ fn signal(system: &dyn System, what: LockSignal) -> Result<bool, Failure> {
 }
 
 /// Leaves the waiting domUs to the running daemon, or starts one.
-fn leave_to_daemon(context: Context<'_>, diary: &Diary) -> Result<(), Failure> {
+fn leave_to_daemon(context: Context<'_>, boot_state: &BootState) -> Result<(), Failure> {
     let system = context.system;
-    let waiting = diary.waits_for();
+    let waiting = boot_state.waits_for();
     if !signal(system, LockSignal::Reload)? {
         let mut argv = vec!["xen-drbd-auto".to_string()];
         argv.extend(context.common_options());
@@ -93,7 +93,7 @@ fn leave_to_daemon(context: Context<'_>, diary: &Diary) -> Result<(), Failure> {
         }
     }
     let text = msg!("Still waiting in the background for: {}", waiting);
-    context.console.tell(To::Out, &text);
+    context.console.print_message(To::Out, &text);
     Ok(())
 }
 
@@ -105,7 +105,7 @@ pub(crate) fn stop(context: Context<'_>) -> CommandResult<i32> {
         note_stopped(context);
         msg!("No daemon is running.")
     };
-    context.console.tell(To::Out, &text);
+    context.console.print_message(To::Out, &text);
     Ok(0)
 }
 
@@ -143,10 +143,10 @@ pub(crate) fn note_stopped(context: Context<'_>) {
     if system.lock_holder(autostart_files::DAEMON).is_some() {
         return;
     }
-    let mut diary = autostart_files::diary(system, context.console);
-    if diary.wants_a_daemon() {
-        diary.stopped = Some(Moment::from(system.now()));
-        if let Err(why) = autostart_files::save(system, &diary) {
+    let mut boot_state = autostart_files::boot_state(system, context.console);
+    if boot_state.wants_a_daemon() {
+        boot_state.stopped = Some(Moment::from(system.now()));
+        if let Err(why) = autostart_files::save(system, &boot_state) {
             system.log(&why.english());
         }
     }
@@ -161,17 +161,19 @@ pub(crate) fn reload(context: Context<'_>) -> CommandResult<i32> {
     {
         return start(context, Trigger::Recheck);
     }
-    context.console.tell(To::Out, &msg!("Rechecking now."));
+    context
+        .console
+        .print_message(To::Out, &msg!("Rechecking now."));
     Ok(0)
 }
 
 /// Warns of other services that would start the same domUs, and of files in the folder that are not
 /// configs.
-pub(crate) fn remark(context: Context<'_>, diary: &Diary) {
+pub(crate) fn remark(context: Context<'_>, boot_state: &BootState) {
     let system = context.system;
-    status::remarks(context, diary, &Foreign::look(system));
+    status::remarks(context, boot_state, &Foreign::inspect(system));
     for (file, why) in autostart_files::ignored_files(system) {
         let text = msg!("{}: ignored, {}", file, why);
-        context.console.tell(To::Out, &text);
+        context.console.print_message(To::Out, &text);
     }
 }

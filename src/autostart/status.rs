@@ -1,7 +1,7 @@
 //! `status` and `explain`: the decisions and the evidence for them.
 
 use crate::core::advice::{Advice, Note};
-use crate::core::autostart::diary::{Diary, DiaryEntry, DomuDiary, LookResult};
+use crate::core::autostart::boot_state::{BootState, DecisionEntry, DomuDecisions, StartOutcome};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::DomuState;
@@ -9,7 +9,7 @@ use crate::core::message::{Message, ToMessage};
 use crate::core::names::DomuName;
 use crate::core::names::join;
 use crate::core::similar::did_you_mean;
-use crate::core::snapshot::DiskSeen;
+use crate::core::snapshot::DiskSnapshot;
 use crate::core::start::Decision;
 use crate::core::start::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::start::{PeerAnswers, StartCause};
@@ -39,9 +39,9 @@ const LATE: u64 = 60;
 /// Shows one line for each domU, and the daemon. The exit codes are those of the LSB for `status`.
 pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> CommandResult<i32> {
     let (system, console) = (context.system, context.console);
-    let mut input = StatusInput::look(system);
-    leave_out_returned(context, &mut input.diary);
-    let foreign = Foreign::look(system);
+    let mut input = StatusInput::inspect(system);
+    leave_out_returned(context, &mut input.boot_state);
+    let foreign = Foreign::inspect(system);
     if !as_json {
         input.changed = changes(context, &input, |_| true).unwrap_or_default();
     }
@@ -52,46 +52,46 @@ pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> Comma
     }
     let mut advice = input.print_domus(context, colors);
     if let Some(mark) = maintenance::mark(system) {
-        console.tell(To::Err, &msg!("This host is {}.", mark));
+        console.print_message(To::Err, &msg!("This host is {}.", mark));
     }
-    for why in &input.unseen {
-        console.tell(To::Err, &Message::plain(why));
+    for why in &input.read_errors {
+        console.print_message(To::Err, &Message::plain(why));
     }
-    console.tell(To::Out, &text);
+    console.print_message(To::Out, &text);
     advice.extend(fix.map(Advice::Fix));
     advice.dedup();
     for advice in &advice {
         console.say(To::Err, &console.language().stored(&advice.to_message()));
     }
-    remarks(context, &input.diary, &foreign);
+    remarks(context, &input.boot_state, &foreign);
     Ok(code)
 }
 
 /// A domU that was taken over stays in the diary until the next round, also when it has left since.
-fn leave_out_returned(context: Context<'_>, diary: &mut Diary) {
+fn leave_out_returned(context: Context<'_>, boot_state: &mut BootState) {
     let system = context.system;
-    if diary.has_taken_over()
+    if boot_state.has_taken_over()
         && let Ok(host_state) = inspect::host_state(system, context.toolstack)
         && let Ok(configs) = autostart_files::configs(system, &host_state)
     {
         let files = configs.iter().map(|(file, _)| file).collect();
-        diary.forget_returned(&files);
+        boot_state.forget_returned(&files);
     }
 }
 
 /// Warns of other services that would start the same domUs.
-pub(crate) fn remarks(context: Context<'_>, diary: &Diary, foreign: &Foreign) {
-    for (file, diary) in &diary.domus {
-        remarks_on(context, file, diary, foreign);
+pub(crate) fn remarks(context: Context<'_>, boot_state: &BootState, foreign: &Foreign) {
+    for (file, boot_state) in &boot_state.domus {
+        remarks_on(context, file, boot_state, foreign);
     }
     for note in foreign.of_all() {
         remark(context, "WARNING", note);
     }
 }
 
-fn remarks_on(context: Context<'_>, file: &str, diary: &DomuDiary, foreign: &Foreign) {
-    for note in foreign.of(context.system, file, diary.domu.as_deref()) {
-        remark(context, diary.name(file), &note);
+fn remarks_on(context: Context<'_>, file: &str, boot_state: &DomuDecisions, foreign: &Foreign) {
+    for note in foreign.of(context.system, file, boot_state.domu.as_deref()) {
+        remark(context, boot_state.name(file), &note);
     }
 }
 
@@ -117,8 +117,8 @@ fn changes(
     input: &StatusInput,
     is_wanted: impl Fn(&str) -> bool,
 ) -> Option<BTreeMap<String, Change>> {
-    let (system, diary) = (context.system, &input.diary);
-    if diary.domus.is_empty() {
+    let (system, boot_state) = (context.system, &input.boot_state);
+    if boot_state.domus.is_empty() {
         return None;
     }
     let is_watched = input.daemon.is_some() || input.round.is_some();
@@ -126,22 +126,22 @@ fn changes(
     let mut inquiry = StartInquiry::new(system, &host_state);
     let (mut names, mut decisions) = (Vec::new(), Vec::new());
     for (file, planned) in autostart_files::configs(system, &host_state).ok()? {
-        let (Some(last), Ok(planned)) = (diary.last(&file), planned) else {
+        let (Some(last), Ok(planned)) = (boot_state.last(&file), planned) else {
             continue;
         };
         if !is_wanted(&file) || is_watched && !last.is_final() {
             continue;
         }
-        let wanted = WantedStart::as_saved(&planned, StartCause::Boot, diary);
-        let mut now = wanted.decision(system, &host_state, diary, &PeerAnswers::default());
+        let wanted = WantedStart::as_saved(&planned, StartCause::Boot, boot_state);
+        let mut now = wanted.decision(system, &host_state, boot_state, &PeerAnswers::default());
         // Only the other hosts can tell whether the config still names the wrong disks, and whose
         // disks outside DRBD are the right ones, and where a domU on a shared resource is.
-        let was_fault = matches!(last.outcome, LookResult::Decided(Decision::Fault(_)));
-        let has_local_disk = planned.disks.iter().any(DiskSeen::is_local);
+        let was_fault = matches!(last.outcome, StartOutcome::Decided(Decision::Fault(_)));
+        let has_local_disk = planned.disks.iter().any(DiskSnapshot::is_local);
         let is_open = is_shared_only(&planned.disks) && !matches!(now, Decision::Exists(_));
         if is_open || (was_fault || has_local_disk) && matches!(now, Decision::Claim(_)) {
             let answers = inquiry.ask(system, &host_state, &planned);
-            now = wanted.decision(system, &host_state, diary, &answers);
+            now = wanted.decision(system, &host_state, boot_state, &answers);
         }
         if !still_holds(last, &now) {
             names.push(planned.domu);
@@ -165,10 +165,12 @@ fn changes(
     Some(changes)
 }
 
-fn still_holds(last: &DiaryEntry, now: &Decision) -> bool {
-    let decided = LookResult::Decided(now.clone());
+fn still_holds(last: &DecisionEntry, now: &Decision) -> bool {
+    let decided = StartOutcome::Decided(now.clone());
     match (&last.outcome, now) {
-        (LookResult::Started(_) | LookResult::Forced(_), Decision::Exists(seen)) => seen.well,
+        (StartOutcome::Started(_) | StartOutcome::Forced(_), Decision::Exists(evidence)) => {
+            evidence.well
+        }
         // Their evidence names the host that has the domU.
         (outcome, Decision::Ignored(_) | Decision::Migrated(_)) => *outcome == decided,
         (outcome, _) if last.is_final() => outcome.state() == decided.state(),
@@ -178,7 +180,7 @@ fn still_holds(last: &DiaryEntry, now: &Decision) -> bool {
 
 impl Change {
     /// The column STATE, and the evidence to show.
-    fn in_words(&self) -> (TableCell, Note) {
+    fn describe(&self) -> (TableCell, Note) {
         match (&self.decision, &self.state) {
             (Decision::Claim(_), state) => {
                 let start = how_to_start(DownDomu::here(&self.domu, WhyDown::MaybeMeant));
@@ -191,13 +193,13 @@ impl Change {
                 (Color::Yellow.cell(msg!("running on peer")), why.clone())
             }
             (Decision::Wait(why), state) => (state.cell(), why.clone()),
-            (decision, _) => in_words(&LookResult::Decided(decision.clone())),
+            (decision, _) => describe(&StartOutcome::Decided(decision.clone())),
         }
     }
 }
 
 /// The column STATE, and the evidence to show.
-fn in_words(result: &LookResult) -> (TableCell, Note) {
+fn describe(result: &StartOutcome) -> (TableCell, Note) {
     let evidence = if result.runs_here() {
         Note::default()
     } else {
@@ -213,51 +215,51 @@ fn first_line(context: Context<'_>, reason: &Message) -> TableCell {
 }
 
 struct StatusInput {
-    diary: Diary,
+    boot_state: BootState,
     changed: BTreeMap<String, Change>,
     daemon: Option<Holder>,
     /// The process that holds the lock for a round.
     round: Option<Holder>,
     /// When the daemon should have checked, if it is late.
     late: Option<Moment>,
-    unseen: Vec<String>,
+    read_errors: Vec<String>,
 }
 
 impl StatusInput {
-    fn look(system: &dyn System) -> StatusInput {
-        let mut unseen = Vec::new();
-        let diary = autostart_files::try_diary(system).unwrap_or_else(|why| {
-            unseen.push(why);
-            Diary::default()
+    fn inspect(system: &dyn System) -> StatusInput {
+        let mut read_errors = Vec::new();
+        let boot_state = autostart_files::try_boot_state(system).unwrap_or_else(|why| {
+            read_errors.push(why);
+            BootState::default()
         });
         let mut holder = |name| {
             let holder = system.lock_holder(name);
             let unknown = holder
                 .iter()
                 .filter(|who| who.state == HolderState::Unknown);
-            unseen.extend(unknown.map(|who| format!("cannot read the lock {name}: {who}")));
+            read_errors.extend(unknown.map(|who| format!("cannot read the lock {name}: {who}")));
             holder
         };
         let daemon = holder(autostart_files::DAEMON);
         let round = holder(autostart_files::ROUND);
         let now = Moment::from(system.now());
         let round_state = round.as_ref().map(|who| who.state);
-        let late = diary
-            .next_look
+        let late = boot_state
+            .next_check
             .filter(|due| daemon.is_some() && is_late(*due, now, round_state));
         StatusInput {
-            diary,
+            boot_state,
             changed: BTreeMap::new(),
             daemon,
             round,
             late,
-            unseen,
+            read_errors,
         }
     }
 
     fn json(&self, system: &dyn System, foreign: &Foreign) -> serde_json::Value {
-        let (diary, daemon) = (&self.diary, &self.daemon);
-        let domu = |(file, domu): (&String, &DomuDiary)| {
+        let (boot_state, daemon) = (&self.boot_state, &self.daemon);
+        let domu = |(file, domu): (&String, &DomuDecisions)| {
             let last = domu.entries.last();
             json!({
                 "file": file,
@@ -275,12 +277,12 @@ impl StatusInput {
             "version": 1,
             "daemon": daemon,
             "late": self.late.is_some(),
-            "next_look": diary.next_look.filter(|_| daemon.is_some()).map(|m| m.to_string()),
-            "stopped": diary.stopped.filter(|_| daemon.is_none()).map(|m| m.to_string()),
-            "guarded": diary.guarded.keys().map(|r| r.as_str()).collect::<Vec<_>>(),
-            "domus": diary.domus.iter().map(domu).collect::<Vec<_>>(),
+            "next_look": boot_state.next_check.filter(|_| daemon.is_some()).map(|m| m.to_string()),
+            "stopped": boot_state.stopped.filter(|_| daemon.is_none()).map(|m| m.to_string()),
+            "guarded": boot_state.guarded.keys().map(|r| r.as_str()).collect::<Vec<_>>(),
+            "domus": boot_state.domus.iter().map(domu).collect::<Vec<_>>(),
             "notes": foreign.of_all(),
-            "unseen": self.unseen,
+            "unseen": self.read_errors,
         })
     }
 
@@ -289,14 +291,14 @@ impl StatusInput {
         let heads = [msg!("DOMU"), msg!("STATE"), msg!("SINCE"), msg!("REASON")];
         let mut rows = vec![heads.map(TableCell::plain).to_vec()];
         let mut advice = Vec::new();
-        for (file, domu) in &self.diary.domus {
+        for (file, domu) in &self.boot_state.domus {
             let Some(last) = domu.entries.last() else {
                 continue;
             };
             let name = domu.name(file);
             let ((state, evidence), since) = match self.changed.get(file) {
-                Some(change) => (change.in_words(), "-".to_string()),
-                None => (in_words(&last.outcome), context.console.time(began(last))),
+                Some(change) => (change.describe(), "-".to_string()),
+                None => (describe(&last.outcome), context.console.time(began(last))),
             };
             rows.push(vec![
                 TableCell::plain(name),
@@ -315,7 +317,7 @@ impl StatusInput {
 
     /// The exit code, the state of the daemon, and the command that fixes it.
     fn daemon_state(&self, context: Context<'_>) -> (i32, Message, Option<String>) {
-        let diary = &self.diary;
+        let boot_state = &self.boot_state;
         let time = |at: Option<Moment>| at.map_or("-".to_string(), |at| context.console.time(at));
         let start = Some(OwnCommand::Autostart("start").to_string());
         let is_known = |who: &&Holder| who.state != HolderState::Unknown;
@@ -329,57 +331,63 @@ impl StatusInput {
                 } else if self.late.is_some() {
                     let text = msg!("daemon: not responding since {}", time(self.late));
                     (1, text, Some(OwnCommand::Autostart("restart").to_string()))
-                } else if diary.next_look.is_none() {
+                } else if boot_state.next_check.is_none() {
                     let text = msg!(
                         "daemon: waiting for {} (pid {}), checking now",
-                        diary.waits_for(),
+                        boot_state.waits_for(),
                         pid
                     );
                     (0, text, None)
                 } else {
                     let text = msg!(
                         "daemon: waiting for {} (pid {}), next check {}",
-                        diary.waits_for(),
+                        boot_state.waits_for(),
                         pid,
-                        time(diary.next_look)
+                        time(boot_state.next_check)
                     );
                     (0, text, None)
                 }
             }
             // Without the diary it is not known whether a daemon should be running.
-            _ if !self.unseen.is_empty() => (4, msg!("daemon: unknown"), start),
+            _ if !self.read_errors.is_empty() => (4, msg!("daemon: unknown"), start),
             // It may take minutes, and starts a daemon at its end if that is needed.
             (None, Some(who)) => (0, msg!("starting domUs now: {}", who), None),
-            _ if diary.version == 0 => match autostart_files::names(context.system) {
+            _ if boot_state.version == 0 => match autostart_files::names(context.system) {
                 Ok(files) if files.is_empty() => {
                     let text = msg!("No domU to start at boot: {} is empty.", FOLDER);
                     (3, text, None)
                 }
                 _ => (3, msg!("Not run since boot."), start),
             },
-            _ if diary.wants_a_daemon() => {
-                let text = msg!("daemon: CRASHED, still waiting for {}", diary.waits_for());
+            _ if boot_state.wants_a_daemon() => {
+                let text = msg!(
+                    "daemon: CRASHED, still waiting for {}",
+                    boot_state.waits_for()
+                );
                 (1, text, start)
             }
-            _ if diary.must_wait() => {
-                let text = msg!("daemon: stopped at {}", time(diary.stopped));
+            _ if boot_state.must_wait() => {
+                let text = msg!("daemon: stopped at {}", time(boot_state.stopped));
                 (3, text, start)
             }
             _ => (0, self.finished(), None),
         };
-        let code = if self.unseen.is_empty() { code } else { 4 };
+        let code = if self.read_errors.is_empty() { code } else { 4 };
         (code, text, fix)
     }
 
     fn finished(&self) -> Message {
-        let is_well =
-            |file: &String, domu: &DomuDiary| match self.changed.get(file).map(|it| &it.decision) {
-                Some(Decision::Claim(_) | Decision::Wait(_)) => true,
-                Some(now) => now.is_well(),
-                None => domu.entries.last().is_none_or(|e| e.outcome.is_well()),
-            };
+        let is_well = |file: &String, domu: &DomuDecisions| match self
+            .changed
+            .get(file)
+            .map(|it| &it.decision)
+        {
+            Some(Decision::Claim(_) | Decision::Wait(_)) => true,
+            Some(now) => now.is_well(),
+            None => domu.entries.last().is_none_or(|e| e.outcome.is_well()),
+        };
         let domus = self
-            .diary
+            .boot_state
             .domus
             .iter()
             .filter(|(file, domu)| !is_well(file, domu));
@@ -393,9 +401,9 @@ impl StatusInput {
 }
 
 /// Older versions have given two starts in a row one entry.
-fn began(entry: &DiaryEntry) -> Moment {
+fn began(entry: &DecisionEntry) -> Moment {
     match entry.outcome {
-        LookResult::Started(_) | LookResult::Forced(_) => entry.until,
+        StartOutcome::Started(_) | StartOutcome::Forced(_) => entry.until,
         _ => entry.since,
     }
 }
@@ -409,9 +417,9 @@ fn is_late(due: Moment, now: Moment, round: Option<HolderState>) -> bool {
 /// Shows every decision about one domU.
 pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i32> {
     let system = context.system;
-    let diary = autostart_files::diary(system, context.console);
-    let domus = &diary.domus;
-    let is_named = |known: &DomuDiary| known.domu.as_deref() == Some(domu.as_str());
+    let boot_state = autostart_files::boot_state(system, context.console);
+    let domus = &boot_state.domus;
+    let is_named = |known: &DomuDecisions| known.domu.as_deref() == Some(domu.as_str());
     let by_name = domus.iter().find(|(_, known)| is_named(known));
     let is_its_file = |file: &str| {
         let stem = file.rsplit_once('.').map_or(file, |(stem, _)| stem);
@@ -420,7 +428,7 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
     let found = by_name.or_else(|| domus.iter().find(|(file, _)| is_its_file(file)));
     let Some((file, known)) = found else {
         let files = system.list(Path::new(FOLDER)).unwrap_or_default();
-        if diary.version > 0 && files.iter().any(|file| *file == format!("{domu}.cfg")) {
+        if boot_state.version > 0 && files.iter().any(|file| *file == format!("{domu}.cfg")) {
             let text = msg!("{} has not been looked at since boot", domu);
             let start = OwnCommand::Autostart("start").fix();
             return Err(Failure::new(Exit::Usage, text).advise(start));
@@ -428,7 +436,7 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
         if let Some(note) = fleet::redirection(context, domu) {
             return Err(Failure::of_note(Exit::Usage, note));
         }
-        let text = match diary.version {
+        let text = match boot_state.version {
             0 => msg!(
                 "not run since boot\n  Fix: {}",
                 OwnCommand::Autostart("start")
@@ -442,34 +450,36 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
     };
     // That of a domU that was taken over is a whole path.
     let path = Path::new(FOLDER).join(file).display().to_string();
-    context.console.tell(To::Out, &msg!("{} ({})", domu, path));
+    context
+        .console
+        .print_message(To::Out, &msg!("{} ({})", domu, path));
     for entry in &known.entries {
         context.console.say(To::Out, &line(context, entry));
     }
     // Advice of earlier times no longer helps.
-    let input = StatusInput::look(system);
+    let input = StatusInput::inspect(system);
     let changed = changes(context, &input, |other| other == file).unwrap_or_default();
     let now = match changed.get(file) {
-        Some(change) => Some(change.in_words()),
-        None => known.entries.last().map(|last| in_words(&last.outcome)),
+        Some(change) => Some(change.describe()),
+        None => known.entries.last().map(|last| describe(&last.outcome)),
     };
     for advice in now.into_iter().flat_map(|(_, evidence)| evidence.advice) {
         let advice = context.console.language().stored(&advice.to_message());
         context.console.say(To::Out, &format!("  {advice}"));
     }
-    if let Some(at) = diary.next_look.filter(|_| known.waits())
+    if let Some(at) = boot_state.next_check.filter(|_| known.waits())
         && system.lock_holder(autostart_files::DAEMON).is_some()
     {
         let at = context.console.time(at);
         let text = msg!("Next check: {}, or when DRBD changes", at);
-        context.console.tell(To::Out, &text);
+        context.console.print_message(To::Out, &text);
     }
-    remarks_on(context, file, known, &Foreign::look(system));
+    remarks_on(context, file, known, &Foreign::inspect(system));
     Ok(0)
 }
 
 /// The further lines of a config error show the place in the file, so they are not shortened.
-fn line(context: Context<'_>, entry: &DiaryEntry) -> String {
+fn line(context: Context<'_>, entry: &DecisionEntry) -> String {
     let language = context.console.language();
     let evidence = language.stored(&entry.outcome.evidence().what);
     let (first, rest) = evidence.split_at(evidence.find('\n').unwrap_or(evidence.len()));

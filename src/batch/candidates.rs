@@ -18,7 +18,7 @@ pub(super) struct Candidates {
     pub nothing_to_do: Vec<(DomuName, String)>,
     /// The domUs that do not migrate, and do not keep the others from migrating: they were moved by
     /// hand, or Pacemaker runs them.
-    pub apart: Vec<Left>,
+    pub skipped: Vec<Left>,
     /// The domUs that have no host to migrate to.
     pub no_route: Vec<Left>,
     /// Domains that run here and were not selected, and why they stay.
@@ -58,7 +58,7 @@ impl Candidates {
         let mut left = Plan::make(&self.requests, &self.targets).left.into_iter();
         if let Some(left) = left.find(|left| left.domu == domu) {
             self.requests.pop();
-            self.apart.push(left);
+            self.skipped.push(left);
         }
     }
 

@@ -6,7 +6,7 @@ use crate::batch::progress::BatchProgress;
 use crate::batch::recover_first::Recovery;
 use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchEnd;
-use crate::batch::run::{Run, failed_look, patiently};
+use crate::batch::run::{Run, inspection_failure, patiently};
 use crate::batch::setbacks::Setbacks;
 use crate::batch::{lock, remaining};
 use crate::core::batch::{Left, Plan};
@@ -17,7 +17,7 @@ use crate::core::names::DomuName;
 use crate::core::status_file::PATH as STATE_FILE;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
-use crate::host::observe::inspect::{self, HostState, LookError};
+use crate::host::observe::inspect::{self, HostState, InspectError};
 use crate::host::store::shutdown_list::{self, Sent};
 use crate::host::store::{shutdown_mark, status_file};
 use crate::migration::{migrate as migrate_one, not_cancelled, session};
@@ -35,7 +35,7 @@ pub(crate) fn run(
     setbacks: &mut Setbacks,
 ) -> CommandResult<BatchEnd> {
     let _lock = lock::take(context, request)?;
-    let mut run = Run::new(context, request, first_look(context, request)?);
+    let mut run = Run::new(context, request, first_inspection(context, request)?);
     run.given_up = setbacks.given_up();
     // However many errors there are in one line.
     let lines: BTreeSet<u32> = run
@@ -45,7 +45,7 @@ pub(crate) fn run(
         .iter()
         .map(|fault| fault.line)
         .collect();
-    migrate_one::tell_others(context, lines.len());
+    migrate_one::print_other_faults(context, lines.len());
     run.check_names()?;
     if request.is_shutdown() && !request.is_dry_run() {
         shutdown_mark::mark(context.system, context.console);
@@ -60,22 +60,22 @@ pub(crate) fn run(
         let doubts = run
             .here
             .status_file
-            .rows
+            .state_entries
             .iter()
-            .filter_map(|row| run.evacuated.doubt(row));
+            .filter_map(|entry| run.evacuated.doubt(entry));
         for doubt in doubts {
             context.warn(msg!("Warning: {}", doubt));
         }
     }
 
-    let (recovery, candidates) = run.recover_and_look()?;
+    let (recovery, candidates) = run.recover_and_inspect()?;
     let mut plan = candidates.plan(&run.tried);
     if run.deadline().is_some() {
         plan.moves.sort_by_key(|planned| planned.size);
     }
     run.print_or_refuse(&recovery, &candidates, &plan)?;
     run.warn_of_overrun(&plan);
-    let not_tried = [&plan.left[..], &candidates.apart].concat();
+    let not_tried = [&plan.left[..], &candidates.skipped].concat();
     if request.is_dry_run() {
         return run.end_dry_run(&candidates, &plan, &not_tried);
     }
@@ -98,12 +98,12 @@ pub(crate) fn run(
 }
 
 /// At a shutdown the host goes down even if it cannot be looked at, and must get no domU then.
-fn first_look(context: Context<'_>, request: &BatchRequest<'_>) -> CommandResult<HostState> {
+fn first_inspection(context: Context<'_>, request: &BatchRequest<'_>) -> CommandResult<HostState> {
     if !request.is_shutdown() || request.is_dry_run() {
         return session::host_state(context);
     }
-    let looked = patiently(context, || session::host_state(context));
-    looked.inspect_err(|_| shutdown_mark::mark(context.system, context.console))
+    let inspected = patiently(context, || session::host_state(context));
+    inspected.inspect_err(|_| shutdown_mark::mark(context.system, context.console))
 }
 
 impl Run<'_> {
@@ -111,14 +111,14 @@ impl Run<'_> {
     ///
     /// While another process migrates a domU, its two hosts are not looked at in the same moment
     /// and can contradict each other. So objections count only if a second look confirms them.
-    fn recover_and_look(&mut self) -> CommandResult<(Recovery, Candidates)> {
-        let (mut recovery, mut candidates) = self.recover_and_look_once()?;
+    fn recover_and_inspect(&mut self) -> CommandResult<(Recovery, Candidates)> {
+        let (mut recovery, mut candidates) = self.recover_and_inspect_once()?;
         let all_can_migrate =
-            candidates.apart.is_empty() && candidates.plan(&self.tried).is_whole();
+            candidates.skipped.is_empty() && candidates.plan(&self.tried).is_whole();
         if !all_can_migrate && recovery.left.is_empty() {
             let was_tried = recovery.was_tried;
-            self.look_here()?;
-            (recovery, candidates) = self.recover_and_look_once()?;
+            self.inspect_here()?;
+            (recovery, candidates) = self.recover_and_inspect_once()?;
             recovery.was_tried |= was_tried;
         }
         candidates.no_route.append(&mut recovery.left);
@@ -126,33 +126,38 @@ impl Run<'_> {
         Ok((recovery, candidates))
     }
 
-    fn recover_and_look_once(&mut self) -> CommandResult<(Recovery, Candidates)> {
+    fn recover_and_inspect_once(&mut self) -> CommandResult<(Recovery, Candidates)> {
         let recovery = self.recover_interrupted(self.context);
         if recovery.any && !self.request.is_dry_run() {
-            self.look_here()?;
+            self.inspect_here()?;
         }
         let mut domus = self.domus();
         domus.retain(|domu| !recovery.domus.contains(domu));
         if self.request.only_evacuated() {
-            let is_evacuated = |row| self.evacuated.has(row);
-            domus.retain(|domu| self.here.status_file.row(domu).is_some_and(is_evacuated));
+            let is_evacuated = |entry| self.evacuated.has(entry);
+            domus.retain(|domu| {
+                self.here
+                    .status_file
+                    .state_entry(domu)
+                    .is_some_and(is_evacuated)
+            });
         }
         let cluster = ClusterDomus::read(self.context.system);
         let (clustered, domus): (Vec<DomuName>, Vec<DomuName>) =
             domus.into_iter().partition(|domu| cluster.has(domu));
-        let mut candidates = self.look(&domus)?;
-        let apart = &mut candidates.apart;
+        let mut candidates = self.inspect(&domus)?;
+        let skipped = &mut candidates.skipped;
         let requests = &mut candidates.requests;
         for wanted in requests.extract_if(.., |it| self.given_up.contains(&it.domu)) {
             let see = OwnCommand::History(&wanted.domu).see();
             let why = Objection::new(Check::Domu, msg!("failed, and not tried again"), see);
-            apart.push(left(&wanted.domu, &self.here.host, why));
+            skipped.push(left(&wanted.domu, &self.here.host, why));
         }
-        apart.retain(|left| !cluster.has(&left.domu));
+        skipped.retain(|left| !cluster.has(&left.domu));
         for domu in clustered.iter().filter(|domu| self.here.has_domain(domu)) {
             if let Some((why, advice)) = cluster.objection(domu) {
                 let why = Objection::new(Check::Domu, why, advice);
-                apart.push(left(domu, &self.here.host, why));
+                skipped.push(left(domu, &self.here.host, why));
             }
         }
         Ok((recovery, candidates))
@@ -167,7 +172,7 @@ impl Run<'_> {
     ) -> Result<(), Failure> {
         let is_refused = !plan.is_whole() && !self.request.allows_partial();
         if !is_refused || self.context.events.is_some() {
-            self.tell_plan(candidates, plan);
+            self.print_plan(candidates, plan);
         }
         if !is_refused {
             return Ok(());
@@ -187,7 +192,7 @@ impl Run<'_> {
     ) -> CommandResult<BatchEnd> {
         self.not_migrated(not_tried);
         let holds = self.foresee_holds(plan)?;
-        self.tell_holds(&holds);
+        self.print_holds(&holds);
         self.context.out(if plan.moves.is_empty() {
             msg!("Nothing to migrate. No changes made (dry run).")
         } else {
@@ -208,8 +213,8 @@ impl Run<'_> {
         let domus = plan.moves.iter().map(|m| m.domu.clone());
         // The domUs migrate without the list, too. `end_evacuated` reports a failure.
         if self.request.is_shutdown() {
-            let rows = &self.here.status_file.rows;
-            let _ = self.evacuated.begin(system, rows, domus);
+            let entries = &self.here.status_file.state_entries;
+            let _ = self.evacuated.begin(system, entries, domus);
         } else if self.request.only_evacuated() {
             let _ = self.evacuated.come_back(system, domus);
         }
@@ -220,7 +225,7 @@ impl Run<'_> {
         let (context, file) = (self.context, &self.here.status_file);
         if self.request.only_evacuated()
             && let Err(failure) =
-                shutdown_list::keep(context.system, |domu| file.row(domu).is_some())
+                shutdown_list::keep(context.system, |domu| file.state_entry(domu).is_some())
         {
             context.warn(msg!("Warning: {}", failure.text));
         }
@@ -250,8 +255,10 @@ impl Run<'_> {
             if self.context.stopping() || result.is_given_up || result.again.is_empty() {
                 break;
             }
-            self.look_here_again()?;
-            let candidates = self.look(&progress.result.again).map_err(failed_look)?;
+            self.inspect_here_again()?;
+            let candidates = self
+                .inspect(&progress.result.again)
+                .map_err(inspection_failure)?;
             let plan = candidates.plan(&self.tried);
             if plan.moves.is_empty() {
                 break;
@@ -272,8 +279,8 @@ impl Run<'_> {
         if !request.is_shutdown() && progress.result.exit() == Exit::Done {
             self.mark_emptied();
         }
-        let looked = self.last_look();
-        if looked.is_err() {
+        let inspected = self.last_inspection();
+        if inspected.is_err() {
             if request.empties_host() && !request.is_shutdown() {
                 shutdown_mark::clear_emptied(context.system);
             }
@@ -281,7 +288,7 @@ impl Run<'_> {
                 context.console.say(To::Err, line);
             }
         }
-        self.here = looked.map_err(failed_look)?;
+        self.here = inspected.map_err(inspection_failure)?;
         // The list is complete now, and the host may be switched off while it waits.
         self.end_evacuated();
         let mut holds = Holds::default();
@@ -302,7 +309,7 @@ impl Run<'_> {
         if !request.is_shutdown() {
             holds = self.find_holds(exit == Exit::Done)?;
         }
-        self.tell_holds(&holds);
+        self.print_holds(&holds);
         let is_held = exit == Exit::Done && !holds.is_empty();
         let exit = if is_held { Exit::Partly } else { exit };
         if let Some(events) = context.events {
@@ -316,21 +323,21 @@ impl Run<'_> {
     }
 
     /// At a shutdown, the wait for the domUs that need this host depends on it.
-    fn last_look(&self) -> Result<HostState, LookError> {
+    fn last_inspection(&self) -> Result<HostState, InspectError> {
         let context = self.context;
-        let look = || inspect::host_state(context.system, context.toolstack);
+        let inspect = || inspect::host_state(context.system, context.toolstack);
         if self.request.is_shutdown() {
-            patiently(context, look)
+            patiently(context, inspect)
         } else {
-            look()
+            inspect()
         }
     }
 
     /// Neither here nor on its way from or to this host.
     fn is_elsewhere(&self, domu: &DomuName) -> bool {
-        let row = self.here.status_file.row(domu);
+        let entry = self.here.status_file.state_entry(domu);
         let here = remaining::all(self.context.system, &self.here, &[]);
-        !row.is_some_and(|row| row.state.in_flight())
+        !entry.is_some_and(|entry| entry.state.in_flight())
             && !here.iter().any(|here| here.name == domu.as_str())
     }
 }

@@ -54,7 +54,7 @@ impl Run<'_> {
         let selection = self.request.selection();
         let is_of_service = selection.as_service || selection.deadline.is_none();
         let advice = is_of_service.then(|| overrun.longer_deadline());
-        let text = msg!("Warning: {}", overrun.in_words());
+        let text = msg!("Warning: {}", overrun.describe());
         let console = self.context.console;
         console.advise(To::Warning, &text, advice.as_slice(), 2);
     }

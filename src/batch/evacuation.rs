@@ -4,7 +4,7 @@
 use crate::batch::candidates::{Candidates, Delay};
 use crate::batch::progress::BatchProgress;
 use crate::batch::retry::PrintOnce;
-use crate::batch::run::{PAUSE, Run, failed_look, patiently};
+use crate::batch::run::{PAUSE, Run, inspection_failure, patiently};
 use crate::core::batch::Plan;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::names::{DomuName, HostName};
@@ -84,7 +84,7 @@ impl Run<'_> {
         let mut has_paused = false;
         let mut was_hopeless = false;
         while !context.stopping() {
-            let Some(candidates) = patiently(context, || self.look_at_remaining(context))? else {
+            let Some(candidates) = patiently(context, || self.inspect_remaining(context))? else {
                 break;
             };
             // A host that was not tried yet is better than a second attempt.
@@ -125,10 +125,10 @@ impl Run<'_> {
     }
 
     /// Recovers interrupted migrations, and looks at the domUs that still have to leave, if any.
-    fn look_at_remaining(&mut self, context: Context<'_>) -> CommandResult<Option<Candidates>> {
-        self.look_here_again()?;
+    fn inspect_remaining(&mut self, context: Context<'_>) -> CommandResult<Option<Candidates>> {
+        self.inspect_here_again()?;
         if self.recover_interrupted(context).any {
-            self.look_here_again()?;
+            self.inspect_here_again()?;
         }
         let cluster = ClusterDomus::read(context.system);
         let mut domus = self.domus();
@@ -136,11 +136,12 @@ impl Run<'_> {
         if domus.is_empty() {
             return Ok(None);
         }
-        self.look(&domus).map(Some).map_err(failed_look)
+        self.inspect(&domus).map(Some).map_err(inspection_failure)
     }
 
     fn has_to_leave(&self, domu: &DomuName) -> bool {
-        let row = self.here.status_file.row(domu);
-        self.here.has_domain(domu) || row.is_some_and(|row| row.state == MigrationState::Leaving)
+        let entry = self.here.status_file.state_entry(domu);
+        self.here.has_domain(domu)
+            || entry.is_some_and(|entry| entry.state == MigrationState::Leaving)
     }
 }

@@ -33,7 +33,7 @@ struct WayHome {
 pub(super) fn of_all(context: Context<'_>, us: &HostName, visitors: &[Visitor]) -> Vec<Exit> {
     let (mut exits, mut possible) = (Vec::new(), Vec::new());
     for visitor in visitors {
-        let way = match look(context, us, visitor) {
+        let way = match inspect(context, us, visitor) {
             Ok(way) => way,
             Err(failure) => {
                 context.err(msg!("{}: {}", visitor.domu, failure.text));
@@ -46,7 +46,7 @@ pub(super) fn of_all(context: Context<'_>, us: &HostName, visitors: &[Visitor]) 
             exits.push(Exit::Done);
             possible.push(way);
         } else {
-            tell(context, us, visitor, &objections);
+            print(context, us, visitor, &objections);
             exits.push(Exit::Refused);
         }
     }
@@ -54,24 +54,24 @@ pub(super) fn of_all(context: Context<'_>, us: &HostName, visitors: &[Visitor]) 
     for visitor in visitors {
         let left = plan.left.iter().filter(|left| left.domu == visitor.domu);
         for (_, objections) in left.flat_map(|left| &left.objections) {
-            tell(context, us, visitor, objections);
+            print(context, us, visitor, objections);
             exits.push(Exit::Refused);
         }
     }
     exits
 }
 
-fn look(context: Context<'_>, us: &HostName, visitor: &Visitor) -> CommandResult<WayHome> {
+fn inspect(context: Context<'_>, us: &HostName, visitor: &Visitor) -> CommandResult<WayHome> {
     let (system, domu) = (context.system, &visitor.domu);
-    let look = |host: &HostName, known: &[ResourceName]| -> CommandResult<DomuSnapshot> {
+    let inspect = |host: &HostName, known: &[ResourceName]| -> CommandResult<DomuSnapshot> {
         if host.same_host(us) {
             let host_state = session::host_state(context)?;
             return Ok(host_state.snapshot(system, domu, known, Purpose::General)?);
         }
-        Ok(RemoteHost::new(system, us, host).look(domu, known)?)
+        Ok(RemoteHost::new(system, us, host).inspect(domu, known)?)
     };
-    let source = look(&visitor.host, &[])?;
-    let target = look(&visitor.home, &Vec::from_iter(source.resources().cloned()))?;
+    let source = inspect(&visitor.host, &[])?;
+    let target = inspect(&visitor.home, &Vec::from_iter(source.resources().cloned()))?;
     Ok(WayHome { source, target })
 }
 
@@ -120,10 +120,10 @@ fn plan(ways: &[WayHome]) -> Plan {
     Plan::make(&requests, &targets)
 }
 
-fn tell(context: Context<'_>, us: &HostName, visitor: &Visitor, objections: &[Objection]) {
+fn print(context: Context<'_>, us: &HostName, visitor: &Visitor, objections: &[Objection]) {
     for objection in objections {
         let advice = objection.advice.clone().on(&visitor.host).read_on(us);
-        let note = Note::new(objection.seen.clone(), [advice]);
-        session::tell_note(context, &visitor.domu, &note);
+        let note = Note::new(objection.what.clone(), [advice]);
+        session::print_note(context, &visitor.domu, &note);
     }
 }

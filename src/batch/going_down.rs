@@ -1,7 +1,7 @@
 //! The end of `migrate ALL`: this host may go down only if no domU elsewhere depends on it.
 
 use crate::batch::retry::PrintOnce;
-use crate::batch::run::{PAUSE, Run, failed_look, patiently};
+use crate::batch::run::{PAUSE, Run, inspection_failure, patiently};
 use crate::core::batch::Plan;
 use crate::core::drbd::Role;
 use crate::core::exit::CommandResult;
@@ -17,7 +17,7 @@ use crate::{fleet, msg};
 pub(super) struct Holds {
     pub dependents: Vec<Dependent>,
     /// DRBD could not be read, so there may be some.
-    unseen: Vec<String>,
+    read_errors: Vec<String>,
     /// The domUs that may need this host. They only get a warning.
     doubts: Vec<Dependent>,
 }
@@ -27,7 +27,7 @@ impl Holds {
         let (dependents, doubts) = found.into_iter().partition(Dependent::keeps_host_up);
         Holds {
             dependents,
-            unseen: here.drbd.unseen.clone(),
+            read_errors: here.drbd.read_errors.clone(),
             doubts,
         }
     }
@@ -44,11 +44,11 @@ impl Holds {
             doubt.certainty == Certainty::IfSilentHostIsUp
                 && before.dependents.iter().any(|it| it.name == doubt.name)
         };
-        self.unseen.is_empty() && !self.doubts.iter().any(was_needed)
+        self.read_errors.is_empty() && !self.doubts.iter().any(was_needed)
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.dependents.is_empty() && self.unseen.is_empty()
+        self.dependents.is_empty() && self.read_errors.is_empty()
     }
 }
 
@@ -100,7 +100,7 @@ impl Run<'_> {
     }
 
     fn holds_now(&self) -> CommandResult<Holds> {
-        let found = fleet::dependents(self.context, &self.here, &[]).map_err(failed_look)?;
+        let found = fleet::dependents(self.context, &self.here, &[]).map_err(inspection_failure)?;
         Ok(Holds::new(found, &self.here))
     }
 
@@ -129,7 +129,7 @@ impl Run<'_> {
                 break;
             }
             // A look that fails does not show that they have stopped needing this host.
-            match self.look_here_again().and_then(|()| self.holds_now()) {
+            match self.inspect_here_again().and_then(|()| self.holds_now()) {
                 Ok(now) if now.can_replace(&holds) => holds = now,
                 Ok(_) => {}
                 Err(failure) => context.warn(msg!("Warning: {}", failure.text)),
@@ -140,19 +140,19 @@ impl Run<'_> {
 
     /// One look that fails must not end the wait before it has begun.
     fn first_holds(&mut self) -> CommandResult<Holds> {
-        let is_seen = |holds: &Holds| holds.unseen.is_empty();
+        let is_seen = |holds: &Holds| holds.read_errors.is_empty();
         let first = self.holds_now();
         if first.as_ref().is_ok_and(is_seen) {
             return first;
         }
         let later = patiently(self.context, || {
-            let holds = self.look_here_again().and_then(|()| self.holds_now());
+            let holds = self.inspect_here_again().and_then(|()| self.holds_now());
             holds.ok().filter(is_seen).ok_or(())
         });
         later.or(first)
     }
 
-    pub(super) fn tell_holds(&self, holds: &Holds) {
+    pub(super) fn print_holds(&self, holds: &Holds) {
         let (context, us) = (self.context, &self.here.host);
         for dependent in &holds.doubts {
             let note = dependent.note();
@@ -162,7 +162,7 @@ impl Run<'_> {
         if !holds.is_empty() {
             context.err(msg!("WARNING: {} must stay up:", us));
         }
-        for what in &holds.unseen {
+        for what in &holds.read_errors {
             context.err(msg!("  cannot check whether a domU needs it: {}", what));
         }
         for dependent in &holds.dependents {

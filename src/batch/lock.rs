@@ -29,7 +29,7 @@ pub(super) fn take<'a>(
     let purpose = format!("xen-migrate {} of several domUs{why}", request.verb());
     let waits = request.is_shutdown() && request.selection().deadline.is_some();
     let until = context.system.clock() + PATIENCE;
-    let mut told = false;
+    let mut reported = false;
     loop {
         match context.system.lock(shutdown_mark::BATCH_LOCK, &purpose) {
             Ok(lock) => return Ok(Some(lock)),
@@ -45,7 +45,7 @@ pub(super) fn take<'a>(
                     let text = msg!("Locked by {}.\nNo changes made.", holder);
                     return Err(Failure::new(Exit::Refused, text));
                 }
-                if !std::mem::replace(&mut told, true) {
+                if !std::mem::replace(&mut reported, true) {
                     context.warn(msg!("Waiting for {} ...", holder));
                 }
             }

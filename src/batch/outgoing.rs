@@ -13,7 +13,7 @@ use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
 use crate::host::observe::details::Inquiries;
-use crate::host::observe::inspect::{LookError, Purpose};
+use crate::host::observe::inspect::{InspectError, Purpose};
 use crate::host::peers::{Peers, signs_of_life};
 use crate::migration::{route, send};
 use crate::msg;
@@ -25,17 +25,17 @@ impl Run<'_> {
     /// No more domUs are sent to a host on which one has crashed.
     fn crash_on(&self, host: &HostName) -> Option<Objection> {
         let (_, domu) = self.crashes.iter().find(|(target, _)| target == host)?;
-        let seen = msg!("{} crashed when it arrived on {}", domu, host);
+        let what = msg!("{} crashed when it arrived on {}", domu, host);
         let see = Advice::See(format!("{} dmesg", self.here.toolstack)).on(host);
-        Some(Objection::new(Check::Cpu, seen, see))
+        Some(Objection::new(Check::Cpu, what, see))
     }
 
     /// Looks at these domUs here, and at all hosts that they may migrate to.
-    pub(crate) fn look_at_leaving(
+    pub(crate) fn inspect_leaving(
         &self,
         domus: &[DomuName],
         args: &Migrate,
-    ) -> Result<Candidates, LookError> {
+    ) -> Result<Candidates, InspectError> {
         let (context, here, us) = (self.context, &self.here, &self.here.host);
         let ignored = &args.how.ignore;
         let mut candidates = Candidates::default();
@@ -157,7 +157,7 @@ fn delays(
             delays.push(Delay {
                 domu: source.domu.clone(),
                 host: choice.host.clone(),
-                why: objection.seen.clone(),
+                why: objection.what.clone(),
             });
         }
     }
@@ -167,12 +167,12 @@ fn delays(
 /// Why a domU needs no migration. `all`: it was not named. If it was, its objections are printed
 /// instead, unless it is away already.
 fn nothing_to_do(source: &DomuSnapshot, all: bool) -> Option<String> {
-    match &source.row {
+    match &source.state_entry {
         _ if !source.copies.is_empty() => None,
-        Some(row) if row.state == MigrationState::Away => {
-            Some(format!("is already on {}", row.host))
+        Some(entry) if entry.state == MigrationState::Away => {
+            Some(format!("is already on {}", entry.host))
         }
-        Some(row) if row.state.in_flight() => None,
+        Some(entry) if entry.state.in_flight() => None,
         _ => all.then(|| "is not running here".to_string()),
     }
 }

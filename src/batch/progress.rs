@@ -105,7 +105,7 @@ impl<'a> BatchProgress<'a> {
                 ..
             } => (worker.sent, worker.memory) = (sent_bytes, memory_bytes),
             Event::Handed { .. } => worker.sent = worker.sent.max(worker.memory),
-            event => worker.lines.extend(json::said(event)),
+            event => worker.lines.extend(json::printed(event)),
         }
         self.draw();
     }

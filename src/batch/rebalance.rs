@@ -105,11 +105,11 @@ fn repairs(
 }
 
 /// Names the replicas of running domUs that disagree, and that are not among the `repairs`.
-fn tell_mismatches(context: Context<'_>, fleet: &Fleet, repairs: &[(DomuName, HostName)]) {
+fn print_mismatches(context: Context<'_>, fleet: &Fleet, repairs: &[(DomuName, HostName)]) {
     for domu in fleet.domus() {
         if domu.runner().is_some() && repairs.iter().all(|(name, _)| *name != domu.name) {
             for found in domu.mismatch_problems() {
-                session::tell_note(context, &domu.name, &found.note(&fleet.here.host));
+                session::print_note(context, &domu.name, &found.note(&fleet.here.host));
             }
         }
     }
@@ -160,15 +160,17 @@ fn hosts_to_recover_on<'a>(domu: &'a Domu<'_>, first: &'a HostName) -> Vec<&'a H
     let is_between_others = |on: &DomuOnHost<'_>| {
         on.host != first
             && on
-                .row
-                .is_some_and(|row| row.is_unfinished() && !row.host.same_host(first))
+                .state_entry
+                .is_some_and(|entry| entry.is_unfinished() && !entry.host.same_host(first))
     };
     for on in domu.hosts.iter().filter(|on| is_between_others(on)) {
         hosts.push(on.host);
     }
     hosts.push(first);
     // It tells the others where the domU is, once their own migration is over.
-    if domu.hosts.len() > 2 && runner.row_is(MigrationState::Here) && !hosts.contains(&runner.host)
+    if domu.hosts.len() > 2
+        && runner.has_state(MigrationState::Here)
+        && !hosts.contains(&runner.host)
     {
         hosts.push(runner.host);
     }
@@ -226,7 +228,7 @@ fn migrate_all(
     let us = &fleet.here.host;
     let mut exits: Vec<Exit> = Vec::new();
     for (host, no_answer) in fleet.missing() {
-        let text = msg!("{}: {}", host, no_answer.in_words());
+        let text = msg!("{}: {}", host, no_answer.describe());
         let advice = no_answer.advice.as_slice();
         context.console.advise(To::Err, &text, advice, 2);
         exits.push(Exit::Unreachable);
@@ -245,7 +247,7 @@ fn migrate_all(
         if obstacles.is_empty() && !args.except.contains(&domu.name) {
             visitors.extend(visitor(context, &cluster, &domu));
             if cluster.refusal(&domu.name).is_none() {
-                exits.extend(tell_if_down(context, &domu, us));
+                exits.extend(report_if_down(context, &domu, us));
             }
         }
         exits.extend(obstacles);
@@ -254,7 +256,7 @@ fn migrate_all(
     for (domu, host) in &repairs {
         context.out(msg!("{}: to be recovered first, on {}", domu, host));
     }
-    tell_mismatches(context, fleet, &repairs);
+    print_mismatches(context, fleet, &repairs);
     if visitors.is_empty() && repairs.is_empty() {
         let is_open = |exit: &Exit| matches!(exit, Exit::Undecided | Exit::Refused);
         if !exits.iter().any(is_open) {
@@ -303,18 +305,18 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
         let recover = OwnCommand::Recover(&domu.name).when(msg!("you do not keep it as a backup"));
         let found = problems.iter().find(|it| it.problem.is_for_recover());
         let recover = recover.on(found.map_or(standby, |it| &it.host)).read_on(us);
-        session::tell_note(context, &domu.name, &Note::new(what, [recover]));
+        session::print_note(context, &domu.name, &Note::new(what, [recover]));
         problems.retain(|it| it.problem != Problem::StandAlone);
         let is_down = domu.location == Location::Stopped && !domu.is_kept_off();
         if is_down {
             let what = msg!("stopped, and cannot start until then");
-            session::tell_note(context, &domu.name, &Note::new(what, []));
+            session::print_note(context, &domu.name, &Note::new(what, []));
         }
         let away = away_from_home(domu);
         if let Some((host, home)) = away {
             let reverse = OwnCommand::Reverse(&domu.name).when(msg!("it should go home"));
             let note = Note::new(msg!("stays on {}", host), [reverse.on(home).read_on(us)]);
-            session::tell_note(context, &domu.name, &note);
+            session::print_note(context, &domu.name, &note);
         }
         if is_down || away.is_some() {
             exits.push(Exit::Refused);
@@ -329,14 +331,14 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
         } else {
             continue;
         }
-        session::tell_note(context, &domu.name, &found.note(us));
+        session::print_note(context, &domu.name, &found.note(us));
     }
     exits
 }
 
 /// After the return of a host, "nothing to migrate" must not pass for "all is well". Returns an exit code
 /// for a domU that has ended away from its home, and so was not brought there.
-fn tell_if_down(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Option<Exit> {
+fn report_if_down(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Option<Exit> {
     let is_up = matches!(domu.location, Location::On(_, domain) if domain.state.executes());
     let mut problems = domu.problems();
     // That was told with the standby.
@@ -344,7 +346,7 @@ fn tell_if_down(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Option<
     problems.retain(|it| !is_up || it.problem.is_hang());
     let mut exit = None;
     for found in problems {
-        session::tell_note(context, &domu.name, &found.note(us));
+        session::print_note(context, &domu.name, &found.note(us));
         let is_away = domu.home().is_some_and(|home| !home.same_host(&found.host));
         match found.problem {
             Problem::StoppedAway(..) => exit = Some(Exit::Undecided),

@@ -8,7 +8,7 @@ use crate::core::exit::{Exit, Failure};
 use crate::core::message::Message;
 use crate::core::migration::precheck::{Check, Objection};
 use crate::core::names::{DomuName, HostName};
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::host::context::Context;
 use crate::host::peers::Peers;
 use crate::host::store::shutdown_mark;
@@ -39,53 +39,53 @@ impl Run<'_> {
     /// Recovers the interrupted migrations of the selected domUs, as `xen-migrate recover` does.
     pub(crate) fn recover_interrupted(&self, context: Context<'_>) -> Recovery {
         let mut recovery = Recovery::default();
-        for row in self.interrupted() {
-            let domu = &row.domu;
+        for entry in self.interrupted() {
+            let domu = &entry.domu;
             recovery.any = true;
             if self.request.is_dry_run() {
-                let row = row.in_words().english();
+                let entry = entry.describe().english();
                 recovery.notes.push(format!(
-                    "{domu}: interrupted migration ({row}), would be recovered first."
+                    "{domu}: interrupted migration ({entry}), would be recovered first."
                 ));
                 recovery.domus.push(domu.clone());
                 continue;
             }
-            let ended = self.recover(context, row);
+            let ended = self.recover(context, entry);
             recovery.was_tried |= ended.is_ok();
-            let (seen, advice) = match ended {
+            let (what, advice) = match ended {
                 Ok(Exit::Done) => continue,
                 Ok(exit) => {
                     let undecided = (exit == Exit::Undecided).then(|| domu.clone());
                     recovery.undecided.extend(undecided);
-                    let seen = msg!("its interrupted migration could not be recovered");
-                    (seen, Advice::recover(domu))
+                    let what = msg!("its interrupted migration could not be recovered");
+                    (what, Advice::recover(domu))
                 }
                 Err(holder) => (holder, Advice::Do(msg!("Try again later."))),
             };
-            let o = Objection::new(Check::Interrupted, seen, advice);
+            let o = Objection::new(Check::Interrupted, what, advice);
             recovery.left.push(left(domu, &self.here.host, o));
             recovery.domus.push(domu.clone());
         }
         recovery
     }
 
-    fn interrupted(&self) -> Vec<&StatusRow> {
+    fn interrupted(&self) -> Vec<&StateEntry> {
         let domus = self.domus();
-        let mut rows: Vec<&StatusRow> = self.here.status_file.rows.iter().collect();
-        rows.retain(|row| domus.contains(&row.domu));
+        let mut entries: Vec<&StateEntry> = self.here.status_file.state_entries.iter().collect();
+        entries.retain(|entry| domus.contains(&entry.domu));
         let untold = if self.request.is_dry_run() {
             vec![]
         } else {
-            without_told_target(self.context, &self.here.host, &rows)
+            with_unnotified_target(self.context, &self.here.host, &entries)
         };
-        rows.retain(|row| row.is_unfinished() || untold.contains(&row.domu));
-        rows
+        entries.retain(|entry| entry.is_unfinished() || untold.contains(&entry.domu));
+        entries
     }
 
     /// Recovers a migration as soon as no other process works on it: neither one that migrates the
     /// domU, nor a program that a killed one has started, nor one on the other host. The error is
     /// who still does when the time is over.
-    fn recover(&self, context: Context<'_>, row: &StatusRow) -> Result<Exit, Message> {
+    fn recover(&self, context: Context<'_>, entry: &StateEntry) -> Result<Exit, Message> {
         // A host that shuts down migrates the other domUs meanwhile, and waits after that.
         let patience = if self.request.is_shutdown() {
             Duration::ZERO
@@ -94,11 +94,11 @@ impl Run<'_> {
         };
         let deadline = self.request.selection().deadline.unwrap_or(patience);
         let until = context.system.clock() + deadline.min(patience);
-        let mut told = false;
+        let mut reported = false;
         loop {
-            let busy = match holder(context, row) {
+            let busy = match holder(context, entry) {
                 Some(holder) => Err(holder),
-                None => match recover::interrupted(context, &row.domu) {
+                None => match recover::interrupted(context, &entry.domu) {
                     Ok(exit) => return Ok(exit),
                     Err(failure) => Ok(failure),
                 },
@@ -112,15 +112,15 @@ impl Run<'_> {
                 context.err(text);
                 return Ok(exit);
             }
-            if !std::mem::replace(&mut told, true) {
-                context.warn(msg!("Waiting for the migration of {} ...", row.domu));
+            if !std::mem::replace(&mut reported, true) {
+                context.warn(msg!("Waiting for the migration of {} ...", entry.domu));
             }
         }
     }
 }
 
-fn holder(context: Context<'_>, row: &StatusRow) -> Option<Message> {
-    let (holder, source) = shutdown_mark::at_work(context, row)?;
+fn holder(context: Context<'_>, entry: &StateEntry) -> Option<Message> {
+    let (holder, source) = shutdown_mark::at_work(context, entry)?;
     Some(match source {
         Some(source) => msg!("migrating from {}: {}", source, holder),
         None => msg!("locked by {}", holder),
@@ -129,18 +129,24 @@ fn holder(context: Context<'_>, row: &StatusRow) -> Option<Message> {
 
 /// The domUs that are away, and whose target still waits for them by its state file: the process
 /// that migrated them was killed before it could tell the target that they have arrived.
-fn without_told_target(context: Context<'_>, us: &HostName, rows: &[&StatusRow]) -> Vec<DomuName> {
-    let mut away = rows.to_vec();
-    away.retain(|row| row.state == MigrationState::Away && row.open.is_empty());
+fn with_unnotified_target(
+    context: Context<'_>,
+    us: &HostName,
+    entries: &[&StateEntry],
+) -> Vec<DomuName> {
+    let mut away = entries.to_vec();
+    away.retain(|entry| entry.state == MigrationState::Away && entry.open.is_empty());
     let wanted = away.iter();
-    let wanted = wanted.map(|row| (row.host.clone(), (row.domu.clone(), vec![])));
+    let wanted = wanted.map(|entry| (entry.host.clone(), (entry.domu.clone(), vec![])));
     let mut peers = Peers::new(context.system, us);
     peers.ask_each(context.system, wanted);
-    away.retain(|row| {
-        let there = peers.snapshot(&row.host, &row.domu);
+    away.retain(|entry| {
+        let there = peers.snapshot(&entry.host, &entry.domu);
         there
-            .and_then(|there| there.row.as_ref())
-            .is_some_and(|row| row.state == MigrationState::Arriving && row.host.same_host(us))
+            .and_then(|there| there.state_entry.as_ref())
+            .is_some_and(|entry| {
+                entry.state == MigrationState::Arriving && entry.host.same_host(us)
+            })
     });
-    away.iter().map(|row| row.domu.clone()).collect()
+    away.iter().map(|entry| entry.domu.clone()).collect()
 }

@@ -3,7 +3,7 @@
 use crate::core::migrate_tab;
 use crate::core::names::DomuName;
 use crate::core::snapshot::{CopyName, copy_name};
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::{Domain, is_stub_domain};
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
@@ -31,7 +31,7 @@ impl Here {
     }
 
     /// `web`, or `web (paused)`.
-    pub(super) fn in_words(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         match self.state {
             Some(state) => format!("{} ({state})", self.name),
             None => self.name.clone(),
@@ -42,7 +42,7 @@ impl Here {
 /// All domains but Dom0, stub domains, those being destroyed, the old copies that a migration
 /// leaves, and `except`.
 pub(super) fn all(system: &dyn System, host_state: &HostState, except: &[DomuName]) -> Vec<Here> {
-    let rows = &host_state.status_file.rows;
+    let state_entries = &host_state.status_file.state_entries;
     let table = &host_state.table;
     let entries = table.entries.iter().map(|entry| entry.domu.clone());
     let mut listed: Vec<DomuName> = entries.chain(table.faulty_domus()).collect();
@@ -50,16 +50,20 @@ pub(super) fn all(system: &dyn System, host_state: &HostState, except: &[DomuNam
     let domains = host_state.domains.iter();
     let mut found: Vec<Here> = domains
         .filter(|d| d.id != 0 && !d.state.dying && d.name != "(null)")
-        .filter_map(|domain| here(domain, rows, &listed))
+        .filter_map(|domain| here(domain, state_entries, &listed))
         .filter(|here| here.is_selected || !is_stub_domain(&here.name, &host_state.domains))
         .collect();
-    for row in rows {
+    for state_entry in state_entries {
         let is_arriving = matches!(
-            row.state,
+            state_entry.state,
             MigrationState::Arriving | MigrationState::Returning
         );
-        if is_arriving && !found.iter().any(|here| here.name == row.domu.as_str()) {
-            found.push(Here::arriving(&row.domu));
+        if is_arriving
+            && !found
+                .iter()
+                .any(|here| here.name == state_entry.domu.as_str())
+        {
+            found.push(Here::arriving(&state_entry.domu));
         }
     }
     found.retain(|here| !except.iter().any(|domu| domu.as_str() == here.name));
@@ -67,23 +71,23 @@ pub(super) fn all(system: &dyn System, host_state: &HostState, except: &[DomuNam
 }
 
 /// `None` for the old copy of a domU that migrates or has migrated away.
-fn here(domain: &Domain, rows: &[StatusRow], listed: &[DomuName]) -> Option<Here> {
-    let mut known = rows.iter().map(|row| &row.domu).chain(listed);
+fn here(domain: &Domain, entries: &[StateEntry], listed: &[DomuName]) -> Option<Here> {
+    let mut known = entries.iter().map(|entry| &entry.domu).chain(listed);
     let copy = known.find_map(|domu| Some((domu, copy_name(domu, &domain.name)?)));
     match copy {
         Some((domu, CopyName::Incoming)) => return Some(Here::arriving(domu)),
         Some((_, CopyName::MigratedAway | CopyName::Migrating)) => return None,
         Some((_, CopyName::Plain)) | None => {}
     }
-    let is_visiting = |row: &StatusRow| {
-        row.domu.as_str() == domain.name
-            && (row.state == MigrationState::Visiting || row.state.in_flight())
+    let is_visiting = |entry: &StateEntry| {
+        entry.domu.as_str() == domain.name
+            && (entry.state == MigrationState::Visiting || entry.state.in_flight())
     };
     Some(Here {
         name: domain.name.clone(),
-        state: (!domain.state.executes()).then(|| domain.state.in_words()),
+        state: (!domain.state.executes()).then(|| domain.state.describe()),
         is_arriving: false,
-        is_selected: rows.iter().any(is_visiting)
+        is_selected: entries.iter().any(is_visiting)
             || listed.iter().any(|domu| domu.as_str() == domain.name),
     })
 }

@@ -7,7 +7,7 @@ use crate::batch::request::BatchRequest;
 use crate::batch::run::Run;
 use crate::core::batch::{Left, Plan, emptied_target_warning};
 use crate::core::command::OwnCommand;
-use crate::core::event::{Apart, Event, PlannedMove, Stays};
+use crate::core::event::{Event, PlannedMove, SkippedDomu, Stays};
 use crate::core::exit::{Exit, Failure};
 use crate::core::message::Message;
 use crate::core::names::{HostName, join};
@@ -28,25 +28,25 @@ fn domus(count: usize) -> Message {
 
 impl Run<'_> {
     /// Prints the plan in a few lines; each domU only with `--verbose` and `--dry-run`.
-    pub(crate) fn tell_plan(&self, candidates: &Candidates, plan: &Plan) {
+    pub(crate) fn print_plan(&self, candidates: &Candidates, plan: &Plan) {
         let (context, request) = (self.context, self.request);
         let queues = plan.queues(request.jobs());
         let jobs = queues.jobs().min(plan.moves.len().max(1));
         if let Some(events) = context.events {
             events(&as_event(candidates, plan, jobs));
-            return self.tell_steps(plan);
+            return self.print_steps(plan);
         }
-        self.tell_totals(plan, jobs);
+        self.print_totals(plan, jobs);
         let detail = if request.is_dry_run() {
             To::Out
         } else {
             To::Step
         };
-        let tell = |line: Message| context.console.tell(detail, &line);
+        let print = |line: Message| context.console.print_message(detail, &line);
         for m in &plan.moves {
-            tell(msg!("  {}: {} -> {}", m.domu, m.from, m.to));
+            print(msg!("  {}: {} -> {}", m.domu, m.from, m.to));
             let passed_over = m.passed_over.iter();
-            passed_over.for_each(|(_, why)| tell(msg!("    {}", why)));
+            passed_over.for_each(|(_, why)| print(msg!("    {}", why)));
         }
         for (domu, why) in &candidates.nothing_to_do {
             context.console.say(detail, &format!("{domu} {why}."));
@@ -61,11 +61,11 @@ impl Run<'_> {
         for line in staying.chain(&candidates.notes) {
             context.console.say(detail, line);
         }
-        self.tell_steps(plan);
+        self.print_steps(plan);
     }
 
     /// Prints the steps of each migration, with `--dry-run --verbose`.
-    fn tell_steps(&self, plan: &Plan) {
+    fn print_steps(&self, plan: &Plan) {
         for m in plan.moves.iter().filter(|_| self.request.is_dry_run()) {
             self.context.step(msg!("{}:", m.domu));
             let lines = m.steps.iter();
@@ -75,7 +75,7 @@ impl Run<'_> {
     }
 
     /// How many domUs migrate, and the memory that they need on each target.
-    fn tell_totals(&self, plan: &Plan, jobs: usize) {
+    fn print_totals(&self, plan: &Plan, jobs: usize) {
         let (context, us, count) = (self.context, &self.here.host, domus(plan.moves.len()));
         let at_once = match (plan.moves.len(), jobs) {
             (0, _) => return,
@@ -104,14 +104,14 @@ impl Run<'_> {
     /// Warns of the unreachable hosts, without those that a refusal of a domU names.
     fn warn_of_unreachable_hosts(&self, candidates: &Candidates, plan: &Plan) {
         let refused = plan.left.iter().flat_map(|left| &left.objections);
-        let mut told: Vec<&HostName> = refused.map(|(host, _)| host).collect();
+        let mut reported: Vec<&HostName> = refused.map(|(host, _)| host).collect();
         for choice in candidates.requests.iter().flat_map(|it| &it.hosts) {
             if let Some(o) = choice.objections.iter().find(|o| o.unreachable)
-                && !told.contains(&&choice.host)
+                && !reported.contains(&&choice.host)
             {
-                told.push(&choice.host);
+                reported.push(&choice.host);
                 let advice = self.context.advice(&o.advice, &self.here.host);
-                self.context.warn(msg!("Warning: {}\n  {}", o.seen, advice));
+                self.context.warn(msg!("Warning: {}\n  {}", o.what, advice));
             }
         }
     }
@@ -149,7 +149,7 @@ impl Run<'_> {
         self.not_migrated(&result.not_tried);
         let (arriving, staying): (Vec<&Here>, Vec<&Here>) =
             still_here.iter().partition(|here| here.is_arriving);
-        let names = |list: &[&Here]| join(list.iter().map(|here| here.in_words()), ", ");
+        let names = |list: &[&Here]| join(list.iter().map(|here| here.describe()), ", ");
         if !arriving.is_empty() {
             let names = names(&arriving);
             context.err(msg!("WARNING: migrating to {}: {}", us, names));
@@ -238,16 +238,18 @@ pub(super) fn as_event(candidates: &Candidates, plan: &Plan, jobs: usize) -> Eve
     });
     let left = plan.left.iter();
     let left = left.map(|left| refused(&left.domu, &left.objections));
-    let by_hand = candidates.apart.iter().flat_map(|left| {
+    let by_hand = candidates.skipped.iter().flat_map(|left| {
         let objections = left.objections.iter().flat_map(|(_, list)| list);
-        objections.map(|o| (left.domu.clone(), o.seen.english()))
+        objections.map(|o| (left.domu.clone(), o.what.english()))
     });
-    let apart = candidates.nothing_to_do.iter().cloned().chain(by_hand);
+    let skipped = candidates.nothing_to_do.iter().cloned().chain(by_hand);
     let stays = candidates.staying.iter().cloned();
     Event::Plan {
         moves: moves.collect(),
         left: left.collect(),
-        apart: apart.map(|(domu, why)| Apart { domu, why }).collect(),
+        skipped: skipped
+            .map(|(domu, why)| SkippedDomu { domu, why })
+            .collect(),
         stays: stays.map(|(name, why)| Stays { name, why }).collect(),
         jobs,
     }

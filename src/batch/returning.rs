@@ -14,7 +14,7 @@ use crate::core::snapshot::{DomuSnapshot, copy_name};
 use crate::core::status_file::{MigrationState, Moment};
 use crate::fleet;
 use crate::host::observe::details::Inquiries;
-use crate::host::observe::inspect::{LookError, Purpose};
+use crate::host::observe::inspect::{InspectError, Purpose};
 use crate::host::peers::Peers;
 use crate::msg;
 
@@ -34,16 +34,16 @@ impl DomuSearch {
         if let Some((host, objection)) = self.silent {
             candidates.no_route.push(left(domu, &host, objection));
         } else {
-            let seen = msg!("no longer on {}", self.last_host);
-            let objection = Objection::new(Check::Host, seen, reverse(domu));
-            candidates.apart.push(left(domu, us, objection));
+            let what = msg!("no longer on {}", self.last_host);
+            let objection = Objection::new(Check::Host, what, reverse(domu));
+            candidates.skipped.push(left(domu, us, objection));
         }
     }
 }
 
 impl Run<'_> {
     /// Finds these domUs, which have migrated from here.
-    pub(crate) fn look_at_returning(&self, domus: &[DomuName]) -> Result<Candidates, LookError> {
+    pub(crate) fn inspect_returning(&self, domus: &[DomuName]) -> Result<Candidates, InspectError> {
         let (system, here, us) = (self.context.system, &self.here, &self.here.host);
         let free = here.memory_available(system)?;
         let is_limited = !self.request.flags().ignore.contains(&Check::Memory);
@@ -56,28 +56,28 @@ impl Run<'_> {
         };
         let mut searches = Vec::new();
         for domu in domus {
-            let seen = here.snapshot(system, domu, &[], Purpose::General)?;
-            let row = seen.row.as_ref();
-            match row.filter(|row| row.state == MigrationState::Away) {
-                Some(row) if seen.copies.is_empty() => {
+            let what = here.snapshot(system, domu, &[], Purpose::General)?;
+            let entry = what.state_entry.as_ref();
+            match entry.filter(|entry| entry.state == MigrationState::Away) {
+                Some(entry) if what.copies.is_empty() => {
                     searches.push(DomuSearch {
                         domu: domu.clone(),
                         trail: Trail::new(
-                            &seen,
-                            std::slice::from_ref(&row.host),
+                            &what,
+                            std::slice::from_ref(&entry.host),
                             Leads::StateFiles,
                         ),
-                        last_host: row.host.clone(),
+                        last_host: entry.host.clone(),
                         silent: None,
                     });
                 }
-                Some(row) => {
-                    let copies = seen.copies_in_words();
-                    let seen = msg!("{}, but saved as away on {}", copies, row.host);
-                    let o = Objection::new(Check::Domu, seen, Advice::recover(domu));
-                    candidates.apart.push(left(domu, us, o));
+                Some(entry) => {
+                    let copies = what.describe_domains();
+                    let what = msg!("{}, but saved as away on {}", copies, entry.host);
+                    let o = Objection::new(Check::Domu, what, Advice::recover(domu));
+                    candidates.skipped.push(left(domu, us, o));
                 }
-                None if seen.running().is_some() => {
+                None if what.running().is_some() => {
                     let why = format!("is already running on {us}");
                     candidates.nothing_to_do.push((domu.clone(), why));
                 }
@@ -137,7 +137,7 @@ impl Run<'_> {
     fn requests_to_return(
         &self,
         sources: Vec<(HostName, DomuSnapshot)>,
-    ) -> Result<Vec<PlacementRequest>, LookError> {
+    ) -> Result<Vec<PlacementRequest>, InspectError> {
         let (system, us) = (self.context.system, &self.here.host);
         let mut inquiries = Inquiries::default();
         let mut migrations = Vec::new();
@@ -172,7 +172,7 @@ impl Run<'_> {
     pub(crate) fn add_not_in_state_file(
         &self,
         candidates: &mut Candidates,
-    ) -> Result<(), LookError> {
+    ) -> Result<(), InspectError> {
         let (here, us) = (&self.here, &self.here.host);
         let except = &self.request.selection().except;
         let mut elsewhere: Vec<&DomuName> = Vec::new();
@@ -182,8 +182,8 @@ impl Run<'_> {
             let is_here = domains.any(|domain| copy_name(domu, &domain.name).is_some());
             // An entry that names this host was copied from the home of the domU.
             let is_copied = entry.hosts.iter().any(|host| host.same_host(us));
-            let has_row = here.status_file.row(domu).is_some();
-            if is_here || is_copied || has_row || except.contains(domu) {
+            let has_entry = here.status_file.state_entry(domu).is_some();
+            if is_here || is_copied || has_entry || except.contains(domu) {
                 continue;
             }
             let snapshot = here.snapshot(self.context.system, domu, &[], Purpose::General)?;
@@ -200,10 +200,10 @@ impl Run<'_> {
                 match fleet {
                     Ok(fleet) if fleet.domu(domu).runner().is_some() => elsewhere.push(domu),
                     Ok(fleet) if hosts.iter().all(|host| fleet.has_answered(host)) => {}
-                    _ => candidates.apart.push(left(domu, us, not_seen(domu))),
+                    _ => candidates.skipped.push(left(domu, us, not_seen(domu))),
                 }
             } else if !is_connected {
-                candidates.apart.push(left(domu, us, not_seen(domu)));
+                candidates.skipped.push(left(domu, us, not_seen(domu)));
             }
         }
         let taken_over = self.add_taken_over(&elsewhere, candidates)?;
@@ -214,9 +214,9 @@ impl Run<'_> {
             _ => Advice::If(all, OwnCommand::Rebalance.to_string()),
         };
         for domu in elsewhere {
-            let seen = msg!("running elsewhere, but not migrated from here");
-            let o = Objection::new(Check::Domu, seen, advice.clone());
-            candidates.apart.push(left(domu, us, o));
+            let what = msg!("running elsewhere, but not migrated from here");
+            let o = Objection::new(Check::Domu, what, advice.clone());
+            candidates.skipped.push(left(domu, us, o));
         }
         Ok(())
     }
@@ -227,7 +227,7 @@ impl Run<'_> {
         &self,
         domus: &[&DomuName],
         candidates: &mut Candidates,
-    ) -> Result<Vec<DomuName>, LookError> {
+    ) -> Result<Vec<DomuName>, InspectError> {
         let us = &self.here.host;
         let entries = domus.iter().filter_map(|domu| self.here.table.entry(domu));
         let wanted: Vec<(&HostName, &DomuName)> = entries
@@ -259,8 +259,8 @@ impl Run<'_> {
 }
 
 fn not_seen(domu: &DomuName) -> Objection {
-    let seen = msg!("not here, and its peer is unreachable");
-    Objection::new(Check::Domu, seen, where_is(domu))
+    let what = msg!("not here, and its peer is unreachable");
+    Objection::new(Check::Domu, what, where_is(domu))
 }
 
 fn where_is(domu: &DomuName) -> Advice {

@@ -5,7 +5,7 @@ use crate::core::command::OwnCommand;
 use crate::core::exit::{Failure, failed};
 use crate::core::names::{DomuName, HostName};
 use crate::host::context::Context;
-use crate::host::observe::inspect::{self, HostState, LookError};
+use crate::host::observe::inspect::{self, HostState, InspectError};
 use crate::host::store::shutdown_list::Sent;
 use crate::migration::session;
 use crate::msg;
@@ -16,7 +16,7 @@ use std::time::Duration;
 pub(super) const PAUSE: Duration = Duration::from_secs(5);
 
 /// How often one of them may fail.
-const LOOKS: u32 = 3;
+const INSPECTION_ATTEMPTS: u32 = 3;
 
 pub(super) struct Run<'a> {
     pub context: Context<'a>,
@@ -50,15 +50,15 @@ impl<'a> Run<'a> {
         }
     }
 
-    pub(crate) fn look_here(&mut self) -> Result<(), Failure> {
+    pub(crate) fn inspect_here(&mut self) -> Result<(), Failure> {
         self.here = session::host_state(self.context)?.for_many(self.context.system);
         Ok(())
     }
 
     /// Looks at this host after migrations were begun.
-    pub(crate) fn look_here_again(&mut self) -> Result<(), Failure> {
+    pub(crate) fn inspect_here_again(&mut self) -> Result<(), Failure> {
         let (system, toolstack) = (self.context.system, self.context.toolstack);
-        let here = inspect::host_state(system, toolstack).map_err(failed_look)?;
+        let here = inspect::host_state(system, toolstack).map_err(inspection_failure)?;
         self.here = here.for_many(system);
         Ok(())
     }
@@ -67,19 +67,19 @@ impl<'a> Run<'a> {
 /// A host that shuts down is busy, and one program that fails must not strand the rest.
 pub(super) fn patiently<T, E>(
     context: Context<'_>,
-    mut look: impl FnMut() -> Result<T, E>,
+    mut inspect: impl FnMut() -> Result<T, E>,
 ) -> Result<T, E> {
-    for _ in 1..LOOKS {
-        match look() {
+    for _ in 1..INSPECTION_ATTEMPTS {
+        match inspect() {
             Err(_) if !context.stopping() => context.sleep(PAUSE),
             result => return result,
         };
     }
-    look()
+    inspect()
 }
 
 /// Why a look has failed after migrations were begun.
-pub(super) fn failed_look(error: LookError) -> Failure {
+pub(super) fn inspection_failure(error: InspectError) -> Failure {
     let why = error.after_a_change();
     let advice = OwnCommand::Status.see();
     failed(msg!(

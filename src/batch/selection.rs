@@ -6,9 +6,9 @@ use crate::batch::request::BatchRequest;
 use crate::batch::run::Run;
 use crate::core::exit::Failure;
 use crate::core::names::DomuName;
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::fleet::{self, KnownNames};
-use crate::host::observe::inspect::LookError;
+use crate::host::observe::inspect::InspectError;
 use crate::migration::migrate;
 
 impl Run<'_> {
@@ -23,10 +23,15 @@ impl Run<'_> {
     /// those that were taken over; for `reverse ALL` those that are away. `ALL` includes every
     /// interrupted migration.
     fn selected(&self) -> Vec<DomuName> {
-        let (table, rows) = (&self.here.table, &self.here.status_file.rows);
+        let (table, state_entries) = (&self.here.table, &self.here.status_file.state_entries);
         let in_state = |state: MigrationState| {
-            let is = move |row: &&StatusRow| row.state == state || row.state.in_flight();
-            rows.iter().filter(is).map(|row| row.domu.clone())
+            let is = move |state_entry: &&StateEntry| {
+                state_entry.state == state || state_entry.state.in_flight()
+            };
+            state_entries
+                .iter()
+                .filter(is)
+                .map(|state_entry| state_entry.domu.clone())
         };
         let which = self.request.selection();
         match self.request {
@@ -83,11 +88,11 @@ impl Run<'_> {
     }
 
     /// Looks at these domUs, here and on the other hosts.
-    pub(super) fn look(&self, domus: &[DomuName]) -> Result<Candidates, LookError> {
+    pub(super) fn inspect(&self, domus: &[DomuName]) -> Result<Candidates, InspectError> {
         match self.request {
-            BatchRequest::Migrate(args) => self.look_at_leaving(domus, args),
+            BatchRequest::Migrate(args) => self.inspect_leaving(domus, args),
             BatchRequest::Reverse(args) => {
-                let mut candidates = self.look_at_returning(domus)?;
+                let mut candidates = self.inspect_returning(domus)?;
                 if args.which.all() && !args.evacuated {
                     self.add_not_in_state_file(&mut candidates)?;
                 }

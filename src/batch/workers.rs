@@ -65,7 +65,7 @@ impl Run<'_> {
                         cancel_others(context, planned, others, &progress.result);
                         progress.result.crashes.push((to, domu));
                     }
-                    Some(Event::Said {
+                    Some(Event::Text {
                         cancelled: true, ..
                     }) => {
                         progress.result.cancelled.insert(planned.domu.clone());

@@ -64,7 +64,7 @@ pub struct Reverse {
 pub struct DomuSelection {
     /// ALL, or the names of domUs
     #[arg(value_name = "ALL|DOMU", required = true, value_parser = word)]
-    pub words: Vec<DomuWord>,
+    pub words: Vec<DomuArgument>,
     /// Leave this domU where it is
     #[arg(long, value_name = "DOMU", value_parser = domu)]
     pub except: Vec<DomuName>,
@@ -93,29 +93,29 @@ pub struct DomuSelection {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum DomuWord {
+pub enum DomuArgument {
     All,
     Domu(DomuName),
 }
 
 /// For clap.
-pub(crate) fn word(text: &str) -> Result<DomuWord, BadValue> {
+pub(crate) fn word(text: &str) -> Result<DomuArgument, BadValue> {
     if text == "ALL" {
-        Ok(DomuWord::All)
+        Ok(DomuArgument::All)
     } else {
-        domu(text).map(DomuWord::Domu)
+        domu(text).map(DomuArgument::Domu)
     }
 }
 
 impl DomuSelection {
     pub(crate) fn all(&self) -> bool {
-        self.words.contains(&DomuWord::All)
+        self.words.contains(&DomuArgument::All)
     }
 
     /// The domU, if only one was named.
     pub(crate) fn one(&self) -> Option<&DomuName> {
         match self.words.as_slice() {
-            [DomuWord::Domu(domu)] if self.except.is_empty() => Some(domu),
+            [DomuArgument::Domu(domu)] if self.except.is_empty() => Some(domu),
             _ => None,
         }
     }
@@ -132,8 +132,8 @@ impl DomuSelection {
     /// are not removed.
     pub(crate) fn meant(&self, every: impl IntoIterator<Item = DomuName>) -> Vec<DomuName> {
         let named = self.words.iter().filter_map(|w| match w {
-            DomuWord::Domu(domu) => Some(domu.clone()),
-            DomuWord::All => None,
+            DomuArgument::Domu(domu) => Some(domu.clone()),
+            DomuArgument::All => None,
         });
         let mut domus: Vec<DomuName> = Vec::new();
         let every = self.all().then_some(every).into_iter().flatten();

@@ -6,7 +6,7 @@ use crate::cli::common::{
 use crate::cli::lifecycle::{
     FORGET_HELP, ForgetArgs, HISTORY_HELP, HistoryArgs, START_HELP, STOP_HELP, StartArgs, StopArgs,
 };
-use crate::cli::migrate::{self, DomuWord};
+use crate::cli::migrate::{self, DomuArgument};
 use crate::cli::status::{CHECK_HELP, CheckArgs, STATUS_HELP, StatusArgs, WHERE_HELP, WhereArgs};
 use crate::core::exit::Failure;
 use crate::core::migration::Transfer;
@@ -73,7 +73,7 @@ Examples:
 pub struct FailoverArgs {
     /// A domU; or ALL, with --host: all domUs of a dead host
     #[arg(value_name = "ALL|DOMU", value_parser = migrate::word)]
-    pub which: DomuWord,
+    pub which: DomuArgument,
     /// How you verified that its host is down (logged)
     #[arg(long, value_name = "TEXT", required_unless_present = "not_dead")]
     #[arg(default_value = "", hide_default_value = true)]
@@ -215,7 +215,7 @@ pub enum XenMigrateVerb {
     Recover {
         /// ALL (the default), or one domU
         #[arg(value_name = "ALL|DOMU", value_parser = migrate::word)]
-        domu: Option<DomuWord>,
+        domu: Option<DomuArgument>,
         #[command(flatten)]
         verbosity: Verbosity,
     },

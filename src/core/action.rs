@@ -6,7 +6,7 @@
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, join};
 use crate::core::snapshot::CopyName;
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::msg;
 use std::fmt;
 
@@ -33,7 +33,7 @@ pub struct ReceiveChecks {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
     /// Write this entry to the state file here.
-    WriteStatus(StatusRow),
+    WriteStatus(StateEntry),
     /// Remove the domU's entry from the state file here.
     ClearStatus,
     /// There: save that the domU is coming, and whose options will be changed for it.
@@ -46,7 +46,7 @@ pub enum Action {
     /// calling the third hosts that are away.
     AllowTwoPrimaries(ResourceName),
     /// Before a cold move: stop calling the third hosts, which must be away.
-    HoldOff(ResourceName),
+    DisconnectThirds(ResourceName),
     /// Restore the options of drbd.conf, and call the third hosts again.
     RestoreOptions(ResourceName),
     /// Leave StandAlone towards each peer, with the options of drbd.conf.
@@ -118,7 +118,7 @@ impl Action {
                 format!("expect={}{home}", join(open, ","))
             }
             Action::AllowTwoPrimaries(r) => format!("open={r}"),
-            Action::HoldOff(r) => format!("hold-off={r}"),
+            Action::DisconnectThirds(r) => format!("hold-off={r}"),
             Action::RestoreOptions(r) => format!("close={r}"),
             Action::Connect(r) => format!("connect={r}"),
             Action::ConnectTo(r, host) => format!("connect-to={r}@{host}"),
@@ -162,7 +162,7 @@ impl Action {
                 Action::ExpectIncoming { open, home }
             }
             (_, Some(("open", r))) => Action::AllowTwoPrimaries(r.parse().ok()?),
-            (_, Some(("hold-off", r))) => Action::HoldOff(r.parse().ok()?),
+            (_, Some(("hold-off", r))) => Action::DisconnectThirds(r.parse().ok()?),
             (_, Some(("close", r))) => Action::RestoreOptions(r.parse().ok()?),
             (_, Some(("connect", r))) => Action::Connect(r.parse().ok()?),
             (_, Some(("connect-to", link))) => {
@@ -191,11 +191,11 @@ impl Action {
 
     pub fn message(&self) -> Message {
         match self {
-            Action::WriteStatus(row) => match row.state {
+            Action::WriteStatus(entry) => match entry.state {
                 MigrationState::Away | MigrationState::Passed => {
-                    msg!("saving that {} is on {}", row.domu, row.host)
+                    msg!("saving that {} is on {}", entry.domu, entry.host)
                 }
-                MigrationState::Visiting => msg!("saving that {} is here", row.domu),
+                MigrationState::Visiting => msg!("saving that {} is here", entry.domu),
                 // Also `Here`, which a host that the domU has left writes for DRBD's options.
                 _ => msg!("saving migration state"),
             },
@@ -203,7 +203,7 @@ impl Action {
             Action::Arrived => msg!("saving that the domU has arrived"),
             Action::ClearStatus | Action::CancelIncoming => msg!("clearing migration state"),
             Action::AllowTwoPrimaries(r) => msg!("enabling dual-primary mode on {}", r),
-            Action::HoldOff(r) => msg!("disconnecting {} from the hosts that are away", r),
+            Action::DisconnectThirds(r) => msg!("disconnecting {} from the hosts that are away", r),
             Action::RestoreOptions(r) => msg!("disabling dual-primary mode on {}", r),
             Action::Connect(r) => msg!("reconnecting DRBD resource {}", r),
             Action::ConnectTo(r, host) => msg!("connecting DRBD resource {} to {}", r, host),
@@ -249,7 +249,7 @@ mod tests {
                 home: None,
             },
             Action::AllowTwoPrimaries(r.clone()),
-            Action::HoldOff(r.clone()),
+            Action::DisconnectThirds(r.clone()),
             Action::RestoreOptions(r.clone()),
             Action::Connect(r.clone()),
             Action::ConnectTo(r.clone(), "alpha".parse().unwrap()),

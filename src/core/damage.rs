@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) enum OwnFile {
     Cap(DomuName),
     DeadHosts,
-    Diary,
+    BootState,
     History,
     Maintenance,
     Notes(DomuName),
@@ -68,7 +68,7 @@ impl OwnFile {
         match self {
             OwnFile::Cap(domu) => msg!("{} may still be slowed by a migration", domu),
             OwnFile::DeadHosts => msg!("no host counts as dead until the next failover"),
-            OwnFile::Diary => msg!("the decisions of xen-drbd-auto since the boot are lost"),
+            OwnFile::BootState => msg!("the decisions of xen-drbd-auto since the boot are lost"),
             OwnFile::History => msg!("the history is incomplete"),
             OwnFile::Maintenance => msg!("this host stays in maintenance"),
             OwnFile::Notes(domu) => msg!("it is not known whether {} should be off", domu),

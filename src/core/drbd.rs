@@ -311,7 +311,7 @@ pub struct Replica {
 
 impl Replica {
     /// A resource of which nothing is known, as if it were not up.
-    pub fn unseen(resource: &ResourceName) -> Replica {
+    pub fn unknown(resource: &ResourceName) -> Replica {
         Replica {
             resource: resource.clone(),
             role: Role::Unknown,
@@ -413,7 +413,7 @@ impl Replica {
     }
 
     /// `r0 Primary/Secondary Connected UpToDate/UpToDate`.
-    pub fn in_words(&self) -> String {
+    pub fn describe(&self) -> String {
         if !self.is_up() {
             return format!("{} is not up", self.resource);
         }
@@ -625,7 +625,7 @@ impl Configured {
             let fix = Advice::Fix(format!("drbdadm adjust {name}"));
             Some(connect::checked(fix, Some(self), Some(replica)))
         };
-        let (unknown, apart): (Vec<_>, Vec<_>) = self
+        let (unknown, disconnected): (Vec<_>, Vec<_>) = self
             .unshown_peers(replica)
             .into_iter()
             .partition(|peer| peer.connected);
@@ -634,8 +634,8 @@ impl Configured {
         if !unknown.is_empty() {
             let what = msg!("DRBD {} does not know {} yet", name, called(unknown));
             Some((what, adjust()))
-        } else if !apart.is_empty() {
-            let peers = called(apart);
+        } else if !disconnected.is_empty() {
+            let peers = called(disconnected);
             let what = msg!("drbd.conf does not connect {} to {}", name, peers);
             Some((what, None))
         } else if !volumes.is_empty() {

@@ -16,7 +16,8 @@ pub enum Event {
         /// What cannot migrate.
         left: Vec<Refused>,
         /// DomUs for which there is nothing to do.
-        apart: Vec<Apart>,
+        #[serde(rename = "apart")]
+        skipped: Vec<SkippedDomu>,
         /// Domains that run here and are no domUs of the table.
         stays: Vec<Stays>,
         /// The largest number of migrations at the same time.
@@ -57,7 +58,8 @@ pub enum Event {
         to: HostName,
     },
     /// A line of text.
-    Said {
+    #[serde(rename = "said")]
+    Text {
         /// `None`: it is about no domU, or about several.
         #[serde(skip_serializing_if = "Option::is_none")]
         domu: Option<DomuName>,
@@ -126,13 +128,14 @@ pub struct Against {
     /// The host to which the domU cannot migrate.
     pub host: HostName,
     pub check: String,
-    pub seen: String,
+    #[serde(rename = "seen")]
+    pub what: String,
     pub expected: String,
     pub advice: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Apart {
+pub struct SkippedDomu {
     pub domu: DomuName,
     pub why: String,
 }
@@ -163,7 +166,7 @@ mod tests {
                 seconds: 0.5,
             },
             Event::Handed { domu: domu.clone() },
-            Event::Said {
+            Event::Text {
                 domu: None,
                 to: "err".into(),
                 text: "a \"b\"\n".into(),
@@ -171,7 +174,7 @@ mod tests {
                 step: false,
                 cancelled: false,
             },
-            Event::Said {
+            Event::Text {
                 domu: Some(domu.clone()),
                 to: "out".into(),
                 text: String::new(),
@@ -183,7 +186,7 @@ mod tests {
             assert_eq!(Event::of_line(&event.line()), Some(event));
         }
         assert!(
-            Event::Said {
+            Event::Text {
                 domu: None,
                 to: "err".into(),
                 text: "x".into(),

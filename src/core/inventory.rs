@@ -15,13 +15,13 @@ use crate::core::lifecycle::notes::{StopMark, Takeover};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::network::Bridges;
-use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
+use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, ResourceSnapshot};
 use crate::core::standby::list::ReceivedLists;
-use crate::core::status_file::{Moment, StatusRow};
+use crate::core::status_file::{Moment, StateEntry};
 use crate::core::storage::DiskUser;
 use crate::core::stored_note::SentNote;
 use crate::core::xen::{Domain, Toolstack};
-use crate::core::xendomains::XendomainsSeen;
+use crate::core::xendomains::XendomainsSnapshot;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -60,11 +60,13 @@ pub struct Inventory {
     /// The domUs that have a config file.
     pub configs: Vec<Config>,
     /// The entries of the state file.
-    pub rows: Vec<StatusRow>,
+    #[serde(rename = "rows")]
+    pub state_entries: Vec<StateEntry>,
     /// The entries of the table that have no fault.
     pub listed: Vec<Listed>,
     /// What could not be found out, in sentences.
-    pub unseen: Vec<String>,
+    #[serde(rename = "unseen")]
+    pub read_errors: Vec<String>,
     /// The hosts that drbd.conf has for a resource and that the kernel does not show, so that their
     /// role is unknown; `None`: a host without a name (`floating`).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -119,7 +121,8 @@ pub struct Inventory {
     pub ahead: Vec<ResourceName>,
     /// For each resource with two Primaries that is not connected: the domUs that run on top of it here.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub guests_apart: BTreeMap<ResourceName, Vec<DomuName>>,
+    #[serde(rename = "guests_apart")]
+    pub guests_while_disconnected: BTreeMap<ResourceName, Vec<DomuName>>,
     /// Why the gate would refuse to start a domU here in a `failover ALL`. It is asked about those that
     /// are down while a host with their disks is absent. Releases before 0.4.0 do not send it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -184,10 +187,10 @@ pub struct Config {
     pub shared: Vec<ResourceName>,
     /// A disk that is not there, and may be on a shared resource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub missing_disk: Option<DiskSeen>,
+    pub missing_disk: Option<DiskSnapshot>,
     /// A disk on a resource with two Primaries that only one of them can use.
     #[serde(skip)]
-    pub one_host_disk: Option<DiskSeen>,
+    pub one_host_disk: Option<DiskSnapshot>,
     /// The other files that define it.
     #[serde(default)]
     pub also: Vec<String>,
@@ -204,7 +207,8 @@ pub enum Reachability {
     /// The host could not be asked, or its state is not certain; why.
     Unknown(String),
     /// The host's name cannot be resolved.
-    Stranger,
+    #[serde(rename = "stranger")]
+    Unresolvable,
 }
 
 /// An entry of the table.
@@ -219,7 +223,8 @@ pub struct Listed {
 pub struct Health {
     /// The hypervisor's version, `4.17.7`.
     pub xen: String,
-    pub generation: Option<DrbdVersion>,
+    #[serde(rename = "generation")]
+    pub major_version: Option<DrbdVersion>,
     /// The version of the DRBD module; `None`: it does not say.
     pub module: Option<String>,
     /// `/etc/xen/scripts/block-drbd` exists.
@@ -233,7 +238,7 @@ pub struct Health {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_helper: bool,
     /// The resources that drbd.conf has for the domUs in question.
-    pub resources: Vec<ReplicaSeen>,
+    pub resources: Vec<ResourceSnapshot>,
     /// Every `after-sb-…` option that is not `disconnect`: what DRBD does about a split brain by
     /// itself.
     pub after_split_brain: Vec<AfterSplitBrain>,
@@ -276,7 +281,7 @@ pub struct Health {
     pub waits_at_boot: bool,
     /// `None`: the host has a release before 0.4.0.
     #[serde(default)]
-    pub xendomains: Option<XendomainsSeen>,
+    pub xendomains: Option<XendomainsSnapshot>,
     /// The bridges without an uplink: all that releases before 0.4.0 know of them.
     #[serde(default)]
     pub idle_bridges: Vec<String>,
@@ -346,8 +351,8 @@ impl Config {
 }
 
 impl Inventory {
-    pub fn row(&self, domu: &DomuName) -> Option<&StatusRow> {
-        self.rows.iter().find(|r| &r.domu == domu)
+    pub fn state_entry(&self, domu: &DomuName) -> Option<&StateEntry> {
+        self.state_entries.iter().find(|r| &r.domu == domu)
     }
 
     pub fn config(&self, domu: &DomuName) -> Option<&Config> {
@@ -382,7 +387,7 @@ impl Inventory {
 
     /// With another answer of the same host, about other domUs.
     pub(crate) fn joined_with(mut self, more: Inventory) -> Inventory {
-        self.rows.extend(more.rows);
+        self.state_entries.extend(more.state_entries);
         self.taken_over.extend(more.taken_over);
         self.failover_refusals.extend(more.failover_refusals);
         self.configs.extend(more.configs);

@@ -81,15 +81,15 @@ impl fmt::Display for Holder {
 }
 
 impl From<String> for Holder {
-    fn from(said: String) -> Holder {
-        let gone = said.strip_suffix(GONE);
-        match gone.and_then(|said| said.rsplit_once(" (pid ")) {
+    fn from(text: String) -> Holder {
+        let gone = text.strip_suffix(GONE);
+        match gone.and_then(|text| text.rsplit_once(" (pid ")) {
             Some((purpose, pid)) => Holder {
                 pid: pid.parse().ok(),
                 state: HolderState::Gone,
                 ..Holder::awake(purpose)
             },
-            None => Holder::awake(said),
+            None => Holder::awake(text),
         }
     }
 }
@@ -112,7 +112,7 @@ mod tests {
             state,
             ..Holder::awake("xen-migrate recover web")
         };
-        for (state, said) in [
+        for (state, text) in [
             (HolderState::Awake, "(pid 7, since T)"),
             (HolderState::Stopped, "(pid 7, stopped, state T, since T)"),
             (
@@ -120,13 +120,13 @@ mod tests {
                 "(pid 7, gone); a program it started still runs",
             ),
         ] {
-            let said = format!("xen-migrate recover web {said}");
-            assert_eq!(holder(state).to_string(), said);
+            let text = format!("xen-migrate recover web {text}");
+            assert_eq!(holder(state).to_string(), text);
             // As a peer sends it.
-            let heard = Holder::from(said.clone());
+            let heard = Holder::from(text.clone());
             assert!(heard.waits_for_peer());
             assert_eq!(heard.state == HolderState::Gone, state == HolderState::Gone);
-            assert_eq!(heard.to_string(), said);
+            assert_eq!(heard.to_string(), text);
         }
         assert_eq!(Holder::awake("x").to_string(), "x");
     }

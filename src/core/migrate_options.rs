@@ -357,8 +357,11 @@ mod tests {
             "live=1",
             "-é",
         ] {
-            let said = why(Xl, text);
-            assert!(said.contains("its options are --live --debug"), "{said}");
+            let printed = why(Xl, text);
+            assert!(
+                printed.contains("its options are --live --debug"),
+                "{printed}"
+            );
         }
         for (text, hint) in [
             ("-s", "stands in for ssh"),
@@ -366,17 +369,17 @@ mod tests {
             ("-C web.cfg", "full path"),
             ("--live=1", "no value"),
         ] {
-            let said = why(Xl, text);
-            assert!(said.contains(hint), "{text}: {said}");
+            let printed = why(Xl, text);
+            assert!(printed.contains(hint), "{text}: {printed}");
         }
     }
 
     #[test]
     fn an_empty_transport_would_run_the_host_as_a_command() {
-        let said = check(Xl, &["-s".to_string(), String::new()])
+        let text = check(Xl, &["-s".to_string(), String::new()])
             .unwrap_err()
             .to_string();
-        assert!(said.contains("stands in for ssh"), "{said}");
+        assert!(text.contains("stands in for ssh"), "{text}");
         let spaced = check(Xl, &["-s".to_string(), "ssh -v;id".to_string()]);
         assert!(spaced.is_err());
     }
@@ -416,8 +419,8 @@ mod tests {
             ("--li", "its options are -l --live"),
             ("--", "its options are -l --live"),
         ] {
-            let said = why(Xm, text);
-            assert!(said.contains(hint), "{text}: {said}");
+            let printed = why(Xm, text);
+            assert!(printed.contains(hint), "{text}: {printed}");
         }
     }
 

@@ -128,7 +128,7 @@ pub fn parse(text: &str) -> Table {
         let Some(&(_, first)) = words.first() else {
             continue;
         };
-        match row(&words, number, line) {
+        match parse_entry(&words, number, line) {
             Ok(entry) => table.entries.push(entry),
             Err(faults) => {
                 table.faulty.push((first.to_string(), number));
@@ -161,7 +161,7 @@ fn without_comment(line: &str) -> &str {
     &line[..comment.unwrap_or(line.len())]
 }
 
-fn row(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntry, Vec<Fault>> {
+fn parse_entry(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntry, Vec<Fault>> {
     let mut faults = Vec::new();
     let mut fault = |column: u32, what: Message, expected: Message| {
         faults.push(Fault::new(line, column, what, expected));

@@ -9,7 +9,7 @@ use crate::core::cpu::{Cpuid, HostCpuid};
 use crate::core::migration::is_older_xen;
 use crate::core::names::DomuName;
 use crate::core::network::Bridges;
-use crate::core::snapshot::{CopyName, DiskSeen, DomuSnapshot, ReplicaSeen};
+use crate::core::snapshot::{CopyName, DiskSnapshot, DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::DiskAtPath;
 use crate::core::xen::Toolstack;
 use serde::{Deserialize, Serialize};
@@ -98,7 +98,7 @@ pub struct Details {
     pub disks: BTreeMap<String, DiskAtPath>,
     /// The resources below `disks`. A host without the domU's config shows them only here.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub replicas: Vec<ReplicaSeen>,
+    pub replicas: Vec<ResourceSnapshot>,
 }
 
 impl Needs {
@@ -175,7 +175,7 @@ impl Details {
     /// What concerns a migration from `source` to the host of these details.
     pub(crate) fn for_migration_from(&self, source: &DomuSnapshot) -> Details {
         let mut replicas = self.replicas.clone();
-        replicas.retain(|seen| source.shared_replica(&seen.replica.resource).is_some());
+        replicas.retain(|resource| source.shared_replica(&resource.replica.resource).is_some());
         let files = source
             .needs
             .all_files()
@@ -225,7 +225,7 @@ impl DomuSnapshot {
     }
 
     /// The disks, in use or in its config, of which only the kernel tells what they are.
-    fn disks_by_path(&self) -> impl Iterator<Item = &DiskSeen> {
+    fn disks_by_path(&self) -> impl Iterator<Item = &DiskSnapshot> {
         let of_config = self.boot().into_iter().flat_map(|boot| &boot.disks);
         self.disks.iter().chain(of_config).filter(|disk| {
             let is_named = disk.resource.is_some() && disk.stack.is_none();

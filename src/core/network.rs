@@ -87,7 +87,7 @@ pub struct LostUplink {
 }
 
 impl LostUplink {
-    pub(crate) fn in_words(&self, host: &HostName) -> Message {
+    pub(crate) fn describe(&self, host: &HostName) -> Message {
         if self.uplink == Uplink::Absent {
             msg!("bridge {} has no network card on {}", self.bridge, host)
         } else {

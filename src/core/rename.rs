@@ -53,8 +53,12 @@ impl HostRename<'_> {
 
     /// The state file of a peer of the renamed host.
     pub(crate) fn in_entries(self, file: &mut StatusFile) {
-        for row in &mut file.rows {
-            let hosts = [Some(&mut row.host), row.home.as_mut(), row.from.as_mut()];
+        for entry in &mut file.state_entries {
+            let hosts = [
+                Some(&mut entry.host),
+                entry.home.as_mut(),
+                entry.from.as_mut(),
+            ];
             for host in hosts.into_iter().flatten() {
                 if host.same_host(self.old) {
                     *host = self.new.clone();
@@ -67,7 +71,10 @@ impl HostRename<'_> {
     /// migration is that of a peer.
     pub(crate) fn is_own(self, file: &StatusFile) -> bool {
         file.of.as_ref().is_some_and(|of| of.same_host(self.old))
-            && !file.rows.iter().any(|row| row.host.same_host(self.new))
+            && !file
+                .state_entries
+                .iter()
+                .any(|entry| entry.host.same_host(self.new))
     }
 
     /// Binds the migration key of the renamed host to its new name. Nothing else changes.

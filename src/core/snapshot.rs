@@ -18,7 +18,7 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::needs::{Needs, Offers};
 use crate::core::similar::did_you_mean;
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::storage::{self, Stack};
 use crate::core::wire::WireAbilities;
 use crate::core::xen::{BlockDevice, Domain, Toolstack};
@@ -49,20 +49,21 @@ pub struct DomuSnapshot {
     /// In MiB.
     pub free_memory: u64,
     /// Every domain that is a copy of the domU, under any of its names.
-    pub copies: Vec<CopySeen>,
+    pub copies: Vec<DomainSnapshot>,
     /// Domains without a name in `xl list`: they are being created or destroyed.
     pub nameless: u32,
     /// The disks of the domain there, else those of the config file.
-    pub disks: Asked<Vec<DiskSeen>>,
+    pub disks: Asked<Vec<DiskSnapshot>>,
     /// The resources that are its own.
-    pub replicas: Vec<ReplicaSeen>,
+    pub replicas: Vec<ResourceSnapshot>,
     /// The resources with two Primaries on which its disks lie. They are kept apart from `replicas`,
     /// whose roles and options this program changes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub shared_replicas: Vec<ReplicaSeen>,
+    pub shared_replicas: Vec<ResourceSnapshot>,
     /// For each of those that is not connected: all domUs that run on it here.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub guests_apart: BTreeMap<ResourceName, Vec<DomuName>>,
+    #[serde(rename = "guests_apart")]
+    pub guests_while_disconnected: BTreeMap<ResourceName, Vec<DomuName>>,
     /// The domUs here that may write to its shared disks. A host that is about to start it gets all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disk_users: Vec<storage::DiskUser>,
@@ -72,10 +73,11 @@ pub struct DomuSnapshot {
     /// For a host that is about to start it: the resources with two Primaries that have blocks out of
     /// sync. Without the domU's config, this host cannot tell which of them matter.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub differing_replicas: Vec<ReplicaSeen>,
-    pub generation: Option<DrbdVersion>,
+    pub differing_replicas: Vec<ResourceSnapshot>,
+    #[serde(rename = "generation")]
+    pub major_version: Option<DrbdVersion>,
     #[serde(default)]
-    pub config: Asked<Option<ConfigSeen>>,
+    pub config: Asked<Option<ConfigSnapshot>>,
     /// Resources of the domU that another running domU uses, by that domU's config.
     #[serde(default)]
     pub shared: Asked<Vec<(ResourceName, DomuName)>>,
@@ -96,7 +98,8 @@ pub struct DomuSnapshot {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_just_emptied: bool,
     /// The entry in the state file.
-    pub row: Option<StatusRow>,
+    #[serde(rename = "row")]
+    pub state_entry: Option<StateEntry>,
     /// The hosts of its entry in the table.
     pub listed: Option<Vec<HostName>>,
     /// The process that holds the domU's lock.
@@ -104,7 +107,8 @@ pub struct DomuSnapshot {
     /// The process that receives the domU.
     pub receiving: Option<Holder>,
     /// What could not be found out, in sentences. It never counts as permission.
-    pub unseen: Vec<String>,
+    #[serde(rename = "unseen")]
+    pub read_errors: Vec<String>,
     /// `in maintenance until …`: no domU is migrated to this host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<String>,
@@ -200,7 +204,7 @@ impl CopyName {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CopySeen {
+pub struct DomainSnapshot {
     pub called: CopyName,
     pub domain: Domain,
     /// `None`: they were not asked for.
@@ -228,11 +232,11 @@ pub enum Promoter {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiskSeen {
+pub struct DiskSnapshot {
     pub vdev: String,
     /// A device, a file or a resource, as the config has it.
     pub target: String,
-    /// `None`: it is no DRBD device. Decisions go by [`DiskSeen::kind`].
+    /// `None`: it is no DRBD device. Decisions go by [`DiskSnapshot::kind`].
     pub resource: Option<ResourceName>,
     /// For a disk that does not name DRBD, and yet leads there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -247,7 +251,7 @@ pub struct DiskSeen {
 
 /// One DRBD resource of the domU, as the kernel shows it and as drbd.conf defines it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReplicaSeen {
+pub struct ResourceSnapshot {
     pub replica: Replica,
     /// The options in force; `None`: they could not be read.
     pub options: Option<Options>,
@@ -262,7 +266,7 @@ pub struct ReplicaSeen {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ConfigSeen {
+pub struct ConfigSnapshot {
     pub path: String,
     /// SHA-256 of its bytes, in hex; empty where they could not be read.
     pub digest: String,
@@ -274,23 +278,23 @@ pub struct ConfigSeen {
     pub settings: Option<Settings>,
     /// `None`: it could not be read, or the host has an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub boot: Option<BootSeen>,
+    pub boot: Option<BootSnapshot>,
 }
 
 /// What a start from a config would use, whatever a running copy of the domU has.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct BootSeen {
-    pub disks: Vec<DiskSeen>,
+pub struct BootSnapshot {
+    pub disks: Vec<DiskSnapshot>,
     /// The resources of these disks that the snapshot does not have anyway.
-    pub other_replicas: Vec<ReplicaSeen>,
+    pub other_replicas: Vec<ResourceSnapshot>,
     pub bridges: Vec<String>,
     pub needs: Needs,
     /// Why the config cannot be started on its host.
     pub obstacle: Option<String>,
 }
 
-impl ConfigSeen {
+impl ConfigSnapshot {
     /// A copy that a peer has sent because this host had no config of its own.
     pub(crate) fn is_copy(&self) -> bool {
         self.path.starts_with(COPIES)
@@ -302,7 +306,9 @@ impl ConfigSeen {
 }
 
 /// The resources of these disks, each once, in their order.
-pub fn resources_of<'a>(disks: impl IntoIterator<Item = &'a DiskSeen>) -> Vec<&'a ResourceName> {
+pub fn resources_of<'a>(
+    disks: impl IntoIterator<Item = &'a DiskSnapshot>,
+) -> Vec<&'a ResourceName> {
     unique(disks.into_iter().filter_map(|disk| disk.resource.as_ref()))
 }
 
@@ -310,12 +316,12 @@ pub fn resources_of<'a>(disks: impl IntoIterator<Item = &'a DiskSeen>) -> Vec<&'
 /// state file tell. `None`: there is neither.
 pub(crate) fn may_fetch_by_files(
     listed: Option<&[HostName]>,
-    row: Option<&StatusRow>,
+    entry: Option<&StateEntry>,
     host: &HostName,
 ) -> Option<bool> {
     let is_listed = listed.into_iter().flatten().any(|it| it.same_host(host));
-    let has_come_from = row.is_some_and(|row| row.visits_from(host));
-    (listed.is_some() || row.is_some()).then_some(is_listed || has_come_from)
+    let has_come_from = entry.is_some_and(|entry| entry.visits_from(host));
+    (listed.is_some() || entry.is_some()).then_some(is_listed || has_come_from)
 }
 
 impl DomuSnapshot {
@@ -339,21 +345,23 @@ impl DomuSnapshot {
 
     /// The host to which the domU went, by the state file.
     pub(crate) fn went_on_to(&self) -> Option<&HostName> {
-        self.row
+        self.state_entry
             .as_ref()
-            .filter(|row| matches!(row.state, MigrationState::Passed | MigrationState::Away))
-            .map(|row| &row.host)
+            .filter(|entry| matches!(entry.state, MigrationState::Passed | MigrationState::Away))
+            .map(|entry| &entry.host)
     }
 
     /// The state file has an unfinished migration of the domU.
     pub(crate) fn in_flight(&self) -> bool {
-        self.row.as_ref().is_some_and(|row| row.state.in_flight())
+        self.state_entry
+            .as_ref()
+            .is_some_and(|entry| entry.state.in_flight())
     }
 
     /// By the state file the domU came from another host, where its home is.
     pub(crate) fn is_visited(&self) -> bool {
-        let visits = |row: &StatusRow| row.state == MigrationState::Visiting;
-        self.row.as_ref().is_some_and(visits)
+        let visits = |entry: &StateEntry| entry.state == MigrationState::Visiting;
+        self.state_entry.as_ref().is_some_and(visits)
     }
 
     /// A copy has a cap that a migration has set.
@@ -361,7 +369,7 @@ impl DomuSnapshot {
         self.copies.iter().any(|copy| copy.slowed)
     }
 
-    pub fn copy(&self, called: CopyName) -> Option<&CopySeen> {
+    pub fn copy(&self, called: CopyName) -> Option<&DomainSnapshot> {
         self.copies.iter().find(|c| c.called == called)
     }
 
@@ -373,20 +381,20 @@ impl DomuSnapshot {
             .all(|end| end.copy(CopyName::Plain).is_some());
         let mut disks = there.replicas.iter();
         let mut shared = self.shared_resources().into_iter();
-        both && (disks.any(|seen| seen.replica.role == Role::Primary)
+        both && (disks.any(|resource| resource.replica.role == Role::Primary)
             || shared.any(|name| there.shared_resources().contains(&name)))
     }
 
     /// For a name that is none of the hosts that drbd.conf has for the disks: the one that may be
     /// meant.
     pub(crate) fn host_of_disks_meant_by(&self, name: &HostName) -> Option<Advice> {
-        let files = || self.all_replicas().map(|seen| &seen.configured);
+        let files = || self.all_replicas().map(|resource| &resource.configured);
         let hosts: Vec<&String> = files().flat_map(Configured::hosts).collect();
         let is_one = files().any(|file| file.has_host(name));
         did_you_mean(name.as_str(), &hosts).filter(|_| !is_one)
     }
 
-    pub(crate) fn boot(&self) -> Option<&BootSeen> {
+    pub(crate) fn boot(&self) -> Option<&BootSnapshot> {
         self.config.found()?.boot.as_ref()
     }
 
@@ -398,29 +406,29 @@ impl DomuSnapshot {
     }
 
     /// The copy under the domU's own name, if it is running.
-    pub fn running(&self) -> Option<&CopySeen> {
+    pub fn running(&self) -> Option<&DomainSnapshot> {
         self.copy(CopyName::Plain)
             .filter(|c| c.domain.state.executes())
     }
 
-    pub fn replica(&self, resource: &ResourceName) -> Option<&ReplicaSeen> {
+    pub fn replica(&self, resource: &ResourceName) -> Option<&ResourceSnapshot> {
         self.replicas
             .iter()
             .find(|r| &r.replica.resource == resource)
     }
 
-    pub(crate) fn shared_replica(&self, resource: &ResourceName) -> Option<&ReplicaSeen> {
+    pub(crate) fn shared_replica(&self, resource: &ResourceName) -> Option<&ResourceSnapshot> {
         let mut shared = self.shared_replicas.iter();
-        shared.find(|seen| seen.replica.resource == *resource)
+        shared.find(|snapshot| snapshot.replica.resource == *resource)
     }
 
     /// The domU's own replica of this resource, or else a shared one.
-    pub(crate) fn any_replica(&self, resource: &ResourceName) -> Option<&ReplicaSeen> {
+    pub(crate) fn any_replica(&self, resource: &ResourceName) -> Option<&ResourceSnapshot> {
         self.replica(resource).or(self.shared_replica(resource))
     }
 
     /// The domU's own replicas, and the shared ones.
-    pub(crate) fn all_replicas(&self) -> impl Iterator<Item = &ReplicaSeen> + Clone {
+    pub(crate) fn all_replicas(&self) -> impl Iterator<Item = &ResourceSnapshot> + Clone {
         self.replicas.iter().chain(&self.shared_replicas)
     }
 
@@ -432,7 +440,7 @@ impl DomuSnapshot {
     /// For a domU that runs on DRBD, and is left out because one host at a time can use its disks.
     pub(crate) fn why_only_here(&self) -> Option<Message> {
         let disks = self.disks.iter().as_slice();
-        let runs_on_drbd = self.running().is_some() && disks.iter().any(DiskSeen::is_on_drbd);
+        let runs_on_drbd = self.running().is_some() && disks.iter().any(DiskSnapshot::is_on_drbd);
         storage::why_left_out(disks).filter(|_| runs_on_drbd)
     }
 
@@ -449,10 +457,12 @@ impl DomuSnapshot {
     /// it was started here by a failover or at boot: then its home is a host that has all of its
     /// disks.
     pub(crate) fn may_be_fetched_by(&self, host: &HostName) -> bool {
-        may_fetch_by_files(self.listed.as_deref(), self.row.as_ref(), host).unwrap_or_else(|| {
-            let hosts = self.hosts_with_all_disks();
-            !self.copies.is_empty() && hosts.iter().any(|other| other.same_host(host))
-        })
+        may_fetch_by_files(self.listed.as_deref(), self.state_entry.as_ref(), host).unwrap_or_else(
+            || {
+                let hosts = self.hosts_with_all_disks();
+                !self.copies.is_empty() && hosts.iter().any(|other| other.same_host(host))
+            },
+        )
     }
 
     /// `there` has the disks, but no config or an older copy of it. With `xm` no config is copied,
@@ -469,7 +479,7 @@ impl DomuSnapshot {
         let is_on_drbd = disks.peek().is_some() || !self.shared_replicas.is_empty();
         let mut shared = self.shared_replicas.iter();
         let has_disks = disks.all(|name| there.replica(name).is_some())
-            && shared.all(|seen| seen.configured.has_host(&there.host));
+            && shared.all(|resource| resource.configured.has_host(&there.host));
         let is_xl = [self.toolstack, there.toolstack] == [Toolstack::Xl; 2];
         is_needed
             && is_xl
@@ -480,8 +490,9 @@ impl DomuSnapshot {
 
     /// The other hosts that have a copy of each of the disks, by drbd.conf.
     pub(crate) fn hosts_with_all_disks(&self) -> Vec<HostName> {
-        let of = |seen: &ReplicaSeen| -> Vec<HostName> {
-            seen.configured
+        let of = |resource: &ResourceSnapshot| -> Vec<HostName> {
+            resource
+                .configured
                 .peers
                 .iter()
                 .filter(|peer| !peer.diskless)
@@ -500,24 +511,24 @@ impl DomuSnapshot {
     /// Whether one of its resources has a disk on three or more hosts.
     pub(crate) fn has_three_disks(&self) -> bool {
         self.all_replicas()
-            .any(|seen| seen.configured.has_three_disks())
+            .any(|resource| resource.configured.has_three_disks())
     }
 
     /// The connected hosts whose disks may disagree with those here although DRBD does not show it.
     pub(crate) fn hosts_to_compare_with(&self) -> Vec<HostName> {
         unique(
             self.all_replicas()
-                .flat_map(ReplicaSeen::hosts_to_compare_with),
+                .flat_map(ResourceSnapshot::hosts_to_compare_with),
         )
     }
 
     /// `web is running (id 3), web--incoming is paused (id 4)`, or `no copy of web`.
-    pub(crate) fn copies_in_words(&self) -> Message {
+    pub(crate) fn describe_domains(&self) -> Message {
         if self.copies.is_empty() {
             return msg!("no copy of {}", self.domu);
         }
         let copies = self.copies.iter().map(|c| &c.domain);
-        Message::join(copies.map(Domain::in_words), ", ")
+        Message::join(copies.map(Domain::describe), ", ")
     }
 
     /// The command that creates the domU. It promotes `phy:` disks first that nothing else
@@ -533,7 +544,7 @@ impl DomuSnapshot {
     }
 }
 
-impl ReplicaSeen {
+impl ResourceSnapshot {
     /// The connected hosts with a disk, if the resource has three or more disks.
     pub(crate) fn hosts_to_compare_with(&self) -> Vec<HostName> {
         if !self.configured.has_three_disks() {
@@ -559,7 +570,7 @@ impl ReplicaSeen {
     }
 
     /// The resource in words: `r0 Primary/Secondary Connected UpToDate/UpToDate`.
-    pub fn in_words(&self) -> String {
-        self.replica.in_words()
+    pub fn describe(&self) -> String {
+        self.replica.describe()
     }
 }

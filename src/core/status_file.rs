@@ -97,7 +97,7 @@ impl fmt::Display for Moment {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StatusRow {
+pub struct StateEntry {
     pub domu: DomuName,
     pub state: MigrationState,
     /// The other host.
@@ -120,7 +120,7 @@ pub struct StatusRow {
     pub never: bool,
 }
 
-impl StatusRow {
+impl StateEntry {
     /// Something of a migration is left for `recover`: its end, or DRBD's options.
     pub(crate) fn is_unfinished(&self) -> bool {
         self.state.in_flight() || !self.open.is_empty()
@@ -131,9 +131,9 @@ impl StatusRow {
         state: MigrationState,
         host: &HostName,
         since: Moment,
-    ) -> StatusRow {
+    ) -> StateEntry {
         let (domu, host) = (domu.clone(), host.clone());
-        StatusRow {
+        StateEntry {
             domu,
             state,
             host,
@@ -146,7 +146,7 @@ impl StatusRow {
     }
 
     /// The domU's home. `us`: the host that has this entry.
-    pub(crate) fn home_seen_from<'a>(&'a self, us: &'a HostName) -> &'a HostName {
+    pub(crate) fn home_for<'a>(&'a self, us: &'a HostName) -> &'a HostName {
         match (&self.home, self.state) {
             (Some(home), _) => home,
             (
@@ -158,9 +158,9 @@ impl StatusRow {
     }
 
     /// The entry of a domU that was forwarded from here and is back: it is visiting again.
-    pub(crate) fn here_again(&self) -> StatusRow {
+    pub(crate) fn here_again(&self) -> StateEntry {
         let home = self.home.as_ref().unwrap_or(&self.host);
-        StatusRow {
+        StateEntry {
             state: MigrationState::Visiting,
             host: home.clone(),
             ..self.clone()
@@ -175,7 +175,7 @@ impl StatusRow {
     }
 
     /// `away on dom0-beta`.
-    pub fn in_words(&self) -> Message {
+    pub fn describe(&self) -> Message {
         match self.state {
             MigrationState::Here => msg!("here, cleanup pending on {}", self.host),
             MigrationState::Leaving => msg!("to {}", self.host),
@@ -193,29 +193,29 @@ pub struct StatusFile {
     /// The host that wrote the file; `None`: it was written by hand.
     pub of: Option<HostName>,
     /// At most one for each domU, oldest first.
-    pub rows: Vec<StatusRow>,
+    pub state_entries: Vec<StateEntry>,
 }
 
 impl StatusFile {
     /// Another host has written this file.
-    pub(crate) fn stranger(&self, us: &HostName) -> Option<&HostName> {
+    pub(crate) fn other_writer(&self, us: &HostName) -> Option<&HostName> {
         self.of.as_ref().filter(|of| !of.same_host(us))
     }
 
-    pub fn row(&self, domu: &DomuName) -> Option<&StatusRow> {
-        self.rows.iter().find(|r| &r.domu == domu)
+    pub fn state_entry(&self, domu: &DomuName) -> Option<&StateEntry> {
+        self.state_entries.iter().find(|r| &r.domu == domu)
     }
 
     /// Replaces the entry of the domU, or appends it.
-    pub fn put(&mut self, row: StatusRow) {
-        match self.rows.iter_mut().find(|r| r.domu == row.domu) {
-            Some(there) => *there = row,
-            None => self.rows.push(row),
+    pub fn put(&mut self, entry: StateEntry) {
+        match self.state_entries.iter_mut().find(|r| r.domu == entry.domu) {
+            Some(there) => *there = entry,
+            None => self.state_entries.push(entry),
         }
     }
 
     pub fn forget(&mut self, domu: &DomuName) {
-        self.rows.retain(|r| &r.domu != domu);
+        self.state_entries.retain(|r| &r.domu != domu);
     }
 
     pub(crate) fn to_text(&self) -> String {
@@ -232,26 +232,26 @@ impl StatusFile {
         if let Some(of) = &self.of {
             text += &format!("# record of {of}\n");
         }
-        for row in &self.rows {
+        for entry in &self.state_entries {
             text += &format!(
                 "{:<24} {:<9} {:<20} {}",
-                row.domu, row.state, row.host, row.since
+                entry.domu, entry.state, entry.host, entry.since
             );
-            if !row.open.is_empty() {
-                text += &format!(" open={}", join(&row.open, ","));
+            if !entry.open.is_empty() {
+                text += &format!(" open={}", join(&entry.open, ","));
             }
-            if let Some(home) = &row.home {
+            if let Some(home) = &entry.home {
                 text += &format!(" home={home}");
             }
-            if let Some(from) = &row.from {
+            if let Some(from) = &entry.from {
                 text += &format!(" from={from}");
             }
-            if row.never {
+            if entry.never {
                 text += " go=never";
             }
             text += "\n";
         }
-        text += &format!("# EOF rows={}\n", self.rows.len());
+        text += &format!("# EOF rows={}\n", self.state_entries.len());
         text
     }
 }
@@ -289,11 +289,11 @@ pub fn parse(text: &str) -> Result<StatusFile, Vec<Fault>> {
                 count = word.parse::<usize>().ok();
             }
         } else if !line.trim().is_empty() {
-            match row(line) {
-                Some(row) if !domus.insert(row.domu.clone()) => {
+            match state_entry(line) {
+                Some(state_entry) if !domus.insert(state_entry.domu.clone()) => {
                     fault("the domU is listed twice", "one row for each domU");
                 }
-                Some(row) => status_file.rows.push(row),
+                Some(state_entry) => status_file.state_entries.push(state_entry),
                 None => fault(
                     "this entry is not understood",
                     "DOMU STATE HOST 2026-11-23T01:02:03Z [open=… home=… from=…]",
@@ -301,11 +301,11 @@ pub fn parse(text: &str) -> Result<StatusFile, Vec<Fault>> {
             }
         }
     }
-    let rows = &status_file.rows;
+    let entries = &status_file.state_entries;
     // Without an entry it may also be a file of this program that was cut off in its header.
     let is_whole = match version {
-        0 => !rows.is_empty(),
-        _ => count == Some(rows.len()),
+        0 => !entries.is_empty(),
+        _ => count == Some(entries.len()),
     };
     if faults.is_empty() && !is_whole {
         let what = "the record is empty or cut off";
@@ -323,7 +323,7 @@ pub fn parse(text: &str) -> Result<StatusFile, Vec<Fault>> {
     }
 }
 
-fn row(line: &str) -> Option<StatusRow> {
+fn state_entry(line: &str) -> Option<StateEntry> {
     let mut words = line.split_whitespace();
     let domu = words.next()?.parse().ok()?;
     let word = words.next()?;
@@ -331,20 +331,20 @@ fn row(line: &str) -> Option<StatusRow> {
     let (state, _) = states.find(|(_, known)| *known == word)?;
     let host = words.next()?.parse().ok()?;
     let since = humantime::parse_rfc3339(words.next()?).ok()?;
-    let mut row = StatusRow::new(&domu, *state, &host, since.into());
+    let mut entry = StateEntry::new(&domu, *state, &host, since.into());
     for word in words {
         match word.split_once('=')? {
             ("open", list) => {
                 let names = list.split(',').map(|name| name.parse().ok());
-                row.open = names.collect::<Option<_>>()?;
+                entry.open = names.collect::<Option<_>>()?;
             }
-            ("home", host) => row.home = Some(host.parse().ok()?),
-            ("from", host) => row.from = Some(host.parse().ok()?),
-            ("go", "never") => row.never = true,
+            ("home", host) => entry.home = Some(host.parse().ok()?),
+            ("from", host) => entry.from = Some(host.parse().ok()?),
+            ("go", "never") => entry.never = true,
             _ => return None,
         }
     }
-    Some(row)
+    Some(entry)
 }
 
 #[cfg(test)]
@@ -352,16 +352,16 @@ mod tests {
     use super::*;
 
     fn sample() -> StatusFile {
-        let row = |domu: &str, state, host: &str| {
+        let state_entry = |domu: &str, state, host: &str| {
             let (domu, host) = (domu.parse().unwrap(), host.parse().unwrap());
-            StatusRow::new(&domu, state, &host, Moment(1_795_000_000))
+            StateEntry::new(&domu, state, &host, Moment(1_795_000_000))
         };
         let mut status_file = StatusFile {
             of: Some("dom0-alpha".parse().unwrap()),
-            rows: vec![],
+            state_entries: vec![],
         };
-        status_file.put(row("web", MigrationState::Away, "dom0-beta"));
-        let mut mail = row("mail", MigrationState::Leaving, "dom0-gamma");
+        status_file.put(state_entry("web", MigrationState::Away, "dom0-beta"));
+        let mut mail = state_entry("mail", MigrationState::Leaving, "dom0-gamma");
         mail.open = vec!["r0".parse().unwrap(), "r1".parse().unwrap()];
         mail.home = Some("dom0-delta".parse().unwrap());
         mail.from = Some("dom0-beta".parse().unwrap());
@@ -405,7 +405,7 @@ mod tests {
                 .english()
                 .contains("newer")
         );
-        for row in [
+        for entry in [
             "web gone beta 2026-01-01T00:00:00Z",
             "web away -beta 2026-01-01T00:00:00Z",
             "web away beta yesterday",
@@ -413,15 +413,15 @@ mod tests {
             "web away beta 2026-01-01T00:00:00Z colour=red",
             "web away beta 2026-01-01T00:00:00Z open=r0,,r1",
         ] {
-            let faults = parse(&format!("\n{row}")).unwrap_err();
-            assert_eq!((faults.len(), faults[0].line), (1, 2), "{row}");
+            let faults = parse(&format!("\n{entry}")).unwrap_err();
+            assert_eq!((faults.len(), faults[0].line), (1, 2), "{entry}");
         }
     }
 
     #[test]
     fn a_file_without_a_version_is_an_old_one_and_stays_readable() {
         let status_file = parse("# old\nweb\taway\tbeta\t2026-01-01T00:00:00Z\n").unwrap();
-        assert_eq!(status_file.rows.len(), 1);
+        assert_eq!(status_file.state_entries.len(), 1);
     }
 
     #[test]

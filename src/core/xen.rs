@@ -82,7 +82,7 @@ impl DomainState {
         self.shutdown == Some(ShutdownReason::Suspend)
     }
 
-    pub fn in_words(&self) -> &'static str {
+    pub fn describe(&self) -> &'static str {
         if self.dying {
             return "dying";
         }
@@ -99,7 +99,7 @@ impl DomainState {
     }
 
     pub(crate) fn to_message(&self) -> Message {
-        Message::sentence(self.in_words(), vec![])
+        Message::sentence(self.describe(), vec![])
     }
 }
 
@@ -132,7 +132,7 @@ impl Domain {
     }
 
     /// `web is paused (id 4)`.
-    pub fn in_words(&self) -> Message {
+    pub fn describe(&self) -> Message {
         msg!(
             "{} is {} (id {})",
             self.name,
@@ -158,7 +158,7 @@ impl BlockDevice {
         matches!(self.state, 5 | 6)
     }
 
-    pub fn in_words(&self) -> Message {
+    pub fn describe(&self) -> Message {
         msg!("{} in state {}", self.vdev, self.state)
     }
 }

@@ -24,7 +24,7 @@ pub(crate) const USUAL_AUTO_FOLDER: &str = "/etc/xen/auto";
 
 /// What xendomains does on a host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct XendomainsSeen {
+pub struct XendomainsSnapshot {
     /// The file that makes it save the domUs at shutdown.
     pub saving_set_in: Option<String>,
     /// The domUs that it starts at boot.
@@ -65,7 +65,7 @@ impl StopSettings<'_> {
 
 impl NoShutdown {
     /// What is wrong, and how to correct it.
-    pub(crate) fn in_words(&self) -> (Message, Advice) {
+    pub(crate) fn describe(&self) -> (Message, Advice) {
         let left_out = msg!("xendomains does not shut the domUs down with the host");
         match self {
             NoShutdown::Disabled(command) => (
@@ -99,18 +99,19 @@ pub enum AutoFix {
     ByHand(String),
 }
 
-impl XendomainsSeen {
+impl XendomainsSnapshot {
     /// As far as the configs tell, for a release that does not send it.
-    pub(crate) fn by_configs(configs: &[Config]) -> XendomainsSeen {
+    pub(crate) fn by_configs(configs: &[Config]) -> XendomainsSnapshot {
         let folder = format!("{USUAL_AUTO_FOLDER}/");
-        let mut seen = XendomainsSeen::default();
+        let mut observed = XendomainsSnapshot::default();
         for config in configs {
             if let Some(path) = config.files().find(|it| it.starts_with(&folder)) {
-                seen.starts
+                observed
+                    .starts
                     .insert(config.domu.clone(), AutoFix::ByHand(path.clone()));
             }
         }
-        seen
+        observed
     }
 }
 

@@ -41,9 +41,9 @@ pub(super) fn change(args: &[&str], limit: Duration) -> Call {
 }
 
 /// What `drbdadm primary` runs: one call on DRBD 9, and one for each volume on DRBD 8.
-pub(super) fn primary(generation: DrbdVersion, configured: &Configured) -> Vec<Call> {
+pub(super) fn primary(version: DrbdVersion, configured: &Configured) -> Vec<Call> {
     let minors = configured.volumes.iter().map(|v| v.minor.to_string());
-    match generation {
+    match version {
         DrbdVersion::V9 => vec![set_role(["primary", configured.resource.as_str()])],
         DrbdVersion::V84 => minors.map(|minor| set_role(["primary", &minor])).collect(),
         DrbdVersion::V83 => minors.map(|minor| set_role([&minor, "primary"])).collect(),
@@ -59,7 +59,7 @@ fn set_role(args: [&str; 2]) -> Call {
 /// On 8.4 `fencing` is strengthened before two Primaries are allowed, and weakened after they are
 /// forbidden.
 pub fn set_options(
-    generation: DrbdVersion,
+    version: DrbdVersion,
     resource: &ResourceName,
     wanted: &Options,
     present: &Options,
@@ -69,7 +69,7 @@ pub fn set_options(
     }
     let (fencing, two_primaries) = flags(wanted);
     let name = resource.as_str();
-    match generation {
+    match version {
         DrbdVersion::V9 => Ok(vec![net_options(name, wanted)]),
         DrbdVersion::V83 => {
             // 8.3 has no `allow-two-primaries no;`: to switch it off, the option must be removed.
@@ -138,8 +138,8 @@ mod tests {
         }
     }
 
-    fn set(generation: DrbdVersion, wanted: &Options, present: &Options) -> Vec<String> {
-        set_options(generation, &r0(), wanted, present)
+    fn set(version: DrbdVersion, wanted: &Options, present: &Options) -> Vec<String> {
+        set_options(version, &r0(), wanted, present)
             .unwrap()
             .iter()
             .map(Call::to_string)

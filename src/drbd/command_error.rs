@@ -34,13 +34,13 @@ pub enum Why {
 
 impl DrbdCommandError {
     pub(crate) fn not_run(error: &CallError) -> DrbdCommandError {
-        let said = match error {
-            CallError::TimedOut { said, .. } => lines(said),
+        let detail = match error {
+            CallError::TimedOut { detail, .. } => lines(detail),
             _ => vec![],
         };
         DrbdCommandError {
             why: Why::Other,
-            text: [&[error.to_string()], &said[..]].concat().join("; "),
+            text: [&[error.to_string()], &detail[..]].concat().join("; "),
         }
     }
 }
@@ -51,7 +51,7 @@ pub(crate) fn judge(call: &Call, output: &Output) -> Result<(), DrbdCommandError
     if output.ok() && !lacks_module(&output.stderr) {
         return Ok(());
     }
-    let said = [lines(&output.stderr), lines(&output.stdout)].concat();
+    let text = [lines(&output.stderr), lines(&output.stdout)].concat();
     let ended = output.ended;
     Err(DrbdCommandError {
         why: match (kernel_number(&output.stderr), output.code()) {
@@ -61,7 +61,7 @@ pub(crate) fn judge(call: &Call, output: &Output) -> Result<(), DrbdCommandError
             (Some(102), _) => Why::AddressInUse,
             _ => Why::Other,
         },
-        text: format!("{call}: {ended}: {}", said.join("; ")),
+        text: format!("{call}: {ended}: {}", text.join("; ")),
     })
 }
 

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 
 /// Stands for a state that no line has named. It is no word of DRBD, so nothing is permitted
 /// because of it.
-const NOT_SAID: &str = "(not said)";
+const NOT_REPORTED: &str = "(not said)";
 
 /// The key of a line of an unknown kind among the words of its resource. DRBD's keys have no blank.
 const STRANGE: &str = "strange line";
@@ -136,11 +136,11 @@ impl Events2State {
 }
 
 fn replica(name: &ResourceName, objects: &Objects) -> Replica {
-    let mut replica = Replica::unseen(name);
+    let mut replica = Replica::unknown(name);
     let mut peers: BTreeMap<&str, Peer> = BTreeMap::new();
     for ((peer, volume), words) in objects {
         let get = |key: &str| words.get(key).map(String::as_str);
-        let word = |key: &str| get(key).unwrap_or(NOT_SAID);
+        let word = |key: &str| get(key).unwrap_or(NOT_REPORTED);
         // A word that is neither yes nor no counts as unknown.
         let is = |key: &str| match get(key) {
             Some("yes") => Some(true),
@@ -152,7 +152,7 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
             let peer = peers.entry(id).or_insert_with(|| Peer {
                 // 8.4 leaves the name out while StandAlone (seen on 8.4.11).
                 name: UNNAMED.to_string(),
-                connection: NOT_SAID.into(),
+                connection: NOT_REPORTED.into(),
                 role: Role::Unknown,
                 volumes: vec![],
             });

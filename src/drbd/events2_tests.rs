@@ -4,7 +4,7 @@ use super::*;
 use crate::core::drbd::{Connection, Disk, Replication};
 use crate::drbd::testing::{recorded, replica};
 
-fn seen(name: &str) -> Events2State {
+fn snapshot(name: &str) -> Events2State {
     let state = Events2State::of(&recorded(name));
     assert!(state.complete(), "{name}: {:?}", state.not_understood());
     state
@@ -13,7 +13,7 @@ fn seen(name: &str) -> Events2State {
 #[test]
 fn no_resource_up_is_a_complete_picture() {
     assert!(
-        seen("drbdsetup-8.4-events2-none-up.txt")
+        snapshot("drbdsetup-8.4-events2-none-up.txt")
             .replicas()
             .is_empty()
     );
@@ -21,7 +21,7 @@ fn no_resource_up_is_a_complete_picture() {
 
 #[test]
 fn an_84_connection_that_stands_alone_has_no_name() {
-    let state = seen("drbdsetup-8.4-events2-standalone-without-conn-name.txt");
+    let state = snapshot("drbdsetup-8.4-events2-standalone-without-conn-name.txt");
     let (r0, r1) = (replica(&state, "r0"), replica(&state, "r1"));
     assert_eq!(r0.peers[0].connection, Connection::Connecting);
     assert_eq!(r1.peers.len(), 1);
@@ -43,7 +43,7 @@ fn an_84_connection_that_stands_alone_has_no_name() {
 
 #[test]
 fn an_84_sync_source_is_connected_and_says_the_copying_elsewhere() {
-    let r0 = replica(&seen("drbdsetup-8.4-events2-syncsource.txt"), "r0");
+    let r0 = replica(&snapshot("drbdsetup-8.4-events2-syncsource.txt"), "r0");
     assert!(r0.is_connected() && r0.is_up_to_date() && !r0.peers_are_up_to_date());
     assert_eq!(r0.peers[0].volumes[0].replication, Replication::SyncSource);
     assert_eq!(r0.peers[0].volumes[0].disk, Disk::Inconsistent);
@@ -52,7 +52,7 @@ fn an_84_sync_source_is_connected_and_says_the_copying_elsewhere() {
 #[test]
 fn a_peer_that_went_in_mid_sync_still_has_its_last_disk_state() {
     let r0 = replica(
-        &seen("drbdsetup-8.4-events2-peer-down-in-mid-sync.txt"),
+        &snapshot("drbdsetup-8.4-events2-peer-down-in-mid-sync.txt"),
         "r0",
     );
     assert!(!r0.is_connected());
@@ -62,7 +62,7 @@ fn a_peer_that_went_in_mid_sync_still_has_its_last_disk_state() {
 
 #[test]
 fn the_role_of_a_connection_line_is_the_peers() {
-    let r0 = replica(&seen("drbdsetup-8.4-events2-peer-primary.txt"), "r0");
+    let r0 = replica(&snapshot("drbdsetup-8.4-events2-peer-primary.txt"), "r0");
     assert_eq!(
         (&r0.role, &r0.peers[0].role),
         (&Role::Secondary, &Role::Primary)
@@ -72,7 +72,10 @@ fn the_role_of_a_connection_line_is_the_peers() {
 
 #[test]
 fn a_peer_without_power_looks_like_any_lost_peer() {
-    let r0 = replica(&seen("drbdsetup-8.4-events2-peer-powered-off.txt"), "r0");
+    let r0 = replica(
+        &snapshot("drbdsetup-8.4-events2-peer-powered-off.txt"),
+        "r0",
+    );
     assert!(
         r0.is_up_to_date(),
         "the disk does not show that the peer wrote on"
@@ -85,7 +88,10 @@ fn a_peer_without_power_looks_like_any_lost_peer() {
 
 #[test]
 fn connected_and_never_synchronised() {
-    let r0 = replica(&seen("drbdsetup-9.2-events2-never-synchronised.txt"), "r0");
+    let r0 = replica(
+        &snapshot("drbdsetup-9.2-events2-never-synchronised.txt"),
+        "r0",
+    );
     assert!(r0.is_connected() && !r0.is_up_to_date());
     assert_eq!(r0.may_promote, Some(false));
     assert_eq!(r0.peers[0].name, "dom0-b");
@@ -93,7 +99,7 @@ fn connected_and_never_synchronised() {
 
 #[test]
 fn both_primary() {
-    let r0 = replica(&seen("drbdsetup-9.2-events2-both-primary.txt"), "r0");
+    let r0 = replica(&snapshot("drbdsetup-9.2-events2-both-primary.txt"), "r0");
     assert_eq!(
         (&r0.role, &r0.peers[0].role),
         (&Role::Primary, &Role::Primary)
@@ -102,20 +108,26 @@ fn both_primary() {
 
 #[test]
 fn a_9_sync_target_is_connected_and_inconsistent() {
-    let r0 = replica(&seen("drbdsetup-9.2-events2-synctarget.txt"), "r0");
+    let r0 = replica(&snapshot("drbdsetup-9.2-events2-synctarget.txt"), "r0");
     assert!(r0.is_connected() && !r0.is_up_to_date());
     assert_eq!(r0.peers[0].volumes[0].replication, Replication::SyncTarget);
 }
 
 #[test]
 fn a_link_cut_just_now_is_still_shown_as_connected() {
-    let r0 = replica(&seen("drbdsetup-9.2-events2-link-cut-just-now.txt"), "r0");
+    let r0 = replica(
+        &snapshot("drbdsetup-9.2-events2-link-cut-just-now.txt"),
+        "r0",
+    );
     assert!(r0.is_connected() && r0.peer_is_primary());
 }
 
 #[test]
 fn may_promote_says_yes_while_the_link_is_cut() {
-    let r0 = replica(&seen("drbdsetup-9.2-events2-link-cut-15-s-ago.txt"), "r0");
+    let r0 = replica(
+        &snapshot("drbdsetup-9.2-events2-link-cut-15-s-ago.txt"),
+        "r0",
+    );
     assert!(!r0.is_connected());
     assert_eq!(r0.may_promote, Some(true));
     assert_eq!(
@@ -127,7 +139,7 @@ fn may_promote_says_yes_while_the_link_is_cut() {
 
 #[test]
 fn may_promote_says_yes_while_standing_alone() {
-    let r0 = replica(&seen("drbdsetup-9.2-events2-standalone.txt"), "r0");
+    let r0 = replica(&snapshot("drbdsetup-9.2-events2-standalone.txt"), "r0");
     assert_eq!(
         (r0.may_promote, &r0.peers[0].connection),
         (Some(true), &Connection::StandAlone)
@@ -136,7 +148,7 @@ fn may_promote_says_yes_while_standing_alone() {
 
 #[test]
 fn a_change_line_may_come_before_the_end_of_the_dump() {
-    let state = seen("drbdsetup-9.34-events2-change-before-the-end.txt");
+    let state = snapshot("drbdsetup-9.34-events2-change-before-the-end.txt");
     let web = replica(&state, "web");
     assert_eq!((&web.role, web.may_promote), (&Role::Primary, Some(false)));
     assert!(web.peers.is_empty());
@@ -144,7 +156,7 @@ fn a_change_line_may_come_before_the_end_of_the_dump() {
 
 #[test]
 fn skipped_lines_are_harmless() {
-    let state = seen("drbdsetup-9.2-events2-timestamps-skipped.txt");
+    let state = snapshot("drbdsetup-9.2-events2-timestamps-skipped.txt");
     assert!(state.complete());
     let r0 = replica(&state, "r0");
     assert_eq!(
@@ -188,7 +200,7 @@ fn a_split_brain_ends_standing_alone_and_the_role_is_known_all_along() {
 fn destroy_takes_a_resource_out_of_the_picture() {
     let text = recorded("drbdsetup-9.34-events2-down.txt");
     assert!(
-        seen("drbdsetup-9.34-events2-down.txt")
+        snapshot("drbdsetup-9.34-events2-down.txt")
             .replicas()
             .is_empty()
     );
@@ -200,7 +212,7 @@ fn destroy_takes_a_resource_out_of_the_picture() {
 
 #[test]
 fn quorum_is_lost_while_primary() {
-    let web = replica(&seen("drbdsetup-9.34-events2-quorum-lost.txt"), "web");
+    let web = replica(&snapshot("drbdsetup-9.34-events2-quorum-lost.txt"), "web");
     assert_eq!(
         (&web.role, web.volumes[0].quorum),
         (&Role::Primary, Some(false))
@@ -242,7 +254,10 @@ fn in_a_migration_a_line_without_a_role_leaves_the_role() {
 
 #[test]
 fn with_full_every_line_says_everything_and_ends_the_same() {
-    let web = replica(&seen("drbdsetup-9.34-events2-full-peer-lost.txt"), "web");
+    let web = replica(
+        &snapshot("drbdsetup-9.34-events2-full-peer-lost.txt"),
+        "web",
+    );
     assert_eq!(
         (&web.role, &web.peers[0].role),
         (&Role::Primary, &Role::Unknown)

@@ -10,8 +10,8 @@ use std::path::Path;
 
 fn read_by_all(text: &str) {
     Events2State::of(text).replicas();
-    let _ = proc_drbd::generation(text);
-    let _ = proc_drbd::generation_of_tool(text);
+    let _ = proc_drbd::major_version(text);
+    let _ = proc_drbd::version_of_tool(text);
     let _ = dump_xml::configuration(text, "alpha");
     if let Ok(minors) = proc_drbd::minors(text) {
         proc_drbd::replicas(&minors, &[]);

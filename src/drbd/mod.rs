@@ -57,16 +57,16 @@ const PROC_DRBD: &str = "/proc/drbd";
 ///
 /// Without `/proc/drbd`, `drbdadm --version` tells it, and may also report a module that is
 /// installed and not loaded. Neither loads the module.
-pub fn generation(system: &dyn System) -> Result<Option<DrbdVersion>, DrbdError> {
+pub fn major_version(system: &dyn System) -> Result<Option<DrbdVersion>, DrbdError> {
     if let Some(text) = proc_drbd(system)? {
-        return match proc_drbd::generation(&text) {
-            Some(generation) => Ok(Some(generation)),
+        return match proc_drbd::major_version(&text) {
+            Some(major_version) => Ok(Some(major_version)),
             None => Err(not_understood(PROC_DRBD, "there is no version line")),
         };
     }
     let version = Call::new("drbdadm", ["--version"]).within(QUERY);
     match system.run(&version) {
-        Ok(output) => Ok(proc_drbd::generation_of_tool(&output.stdout)),
+        Ok(output) => Ok(proc_drbd::version_of_tool(&output.stdout)),
         Err(CallError::NotFound(_)) => Ok(None),
         Err(error) => Err(error.into()),
     }
@@ -96,10 +96,10 @@ fn hundredths(percent: &str) -> Option<u16> {
 /// to which resource a minor belongs.
 pub fn replicas(
     system: &dyn System,
-    generation: DrbdVersion,
+    version: DrbdVersion,
     configured: &[Configured],
 ) -> Result<Vec<Replica>, DrbdError> {
-    if generation == DrbdVersion::V9 {
+    if version == DrbdVersion::V9 {
         // Without the statistics it does not show what an online verify has found.
         return replicas_by_events(system, &["events2", "--now", "--statistics"]);
     }
@@ -107,7 +107,7 @@ pub fn replicas(
     let text = text.ok_or_else(|| DrbdError("there is no DRBD module".to_string()))?;
     let minors = proc_drbd::minors(&text).map_err(|line| not_understood(PROC_DRBD, &line))?;
     // No device at all is rare enough to ask twice before a resource counts as down.
-    if minors.is_empty() && generation == DrbdVersion::V84 && !configured.is_empty() {
+    if minors.is_empty() && version == DrbdVersion::V84 && !configured.is_empty() {
         return replicas_by_events(system, &["events2", "--now"]);
     }
     Ok(proc_drbd::replicas(&minors, configured))
@@ -177,7 +177,7 @@ pub struct RunningOptions {
 /// resources, where they were read.
 pub(crate) fn running_options(
     system: &dyn System,
-    generation: DrbdVersion,
+    version: DrbdVersion,
     configured: &Configured,
     shown: Option<&Shown>,
 ) -> Option<RunningOptions> {
@@ -185,7 +185,7 @@ pub(crate) fn running_options(
     if let Some(shown) = shown.filter(|shown| shown.has(name)) {
         return options_in(shown, configured);
     }
-    if generation == DrbdVersion::V83 {
+    if version == DrbdVersion::V83 {
         let minors = configured.volumes.iter().map(|volume| volume.minor);
         let show = |minor: u32| query(&[&minor.to_string(), "show"]);
         let texts = minors.map(|minor| answer(system, &show(minor)).ok());
@@ -223,10 +223,10 @@ pub fn promote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdC
 /// Promotes a resource without `drbdadm`, which would read all of drbd.conf to make these calls.
 pub(crate) fn promote_directly(
     system: &dyn System,
-    generation: DrbdVersion,
+    version: DrbdVersion,
     configured: &Configured,
 ) -> Result<(), DrbdCommandError> {
-    let calls = argv::primary(generation, configured);
+    let calls = argv::primary(version, configured);
     calls.iter().try_for_each(|call| run(system, call))
 }
 
@@ -234,10 +234,10 @@ pub(crate) fn promote_directly(
 /// person demands it.
 pub(crate) fn promote_by_force(
     system: &dyn System,
-    generation: DrbdVersion,
+    version: DrbdVersion,
     resource: &ResourceName,
 ) -> Result<(), DrbdCommandError> {
-    let words: &[&str] = match generation {
+    let words: &[&str] = match version {
         // It ignores `--force` silently, and its own option must come first (`drbdadm -d`).
         DrbdVersion::V83 => &["--", "--overwrite-data-of-peer", "primary"],
         DrbdVersion::V84 | DrbdVersion::V9 => &["primary", "--force"],
@@ -255,10 +255,10 @@ pub fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdCo
 /// a Primary and while connected.
 pub fn outdate(
     system: &dyn System,
-    generation: Option<DrbdVersion>,
+    version: Option<DrbdVersion>,
     file: &Configured,
 ) -> Result<(), DrbdCommandError> {
-    if generation != Some(DrbdVersion::V9) {
+    if version != Some(DrbdVersion::V9) {
         return act(system, &["outdate", file.resource.as_str()], CHANGE);
     }
     // The drbdadm of 9 runs `drbdsetup outdate RESOURCE MINOR`, but drbdsetup takes only a minor.
@@ -276,19 +276,19 @@ pub fn outdate(
 /// DRBD applies `allow-two-primaries` to a connected peer itself.
 fn set_options(
     system: &dyn System,
-    generation: DrbdVersion,
+    version: DrbdVersion,
     resource: &ResourceName,
     wanted: &Options,
     present: &Options,
 ) -> Result<(), DrbdCommandError> {
-    let calls = argv::set_options(generation, resource, wanted, present)?;
+    let calls = argv::set_options(version, resource, wanted, present)?;
     calls.iter().try_for_each(|call| run(system, call))
 }
 
 /// Makes these changes in turn, up to the first that fails.
 pub(crate) fn change_options(
     system: &dyn System,
-    generation: DrbdVersion,
+    version: DrbdVersion,
     file: &Configured,
     changes: &[OptionChange],
 ) -> Result<(), DrbdCommandError> {
@@ -299,7 +299,7 @@ pub(crate) fn change_options(
                 let target = file.operand_for(name);
                 run(system, &argv::net_options(&target, &change.wanted))?;
             }
-            None => set_options(system, generation, resource, &change.wanted, &change.now)?,
+            None => set_options(system, version, resource, &change.wanted, &change.now)?,
         }
     }
     Ok(())
@@ -350,10 +350,10 @@ impl PeerConnection<'_> {
     pub(crate) fn connect_and_discard(
         &self,
         system: &dyn System,
-        generation: DrbdVersion,
+        version: DrbdVersion,
         _permit: ConnectPermit,
     ) -> Result<(), DrbdCommandError> {
-        let words: &[&str] = match generation {
+        let words: &[&str] = match version {
             DrbdVersion::V83 => &["--", "--discard-my-data", "connect"],
             DrbdVersion::V84 | DrbdVersion::V9 => &["connect", "--discard-my-data"],
         };
@@ -397,10 +397,10 @@ fn checked(call: &Call, output: Output) -> Result<String, DrbdError> {
     if output.ok() {
         return Ok(output.stdout);
     }
-    let mut said = command_error::lines(&output.stderr);
-    said.truncate(5);
-    let (ended, said) = (output.ended, said.join("; "));
-    Err(DrbdError(format!("{call}: {ended}: {said}")))
+    let mut text = command_error::lines(&output.stderr);
+    text.truncate(5);
+    let (ended, text) = (output.ended, text.join("; "));
+    Err(DrbdError(format!("{call}: {ended}: {text}")))
 }
 
 fn not_understood(call: &str, what: &str) -> DrbdError {

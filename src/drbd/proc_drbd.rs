@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 ///
 /// The number decides, as it does for the tools: `(compat 8.4)` after it only tells how the module
 /// was built.
-pub(crate) fn generation(text: &str) -> Option<DrbdVersion> {
+pub(crate) fn major_version(text: &str) -> Option<DrbdVersion> {
     let version = version_line(text)?.split_whitespace().next()?;
     let mut numbers = version.split('.').map(|n| n.parse::<u32>().ok());
     Some(of_version(numbers.next()??, numbers.next()??))
@@ -50,7 +50,7 @@ fn version_line(text: &str) -> Option<&str> {
 }
 
 /// Reads `drbdadm --version`: `DRBD_KERNEL_VERSION_CODE=0x08040b`, zero when there is no module.
-pub(crate) fn generation_of_tool(text: &str) -> Option<DrbdVersion> {
+pub(crate) fn version_of_tool(text: &str) -> Option<DrbdVersion> {
     let code = text
         .lines()
         .find_map(|line| line.trim().strip_prefix("DRBD_KERNEL_VERSION_CODE=0x"))?;
@@ -168,7 +168,7 @@ fn replica(minors: &[Minor], configured: &Configured) -> Option<Replica> {
         volumes,
         peers: vec![peer],
         suspended: Vec::from_iter(is_suspended.then_some(Suspension::Unexplained)),
-        ..Replica::unseen(&configured.resource)
+        ..Replica::unknown(&configured.resource)
     })
 }
 
@@ -285,28 +285,28 @@ mod tests {
             ("proc-drbd-9.3.3-compat-8.4.txt", DrbdVersion::V9),
             ("proc-drbd-8.4.11-core-9.txt", DrbdVersion::V84),
         ] {
-            assert_eq!(generation(&recorded(name)), Some(expected), "{name}");
+            assert_eq!(major_version(&recorded(name)), Some(expected), "{name}");
         }
-        assert_eq!(generation(""), None);
-        assert_eq!(generation("version: nine\n"), None);
+        assert_eq!(major_version(""), None);
+        assert_eq!(major_version("version: nine\n"), None);
     }
 
     #[test]
     fn drbdadm_knows_the_version_of_a_module_that_is_loaded_and_zero_otherwise() {
         assert_eq!(
-            generation_of_tool(&recorded("drbdadm-9.22-version-module-9.2.16.txt")),
+            version_of_tool(&recorded("drbdadm-9.22-version-module-9.2.16.txt")),
             Some(DrbdVersion::V9)
         );
         assert_eq!(
-            generation_of_tool(&recorded("drbdadm-9.22-version-module-not-loaded.txt")),
+            version_of_tool(&recorded("drbdadm-9.22-version-module-not-loaded.txt")),
             None
         );
         assert_eq!(
-            generation_of_tool("DRBD_KERNEL_VERSION_CODE=0x080411\n"),
+            version_of_tool("DRBD_KERNEL_VERSION_CODE=0x080411\n"),
             Some(DrbdVersion::V84)
         );
         assert_eq!(
-            generation_of_tool("DRBD_KERNEL_VERSION_CODE=0x080310\n"),
+            version_of_tool("DRBD_KERNEL_VERSION_CODE=0x080310\n"),
             Some(DrbdVersion::V83)
         );
     }

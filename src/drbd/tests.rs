@@ -47,10 +47,10 @@ fn in_conf(name: &str, minor: u32) -> Configured {
 #[test]
 fn the_generation_is_that_of_the_loaded_module() {
     let system = FakeSystem::new().file(PROC_DRBD, &recorded("proc-drbd-8.4.11-none-up.txt"));
-    assert_eq!(generation(&system).unwrap(), Some(DrbdVersion::V84));
+    assert_eq!(major_version(&system).unwrap(), Some(DrbdVersion::V84));
     assert!(system.asked().is_empty(), "drbdadm was not needed");
     let system = FakeSystem::new().file(PROC_DRBD, "hello\n");
-    assert!(generation(&system).is_err());
+    assert!(major_version(&system).is_err());
 }
 
 #[test]
@@ -62,19 +62,19 @@ fn without_the_file_drbdadm_is_asked() {
         &recorded("drbdadm-9.22-version-module-9.2.16.txt"),
         "",
     );
-    assert_eq!(generation(&system).unwrap(), Some(DrbdVersion::V9));
+    assert_eq!(major_version(&system).unwrap(), Some(DrbdVersion::V9));
     let system = FakeSystem::new().answers(
         version,
         0,
         &recorded("drbdadm-9.22-version-module-not-loaded.txt"),
         "",
     );
-    assert_eq!(generation(&system).unwrap(), None);
+    assert_eq!(major_version(&system).unwrap(), None);
     assert_eq!(
-        generation(&FakeSystem::new().missing(version)).unwrap(),
+        major_version(&FakeSystem::new().missing(version)).unwrap(),
         None
     );
-    assert!(generation(&FakeSystem::new().hangs(version)).is_err());
+    assert!(major_version(&FakeSystem::new().hangs(version)).is_err());
 }
 
 #[test]
@@ -126,8 +126,8 @@ fn without_an_answer_nothing_is_taken_for_down() {
         assert!(replicas(&system, DrbdVersion::V9, &[]).is_err());
     }
     assert!(replicas(&FakeSystem::new().hangs(EVENTS2), DrbdVersion::V9, &[]).is_err());
-    for generation in [DrbdVersion::V83, DrbdVersion::V84] {
-        assert!(replicas(&FakeSystem::new(), generation, &[]).is_err());
+    for version in [DrbdVersion::V83, DrbdVersion::V84] {
+        assert!(replicas(&FakeSystem::new(), version, &[]).is_err());
     }
 }
 
@@ -146,16 +146,16 @@ fn an_83_is_read_from_proc_and_the_files_name_its_minors() {
         .answers(DUMP, 0, &recorded("drbdadm-8.3-dump-xml-dry-run.txt"), "")
         .file(PROC_DRBD, &recorded("proc-drbd-8.3-all-forms.txt"));
     let configured = configuration(&system, "alpha").unwrap().resources;
-    let seen = replicas(&system, DrbdVersion::V83, &configured).unwrap();
-    let lines: Vec<String> = seen
+    let observed = replicas(&system, DrbdVersion::V83, &configured).unwrap();
+    let lines: Vec<String> = observed
         .iter()
         .map(|r| format!("{} {} {}", r.resource, r.role, r.peers[0].connection))
         .collect();
     assert_eq!(lines, ["web Primary Connected", "db Secondary Connecting"]);
-    assert_eq!(seen[0].peers[0].connection, Connection::Connected);
+    assert_eq!(observed[0].peers[0].connection, Connection::Connected);
     let nothing_up = FakeSystem::new().file(PROC_DRBD, "version: 8.3.16 (api:88/proto:86-97)\n");
-    let seen = replicas(&nothing_up, DrbdVersion::V83, &configured).unwrap();
-    assert!(seen.is_empty());
+    let observed = replicas(&nothing_up, DrbdVersion::V83, &configured).unwrap();
+    assert!(observed.is_empty());
 }
 
 #[test]
@@ -215,8 +215,8 @@ fn files_without_resources_are_no_fault() {
 }
 
 /// The options of r0, whose drbd.conf forbids two Primaries.
-fn options_of(system: FakeSystem, generation: DrbdVersion) -> Option<Options> {
-    running_options(&system, generation, &in_conf("r0", 0), None).map(|running| running.options)
+fn options_of(system: FakeSystem, version: DrbdVersion) -> Option<Options> {
+    running_options(&system, version, &in_conf("r0", 0), None).map(|running| running.options)
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn what_is_not_up_has_no_options_in_every_dialect() {
     let none_up = recorded("drbdsetup-9.2-show-none-up.txt");
     let failure = "0: Failure: (127) Device minor not allocated\n";
     let system = FakeSystem::new;
-    for (system, generation) in [
+    for (system, version) in [
         (system().answers(show, 0, &none_up, ""), DrbdVersion::V9),
         (
             system().answers(show, 10, "", "r0: No such resource\n"),
@@ -254,7 +254,7 @@ fn what_is_not_up_has_no_options_in_every_dialect() {
             DrbdVersion::V83,
         ),
     ] {
-        assert_eq!(options_of(system, generation), None);
+        assert_eq!(options_of(system, version), None);
     }
 }
 
@@ -279,12 +279,12 @@ fn the_commands_say_what_they_should() {
     let answered = |system: FakeSystem, (argv, _): &(&str, _)| system.answers(argv, 0, "", "");
     let system = commands.iter().fold(FakeSystem::new(), answered);
     promote(&system, &r0()).unwrap();
-    for generation in [DrbdVersion::V9, DrbdVersion::V84, DrbdVersion::V83] {
-        promote_by_force(&system, generation, &r0()).unwrap();
+    for version in [DrbdVersion::V9, DrbdVersion::V84, DrbdVersion::V83] {
+        promote_by_force(&system, version, &r0()).unwrap();
     }
     demote(&system, &r0()).unwrap();
     let file = &fixtures::configured("r0", &["beta"]);
-    let end = LinkEnd::unseen(&r0(), "beta".to_string());
+    let end = LinkEnd::unknown(&r0(), "beta".to_string());
     for name in [UNNAMED, "beta"] {
         let peer = &fixtures::healthy("r0", name).peers[0];
         let permit = may_connect(&end, &end, Intent::Join).unwrap();

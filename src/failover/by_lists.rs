@@ -41,11 +41,11 @@ pub(super) fn guess_warning(
 /// The warning for a failover by name, which starts the domU all the same.
 pub(super) fn other_disks_warning(domu: &Domu<'_>) -> Option<Message> {
     let reason = domu.other_disks(None)?;
-    Some(msg!("WARNING: {}: {}", domu.name, reason.in_words()))
+    Some(msg!("WARNING: {}: {}", domu.name, reason.describe()))
 }
 
 /// Names the domUs of the dead hosts for which no host has a config. Returns whether there is one.
-pub(super) fn tell_without_config(
+pub(super) fn report_without_config(
     context: Context<'_>,
     args: &FailoverArgs,
     fleet: &Fleet,

@@ -53,7 +53,7 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
     let mut exit = Exit::Done;
     for host in &declaration.hosts {
         let (disks, mut unproved) = uuids_of(system, &drbd, &declaration.disks, host);
-        unproved.extend(not_yet_said(system, &drbd, &declaration.doubtful, host));
+        unproved.extend(not_yet_declared(system, &drbd, &declaration.doubtful, host));
         let tiebreakers = declaration.without_metadata.iter();
         unproved.extend(tiebreakers.filter_map(|(it, name)| it.same_host(host).then_some(name)));
         // Two domUs may read the same disk.
@@ -85,13 +85,13 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
                 join(unique(unproved), ", ")
             )
         };
-        context.console.tell(To::Warning, &text);
+        context.console.print_message(To::Warning, &text);
     }
     exit
 }
 
 /// The disks among these that are shared with the host, and for which it does not count as dead.
-fn not_yet_said<'a>(
+fn not_yet_declared<'a>(
     system: &dyn System,
     drbd: &DrbdState,
     names: &'a [ResourceName],
@@ -153,7 +153,7 @@ fn begin_generations(
     let check = starter.check(&host_state, wanted, inquiry)?;
     let (drbd, disks) = (&check.host_state.drbd, &wanted.own_resources());
     let is_ahead = |host| uuids_of(system, drbd, disks, host).1.is_empty();
-    if drbd.generation == Some(DrbdVersion::V83) || hosts.iter().all(is_ahead) {
+    if drbd.major_version == Some(DrbdVersion::V83) || hosts.iter().all(is_ahead) {
         return Ok(());
     }
     if !disks.iter().all(|name| is_current(drbd, name, hosts)) {

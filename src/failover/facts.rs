@@ -5,7 +5,7 @@ use crate::core::exit::CommandResult;
 use crate::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts};
 use crate::core::fleet::Fleet;
 use crate::core::inventory::Scope;
-use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::context::Context;
@@ -41,7 +41,11 @@ pub(super) fn plan(
     let name = &snapshot.domu;
     let shared = snapshot.shared_replicas.iter();
     let mut resources = local.disks.clone();
-    resources.extend(shared.clone().map(|seen| seen.replica.resource.clone()));
+    resources.extend(
+        shared
+            .clone()
+            .map(|resource| resource.replica.resource.clone()),
+    );
     let mut here = own_inventory::for_start(context, check.host_state.clone(), &resources)?;
     here.ends = vec![snapshot.clone()];
     let request = FleetRequest {
@@ -52,14 +56,14 @@ pub(super) fn plan(
         without_key: WithoutKey::CallAnyway,
     };
     let mut hosts = args.dead.clone();
-    for link in snapshot.all_replicas().flat_map(ReplicaSeen::links) {
+    for link in snapshot.all_replicas().flat_map(ResourceSnapshot::links) {
         // A tiebreaker may have no xen-drbd, and DRBD shows that it does not run the domU.
         if !(link.is_diskless && link.is_secondary()) {
             hosts.extend(link.hosts);
         }
     }
     // A tiebreaker that sees the dead host prevents a promotion, but a shared resource needs none.
-    let links = shared.flat_map(ReplicaSeen::links);
+    let links = shared.flat_map(ResourceSnapshot::links);
     let witnesses: Vec<_> = links.flat_map(|link| link.hosts).collect();
     let mut fleet = fleet::ask_with_strangers(context.system, here, &request, &hosts, &witnesses);
     loop {

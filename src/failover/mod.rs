@@ -17,7 +17,7 @@ mod whole_host;
 
 use crate::cli::common;
 use crate::cli::common::Verbosity;
-use crate::cli::migrate::DomuWord;
+use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -42,7 +42,7 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
     let usage = |text: Message| Err(Failure::new(Exit::Usage, text));
     if args.not_dead {
         return match (&args.which, &args.host) {
-            (DomuWord::All, Some(host)) => take_back::run(context, host),
+            (DomuArgument::All, Some(host)) => take_back::run(context, host),
             _ => usage(msg!("--not-dead goes with: ALL --host HOST")),
         };
     }
@@ -60,17 +60,17 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
         ));
     }
     match (&args.which, &args.host) {
-        (DomuWord::All, Some(dead)) => {
+        (DomuArgument::All, Some(dead)) => {
             whole_host::run(context, args, dead).inspect(|_| warn_of_maintenance(context))
         }
-        (DomuWord::All, None) => usage(msg!("which host is dead? Add: --host HOST")),
-        (DomuWord::Domu(_), Some(_)) => usage(msg!(
+        (DomuArgument::All, None) => usage(msg!("which host is dead? Add: --host HOST")),
+        (DomuArgument::Domu(_), Some(_)) => usage(msg!(
             "--host goes with ALL: xen-migrate failover ALL --host HOST"
         )),
-        (DomuWord::Domu(_), None) if !args.except.is_empty() => {
+        (DomuArgument::Domu(_), None) if !args.except.is_empty() => {
             usage(msg!("--except goes with ALL"))
         }
-        (DomuWord::Domu(domu), None) => {
+        (DomuArgument::Domu(domu), None) => {
             refuse_if_clustered(context, domu)?;
             let cause = if args.only_up_to_date {
                 StartCause::FailoverOfHost
@@ -137,7 +137,7 @@ pub(crate) fn after_fencing(
         ..context
     };
     let args = FailoverArgs {
-        which: DomuWord::Domu(domu.clone()),
+        which: DomuArgument::Domu(domu.clone()),
         reason: "the cluster has fenced its host".to_string(),
         host: None,
         except: vec![],

@@ -10,7 +10,7 @@ use super::whole_host;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
-use crate::core::autostart::diary::LookResult;
+use crate::core::autostart::boot_state::StartOutcome;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::failover::check_confirmed;
@@ -21,9 +21,9 @@ use crate::core::message::{Message, ToMessage};
 use crate::core::migration::cleanup;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join, unique};
 use crate::core::placement::events::PlacementEvent;
-use crate::core::snapshot::{DiskSeen, DomuSnapshot};
+use crate::core::snapshot::{DiskSnapshot, DomuSnapshot};
 use crate::core::start::{DiskDoubt, StartCause, local_disks};
-use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::disk_doubts;
@@ -106,7 +106,7 @@ fn attempt(
     let here = host_state.snapshot_to_permit(system, domu, &[]);
     let copies = local_copies(&here).map_err(|refusal| refusal.failure(domu, &args.dead))?;
     if copies == LocalCopies::AlreadyRunning {
-        tell_already_running(context, &here);
+        print_already_running(context, &here);
         return Ok(AttemptEnd::AlreadyRunning);
     }
     standby::copies::make_if_missing(system, &host_state, domu);
@@ -118,8 +118,8 @@ fn attempt(
         trust_quorum: false,
     };
     let inquiry = &mut StartInquiry::new(system, &host_state).only_connected(&host_state, &planned);
-    let diary = autostart_files::diary(system, console);
-    let check = procedure::check(system, &host_state, wanted, &diary, inquiry)?;
+    let boot_state = autostart_files::boot_state(system, console);
+    let check = procedure::check(system, &host_state, wanted, &boot_state, inquiry)?;
     let snapshot = check.snapshot(system);
     let (plan, fleet) = facts::plan(context, &check, &snapshot, args)?;
     if let Pass::AfterConfirmation(confirmed) = &pass {
@@ -134,35 +134,35 @@ fn attempt(
     let old_data = disk_doubts::old_data(system, &check.host_state, &planned, &others);
     if pass == Pass::First {
         for warning in &plan.warnings {
-            console.tell(To::Warning, warning);
+            console.print_message(To::Warning, warning);
         }
         for warning in local_disks::warnings(&planned.disks) {
-            console.tell(To::Warning, &warning);
+            console.print_message(To::Warning, &warning);
         }
         // `failover ALL` runs this with `--quiet`.
         for doubt in unique(plan.permit.doubts().iter().chain(&old_data)) {
-            console.tell(To::Err, &doubt.warning());
+            console.print_message(To::Err, &doubt.warning());
         }
         for lost in whole.lost_uplinks(whole.here(), &planned.config.bridges) {
-            let text = msg!("Warning: {}: {}", domu, lost.in_words(&us));
+            let text = msg!("Warning: {}: {}", domu, lost.describe(&us));
             console.advise(To::Err, &text, &[lost.advice()], 2);
         }
         if let Some(text) = by_lists::other_disks_warning(&whole) {
-            console.tell(To::Err, &text);
+            console.print_message(To::Err, &text);
         }
         if let Some(origin) = config_copies::origin(context, domu, &planned.path) {
-            console.tell(To::Err, &origin);
+            console.print_message(To::Err, &origin);
         }
         if let Some(mark) = fleet.domu(domu).mark().filter(|mark| mark.off) {
-            console.tell(
+            console.print_message(
                 To::Warning,
-                &msg!("Warning: {} was {}", domu, mark.in_words()),
+                &msg!("Warning: {} was {}", domu, mark.describe()),
             );
         }
     }
     if args.dry_run {
         let text = msg!("Dry run: no changes made. {} could be started here.", domu);
-        console.tell(To::Out, &text);
+        console.print_message(To::Out, &text);
         return Ok(AttemptEnd::Done(Exit::Done));
     }
     if pass == Pass::First && !args.yes && console.is_attended() && !plan.by_force.is_empty() {
@@ -180,7 +180,7 @@ fn attempt(
     let entry = plan
         .returns_from
         .as_ref()
-        .map(|host| StatusRow::new(domu, MigrationState::Returning, host, now));
+        .map(|host| StateEntry::new(domu, MigrationState::Returning, host, now));
     let StartResult { result, left, .. } = start::start(
         context,
         &session,
@@ -190,13 +190,13 @@ fn attempt(
         &plan,
         entry.as_ref(),
     )?;
-    let LookResult::Started(warning) = &result else {
+    let StartOutcome::Started(warning) = &result else {
         recording.end(Exit::Failed);
         let failure = single::not_started(domu, Exit::Failed, result.evidence().to_message());
         let Some(entry) = &entry else {
             return Err(failure);
         };
-        restore_row(&session, &here, entry, &left)?;
+        restore_state_entry(&session, &here, entry, &left)?;
         if left.is_empty() {
             return Err(failure);
         }
@@ -227,11 +227,11 @@ fn attempt(
         None => record_as_guest(&session, &here, &plan)?,
     };
     if !warning.is_empty() {
-        console.tell(To::Err, &msg!("{}: {}", domu, warning));
+        console.print_message(To::Err, &msg!("{}: {}", domu, warning));
     }
-    console.tell(To::Out, &msg!("{} is now running on {}.", domu, us));
+    console.print_message(To::Out, &msg!("{} is now running on {}.", domu, us));
     if let Some(reminder) = reminder {
-        console.tell(To::Warning, &reminder);
+        console.print_message(To::Warning, &reminder);
     }
     drop(session);
     if cause == StartCause::Failover && !plan.by_force.is_empty() {
@@ -252,11 +252,13 @@ fn attempt(
 /// An interrupted migration has stopped calling the third hosts that were away. Nothing would call them
 /// once its entry is gone, and no host counts as dead for a disk that is StandAlone.
 fn call_thirds_again(session: &Session<'_>, before: &DomuSnapshot, left: &[ResourceName]) {
-    let Some(row) = &before.row else { return };
+    let Some(entry) = &before.state_entry else {
+        return;
+    };
     for disk in DomuOnHost::of(before).disks {
-        if disk.is_held_off && !left.contains(disk.name()) {
+        if disk.is_disconnected_for_move && !left.contains(disk.name()) {
             let restore = Step::here(Action::RestoreOptions(disk.name().clone()));
-            if let Err(why) = session.execute(&row.host, &[restore]) {
+            if let Err(why) = session.execute(&entry.host, &[restore]) {
                 session.context.warn(msg!("Warning: {}", why));
             }
         }
@@ -304,26 +306,28 @@ fn record_placement(
         lost: &lost,
     };
     placement::record(context, domu, event);
-    if planned.disks.iter().any(DiskSeen::is_local) {
+    if planned.disks.iter().any(DiskSnapshot::is_local) {
         placement::record(context, domu, PlacementEvent::RunsOnLocalDisks);
     }
 }
 
-fn tell_already_running(context: Context<'_>, here: &DomuSnapshot) {
+fn print_already_running(context: Context<'_>, here: &DomuSnapshot) {
     let text = msg!("{} is already running on {}.", here.domu, here.host);
-    context.console.tell(To::Out, &text);
-    if let Some(row) = &here.row
-        && row.state != MigrationState::Visiting
+    context.console.print_message(To::Out, &text);
+    if let Some(entry) = &here.state_entry
+        && entry.state != MigrationState::Visiting
     {
-        context.console.tell(To::Err, &recover_later(row));
+        context
+            .console
+            .print_message(To::Err, &recover_later(entry));
     }
 }
 
-fn recover_later(row: &StatusRow) -> Message {
+fn recover_later(entry: &StateEntry) -> Message {
     msg!(
         "When {} is back: {}",
-        row.host,
-        OwnCommand::Recover(&row.domu)
+        entry.host,
+        OwnCommand::Recover(&entry.domu)
     )
 }
 
@@ -341,8 +345,8 @@ fn on_another_host(context: Context<'_>, name: &DomuName) -> Option<Failure> {
 }
 
 /// What is left for `recover` at the domU's home.
-fn pending(entry: &StatusRow, left: &[ResourceName]) -> StatusRow {
-    StatusRow {
+fn pending(entry: &StateEntry, left: &[ResourceName]) -> StateEntry {
+    StateEntry {
         state: MigrationState::Here,
         open: left.to_vec(),
         ..entry.clone()
@@ -350,19 +354,19 @@ fn pending(entry: &StatusRow, left: &[ResourceName]) -> StatusRow {
 }
 
 /// After a start that failed.
-fn restore_row(
+fn restore_state_entry(
     session: &Session<'_>,
     before: &DomuSnapshot,
-    entry: &StatusRow,
+    entry: &StateEntry,
     left: &[ResourceName],
 ) -> CommandResult<()> {
-    let action = match before.row.clone() {
+    let action = match before.state_entry.clone() {
         None if left.is_empty() => Action::ClearStatus,
         None => Action::WriteStatus(pending(entry, left)),
-        Some(row) if left.is_empty() => Action::WriteStatus(row),
-        Some(row) => Action::WriteStatus(StatusRow {
+        Some(state_entry) if left.is_empty() => Action::WriteStatus(state_entry),
+        Some(state_entry) => Action::WriteStatus(StateEntry {
             open: left.to_vec(),
-            ..row
+            ..state_entry
         }),
     };
     start::save(session, entry, action)
@@ -372,7 +376,7 @@ fn restore_row(
 fn record_at_home(
     session: &mut Session<'_>,
     fleet: &Fleet,
-    entry: &StatusRow,
+    entry: &StateEntry,
     left: &[ResourceName],
 ) -> CommandResult<Option<Message>> {
     if release(session, fleet, entry) && left.is_empty() {
@@ -390,20 +394,20 @@ fn record_as_guest(
     before: &DomuSnapshot,
     plan: &FailoverPlan,
 ) -> CommandResult<Option<Message>> {
-    if let Some(row) = &before.row {
-        match row.state {
+    if let Some(entry) = &before.state_entry {
+        match entry.state {
             MigrationState::Passed => {
-                start::save(session, row, Action::WriteStatus(row.here_again()))?;
+                start::save(session, entry, Action::WriteStatus(entry.here_again()))?;
             }
             MigrationState::Arriving | MigrationState::Leaving => {
-                start::save(session, row, Action::Arrived)?;
+                start::save(session, entry, Action::Arrived)?;
             }
             MigrationState::Here | MigrationState::Visiting
-                if row.is_unfinished() && has_host(&plan.dead, &row.host) =>
+                if entry.is_unfinished() && has_host(&plan.dead, &entry.host) =>
             {
                 let now = Moment::from(session.context.system.now());
-                for step in cleanup::without_peer(before, row, now) {
-                    start::save(session, row, step.action)?;
+                for step in cleanup::without_peer(before, entry, now) {
+                    start::save(session, entry, step.action)?;
                 }
             }
             _ => {}
@@ -422,13 +426,15 @@ fn record_as_guest(
 
 /// Removes the entry of the domU on every host that answers and still has it as a guest from here.
 /// Returns whether the host of `entry` answers and has no such entry any more.
-fn release(session: &mut Session<'_>, fleet: &Fleet, entry: &StatusRow) -> bool {
+fn release(session: &mut Session<'_>, fleet: &Fleet, entry: &StateEntry) -> bool {
     let us = &fleet.here.host;
     let mut is_released = false;
     for there in &fleet.domu(&entry.domu).hosts[1..] {
-        let is_guest = there.row.is_some_and(|row| {
-            matches!(row.state, MigrationState::Visiting | MigrationState::Passed)
-                && (row.host.same_host(us) || row.home_seen_from(there.host).same_host(us))
+        let is_guest = there.state_entry.is_some_and(|state_entry| {
+            matches!(
+                state_entry.state,
+                MigrationState::Visiting | MigrationState::Passed
+            ) && (state_entry.host.same_host(us) || state_entry.home_for(there.host).same_host(us))
         });
         if is_guest {
             session.connect_peer(there.host);

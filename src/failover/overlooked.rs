@@ -20,23 +20,23 @@ use crate::system::To;
 use std::cell::LazyCell;
 
 /// Returns whether a domU may be down. `known`: the domUs that the failover has looked at.
-pub(super) fn tell(
+pub(super) fn print(
     context: Context<'_>,
     args: &FailoverArgs,
     fleet: &Fleet,
     dead: &[HostName],
     known: &[Domu<'_>],
 ) -> bool {
-    let mut may_be_down = tell_unseen(context, fleet, dead);
+    let mut may_be_down = report_silent_hosts(context, fleet, dead);
     let has_a_disk_up = |domu: &&Domu<'_>| domu.disks().any(|disk| disk.replica.is_up());
-    let mut told: Vec<&DomuName> = known
+    let mut reported: Vec<&DomuName> = known
         .iter()
         .filter(has_a_disk_up)
         .map(|domu| &domu.name)
         .collect();
-    told.extend(&args.except);
+    reported.extend(&args.except);
     for host in fleet.inventories() {
-        if !host.unseen.is_empty() {
+        if !host.read_errors.is_empty() {
             continue;
         }
         let resources = shared_with(host, dead);
@@ -45,13 +45,13 @@ pub(super) fn tell(
             let domu = &config.domu;
             let is_down = |name: &&ResourceName| !host.replica(name).is_some_and(Replica::is_up);
             let mut own = config.all_resources().filter(|it| resources.contains(it));
-            if let Some(name) = own.find(is_down).filter(|_| !told.contains(&domu)) {
-                told.push(domu);
-                may_be_down |= tell_down(context, fleet, domu, name, &host.host);
+            if let Some(name) = own.find(is_down).filter(|_| !reported.contains(&domu)) {
+                reported.push(domu);
+                may_be_down |= report_down(context, fleet, domu, name, &host.host);
             }
         }
     }
-    may_be_down |= tell_unplaced(context, dead, known);
+    may_be_down |= report_unplaced(context, dead, known);
     warn_of_unused(context, fleet, dead);
     warn_of_unnamed_volumes(context, &fleet.here, dead);
     warn_of_hangs(context, &fleet.here.host, known);
@@ -60,7 +60,7 @@ pub(super) fn tell(
 
 /// A lost peer without a name may be the dead host, or one that still runs the domU. Returns whether
 /// there is such a domU.
-fn tell_unplaced(context: Context<'_>, dead: &[HostName], domus: &[Domu<'_>]) -> bool {
+fn report_unplaced(context: Context<'_>, dead: &[HostName], domus: &[Domu<'_>]) -> bool {
     let mut is_any = false;
     for domu in domus.iter().filter(|it| it.may_be_orphan_of(dead)) {
         let text = msg!(
@@ -80,21 +80,21 @@ fn tell_unplaced(context: Context<'_>, dead: &[HostName], domus: &[Domu<'_>]) ->
 }
 
 /// Returns whether a host that should have told of its domUs has not.
-fn tell_unseen(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -> bool {
-    let tell = |what: Message| context.err(msg!("Cannot check whether a domU is down: {}", what));
+fn report_silent_hosts(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -> bool {
+    let print = |what: Message| context.err(msg!("Cannot check whether a domU is down: {}", what));
     let mut is_any = false;
     for host in fleet.inventories() {
-        let is_stranger = !host.configured.is_empty() && shared_with(host, dead).is_empty();
-        if host.host == fleet.here.host || !is_stranger {
-            for what in &host.unseen {
-                tell(msg!("{}: {}", host.host, what));
+        let lacks_target = !host.configured.is_empty() && shared_with(host, dead).is_empty();
+        if host.host == fleet.here.host || !lacks_target {
+            for what in &host.read_errors {
+                print(msg!("{}: {}", host.host, what));
                 is_any = true;
             }
         }
     }
     for (host, no_answer) in fleet.up_without_answer() {
         if !has_host(dead, host) {
-            tell(no_answer.about(host));
+            print(no_answer.about(host));
             // Without a key, a host never speaks for more than itself.
             is_any |= ssh::has_key(context.system, &fleet.here.host);
         }
@@ -112,12 +112,12 @@ fn shared_with<'a>(host: &'a Inventory, dead: &[HostName]) -> Vec<&'a ResourceNa
 /// With who stopped it and when: the dead host may have started it since, and told nobody.
 pub(super) fn kept_off(context: Context<'_>, domu: &DomuName, mark: &StopMark) -> Message {
     let since = context.console.time(mark.since);
-    msg!("{} is not started: {} ({})", domu, mark.in_words(), since)
+    msg!("{} is not started: {} ({})", domu, mark.describe(), since)
 }
 
 /// Without fencing, DRBD will call that disk UpToDate, so this is the only warning. Returns whether the
 /// domU should run.
-fn tell_down(
+fn report_down(
     context: Context<'_>,
     fleet: &Fleet,
     domu: &DomuName,
@@ -177,7 +177,7 @@ fn warn_of_unused(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) {
     let mut unused = shared_with(here, dead);
     unused.retain(|name| !is_diskless(name));
     unused.retain(|name| !has_config(name) && !here.replica(name).is_some_and(is_in_use));
-    if here.unseen.is_empty() && !unused.is_empty() {
+    if here.read_errors.is_empty() && !unused.is_empty() {
         context.warn(msg!(
             "Warning: no domU can be started on these DRBD resources of {}, because no readable config names them: {}",
 join(dead, ", "),
@@ -209,7 +209,7 @@ fn warn_of_unnamed_volumes(context: Context<'_>, here: &Inventory, dead: &[HostN
 
 /// A domU whose config cannot be read, or whose volume cannot be used, may be one of the dead host.
 /// Returns whether there is such a config.
-pub(super) fn tell_broken_configs(context: Context<'_>, args: &FailoverArgs) -> bool {
+pub(super) fn report_broken_configs(context: Context<'_>, args: &FailoverArgs) -> bool {
     let Ok(here) = session::host_state(context) else {
         return false;
     };

@@ -66,13 +66,13 @@ fn awaits_any(domu: &Domu<'_>, hosts: &[HostName]) -> bool {
 /// Those of the dead hosts for which a domU that may be running would wait. This host alone tells that,
 /// so mostly nobody has to be asked.
 fn still_awaited(context: Context<'_>, started: &DomuName, dead: &[HostName]) -> Vec<HostName> {
-    let said = dead_hosts::read(context.system);
+    let declarations = dead_hosts::read(context.system);
     let mut dead = dead.to_vec();
-    dead.retain(|host| said.iter().any(|word| word.host.same_host(host)));
+    dead.retain(|host| declarations.iter().any(|word| word.host.same_host(host)));
     if dead.is_empty() || context.stopping() {
         return Vec::new();
     }
-    let Ok(here) = own_inventory::look(context, &Scope::default(), None) else {
+    let Ok(here) = own_inventory::inspect(context, &Scope::default(), None) else {
         return Vec::new();
     };
     let fleet = Fleet::local(here);

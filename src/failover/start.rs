@@ -5,12 +5,12 @@ use super::unfinished;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
-use crate::core::autostart::diary::REBOOTS_WITHIN;
+use crate::core::autostart::boot_state::REBOOTS_WITHIN;
 use crate::core::exit::{CommandResult, failed};
 use crate::core::failover::{FailoverPlan, check_unchanged};
 use crate::core::fleet::DomuOnHost;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::StatusRow;
+use crate::core::status_file::StateEntry;
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::start_facts::WantedStart;
@@ -29,7 +29,7 @@ pub(super) fn start(
     before: &DomuSnapshot,
     wanted: WantedStart<'_>,
     plan: &FailoverPlan,
-    entry: Option<&StatusRow>,
+    entry: Option<&StateEntry>,
 ) -> CommandResult<StartResult> {
     let (system, domu) = (context.system, &session.domu);
     wait_for_reboot(context, before, plan)?;
@@ -48,17 +48,17 @@ pub(super) fn start(
     system.log(&format!("failover {domu}: {}", args.reason));
     unfinished::remove(context, &check.host_state, domu)?;
     if let Some(entry) = entry {
-        let row = StatusRow {
+        let state_entry = StateEntry {
             open: local.disks,
             ..entry.clone()
         };
-        save(session, entry, Action::WriteStatus(row))?;
+        save(session, entry, Action::WriteStatus(state_entry))?;
     }
     let claim = starter.claim(check);
     Ok(starter.finish(wanted, claim))
 }
 
-pub(super) fn save(session: &Session<'_>, entry: &StatusRow, action: Action) -> CommandResult<()> {
+pub(super) fn save(session: &Session<'_>, entry: &StateEntry, action: Action) -> CommandResult<()> {
     session
         .execute(&entry.host, &[Step::here(action)])
         .map_err(|why| failed(why).advise(Advice::recover(&entry.domu)))
@@ -74,17 +74,17 @@ fn wait_for_reboot(
     let mut unforced = here
         .replicas
         .iter()
-        .filter(|seen| !plan.by_force.contains(&seen.replica.resource));
-    let may_be_shared = unforced.any(|seen| seen.configured.options.two_primaries);
+        .filter(|resource| !plan.by_force.contains(&resource.replica.resource));
+    let may_be_shared = unforced.any(|resource| resource.configured.options.two_primaries);
     // xend does not tell of a guest that is between two domains of a reboot.
     let mut shared = here.shared_replicas.iter();
-    let is_untold =
-        here.toolstack == Toolstack::Xm && shared.any(|seen| seen.replica.peer_is_primary());
+    let is_untold = here.toolstack == Toolstack::Xm
+        && shared.any(|resource| resource.replica.peer_is_primary());
     if !may_be_shared && !is_untold {
         return Ok(());
     }
     let text = msg!("Waiting a minute, in case it is rebooting on another host ...");
-    context.console.tell(To::Err, &text);
+    context.console.print_message(To::Err, &text);
     if context.sleep(Duration::from_secs(REBOOTS_WITHIN)) == SleepEnd::Stopped {
         return Err(failed(msg!("Cancelled. No changes made.")));
     }

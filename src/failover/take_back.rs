@@ -51,7 +51,7 @@ fn take_back_elsewhere(context: Context<'_>, host: &HostName) -> Exit {
         let why = match &other.answer {
             Ok(there) if there.calls_dead(host) => {
                 let peer = RemoteHost::new(context.system, &fleet.here.host, &other.host);
-                let Err(error) = peer.end_word(host) else {
+                let Err(error) = peer.end_declaration(host) else {
                     context.out(msg!("{} no longer counts as dead on {}.", host, there.host));
                     continue;
                 };

@@ -19,8 +19,8 @@ pub(super) fn remove(
     domu: &DomuName,
 ) -> CommandResult<()> {
     let system = context.system;
-    let row = host_state.status_file.row(domu);
-    if row.is_some_and(|row| row.state.comes()) {
+    let entry = host_state.status_file.state_entry(domu);
+    if entry.is_some_and(|entry| entry.state.comes()) {
         actions::end_receiving(system, domu).map_err(failed)?;
     }
     let Some(copy) = left_over(host_state, domu) else {
@@ -32,6 +32,6 @@ pub(super) fn remove(
         copy.name,
         copy.id
     );
-    context.console.tell(To::Err, &text);
+    context.console.print_message(To::Err, &text);
     Ok(())
 }

@@ -41,7 +41,7 @@ const AT_ONCE: usize = 8;
 pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
     let exit = start_orphans(context, args, dead)?;
     Ok(
-        if overlooked::tell_broken_configs(context, args) && exit == Exit::Done {
+        if overlooked::report_broken_configs(context, args) && exit == Exit::Done {
             Exit::Partly
         } else {
             exit
@@ -54,7 +54,7 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
     let all_dead = named_dead(args, dead);
     let mut host_state = session::host_state(context)?;
     if standby::copies::make_missing(context.system, &host_state) {
-        host_state = host_state.known().look(context.system)?;
+        host_state = host_state.known().inspect(context.system)?;
     }
     let configs = host_state.configs.clone();
     let fleet = ask_from(context, host_state, &all_dead)?;
@@ -83,8 +83,8 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
         }
     }
     let declaration = Declaration::of_whole_hosts(&fleet, silent, &ours, &orphans);
-    tell_kept_off(context, args, &orphans);
-    tell_skipped(context, args, us, &orphans);
+    print_kept_off(context, args, &orphans);
+    print_skipped(context, args, us, &orphans);
     warn_of_stopped(context, &declaration);
     for doubt in unique(
         doubts(&fleet, &all_dead)
@@ -93,8 +93,8 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
     ) {
         context.warn(doubt);
     }
-    let is_overlooked = overlooked::tell(context, args, &fleet, &all_dead, &domus)
-        | by_lists::tell_without_config(context, args, &fleet, &all_dead);
+    let is_overlooked = overlooked::print(context, args, &fleet, &all_dead, &domus)
+        | by_lists::report_without_config(context, args, &fleet, &all_dead);
     let at_best = if is_overlooked {
         Exit::Partly
     } else {
@@ -116,7 +116,7 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
                 join(&all_dead, ", ")
             )
         };
-        console.tell(To::Out, &text);
+        console.print_message(To::Out, &text);
         let exit = declare_if_confirmed(context, args, us, &declaration);
         warn_of_absent(context, args, dead, &declaration);
         warn_of_survivors(context, args, dead, &declaration, &orphans);
@@ -167,12 +167,12 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
         );
         console.advise(To::Out, &text, &[advice], 2);
     }
-    let mut told = accepted;
+    let mut reported = accepted;
     if !takes_uncertain && uncertain.len() > 1 {
-        tell_uncertain(context, args, dead, us, &uncertain);
-        told = &uncertain;
+        print_uncertain(context, args, dead, us, &uncertain);
+        reported = &uncertain;
     }
-    tell_the_rest(context, args, dead, &fleet, &orphans, told);
+    report_the_rest(context, args, dead, &fleet, &orphans, reported);
     if ready.is_empty() && !ours.is_empty() {
         declare_if_confirmed(context, args, us, &declaration);
     }
@@ -221,7 +221,7 @@ fn warn_of_absent(
     }
 }
 
-/// [`tell_the_rest`] has named those that have a domU to start.
+/// [`report_the_rest`] has named those that have a domU to start.
 fn warn_of_survivors(
     context: Context<'_>,
     args: &FailoverArgs,
@@ -229,7 +229,7 @@ fn warn_of_survivors(
     declaration: &Declaration,
     orphans: &Orphans,
 ) {
-    for host in &declaration.also_to_tell {
+    for host in &declaration.also_to_notify {
         if !ready_on(orphans, host).is_empty() {
             continue;
         }
@@ -256,7 +256,7 @@ pub(super) fn declare_for_running(
     args: &FailoverArgs,
     domu: &DomuName,
 ) -> CommandResult<()> {
-    let here = Fleet::local(own_inventory::look(context, &Scope::default(), None)?);
+    let here = Fleet::local(own_inventory::inspect(context, &Scope::default(), None)?);
     for dead in here.domu(domu).here().absent_and_not_dead() {
         let Ok(fleet) = ask_about(context, slice::from_ref(&dead)) else {
             continue;
@@ -386,22 +386,22 @@ fn confirm(
     let us = &fleet.here.host;
     let dead = join(named_dead(args, dead), ", ");
     let text = msg!("Can be started on {}: {}", us, join(domus, ", "));
-    context.console.tell(To::Out, &text);
+    context.console.print_message(To::Out, &text);
     let text = msg!(
         "WARNING: if {} is still running, these domUs will run twice.\nWrites made there after the link was lost will be lost.",
         dead
     );
-    context.console.tell(To::Err, &text);
+    context.console.print_message(To::Err, &text);
     let named = fleet.named(domus);
     let disks = named.iter().flat_map(|domu| &domu.here().disks);
     let unasked = named
         .iter()
         .flat_map(|it| unasked_tiebreakers(fleet, it.here()));
     for text in unique(unasked.chain(disks.clone().filter_map(asynchronous_loss))) {
-        context.console.tell(To::Err, &text);
+        context.console.print_message(To::Err, &text);
     }
     if let Some(text) = quorum_warning(disks) {
-        context.console.tell(To::Err, &text);
+        context.console.print_message(To::Err, &text);
     }
     if !uncertain.is_empty() {
         let text = msg!(
@@ -409,8 +409,8 @@ fn confirm(
             dead,
             join(uncertain, ", ")
         );
-        context.console.tell(To::Err, &text);
-        context.console.tell(To::Err, &mutual_warning());
+        context.console.print_message(To::Err, &text);
+        context.console.print_message(To::Err, &mutual_warning());
     }
     if args.dry_run || args.yes {
         return Ok(());
@@ -418,7 +418,7 @@ fn confirm(
     context.confirm(&msg!("Is {} dead, and shall they be started? [y/N]", dead))
 }
 
-fn tell_kept_off(context: Context<'_>, args: &FailoverArgs, orphans: &Orphans) {
+fn print_kept_off(context: Context<'_>, args: &FailoverArgs, orphans: &Orphans) {
     for (domu, mark) in &orphans.kept_off {
         let text = overlooked::kept_off(context, domu, mark);
         let advice = failover_of(args, domu, msg!("it should run"));
@@ -426,10 +426,10 @@ fn tell_kept_off(context: Context<'_>, args: &FailoverArgs, orphans: &Orphans) {
     }
 }
 
-fn tell_skipped(context: Context<'_>, args: &FailoverArgs, us: &HostName, orphans: &Orphans) {
+fn print_skipped(context: Context<'_>, args: &FailoverArgs, us: &HostName, orphans: &Orphans) {
     for (Orphan { domu, start_on, .. }, reason) in &orphans.skipped {
         let host = start_on.as_ref().unwrap_or(us);
-        let text = msg!("{} is not started: {}", domu, reason.in_words());
+        let text = msg!("{} is not started: {}", domu, reason.describe());
         let mut advice = Vec::new();
         if let SkipReason::Refused(evidence) = reason {
             advice.clone_from(&evidence.advice);
@@ -470,7 +470,7 @@ fn failover_command(args: &FailoverArgs, domu: &DomuName) -> String {
 }
 
 /// After a power failure these are all domUs, so they get one command together.
-fn tell_uncertain(
+fn print_uncertain(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
@@ -496,13 +496,13 @@ fn tell_uncertain(
 
 /// What is left for a person: the domUs that other hosts can start, those whose data may be old,
 /// those that no host can start, and those that may be stopped on purpose or running elsewhere.
-fn tell_the_rest(
+fn report_the_rest(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
     fleet: &Fleet,
     orphans: &Orphans,
-    told: &[DomuName],
+    reported: &[DomuName],
 ) {
     let (console, us) = (context.console, &fleet.here.host);
     let reason = quoted(args.reason.trim());
@@ -523,7 +523,7 @@ fn tell_the_rest(
     for orphan in &orphans.to_start {
         match (&orphan.domu, &orphan.start_on, &orphan.disk) {
             (domu, None, _) => lost.push(domu),
-            (domu, ..) if told.contains(domu) => {}
+            (domu, ..) if reported.contains(domu) => {}
             (domu, Some(host), Some(disk)) => {
                 let disk = match disk {
                     Disk::UpToDate => Connection::StandAlone.to_string(),
@@ -546,7 +546,7 @@ fn tell_the_rest(
             "No host that answers has the config and usable disks of: {}",
             join(&lost, ", ")
         );
-        console.tell(To::Err, &text);
+        console.print_message(To::Err, &text);
         let mut splits = Vec::new();
         for found in fleet.named(lost).iter().flat_map(Domu::problems) {
             if let Problem::SharedSplit(split) = found.problem {
@@ -633,7 +633,7 @@ fn start(
                 } else {
                     msg!("{} is now running on {}.", domu, us)
                 };
-                console.tell(To::Out, &text);
+                console.print_message(To::Out, &text);
             }
             exits.push(exit);
             None
@@ -643,10 +643,10 @@ fn start(
     if !args.dry_run {
         let dead = join(named_dead(args, dead), ", ");
         let text = msg!("{} of {} domUs of {} were started.", started, all, dead);
-        console.tell(To::Out, &text);
+        console.print_message(To::Out, &text);
         if started > 0 {
             let later = msg!("When {} is back: {}", dead, OwnCommand::Rebalance);
-            console.tell(To::Err, &later);
+            console.print_message(To::Err, &later);
         }
     }
     exits.resize(domus.len(), Exit::Failed);

@@ -12,7 +12,7 @@ use crate::core::names::{DomuName, HostName, add_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{HostState, LookError};
+use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::peers::{self, Peers, signs_of_life};
 use crate::host::store::{dead_hosts, domu_notes};
 use crate::msg;
@@ -63,7 +63,7 @@ impl FleetRequest {
 }
 
 /// What all hosts show of these domUs, or of all domUs if there are no names.
-pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet, LookError> {
+pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet, InspectError> {
     let scope = Scope {
         domus: domus.iter().map(|domu| (domu.clone(), vec![])).collect(),
         health: false,
@@ -86,7 +86,7 @@ pub(crate) fn ask_closely(
     context: Context<'_>,
     host_state: &HostState,
     snapshot: &DomuSnapshot,
-) -> Result<Fleet, LookError> {
+) -> Result<Fleet, InspectError> {
     let resources = snapshot.resources().cloned().collect();
     let mut scope = Scope {
         domus: vec![(snapshot.domu.clone(), resources)],
@@ -267,7 +267,7 @@ fn after_knocks(system: &dyn System, no_answer: NoAnswer, knocks: Knocks<'_>) ->
     {
         return NoAnswer {
             kind: NoAnswerKind::Responded,
-            said: format!("{}, but it responds at {address}", no_answer.said),
+            detail: format!("{}, but it responds at {address}", no_answer.detail),
             advice: no_answer.advice,
         };
     }
@@ -279,8 +279,8 @@ pub(crate) fn ask_witnesses(system: &dyn System, fleet: &mut Fleet, silent: &[Ho
     if silent.is_empty() {
         return;
     }
-    let testimony = peers::ask_witnesses(system, &fleet.here.host, &fleet.witnesses(), silent);
-    fleet.testimony.extend(testimony);
+    let probe_results = peers::ask_witnesses(system, &fleet.here.host, &fleet.witnesses(), silent);
+    fleet.probe_results.extend(probe_results);
     note_signs_of_life(system, fleet);
 }
 
@@ -289,7 +289,7 @@ fn no_key(host: &HostName) -> HostAnswer {
         host: host.clone(),
         answer: Err(NoAnswer {
             kind: NoAnswerKind::NoKey,
-            said: "no migration key here".to_string(),
+            detail: "no migration key here".to_string(),
             advice: Some(OwnCommand::Setup(host.as_str()).fix()),
         }),
     }
@@ -300,7 +300,7 @@ fn no_answer(error: PeerError) -> NoAnswer {
     if error.is_unknown_request() {
         return NoAnswer {
             kind: NoAnswerKind::Responded,
-            said: printable(&format!("has an older xen-migrate ({})", error.said)),
+            detail: printable(&format!("has an older xen-migrate ({})", error.detail)),
             advice: Some(Advice::Do(msg!("Install the same version on all hosts."))),
         };
     }
@@ -310,13 +310,13 @@ fn no_answer(error: PeerError) -> NoAnswer {
         PeerFault::Unreachable(Trouble::NoSuchHost) => NoAnswerKind::NoAddress,
         _ => NoAnswerKind::Responded,
     };
-    let said = match error.fault {
-        PeerFault::Unreachable(_) => error.said.clone(),
+    let text = match error.fault {
+        PeerFault::Unreachable(_) => error.detail.clone(),
         _ => error.reason(),
     };
     NoAnswer {
         kind,
-        said: printable(&said),
+        detail: printable(&text),
         advice: error.advice,
     }
 }

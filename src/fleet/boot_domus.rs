@@ -18,16 +18,16 @@ pub(super) fn missed(
     known: &[DomuName],
 ) -> Vec<DomuName> {
     let known: HashSet<&DomuName> = known.iter().collect();
-    let diary = autostart_files::try_diary(system).unwrap_or_default();
+    let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     let mut domus = Vec::new();
     for config in host_state.all_configs(system) {
         let domu = &config.domu;
         let file = config.path.rsplit('/').next().unwrap_or_default();
         // On a shared resource, one that has run here may have been started elsewhere since.
-        let has_stopped = !config.resources.is_empty() && diary.should_run_here(domu, file);
+        let has_stopped = !config.resources.is_empty() && boot_state.should_run_here(domu, file);
         if config.is_for_boot()
             && !known.contains(domu)
-            && (has_stopped || diary.waits_for_proof(domu))
+            && (has_stopped || boot_state.waits_for_proof(domu))
             && !host_state.has_left(system, domu)
         {
             domus.push(domu.clone());
@@ -43,8 +43,8 @@ pub(super) fn unusable_configs(
     host_state: &HostState,
     shown: &[DomuName],
 ) -> Vec<HostProblem> {
-    let diary = autostart_files::try_diary(system).unwrap_or_default();
-    if diary.domus.is_empty() || !host_state.drbd.unseen.is_empty() {
+    let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
+    if boot_state.domus.is_empty() || !host_state.drbd.read_errors.is_empty() {
         return Vec::new();
     }
     let mut accounted_for = shown.to_vec();
@@ -61,7 +61,7 @@ pub(super) fn unusable_configs(
     let mut problems = Vec::new();
     for file in autostart_files::names(system).unwrap_or_default() {
         let path = format!("{}/{file}", autostart_files::FOLDER);
-        if diary.last(&file).is_some()
+        if boot_state.last(&file).is_some()
             && !in_order.contains(&path)
             && !accounted_for.iter().any(|domu| is_named_after(&path, domu))
         {

@@ -6,7 +6,7 @@ use crate::core::inventory::Scope;
 use crate::core::names::{HostName, ResourceName};
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{HostState, LookError};
+use crate::host::observe::inspect::{HostState, InspectError};
 
 /// Mostly DRBD here shows that there is none, and then no host is asked. `planned`: see
 /// [`DependencyFacts`].
@@ -14,7 +14,7 @@ pub(crate) fn dependents(
     context: Context<'_>,
     host_state: &HostState,
     planned: &[(ResourceName, HostName)],
-) -> Result<Vec<Dependent>, LookError> {
+) -> Result<Vec<Dependent>, InspectError> {
     let facts = DependencyFacts {
         replicas: &host_state.drbd.replicas,
         files: &host_state.drbd.files.resources,

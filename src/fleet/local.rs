@@ -19,7 +19,7 @@ use crate::core::storage::why_left_out;
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::generations;
-use crate::host::observe::inspect::{self, HostState, LookError, Purpose};
+use crate::host::observe::inspect::{self, HostState, InspectError, Purpose};
 use crate::host::observe::login_sessions;
 use crate::host::store::{audit, domu_lists, settings};
 use crate::msg;
@@ -34,12 +34,15 @@ pub(crate) struct LocalStatus {
     /// The domUs that were looked at.
     names: Vec<DomuName>,
     /// Why a domU could not be looked at closely. The inventory tells the rest.
-    error: Option<LookError>,
+    error: Option<InspectError>,
 }
 
 impl LocalStatus {
     /// Looks at these domUs, or at all that `status` lists if there are no names.
-    pub(crate) fn look(context: Context<'_>, named: &[DomuName]) -> Result<LocalStatus, LookError> {
+    pub(crate) fn inspect(
+        context: Context<'_>,
+        named: &[DomuName],
+    ) -> Result<LocalStatus, InspectError> {
         at_rest(context, |host_state| {
             LocalStatus::of(context, host_state, named)
         })
@@ -50,7 +53,7 @@ impl LocalStatus {
         context: Context<'_>,
         host_state: HostState,
         named: &[DomuName],
-    ) -> Result<LocalStatus, LookError> {
+    ) -> Result<LocalStatus, InspectError> {
         let host_state = host_state.for_many(context.system);
         let names = if named.is_empty() {
             shown_domus(context, &host_state)
@@ -72,7 +75,7 @@ impl LocalStatus {
         host_state: HostState,
         names: Vec<DomuName>,
         scope: &Scope,
-    ) -> Result<LocalStatus, LookError> {
+    ) -> Result<LocalStatus, InspectError> {
         let mut inventory = own_inventory::of(context, host_state.clone(), scope, None)?;
         if host_state.has_shared_guests(context.system) {
             inventory.disk_users = host_state.disk_users(context.system).to_vec();
@@ -152,23 +155,25 @@ impl LocalStatus {
         let standalone = unlisted.iter().copied().filter(|it| it.is_standalone());
         let owned = owners(system, &self.host_state, standalone.clone());
         let mut found = Vec::new();
-        for seen in standalone.filter_map(|replica| drbd.replica(system, &replica.resource)) {
-            let name = &seen.replica.resource;
+        for resource in standalone.filter_map(|replica| drbd.replica(system, &replica.resource)) {
+            let name = &resource.replica.resource;
             // It may be shared, even if no volume on it is active here.
             let may_be_shared =
-                seen.configured.options.two_primaries && owned.iter().all(|(it, _)| it != name);
+                resource.configured.options.two_primaries && owned.iter().all(|(it, _)| it != name);
             if may_be_shared || self.host_state.is_below_a_guest(system, name) {
-                let guests = self.host_state.guests_apart(system, |it| it == name);
+                let guests = self
+                    .host_state
+                    .guests_while_disconnected(system, |it| it == name);
                 let mut split = SharedSplit::new(name);
                 split.add(
                     host,
-                    &seen.replica,
-                    Some(&seen.configured),
+                    &resource.replica,
+                    Some(&resource.configured),
                     guests.get(name).map(Vec::as_slice),
                 );
                 found.extend(split.finish().map(Split::from));
             } else {
-                found.extend(split_brain::stray(&seen, host));
+                found.extend(split_brain::stray(&resource, host));
             }
         }
         let primary = unlisted.into_iter().filter(|it| it.role == Role::Primary);
@@ -199,7 +204,7 @@ impl LocalStatus {
     fn unlisted_replicas(&self) -> Vec<&Replica> {
         let snapshots = &self.fleet.here.ends;
         let listed = snapshots.iter().flat_map(DomuSnapshot::all_replicas);
-        let listed: HashSet<_> = listed.map(|seen| &seen.replica.resource).collect();
+        let listed: HashSet<_> = listed.map(|resource| &resource.replica.resource).collect();
         self.host_state
             .drbd
             .replicas
@@ -253,7 +258,7 @@ impl LocalStatus {
     }
 
     /// The snapshots that tell more than the inventory.
-    fn telling_snapshots(&self) -> Vec<DomuSnapshot> {
+    fn detailed_snapshots(&self) -> Vec<DomuSnapshot> {
         let here = &self.fleet.here;
         let configured: HashSet<_> = here
             .configs
@@ -267,7 +272,7 @@ impl LocalStatus {
             };
             let has_other_disks = snapshot
                 .all_replicas()
-                .any(|seen| !configured.contains(&(&domu.name, &seen.replica.resource)));
+                .any(|resource| !configured.contains(&(&domu.name, &resource.replica.resource)));
             if has_other_disks
                 || snapshot.is_rebooting
                 || snapshot.lacks_an_uplink()
@@ -287,10 +292,10 @@ pub(crate) fn survey(
     context: Context<'_>,
     scope: &Scope,
     asker: Option<&HostName>,
-) -> Result<Inventory, LookError> {
+) -> Result<Inventory, InspectError> {
     // Older peers want the block devices of the domUs that `check` asks about.
     if scope.health {
-        return own_inventory::look(context, scope, asker);
+        return own_inventory::inspect(context, scope, asker);
     }
     let mut status = at_rest(context, |host_state| {
         let host_state = host_state.for_many(context.system);
@@ -298,7 +303,7 @@ pub(crate) fn survey(
         names.retain(|domu| scope.has(domu));
         LocalStatus::new(context, host_state, names, scope)
     })?;
-    let mut ends = status.telling_snapshots();
+    let mut ends = status.detailed_snapshots();
     let mut problems = if scope.domus.is_empty() {
         status.find_left_out(context.system);
         status.host_problems(context.system)
@@ -341,18 +346,18 @@ pub(crate) fn survey(
 /// last request. So it counts as interrupted only after three seconds without a process.
 fn at_rest(
     context: Context<'_>,
-    look: impl Fn(HostState) -> Result<LocalStatus, LookError>,
-) -> Result<LocalStatus, LookError> {
-    let mut status = look(inspect::host_state(context.system, context.toolstack)?)?;
+    inspect: impl Fn(HostState) -> Result<LocalStatus, InspectError>,
+) -> Result<LocalStatus, InspectError> {
+    let mut status = inspect(inspect::host_state(context.system, context.toolstack)?)?;
     for _ in 0..3 {
         let is_pausing = status.fleet.here.ends.iter().any(|snapshot| {
-            let state = snapshot.row.as_ref().map(|row| row.state);
+            let state = snapshot.state_entry.as_ref().map(|entry| entry.state);
             state == Some(MigrationState::Arriving) && snapshot.worker().is_none()
         });
         if !is_pausing || context.sleep(Duration::from_secs(1)) == SleepEnd::Stopped {
             break;
         }
-        status = look(inspect::host_state(context.system, context.toolstack)?)?;
+        status = inspect(inspect::host_state(context.system, context.toolstack)?)?;
     }
     Ok(status)
 }
@@ -381,7 +386,12 @@ pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<D
     } = host_state;
     let mut domus: Vec<DomuName> = table.entries.iter().map(|it| it.domu.clone()).collect();
     domus.extend(table.faulty_domus());
-    domus.extend(status_file.rows.iter().map(|row| row.domu.clone()));
+    domus.extend(
+        status_file
+            .state_entries
+            .iter()
+            .map(|entry| entry.domu.clone()),
+    );
     domus.extend(host_state.taken_over(context.system).keys().cloned());
     let with_entry: HashSet<DomuName> = domus.iter().cloned().collect();
     for domain in &host_state.domains {
@@ -410,7 +420,7 @@ pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<D
 fn may_be_on_drbd(system: &dyn System, host_state: &HostState, domu: &DomuName) -> bool {
     let snapshot = host_state.snapshot(system, domu, &[], Purpose::General);
     snapshot.is_ok_and(|it| {
-        !it.replicas.is_empty() || !it.shared_resources().is_empty() || !it.unseen.is_empty()
+        !it.replicas.is_empty() || !it.shared_resources().is_empty() || !it.read_errors.is_empty()
     })
 }
 

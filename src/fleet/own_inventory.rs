@@ -5,7 +5,7 @@ use crate::core::names::{HostName, ResourceName};
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::stored_note::SentNote;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{self, HostState, LookError};
+use crate::host::observe::inspect::{self, HostState, InspectError};
 use crate::host::observe::inventory;
 use crate::host::peers::signs_of_life;
 use crate::host::start_facts::WantedStart;
@@ -13,11 +13,11 @@ use crate::host::store::{autostart_files, resyncs};
 use crate::system::System;
 
 /// Looks at this host. `asker`: the peer that has asked for this.
-pub(crate) fn look(
+pub(crate) fn inspect(
     context: Context<'_>,
     scope: &Scope,
     asker: Option<&HostName>,
-) -> Result<Inventory, LookError> {
+) -> Result<Inventory, InspectError> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
     of(context, host_state, scope, asker)
 }
@@ -28,7 +28,7 @@ pub(crate) fn of(
     host_state: HostState,
     scope: &Scope,
     asker: Option<&HostName>,
-) -> Result<Inventory, LookError> {
+) -> Result<Inventory, InspectError> {
     remember(context.system, &host_state);
     inventory::survey(context, host_state, scope, asker, |_| true)
 }
@@ -39,7 +39,7 @@ pub(crate) fn for_start(
     context: Context<'_>,
     host_state: HostState,
     disks: &[ResourceName],
-) -> Result<Inventory, LookError> {
+) -> Result<Inventory, InspectError> {
     remember(context.system, &host_state);
     let is_wanted = |name: &ResourceName| disks.contains(name);
     inventory::survey(context, host_state, &Scope::default(), None, is_wanted)
@@ -59,7 +59,7 @@ pub(crate) fn add_failover_refusals(
     inventory: &mut Inventory,
 ) {
     let has_absent_host = |name| !host_state.drbd.absent_disks(name).is_empty();
-    let diary = autostart_files::try_diary(system).unwrap_or_default();
+    let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     for config in &inventory.configs {
         if host_state.has_domain(&config.domu) || !config.all_resources().any(has_absent_host) {
             continue;
@@ -72,7 +72,7 @@ pub(crate) fn add_failover_refusals(
             cause: StartCause::FailoverOfHost,
             trust_quorum: false,
         };
-        let decision = wanted.decision(system, host_state, &diary, &PeerAnswers::default());
+        let decision = wanted.decision(system, host_state, &boot_state, &PeerAnswers::default());
         if !matches!(decision, Decision::Claim(_)) {
             let refusals = &mut inventory.failover_refusals;
             refusals.insert(config.domu.clone(), SentNote::of(&decision.evidence()));

@@ -34,11 +34,11 @@ pub(crate) fn renew_proofs(
     for host in hosts.iter().chain(&hosts[..hosts.len() - 1]) {
         let ours = compare(system, drbd, host, &resources, &[]);
         match RemoteHost::new(system, us, host).absences(&ours) {
-            Ok(told) => {
-                if told != ours {
-                    answer(system, drbd, host, &told);
+            Ok(notified) => {
+                if notified != ours {
+                    answer(system, drbd, host, &notified);
                 }
-                let proved = told.into_iter().filter(|absence| absence.is_declared);
+                let proved = notified.into_iter().filter(|absence| absence.is_declared);
                 declared.extend(proved.map(|absence| absence.resource));
             }
             Err(error) if error.is_unknown_request() => {}
@@ -54,10 +54,10 @@ pub(crate) fn answer(
     system: &dyn System,
     drbd: &DrbdState,
     peer: &HostName,
-    told: &[PeerAbsence],
+    notified: &[PeerAbsence],
 ) -> Vec<PeerAbsence> {
-    let resources = unique(told.iter().map(|absence| &absence.resource));
-    compare(system, drbd, peer, &resources, told)
+    let resources = unique(notified.iter().map(|absence| &absence.resource));
+    compare(system, drbd, peer, &resources, notified)
 }
 
 fn compare(
@@ -65,7 +65,7 @@ fn compare(
     drbd: &DrbdState,
     peer: &HostName,
     resources: &[&ResourceName],
-    told: &[PeerAbsence],
+    notified: &[PeerAbsence],
 ) -> Vec<PeerAbsence> {
     let dead_hosts = dead_hosts::read(system);
     let mut ours = Vec::new();
@@ -75,7 +75,7 @@ fn compare(
         }
         for mut absent in drbd.absent_peers(system, name) {
             let declared = declared_uuids(&dead_hosts, &absent);
-            let theirs = told
+            let theirs = notified
                 .iter()
                 .find(|theirs| theirs.resource == *name && theirs.host.same_host(&absent.host));
             if let Some(rewritten) = theirs.and_then(|theirs| absent.learn(theirs, declared)) {

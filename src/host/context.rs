@@ -113,7 +113,7 @@ impl<'a> Context<'a> {
             Some(_) => To::Notice,
             None => To::Warning,
         };
-        self.console.tell(to, &text);
+        self.console.print_message(to, &text);
     }
 
     /// Asks a person before anything is changed.
@@ -170,21 +170,21 @@ impl<'a> Context<'a> {
 impl Context<'_> {
     /// Prints a result.
     pub(crate) fn out(&self, message: Message) {
-        self.console.tell(To::Out, &message);
+        self.console.print_message(To::Out, &message);
     }
 
     /// Prints an error.
     pub(crate) fn err(&self, message: Message) {
-        self.console.tell(To::Err, &message);
+        self.console.print_message(To::Err, &message);
     }
 
     /// Prints a warning, which `-q` leaves out.
     pub(crate) fn warn(&self, message: Message) {
-        self.console.tell(To::Warning, &message);
+        self.console.print_message(To::Warning, &message);
     }
 
     /// Prints a step, only with `-v`.
     pub(crate) fn step(&self, message: Message) {
-        self.console.tell(To::Step, &message);
+        self.console.print_message(To::Step, &message);
     }
 }

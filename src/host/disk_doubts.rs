@@ -2,7 +2,7 @@
 
 use crate::core::drbd::{Configured, Replica};
 use crate::core::names::{DomuName, unique};
-use crate::core::snapshot::{DiskSeen, DomuSnapshot};
+use crate::core::snapshot::{DiskSnapshot, DomuSnapshot};
 use crate::core::start::DiskDoubt;
 use crate::core::storage::{DiskKind, MappingFault, all_resources_of};
 use crate::host::observe::generations;
@@ -16,7 +16,7 @@ use crate::system::System;
 pub(super) fn stale_mappings(
     system: &dyn System,
     host_state: &HostState,
-    disks: &[DiskSeen],
+    disks: &[DiskSnapshot],
 ) -> Vec<DiskDoubt> {
     let mut check = MappingCheck::new(system);
     let mut found = Vec::new();

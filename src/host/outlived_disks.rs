@@ -24,7 +24,7 @@ pub(crate) fn note(
     if replica.role != Role::Primary {
         return;
     }
-    let Some(Ok(text)) = look(system, version, file, replica).map(|it| serde_json::to_vec(&it))
+    let Some(Ok(text)) = inspect(system, version, file, replica).map(|it| serde_json::to_vec(&it))
     else {
         return;
     };
@@ -44,13 +44,13 @@ pub(crate) fn find(
         let replica = drbd.shown(name)?;
         peer_without_disk(replica)?;
         let then: OutlivedDisk = serde_json::from_slice(&system.read(&path(name)).ok()?).ok()?;
-        look(system, drbd.generation, drbd.file(name)?, replica).filter(|now| *now == then)
+        inspect(system, drbd.major_version, drbd.file(name)?, replica).filter(|now| *now == then)
     };
     names.iter().filter_map(of).collect()
 }
 
 /// `None` unless the peer has lost its disk, and the one here has gone on without it.
-fn look(
+fn inspect(
     system: &dyn System,
     version: Option<DrbdVersion>,
     file: &Configured,

@@ -1,7 +1,7 @@
 //! Collects what this host knows about a domU, and has it decided.
 
 use crate::core::advice::Note;
-use crate::core::autostart::diary::Diary;
+use crate::core::autostart::boot_state::BootState;
 use crate::core::command::OwnCommand;
 use crate::core::fleet::is_left_over;
 use crate::core::names::{DomuName, ResourceName};
@@ -29,11 +29,15 @@ pub(crate) struct WantedStart<'a> {
 
 impl<'a> WantedStart<'a> {
     /// With the options of the last `start` for all domUs.
-    pub(crate) fn as_saved(planned: &'a PlannedStart, cause: StartCause, diary: &Diary) -> Self {
+    pub(crate) fn as_saved(
+        planned: &'a PlannedStart,
+        cause: StartCause,
+        boot_state: &BootState,
+    ) -> Self {
         WantedStart {
             planned,
             cause,
-            trust_quorum: diary.trust_quorum,
+            trust_quorum: boot_state.trust_quorum,
         }
     }
 
@@ -48,11 +52,11 @@ impl<'a> WantedStart<'a> {
         self,
         system: &dyn System,
         host_state: &HostState,
-        diary: &Diary,
+        boot_state: &BootState,
         busy: Option<Holder>,
         answers: &PeerAnswers,
     ) -> Result<Permit, Decision> {
-        self.with_facts(system, host_state, diary, busy, answers, |facts| {
+        self.with_facts(system, host_state, boot_state, busy, answers, |facts| {
             // LVM is slow, so it is asked only when nothing else keeps the domU off this host.
             if !matches!(start::decide(facts), Decision::Claim(_)) {
                 return start::may_start(facts);
@@ -70,7 +74,7 @@ impl<'a> WantedStart<'a> {
         self,
         system: &dyn System,
         host_state: &HostState,
-        diary: &Diary,
+        boot_state: &BootState,
         busy: Option<Holder>,
         answers: &PeerAnswers,
         decide: impl FnOnce(&StartFacts<'_>) -> T,
@@ -82,16 +86,23 @@ impl<'a> WantedStart<'a> {
             .map(|copy| without(host_state, copy));
         let host_state = without_left_over.as_ref().unwrap_or(host_state);
         let drbd = &host_state.drbd;
-        let mut said = [
+        let mut declarations = [
             signs_of_life::note_from_drbd(system, drbd),
             answers.called_dead.clone(),
         ]
         .concat();
         let shared = shared_resources_of(&self.planned.disks);
-        for dead in said.iter_mut().filter(|dead| !dead.domus.contains(domu)) {
+        for dead in declarations
+            .iter_mut()
+            .filter(|dead| !dead.domus.contains(domu))
+        {
             dead.disks.retain(|name, _| !shared.contains(&name));
         }
-        let dead_peers = drbd.dead_peers(system, &said, &all_resources_of(&self.planned.disks));
+        let dead_peers = drbd.dead_peers(
+            system,
+            &declarations,
+            &all_resources_of(&self.planned.disks),
+        );
         let copies = copies(host_state, domu);
         let local_users = if shared.is_empty() || !copies.is_empty() {
             Vec::new()
@@ -100,7 +111,7 @@ impl<'a> WantedStart<'a> {
         };
         let mut doubts = Vec::new();
         if copies.is_empty() {
-            let others = Vec::from_iter(&answers.seen);
+            let others = Vec::from_iter(&answers.snapshots);
             doubts = disk_doubts::old_data(system, host_state, self.planned, &others);
         }
         let placement = host_state.placement(system, domu, Some(&self.planned.path));
@@ -117,10 +128,10 @@ impl<'a> WantedStart<'a> {
             disks: &self.planned.disks,
             placement,
             copies,
-            row: host_state.status_file.row(domu),
+            state_entry: host_state.status_file.state_entry(domu),
             closed: why_closed(system),
             replicas: &host_state.drbd.replicas,
-            ours: &diary.guarded_for(domu),
+            ours: &boot_state.guarded_for(domu),
             configured: &host_state.drbd.files.resources,
             trust_quorum: self.trust_quorum,
             dead_peers: &dead_peers,
@@ -128,7 +139,7 @@ impl<'a> WantedStart<'a> {
             doubts: &doubts,
             local_users: &local_users,
             busy,
-            unseen: &host_state.drbd.unseen,
+            read_errors: &host_state.drbd.read_errors,
             answers,
         })
     }
@@ -138,11 +149,11 @@ impl<'a> WantedStart<'a> {
         self,
         system: &dyn System,
         host_state: &HostState,
-        diary: &Diary,
+        boot_state: &BootState,
         answers: &PeerAnswers,
     ) -> Decision {
         let busy = worker(system, &self.planned.domu).filter(|_| !self.cause.is_failover());
-        self.with_facts(system, host_state, diary, busy, answers, start::decide)
+        self.with_facts(system, host_state, boot_state, busy, answers, start::decide)
     }
 }
 
@@ -169,9 +180,9 @@ pub(crate) fn copies<'a>(host_state: &'a HostState, domu: &DomuName) -> Vec<&'a 
 
 /// The domain that the migration in the state file has left, if the domU has no other one here.
 pub(crate) fn left_over<'a>(host_state: &'a HostState, domu: &DomuName) -> Option<&'a Domain> {
-    let row = host_state.status_file.row(domu)?;
+    let entry = host_state.status_file.state_entry(domu)?;
     match copies(host_state, domu)[..] {
-        [only] if is_left_over(only, row) => Some(only),
+        [only] if is_left_over(only, entry) => Some(only),
         _ => None,
     }
 }

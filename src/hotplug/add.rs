@@ -9,7 +9,7 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, unique};
 use crate::core::start::claim::Proof;
 use crate::core::start::hotplug::{self, Attach, AttachFacts, Mode, Occasion};
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::disk_doubts;
@@ -51,13 +51,13 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
         LockedResource::of_disk(system, &backend.target, arriving.as_ref())?;
     let mut dead = resource.dead_peers();
     let mut decision = NewDisk::new(backend, name, &resource, minor).decide(&dead)?;
-    let relies_on_word = decision == Attach::Claim(Proof::CalledDead);
+    let relies_on_declaration = decision == Attach::Claim(Proof::CalledDead);
     // A guest that arrives is paused, and goes on at its source as soon as it is refused.
     let may_connect = matches!(decision, Attach::Refuse(_))
         && hotplug::is_connecting(&resource.replica)
         && !name.ends_with("--incoming");
     // Before the wait, so that the two overlap: the other volumes wait for the lock of this resource.
-    if relies_on_word {
+    if relies_on_declaration {
         let hosts = unique(dead.iter().map(|peer| peer.host.clone()));
         let mut peers = Peers::new(system, &hostname::host(system)?);
         peers.probe(system, &hosts, &[]);
@@ -68,12 +68,12 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
             return Err(what);
         }
     }
-    if may_connect || relies_on_word {
+    if may_connect || relies_on_declaration {
         while hotplug::is_connecting(&resource.replica) && system.clock() < until {
             system.sleep_uninterrupted(Duration::from_millis(500));
-            resource.look_again()?;
+            resource.refresh()?;
         }
-        resource.look_at_all()?;
+        resource.refresh_all()?;
         dead = resource.dead_peers();
         decision = NewDisk::new(backend, name, &resource, minor).decide(&dead)?;
     }
@@ -143,17 +143,17 @@ impl<'a> NewDisk<'a> {
             Ok(domu) if self.backend.domid != 0 => domu,
             _ => UNNAMED.parse()?,
         };
-        let (mut row, errors) = match status_file::read(system, &hostname::host(system)?) {
-            Ok(file) => (file.row(&domu).cloned(), vec![]),
+        let (mut entry, errors) = match status_file::read(system, &hostname::host(system)?) {
+            Ok(file) => (file.state_entry(&domu).cloned(), vec![]),
             Err(why) => (None, vec![why.after_a_change()]),
         };
-        let occasion = self.occasion(&domu, row.as_ref())?;
+        let occasion = self.occasion(&domu, entry.as_ref())?;
         let mut busy = start_facts::worker(system, &domu);
         // xend's source does not wait for the target, and may have demoted its disk already.
-        if self.backend.by_xend && row.as_ref().is_some_and(|row| row.state.comes()) {
-            (row, busy) = (None, None);
+        if self.backend.by_xend && entry.as_ref().is_some_and(|entry| entry.state.comes()) {
+            (entry, busy) = (None, None);
         }
-        let diary = autostart_files::try_diary(system);
+        let boot_state = autostart_files::try_boot_state(system);
         let (replica, file) = (&self.resource.replica, &self.resource.file);
         let old_data = match occasion {
             Occasion::Start => disk_doubts::old_data_of(system, &domu, replica, file, &[]),
@@ -164,9 +164,9 @@ impl<'a> NewDisk<'a> {
             occasion,
             replica,
             file,
-            row: row.as_ref(),
+            state_entry: entry.as_ref(),
             is_shared: self.is_shared(),
-            trust_quorum: diary.is_ok_and(|diary| diary.trust_quorum),
+            trust_quorum: boot_state.is_ok_and(|boot_state| boot_state.trust_quorum),
             dead_peers,
             busy,
             doubts: old_data.as_slice(),
@@ -175,10 +175,14 @@ impl<'a> NewDisk<'a> {
     }
 
     /// An error if something else on this host uses the device.
-    fn occasion(&mut self, domu: &DomuName, row: Option<&StatusRow>) -> Result<Occasion, Message> {
+    fn occasion(
+        &mut self,
+        domu: &DomuName,
+        entry: Option<&StateEntry>,
+    ) -> Result<Occasion, Message> {
         self.check_not_mounted()?;
         // With `rename-restart` the old domain keeps its disks, so other users are no obstacle.
-        if self.is_reboot(row) {
+        if self.is_reboot(entry) {
             return Ok(Occasion::Reboot);
         }
         // Nothing uses a Secondary, so a migration need not wait for this list.
@@ -191,7 +195,7 @@ impl<'a> NewDisk<'a> {
         if self.resource.claimed_for().as_ref() == Some(domu) && self.is_only_primary() {
             return Ok(Occasion::Claimed);
         }
-        if self.is_arrival(row) {
+        if self.is_arrival(entry) {
             return Ok(Occasion::Arrival);
         }
         self.check_not_reserved()?;
@@ -205,7 +209,7 @@ impl<'a> NewDisk<'a> {
         self.resource.is_primary() && !self.resource.replica.peer_is_primary()
     }
 
-    fn is_reboot(&self, row: Option<&StatusRow>) -> bool {
+    fn is_reboot(&self, entry: Option<&StateEntry>) -> bool {
         if !self.resource.is_primary() {
             return false;
         }
@@ -214,7 +218,7 @@ impl<'a> NewDisk<'a> {
             return is_reserved || xl.is_restarting(self.system);
         }
         // Without xl, `remove` could not tell a reboot from the end of a migration.
-        let state = row.map_or(MigrationState::Here, |row| row.state);
+        let state = entry.map_or(MigrationState::Here, |entry| entry.state);
         let is_in_place = match state {
             MigrationState::Here | MigrationState::Visiting => true,
             // A host without a key sends a domU back, and cannot correct the state file here.
@@ -228,11 +232,11 @@ impl<'a> NewDisk<'a> {
         DiskOnHost::new(&self.resource.replica, Some(&self.resource.file)).is_secondary_elsewhere()
     }
 
-    fn is_arrival(&self, row: Option<&StatusRow>) -> bool {
+    fn is_arrival(&self, entry: Option<&StateEntry>) -> bool {
         if !self.backend.by_xend {
             return self.name.ends_with("--incoming");
         }
-        let is_expected = row.is_some_and(|row| row.state.comes());
+        let is_expected = entry.is_some_and(|entry| entry.state.comes());
         self.backend.domid != 0
             && self.resource.replica.peer_is_primary()
             && (is_expected || caller::xend_is_receiving(self.system))

@@ -82,8 +82,8 @@ fn after_migration(
 ) -> Result<Flow, Message> {
     let system = context.system;
     let status_file = status_file::read(system, &hostname::host(system)?)?;
-    let row = status_file.row(domu);
-    if !row.is_some_and(|row| row.is_unfinished() && !row.state.comes()) {
+    let entry = status_file.state_entry(domu);
+    if !entry.is_some_and(|entry| entry.is_unfinished() && !entry.state.comes()) {
         return Ok(Flow::Stop);
     }
     // `xl migrate` keeps the domU's lock until it ends.

@@ -72,6 +72,6 @@ fn promote_under_fencing(
     set_fencing(system, &resource.drbd, resource.name(), proof)?;
     // Only once: a host that has won may allow two Primaries again.
     promote(system, &resource.drbd, resource.name(), proof)?;
-    resource.look_again()?;
+    resource.refresh()?;
     check_promoted(system, &resource.drbd, &resource.replica, proof, dead_peers)
 }

@@ -26,7 +26,7 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
     if backend.domid != 0 {
         outlived_disks::note(
             system,
-            resource.drbd.generation,
+            resource.drbd.major_version,
             &resource.file,
             &resource.replica,
         );

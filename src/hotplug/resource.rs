@@ -47,10 +47,10 @@ impl<'a> LockedResource<'a> {
             }
             _ => inspect::drbd_state(system, &hostname::host(system)?),
         };
-        if !drbd.unseen.is_empty() {
-            return Err(Message::plain(drbd.unseen.join("; ")));
+        if !drbd.read_errors.is_empty() {
+            return Err(Message::plain(drbd.read_errors.join("; ")));
         }
-        let Some(seen) = drbd.replica_without_options(name) else {
+        let Some(resource) = drbd.replica_without_options(name) else {
             let used = DrbdUse::Resource(name.clone());
             return Err(match domu_config::left_out(&used, &drbd.files.left_out) {
                 Some(left_out) => Message::plain(left_out.to_string()),
@@ -60,8 +60,8 @@ impl<'a> LockedResource<'a> {
         Ok(LockedResource {
             system,
             drbd,
-            file: seen.configured,
-            replica: seen.replica,
+            file: resource.configured,
+            replica: resource.replica,
             _lock: lock,
         })
     }
@@ -97,30 +97,30 @@ impl<'a> LockedResource<'a> {
 
     /// The domU that `xen-drbd-auto` or `failover` is starting on this resource.
     pub(crate) fn claimed_for(&self) -> Option<DomuName> {
-        let mut diary = autostart_files::try_diary(self.system).ok()?;
-        let domu = diary.guarded.remove(self.name())?;
+        let mut boot_state = autostart_files::try_boot_state(self.system).ok()?;
+        let domu = boot_state.guarded.remove(self.name())?;
         self.system.lock_holder(&domu_lock::lock_name(&domu))?;
         Some(domu)
     }
 
     /// Promotes the resource and looks at it again.
     pub(super) fn promote(&mut self, retry_for: Duration) -> Result<(), Message> {
-        let generation = self.drbd.generation;
-        let generation = generation.ok_or_else(|| msg!("cannot find out the version of DRBD"))?;
-        let promote = || drbd::promote_directly(self.system, generation, &self.file);
+        let version = self.drbd.major_version;
+        let version = version.ok_or_else(|| msg!("cannot find out the version of DRBD"))?;
+        let promote = || drbd::promote_directly(self.system, version, &self.file);
         self.retry(promote, retry_for)?;
-        self.look_again()
+        self.refresh()
     }
 
-    pub(super) fn look_again(&mut self) -> Result<(), Message> {
+    pub(super) fn refresh(&mut self) -> Result<(), Message> {
         let mut replicas = self.drbd.replicas_now(self.system)?.into_iter();
         let replica = replicas.find(|replica| replica.resource == *self.name());
         self.replica = replica.ok_or_else(|| msg!("{} is gone", self.name()))?;
         Ok(())
     }
 
-    /// Like `look_again`, for a new decision, which also takes the other resources into account.
-    pub(super) fn look_at_all(&mut self) -> Result<(), Message> {
+    /// Like `refresh`, for a new decision, which also takes the other resources into account.
+    pub(super) fn refresh_all(&mut self) -> Result<(), Message> {
         self.drbd.replicas = self.drbd.replicas_now(self.system)?;
         if let Some(replica) = self.drbd.shown(self.name()) {
             self.replica = replica.clone();
@@ -130,8 +130,9 @@ impl<'a> LockedResource<'a> {
 
     /// The resource's peers that an operator has called dead.
     pub(super) fn dead_peers(&self) -> Vec<DeadPeer> {
-        let said = signs_of_life::note_from_drbd(self.system, &self.drbd);
-        self.drbd.dead_peers(self.system, &said, &[self.name()])
+        let declarations = signs_of_life::note_from_drbd(self.system, &self.drbd);
+        self.drbd
+            .dead_peers(self.system, &declarations, &[self.name()])
     }
 
     pub(super) fn demote(&self) -> Result<(), Message> {

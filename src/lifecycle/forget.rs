@@ -2,7 +2,7 @@
 
 use crate::cli::lifecycle::ForgetArgs;
 use crate::core::advice::Advice;
-use crate::core::autostart::diary::Diary;
+use crate::core::autostart::boot_state::BootState;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
@@ -15,7 +15,7 @@ use crate::core::message::{Message, ToMessage};
 use crate::core::migrate_tab;
 use crate::core::names::has_host;
 use crate::core::similar::did_you_mean;
-use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
+use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
 use crate::host::context::Context;
 use crate::host::store::autostart_files;
 use crate::host::store::history::Recording;
@@ -54,7 +54,7 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
             context.out(advice.to_message());
         }
         for host in everywhere() {
-            tell_own_files(context, host);
+            print_own_files(context, host);
         }
         return Ok(Exit::Done);
     }
@@ -91,7 +91,7 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
         context.out(msg!("{} is forgotten.", domu));
     }
     for host in everywhere() {
-        tell_own_files(context, host);
+        print_own_files(context, host);
     }
     Ok(exit)
 }
@@ -143,18 +143,18 @@ fn check(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
             let why = if on.is_rebooting() {
                 msg!("it is rebooting on {}", on.host)
             } else {
-                msg!("{}: {}", on.host, host.copies_in_words())
+                msg!("{}: {}", on.host, host.describe_domains())
             };
             let stop = OwnCommand::Stop(name).when(msg!("it is no longer needed"));
             let stop = stop.on(on.host).read_on(domu.here().host);
             return Err(refusal(Exit::Refused, why).advise(stop));
         }
         refuse_if_busy(on)?;
-        if let Some(row) = on.row.filter(|_| needs_recovery(host)) {
-            return Err(session::interrupted(row));
+        if let Some(entry) = on.state_entry.filter(|_| needs_recovery(host)) {
+            return Err(session::interrupted(entry));
         }
-        if !host.unseen.is_empty() {
-            let why = msg!("{}: {}", on.host, host.unseen.join("; "));
+        if !host.read_errors.is_empty() {
+            let why = msg!("{}: {}", on.host, host.read_errors.join("; "));
             return Err(refusal(Exit::Refused, why));
         }
     }
@@ -185,11 +185,13 @@ fn check(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
 /// The state file is all that remembers DRBD options that a migration has changed.
 fn needs_recovery(host: &DomuSnapshot) -> bool {
     let mut replicas = host.replicas.iter();
-    host.row.as_ref().is_some_and(|row| row.is_unfinished())
-        && replicas.any(|seen| seen.replica.is_up() && seen.is_changed())
+    host.state_entry
+        .as_ref()
+        .is_some_and(|entry| entry.is_unfinished())
+        && replicas.any(|resource| resource.replica.is_up() && resource.is_changed())
 }
 
-fn own_config(host: &DomuSnapshot) -> Option<&ConfigSeen> {
+fn own_config(host: &DomuSnapshot) -> Option<&ConfigSnapshot> {
     host.config.found().filter(|config| !config.is_copy())
 }
 
@@ -203,8 +205,8 @@ fn notes_to_keep(host: &DomuSnapshot) -> DomuNotes {
 }
 
 fn has_something_to_forget(host: &DomuSnapshot) -> bool {
-    host.row.is_some()
-        || host.config.found().is_some_and(ConfigSeen::is_copy)
+    host.state_entry.is_some()
+        || host.config.found().is_some_and(ConfigSnapshot::is_copy)
         || host
             .notes
             .as_ref()
@@ -221,13 +223,13 @@ pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<()
     config_copies::remove_all(system, domu)?;
     status_file::update(system, |file| file.forget(domu))?;
     if own_config(here).is_none() {
-        autostart_files::forget_if(system, domu, Diary::knows);
+        autostart_files::forget_if(system, domu, BootState::knows);
         return domu_notes::remove(system, domu);
     }
     domu_notes::keep_only(system, domu, notes_to_keep(here))
 }
 
-fn tell_own_files(context: Context<'_>, host: &DomuSnapshot) {
+fn print_own_files(context: Context<'_>, host: &DomuSnapshot) {
     if host.listed.is_some() {
         let path = migrate_tab::PATH;
         context.warn(msg!(

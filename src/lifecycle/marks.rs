@@ -36,7 +36,7 @@ pub(super) fn warn_of_untold(
     let later = |host: &HostName| again.when(msg!("{} is reachable again", host));
     let mut warnings = Vec::new();
     for (host, no_answer) in domu.missing_hosts() {
-        warnings.push(not_told(host, verb, no_answer.about(host), later(host)));
+        warnings.push(not_notified(host, verb, no_answer.about(host), later(host)));
     }
     for on in &domu.hosts[1..] {
         if verb == MarkOf::Stop && !on.release.has(Ability::Lifecycle) {
@@ -48,14 +48,14 @@ pub(super) fn warn_of_untold(
             SaveError::OnPeer(error) if error.fault == PeerFault::Refused => again.fix().on(host),
             _ => later(host),
         };
-        warnings.push(not_told(host, verb, error.message(), advice));
+        warnings.push(not_notified(host, verb, error.message(), advice));
     }
     for Note { what, advice } in warnings {
         context.console.advise(To::Warning, &what, &advice, 2);
     }
 }
 
-fn not_told(host: &HostName, verb: MarkOf, why: Message, advice: Advice) -> Note {
+fn not_notified(host: &HostName, verb: MarkOf, why: Message, advice: Advice) -> Note {
     let what = match verb {
         MarkOf::Stop => msg!("Warning: {} was not told, and may start it: {}", host, why),
         MarkOf::Start => msg!(

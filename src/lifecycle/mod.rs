@@ -68,15 +68,15 @@ impl LockedDomu {
         if !locked.host_state.knows(context.system, domu) {
             return Err(fleet::not_found(context, &locked.host_state, domu));
         }
-        match &locked.here.row {
-            Some(row) if row.is_unfinished() => Err(session::interrupted(row)),
+        match &locked.here.state_entry {
+            Some(entry) if entry.is_unfinished() => Err(session::interrupted(entry)),
             _ => Ok(locked),
         }
     }
 }
 
 /// Looks at the domU on this host again, after a change.
-fn look(context: Context<'_>, domu: &DomuName) -> CommandResult<DomuSnapshot> {
+fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<DomuSnapshot> {
     let host_state = session::host_state(context)?;
     Ok(host_state.snapshot(context.system, domu, &[], Purpose::Sending)?)
 }

@@ -2,7 +2,7 @@
 //! that the domU's home has sent. Nothing else ever writes such a file.
 
 use crate::core::command::OwnCommand;
-use crate::core::domu_config::settings::differences_in_words;
+use crate::core::domu_config::settings::describe_differences;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::history::Operation;
 use crate::core::message::Message;
@@ -87,7 +87,7 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
         .filter(|old| **old != new.config.settings)
     {
         let new = (&received.from, &new.config.settings);
-        context.out(msg!("  {}", differences_in_words(new, (&here.host, old))));
+        context.out(msg!("  {}", describe_differences(new, (&here.host, old))));
     }
     let replaced = replace_all(context, &paths, &new.bytes)
         .and_then(|()| config_copies::remove_all(system, domu));

@@ -13,7 +13,7 @@ use crate::host::context::Context;
 use crate::host::placement;
 use crate::host::store::history::Recording;
 use crate::host::store::{config_copies, domu_notes};
-use crate::lifecycle::{LockedDomu, forget, look};
+use crate::lifecycle::{LockedDomu, forget, inspect};
 use crate::migration::cold_steps;
 use crate::peer::Answer;
 
@@ -27,16 +27,16 @@ pub(crate) fn answer(
     let text = |failure: Failure| failure.text;
     let done = if let LifecycleRequest::Mark(mark) = request {
         // Without the lock: a daemon that is about to start the domU holds it, and must see the mark.
-        let here = look(context, domu).map_err(text)?;
+        let here = inspect(context, domu).map_err(text)?;
         if could_start(&here) {
             permit(request, &here, peer)?;
-            placement::record_here(context.system, &here, PlacementEvent::Told(mark))
+            placement::record_here(context.system, &here, PlacementEvent::Notified(mark))
         } else {
             Ok(())
         }
     } else if let LifecycleRequest::TakeOver(takeover) = request {
         // Without the lock, too: a `reverse` or a `recover` here holds it while the source cleans up.
-        permit(request, &look(context, domu).map_err(text)?, peer)?;
+        permit(request, &inspect(context, domu).map_err(text)?, peer)?;
         let write = PlacementWrite::TakeOver(takeover.clone());
         placement::save_here(context.system, domu, &write)
     } else {
@@ -58,7 +58,7 @@ pub(crate) fn answer(
 /// Of any other domU there is nothing to keep off, and no file is created for it.
 fn could_start(here: &DomuSnapshot) -> bool {
     here.config.found().is_some()
-        || here.row.is_some()
+        || here.state_entry.is_some()
         || here.mark().is_some()
         || !here.copies.is_empty()
 }
@@ -81,7 +81,7 @@ fn act(
     };
     match request {
         LifecycleRequest::Mark(mark) => {
-            placement::record_here(system, here, PlacementEvent::Told(mark))
+            placement::record_here(system, here, PlacementEvent::Notified(mark))
         }
         LifecycleRequest::Stop(timeout) => {
             let recording = recording(Operation::Stop).source(&here.host);
@@ -107,7 +107,11 @@ fn act(
             cold_steps::halt(context, here, peer, *timeout, held)
         }
         LifecycleRequest::Boot(used) => {
-            let recording = if here.row.as_ref().is_some_and(|row| row.state.comes()) {
+            let recording = if here
+                .state_entry
+                .as_ref()
+                .is_some_and(|entry| entry.state.comes())
+            {
                 recording(Operation::Receive).source(peer)
             } else {
                 recording(Operation::Start)

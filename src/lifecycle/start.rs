@@ -53,7 +53,7 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         let answering: Vec<_> = domu.hosts[1..].iter().map(|on| on.host.clone()).collect();
         single::start_with(context, name, StartCause::Operator, false, &answering)
             .map_err(|failure| disk_in_use(context, name, &failure).unwrap_or(failure))?;
-        tell_if_not_at_home(context, &domu);
+        warn_if_not_at_home(context, &domu);
     }
 
     // The mark is changed last: a start that was refused leaves the domU off.
@@ -72,7 +72,7 @@ fn disk_in_use(context: Context<'_>, name: &DomuName, failure: &Failure) -> Opti
     if failure.exit != Exit::Refused {
         return None;
     }
-    let status = LocalStatus::look(context, std::slice::from_ref(name)).ok()?;
+    let status = LocalStatus::inspect(context, std::slice::from_ref(name)).ok()?;
     let mut problems = status.fleet.domu(name).problems().into_iter();
     let problem = problems.find(|it| matches!(it.problem, Problem::DiskUsedBy(..)))?;
     let note = problem.note(&status.fleet.here.host);
@@ -81,10 +81,10 @@ fn disk_in_use(context: Context<'_>, name: &DomuName, failure: &Failure) -> Opti
 }
 
 /// A domU that was started on its standby has no entry there, so `migrate ALL` does not move it.
-fn tell_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
+fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
     let (name, here) = (&domu.name, domu.here());
     if let Some(home) = domu.home().filter(|home| !home.same_host(here.host))
-        && here.row.is_none()
+        && here.state_entry.is_none()
         && here.copies.is_empty()
     {
         let mut text = msg!("Warning: the home of {} is {}.", name, home);

@@ -22,7 +22,7 @@ use crate::host::context::Context;
 use crate::host::placement;
 use crate::host::store::history::Recording;
 use crate::lifecycle::marks::{self, MarkOf};
-use crate::lifecycle::{LockedDomu, look, peer, refuse_if_busy};
+use crate::lifecycle::{LockedDomu, inspect, peer, refuse_if_busy};
 use crate::migration::{self, session, verbosity};
 use crate::{fleet, msg};
 use std::time::Duration;
@@ -103,23 +103,23 @@ fn check(domu: &Domu<'_>) -> Result<(), Failure> {
     }
     for on in &domu.hosts {
         refuse_if_busy(on)?;
-        if let Some(row) = on.row.filter(|row| row.state.in_flight()) {
+        if let Some(entry) = on.state_entry.filter(|entry| entry.state.in_flight()) {
             let us = domu.here().host;
-            if on.host == us || row.host.same_host(us) {
-                return Err(session::interrupted(row));
+            if on.host == us || entry.host.same_host(us) {
+                return Err(session::interrupted(entry));
             }
             // This host knows nothing of a migration between two others.
             let advice = Advice::recover(name).on(on.host);
-            return Err(refused(domu, unfinished(row), advice));
+            return Err(refused(domu, unfinished(entry), advice));
         }
         if let Some(copy) = on.copies.iter().find(|it| it.called != CopyName::Plain) {
-            return Err(refused(domu, copy.domain.in_words(), Advice::recover(name)));
+            return Err(refused(domu, copy.domain.describe(), Advice::recover(name)));
         }
     }
     match (domu.runner(), &domu.location) {
         (Some(runner), _) if !domu.has_hidden_primary() => check_runner(domu, runner),
         (None, Location::Stopped | Location::NotFound) => check_stopped(domu),
-        _ => Err(unseen(domu)),
+        _ => Err(host_unreachable(domu)),
     }
 }
 
@@ -134,7 +134,7 @@ fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure>
             Some(ShutdownReason::Poweroff | ShutdownReason::Reboot)
         );
         if !state.executes() && !is_ending && !state.dying {
-            return Err(refused(domu, copy.domain.in_words(), go_on(snapshot, copy)));
+            return Err(refused(domu, copy.domain.describe(), go_on(snapshot, copy)));
         }
     }
     if host == domu.here().host {
@@ -168,11 +168,11 @@ fn check_stopped(domu: &Domu<'_>) -> Result<(), Failure> {
 }
 
 /// The failure for a domU that may be running on a host that has not answered.
-fn unseen(domu: &Domu<'_>) -> Failure {
+fn host_unreachable(domu: &Domu<'_>) -> Failure {
     let missing = domu.missing_hosts();
-    let look = OwnCommand::Where(&domu.name).see();
+    let inspect = OwnCommand::Where(&domu.name).see();
     if missing.is_empty() {
-        return refused(domu, msg!("it is not known where it is"), look);
+        return refused(domu, msg!("it is not known where it is"), inspect);
     }
     let why = Message::join(missing.iter().map(|(host, why)| why.about(host)), "; ");
     let text = msg!(
@@ -181,7 +181,7 @@ fn unseen(domu: &Domu<'_>) -> Failure {
         why
     );
     let fix = missing.iter().find_map(|(_, no_answer)| no_answer.fix());
-    Failure::new(Exit::Unreachable, text).advise(fix.unwrap_or(look))
+    Failure::new(Exit::Unreachable, text).advise(fix.unwrap_or(inspect))
 }
 
 fn refused(domu: &Domu<'_>, why: Message, advice: Advice) -> Failure {
@@ -214,10 +214,10 @@ fn not_stopped(domu: &Domu<'_>, runner: &DomuOnHost<'_>, why: Message) -> Failur
 
 /// Saves that a domU that was away is at home from now on. What fails here is made up for by `start`.
 fn record_end(context: Context<'_>, before: &Domu<'_>) {
-    if before.row().is_none() {
+    if before.state_entry().is_none() {
         return;
     }
-    let Ok(here) = look(context, &before.name) else {
+    let Ok(here) = inspect(context, &before.name) else {
         return;
     };
     let change = changes(&before.with_here(&here), PlacementEvent::Ended);

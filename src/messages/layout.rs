@@ -21,9 +21,9 @@ pub(crate) fn fit(text: &str, hang: usize) -> String {
         let indent = plain.len() - plain.trim_start().len() + hang;
         match quote(line) {
             Some(at) => {
-                let (sentence, said) = line.split_at(at);
-                let said = format!("{:indent$}{said}", "");
-                format!("{}\n{}", wrap(sentence, indent), wrap(&said, indent))
+                let (sentence, printed) = line.split_at(at);
+                let printed = format!("{:indent$}{printed}", "");
+                format!("{}\n{}", wrap(sentence, indent), wrap(&printed, indent))
             }
             None => wrap(line, indent),
         }
@@ -113,12 +113,12 @@ mod tests {
 
     #[test]
     fn another_programs_words_begin_a_line() {
-        let said = "the guest did not suspend (libxl: error: libxl_stream_write.c:347: Domain \
+        let text = "the guest did not suspend (libxl: error: libxl_stream_write.c:347: Domain \
             did not respond to suspend request: Invalid argument (22))";
         let expected = "Migration failed: the guest did not suspend\n  \
             (libxl: error: libxl_stream_write.c:347: Domain did not respond to suspend\n  \
             request: Invalid argument (22))";
-        assert_eq!(lines(&msg!("Migration failed: {}", said)), expected);
+        assert_eq!(lines(&msg!("Migration failed: {}", text)), expected);
     }
 
     #[test]

@@ -37,7 +37,7 @@ pub(crate) fn check(
     };
     found.extend_from_slice(&of_thirds);
     for o in found.extract_if(.., |o| o.is_ignored(&ignored)) {
-        context.warn(msg!("Warning: ignoring {}: {}", o.check, o.seen));
+        context.warn(msg!("Warning: ignoring {}: {}", o.check, o.what));
     }
     events::plan(context, here, to, &found);
     if !found.is_empty() {
@@ -116,7 +116,7 @@ fn ask_thirds(
     } else {
         target
     };
-    let answers = replicas::look_at(context.system, local, &hosts);
+    let answers = replicas::inspect_at(context.system, local, &hosts);
     Ok(precheck::objections_of_thirds(source, target, &answers))
 }
 
@@ -249,7 +249,7 @@ pub(crate) fn refusal(
             Some(_) => o.advice.clone(),
             None => o.advice.read_on(reader),
         };
-        text += msg!("\n  {}: {}\n    {}", o.check.title(), o.seen, advice);
+        text += msg!("\n  {}: {}\n    {}", o.check.title(), o.what, advice);
     }
     let is_unreachable = found.iter().all(|objection| objection.unreachable);
     Failure::new(
@@ -269,24 +269,24 @@ pub(crate) fn of_several(
     verb: &str,
     left: &[Left],
 ) -> Message {
-    let mut told: Vec<(Vec<&DomuName>, &Objection)> = Vec::new();
+    let mut reported: Vec<(Vec<&DomuName>, &Objection)> = Vec::new();
     for one in left {
         for o in one.objections.iter().flat_map(|(_, list)| list) {
-            match told.iter_mut().find(|(_, other)| *other == o) {
+            match reported.iter_mut().find(|(_, other)| *other == o) {
                 Some((domus, _)) if domus.contains(&&one.domu) => {}
                 Some((domus, _)) => domus.push(&one.domu),
-                None => told.push((vec![&one.domu], o)),
+                None => reported.push((vec![&one.domu], o)),
             }
         }
     }
     let mut text = Message::default();
-    for (domus, o) in &told {
+    for (domus, o) in &reported {
         let advice = context.advice(&o.advice, us);
-        text += msg!("\n  {}: {}\n    {}", join(domus, ", "), o.seen, advice);
+        text += msg!("\n  {}: {}\n    {}", join(domus, ", "), o.what, advice);
     }
-    let cold = told.iter().filter(|(_, o)| o.can_move_cold);
+    let cold = reported.iter().filter(|(_, o)| o.can_move_cold);
     let cold = join(unique(cold.flat_map(|(domus, _)| domus)), " ");
-    let all: Vec<Objection> = told.into_iter().map(|(_, o)| o.clone()).collect();
+    let all: Vec<Objection> = reported.into_iter().map(|(_, o)| o.clone()).collect();
     if !all.is_empty() {
         text += precheck::ignoring(&all);
     }

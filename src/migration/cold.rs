@@ -19,7 +19,7 @@ use crate::core::migration::{Migration, Transfer, plan, precheck, thirds};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::placement::events::PlacementEvent;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::host::act::shutdown::{OnSignal, end_guest, release_disks};
 use crate::host::context::Context;
 use crate::host::placement;
@@ -56,7 +56,7 @@ pub(super) fn send(
     if source.copies_config_to(target) {
         copy_config(session, source, target, migration, how)?;
     }
-    let held = thirds::to_hold_off(source, target);
+    let held = thirds::to_disconnect(source, target);
     announce(session, source, migration, &held)?;
     shutdown_list::went_for_another_reason(context, domu);
     events::begin(context, source, to);
@@ -100,12 +100,12 @@ pub(super) fn fetch(
 ) -> CommandResult {
     let (context, domu, us) = (session.context, &source.domu, &target.host);
     move_not_cancelled(context, &session.domu)?;
-    let held = thirds::to_hold_off(source, target);
-    let returning = StatusRow {
+    let held = thirds::to_disconnect(source, target);
+    let returning = StateEntry {
         open: held.clone(),
-        ..StatusRow::new(domu, MigrationState::Returning, &peer.host, migration.now)
+        ..StateEntry::new(domu, MigrationState::Returning, &peer.host, migration.now)
     };
-    cold_steps::write_row(context, domu, Some(returning)).map_err(failed)?;
+    cold_steps::write_state_entry(context, domu, Some(returning)).map_err(failed)?;
     events::begin(context, source, us);
     let recording = Recording::begin(context, Operation::ReverseCold, domu)
         .source(&source.host)
@@ -115,7 +115,7 @@ pub(super) fn fetch(
     let request = LifecycleRequest::Halt(timeout(how), held.clone());
     let halt = || ask(peer, source, &request).map_err(ColdFailure::Shutdown);
     let boot = || cold_steps::boot(context, domu, &migration.opened);
-    let moved = cold_steps::hold_off(context, domu, &peer.host, &held)
+    let moved = cold_steps::disconnect_for_move(context, domu, &peer.host, &held)
         .map_err(ColdFailure::Preparation)
         .and_then(|()| transfer(context, source, migration, &halt, &boot));
     if let Err(failure) = moved {
@@ -132,11 +132,11 @@ pub(super) fn fetch(
     placement::record(context, &Domu::of_several(target, [source]), event);
     // This host had forwarded the domU. Now it is a visitor here again.
     let passed = target
-        .row
+        .state_entry
         .as_ref()
-        .filter(|row| row.state == MigrationState::Passed);
-    let saved = passed.map_or(Ok(()), |row| {
-        cold_steps::write_row(context, domu, Some(row.here_again()))
+        .filter(|entry| entry.state == MigrationState::Passed);
+    let saved = passed.map_or(Ok(()), |entry| {
+        cold_steps::write_state_entry(context, domu, Some(entry.here_again()))
     });
     let cleaned = saved.and_then(|()| ask(peer, source, &LifecycleRequest::Left));
     recording.end_with(
@@ -160,7 +160,7 @@ fn transfer(
     } else {
         To::Warning
     };
-    context.console.tell(
+    context.console.print_message(
         stream,
         &msg!("Shutting down {} on {} ...", domu, source.host),
     );
@@ -182,7 +182,7 @@ fn copy_config(
 ) -> CommandResult<()> {
     let (context, to) = (session.context, &migration.to);
     standby::configs::send_to(context.system, source, &mut target.clone(), to)?;
-    let (here, there) = send::look(session, Transfer::Cold)?;
+    let (here, there) = send::inspect(session, Transfer::Cold)?;
     let there = there.transpose()?;
     let mut found = precheck::objections(&here, there.as_ref(), migration, &how.ignore);
     if there.is_some_and(|there| here.copies_config_to(&there)) {
@@ -207,7 +207,9 @@ fn announce(
     held: &[ResourceName],
 ) -> CommandResult<()> {
     let (context, domu, to) = (session.context, &source.domu, &migration.to);
-    let leaving = Step::here(Action::WriteStatus(migration.row_when_leaving(domu, held)));
+    let leaving = Step::here(Action::WriteStatus(
+        migration.entry_when_leaving(domu, held),
+    ));
     session.execute(to, &[leaving]).map_err(failed)?;
     let expect = Action::ExpectIncoming {
         open: held.to_vec(),
@@ -216,7 +218,8 @@ fn announce(
     match RemoteHost::new(context.system, &session.us, to).act(domu, &[expect]) {
         Ok(()) => Ok(()),
         Err(error) if error.untouched() => {
-            cold_steps::write_row(context, domu, source.row.clone()).map_err(failed)?;
+            cold_steps::write_state_entry(context, domu, source.state_entry.clone())
+                .map_err(failed)?;
             Err(error.into())
         }
         Err(error) => Err(failed(error.message()).advise(Advice::recover(domu))),
@@ -262,9 +265,9 @@ fn roll_back_on_peer(
         return Failure::new(Exit::Undecided, text).advise(Advice::recover(domu));
     }
     let mut failure = failed(stayed(domu, &source.host, Some(cause)));
-    let held = thirds::to_hold_off(source, target);
+    let held = thirds::to_disconnect(source, target);
     let cleaned = cold_steps::call_again(context, domu, &peer.host, &held)
-        .and_then(|()| cold_steps::write_row(context, domu, target.row.clone()));
+        .and_then(|()| cold_steps::write_state_entry(context, domu, target.state_entry.clone()));
     if let Err(why) = cleaned {
         failure.text += msg!("\n{}", cleanup_pending(source, why).text);
     }
@@ -279,11 +282,11 @@ fn start_on_source(
 ) -> Result<(), Message> {
     ask(peer, source, &boot_request(source, migration))?;
     let there = peer
-        .look(&source.domu, &[])
+        .inspect(&source.domu, &[])
         .map_err(|error| error.message())?;
     match there.running() {
         Some(_) => Ok(()),
-        None => Err(there.copies_in_words()),
+        None => Err(there.describe_domains()),
     }
 }
 
@@ -322,7 +325,7 @@ fn is_open(error: &PeerError) -> bool {
 
 /// The domU runs there, and the state file there has no unfinished migration.
 fn runs_on(peer: &RemoteHost<'_>, source: &DomuSnapshot) -> bool {
-    let there = peer.look(&source.domu, &[]);
+    let there = peer.inspect(&source.domu, &[]);
     there.is_ok_and(|there| there.running().is_some() && !there.in_flight())
 }
 

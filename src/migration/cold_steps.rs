@@ -2,7 +2,7 @@
 //! move like a live migration, so `recover` ends it if it is interrupted.
 
 use crate::core::action::Action;
-use crate::core::autostart::diary::LookResult;
+use crate::core::autostart::boot_state::StartOutcome;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migration::Migration;
 use crate::core::migration::Transfer;
@@ -11,7 +11,7 @@ use crate::core::names::unique;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
-use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::host::act::actions::{self, Cause};
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
@@ -42,20 +42,24 @@ pub(crate) fn halt(
     shutdown_list::went_for_another_reason(context, domu);
     let now = Moment::from(context.system.now());
     let migration = Migration::planned(here, to, true, Transfer::Cold, now);
-    write_row(context, domu, Some(migration.row_when_leaving(domu, held)))?;
-    hold_off(context, domu, to, held)?;
+    write_state_entry(
+        context,
+        domu,
+        Some(migration.entry_when_leaving(domu, held)),
+    )?;
+    disconnect_for_move(context, domu, to, held)?;
     shut_down(context, here, timeout, OnSignal::KeepWaiting)
 }
 
 /// Stops calling the third hosts of these resources, which the row of the move must have.
-pub(super) fn hold_off(
+pub(super) fn disconnect_for_move(
     context: Context<'_>,
     domu: &DomuName,
     peer: &HostName,
     held: &[ResourceName],
 ) -> Result<(), Message> {
     for name in held {
-        act(context, domu, peer, &Action::HoldOff(name.clone()))?;
+        act(context, domu, peer, &Action::DisconnectThirds(name.clone()))?;
     }
     Ok(())
 }
@@ -81,16 +85,16 @@ pub(crate) fn boot(
 ) -> Result<(), Message> {
     let system = context.system;
     let _receiving = lock_start(context, domu)?;
-    let row = start(context, domu, used)?;
+    let entry = start(context, domu, used)?;
     // The domU runs, so this is no failure of the start. `status` reports what stays StandAlone.
-    if let Err(why) = call_again(context, domu, &row.host, &row.open) {
+    if let Err(why) = call_again(context, domu, &entry.host, &entry.open) {
         system.log(&why.english());
     }
-    if row.state == MigrationState::Leaving {
-        let migration = Migration::of_row(&row, Moment::from(system.now()));
-        write_row(context, domu, migration.row_when_stayed(domu))
+    if entry.state == MigrationState::Leaving {
+        let migration = Migration::of_entry(&entry, Moment::from(system.now()));
+        write_state_entry(context, domu, migration.entry_when_stayed(domu))
     } else {
-        act(context, domu, &row.host, &Action::Arrived)
+        act(context, domu, &entry.host, &Action::Arrived)
     }
 }
 
@@ -114,12 +118,12 @@ fn lock_start(context: Context<'_>, domu: &DomuName) -> Result<Box<dyn LockGuard
 pub(crate) fn left(context: Context<'_>, domu: &DomuName) -> Result<(), Message> {
     let system = context.system;
     let file = status_file::read(system, &hostname::host(system)?)?;
-    let Some(row) = file.row(domu) else {
+    let Some(entry) = file.state_entry(domu) else {
         return Ok(());
     };
-    call_again(context, domu, &row.host, &row.open)?;
-    let migration = Migration::of_row(row, Moment::from(system.now()));
-    write_row(context, domu, migration.row_when_arrived(domu))
+    call_again(context, domu, &entry.host, &entry.open)?;
+    let migration = Migration::of_entry(entry, Moment::from(system.now()));
+    write_state_entry(context, domu, migration.entry_when_arrived(domu))
 }
 
 fn act(
@@ -138,13 +142,13 @@ fn act(
     actions::act(context.system, &cause, action)
 }
 
-pub(crate) fn write_row(
+pub(crate) fn write_state_entry(
     context: Context<'_>,
     domu: &DomuName,
-    row: Option<StatusRow>,
+    entry: Option<StateEntry>,
 ) -> Result<(), Message> {
-    Ok(status_file::update(context.system, |file| match row {
-        Some(row) => file.put(row),
+    Ok(status_file::update(context.system, |file| match entry {
+        Some(entry) => file.put(entry),
         None => file.forget(domu),
     })?)
 }
@@ -156,19 +160,19 @@ fn start(
     context: Context<'_>,
     domu: &DomuName,
     used: &[ResourceName],
-) -> Result<StatusRow, Message> {
+) -> Result<StateEntry, Message> {
     let system = context.system;
     let host_state = inspect::host_state(system, context.toolstack)?;
-    let row = host_state.status_file.row(domu).cloned();
-    let row = row.ok_or_else(|| msg!("{} is not in the state file here", domu))?;
+    let entry = host_state.status_file.state_entry(domu).cloned();
+    let entry = entry.ok_or_else(|| msg!("{} is not in the state file here", domu))?;
     if host_state.has_domain(domu) {
-        return Ok(row);
+        return Ok(entry);
     }
     let planned =
         single::find_config(context, &host_state, domu).map_err(|failure| failure.text)?;
     let mut starter =
         Starter::begin(context, "xen-migrate --cold").map_err(|failure| failure.text)?;
-    let cause = if row.state == MigrationState::Leaving {
+    let cause = if entry.state == MigrationState::Leaving {
         StartCause::ColdRollback
     } else {
         StartCause::ColdArrival
@@ -179,19 +183,19 @@ fn start(
         trust_quorum: false,
     };
     // So far the row has the resources that are held off. The gate reads the disks in use from it.
-    let inquiry = &mut StartInquiry::new(system, &host_state).holding_off(&host_state, &row.open);
-    let mut claiming = StatusRow {
+    let inquiry = &mut StartInquiry::new(system, &host_state).holding_off(&host_state, &entry.open);
+    let mut claiming = StateEntry {
         open: used.to_vec(),
-        ..row.clone()
+        ..entry.clone()
     };
-    write_row(context, domu, Some(claiming.clone()))?;
+    write_state_entry(context, domu, Some(claiming.clone()))?;
     let check = starter.check(&host_state, wanted, inquiry)?;
     let permit = check.permit.as_ref();
     let permit = permit.map_err(|decision| decision.evidence().to_message())?;
     // The start changes options of DRBD for a moment, which `recover` has to know after a crash.
     let claimed = permit.proofs().iter().map(|(name, _)| name);
     claiming.open = unique(used.iter().chain(claimed).cloned());
-    write_row(context, domu, Some(claiming))?;
+    write_state_entry(context, domu, Some(claiming))?;
     let claim = starter.claim(check);
     let StartResult {
         result, save_error, ..
@@ -200,7 +204,7 @@ fn start(
         system.log(&why.english());
     }
     match result {
-        LookResult::Started(_) => Ok(row),
+        StartOutcome::Started(_) => Ok(entry),
         other => Err(other.evidence().to_message()),
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn watch(
     source: &DomuSnapshot,
     before: &DomuSnapshot,
     after: &DomuSnapshot,
-    look: impl FnOnce() -> Option<DomuSnapshot>,
+    inspect: impl FnOnce() -> Option<DomuSnapshot>,
 ) -> bool {
     if has_crashed(before, after) {
         return true;
@@ -32,7 +32,7 @@ pub(super) fn watch(
         return false;
     }
     context.sleep(WATCHING_TIME);
-    look().is_some_and(|later| has_crashed(before, &later))
+    inspect().is_some_and(|later| has_crashed(before, &later))
 }
 
 /// Tells a `migrate ALL` at once, so that it sends no more domUs there.

@@ -36,7 +36,7 @@ fn report_plan(context: Context<'_>, moves: Vec<PlannedMove>, left: Vec<Refused>
         events(&Event::Plan {
             moves,
             left,
-            apart: vec![],
+            skipped: vec![],
             stays: vec![],
             jobs: 1,
         });
@@ -58,7 +58,7 @@ pub(crate) fn refused(domu: &DomuName, objections: &[(HostName, Vec<Objection>)]
         list.iter().map(|o| Against {
             host: host.clone(),
             check: o.check.to_string(),
-            seen: o.seen.english(),
+            what: o.what.english(),
             expected: o.check.expected().to_string(),
             advice: o.advice.to_message().english(),
         })

@@ -11,7 +11,7 @@ use crate::core::message::Message;
 use crate::core::migration::{Migration, arrival, plan};
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::xen::Toolstack;
 use crate::host::act::login_scope;
 use crate::host::context::Context;
@@ -45,7 +45,7 @@ pub(super) fn live(
     recording: &mut Recording<'_>,
 ) -> CommandResult {
     let (context, host) = (session.context, &found.peer.host);
-    let (us, domu, before) = (&here.host, &here.domu, here.row.as_ref());
+    let (us, domu, before) = (&here.host, &here.domu, here.state_entry.as_ref());
     context.step(msg!("{}: {} -> {}", domu, host, us));
     events::begin(context, &found.there, us);
     let sending = found.there.contact().sending;
@@ -63,16 +63,16 @@ pub(super) fn live(
     let (after, has_crashed) = match sending {
         // The peer has cleaned up here, and has watched for a crash.
         Sending::WithKey => {
-            let after = session.look_at_domains()?;
+            let after = session.inspect_domains()?;
             let has_crashed = arrival::has_crashed(here, &after);
             (after, has_crashed)
         }
         Sending::Keyless => {
             finish_alone(session, &found.peer)?;
-            let after = session.look_here()?;
+            let after = session.inspect_here()?;
             check_disks(&after)?;
             let has_crashed = crash::watch(context, &found.there, here, &after, || {
-                session.look_here().ok()
+                session.inspect_here().ok()
             });
             (after, has_crashed)
         }
@@ -82,7 +82,7 @@ pub(super) fn live(
         // A peer that has seen the crash has reported it.
         if matches!(reply.answer, Ok(0)) {
             crash::report(context, here, here);
-            return Err(failed(msg!("{}: {}", us, after.copies_in_words())));
+            return Err(failed(msg!("{}: {}", us, after.describe_domains())));
         }
     }
     let is_over = match &reply.answer {
@@ -91,8 +91,8 @@ pub(super) fn live(
     };
     if is_over && after.running().is_some() && !after.in_flight() {
         // This host had forwarded the domU. Now it is a visitor here again.
-        if let Some(row) = before.filter(|row| row.state == MigrationState::Passed) {
-            let step = Step::here(Action::WriteStatus(row.here_again()));
+        if let Some(entry) = before.filter(|entry| entry.state == MigrationState::Passed) {
+            let step = Step::here(Action::WriteStatus(entry.here_again()));
             session.execute(host, &[step]).map_err(failed)?;
         }
         context.out(msg!("{} is now running on {} ({}).", domu, us, reply.took));
@@ -107,7 +107,7 @@ pub(super) fn live(
     } else {
         To::Err
     };
-    for line in &reply.said {
+    for line in &reply.detail {
         context.console.say(to, line);
     }
     let untouched = match &reply.answer {
@@ -116,22 +116,22 @@ pub(super) fn live(
     };
     // A peer without a migration key could not say here that the domU has stayed there.
     let has_stayed = || {
-        let there = found.peer.look(domu, &[]);
+        let there = found.peer.inspect(domu, &[]);
         there.is_ok_and(|there| {
             there.running().is_some() && !there.is_in_migration() && there.worker().is_none()
         })
     };
     // For a peer without a migration key, this host has enabled dual-primary mode itself.
-    let can_be_undone = |row: &&StatusRow| {
-        row.state == MigrationState::Returning
-            && (row.open.is_empty() || untouched && session.is_replicating())
+    let can_be_undone = |entry: &&StateEntry| {
+        entry.state == MigrationState::Returning
+            && (entry.open.is_empty() || untouched && session.is_replicating())
     };
     if after.copies.is_empty()
         && after.receiving.is_none()
-        && let Some(row) = after.row.as_ref().filter(can_be_undone)
+        && let Some(entry) = after.state_entry.as_ref().filter(can_be_undone)
         && (untouched || has_stayed())
     {
-        let restore = row.open.iter().cloned().map(Action::RestoreOptions);
+        let restore = entry.open.iter().cloned().map(Action::RestoreOptions);
         let former = before
             .cloned()
             .map_or(Action::ClearStatus, Action::WriteStatus);
@@ -139,8 +139,11 @@ pub(super) fn live(
         session.execute(host, &steps).map_err(failed)?;
     }
     let (exit, text) = match reply.answer {
-        Ok(0) => (Exit::Undecided, msg!("{}: {}", us, after.copies_in_words())),
-        Ok(code) if !reply.said.is_empty() => return Ok(Exit::of_code(code)),
+        Ok(0) => (
+            Exit::Undecided,
+            msg!("{}: {}", us, after.describe_domains()),
+        ),
+        Ok(code) if !reply.detail.is_empty() => return Ok(Exit::of_code(code)),
         Ok(code) => {
             let why = msg!(
                 "{} did not migrate {}, and gave no reason (exit {}).",
@@ -172,19 +175,27 @@ fn prepare(
     host: &HostName,
 ) -> CommandResult<()> {
     let now = Moment::from(session.context.system.now());
-    let mut row = StatusRow::new(&here.domu, MigrationState::Returning, host, now);
+    let mut entry = StateEntry::new(&here.domu, MigrationState::Returning, host, now);
     match sending {
         Sending::WithKey => session
-            .execute(host, &[Step::here(Action::WriteStatus(row))])
+            .execute(host, &[Step::here(Action::WriteStatus(entry))])
             .map_err(|why| failed(msg!("{}\nNo changes made.", why))),
         Sending::Keyless => {
-            row.open = plan::opening(here);
+            entry.open = plan::opening(here);
             // The peer refuses if the guest uses a disk that is down here.
-            row.open
+            entry
+                .open
                 .retain(|name| here.replica(name).is_some_and(|it| it.replica.is_up()));
-            row.home = here.row.as_ref().and_then(|before| before.home.clone());
-            let allow = row.open.clone().into_iter().map(Action::AllowTwoPrimaries);
-            let actions = [Action::WriteStatus(row)].into_iter().chain(allow);
+            entry.home = here
+                .state_entry
+                .as_ref()
+                .and_then(|before| before.home.clone());
+            let allow = entry
+                .open
+                .clone()
+                .into_iter()
+                .map(Action::AllowTwoPrimaries);
+            let actions = [Action::WriteStatus(entry)].into_iter().chain(allow);
             let steps: Vec<Step> = actions.map(Step::here).collect();
             session
                 .execute(host, &steps)
@@ -196,16 +207,16 @@ fn prepare(
 /// Does what a peer without a migration key could not do here at the end of the migration. If the
 /// peer has not finished its own side, that is left to `recover`.
 fn finish_alone(session: &mut Session<'_>, peer: &RemoteHost<'_>) -> Result<(), Failure> {
-    let (system, here) = (session.context.system, session.look_here()?);
+    let (system, here) = (session.context.system, session.inspect_here()?);
     if let Some(copy) = here.running() {
         login_scope::take_out(system, &here.domu, &copy.domain);
     }
-    let there = peer.look(&here.domu, &[]);
+    let there = peer.inspect(&here.domu, &[]);
     let has_finished = there.is_ok_and(|there| !there.in_flight() && there.worker().is_none());
-    if let Some(row) = &here.row
+    if let Some(entry) = &here.state_entry
         && has_finished
     {
-        let migration = Migration::of_row(row, Moment::from(system.now()));
+        let migration = Migration::of_entry(entry, Moment::from(system.now()));
         session.connect_peer(&peer.host);
         session.settle(&migration, false)?;
     }
@@ -227,7 +238,7 @@ fn check_disks(here: &DomuSnapshot) -> Result<(), Failure> {
 struct Reply {
     answer: Result<i32, PeerError>,
     /// What it has printed about the result. That is printed here only if the domU has not arrived.
-    said: Vec<String>,
+    detail: Vec<String>,
     took: Message,
     pause: Option<Duration>,
     /// By `--timeout` here, or by the peer.
@@ -242,7 +253,7 @@ fn ask_to_send(
 ) -> Reply {
     let (console, domu) = (session.context.console, &session.domu);
     let progress = RefCell::new(Progress::new(session.context, domu));
-    let said = RefCell::new(Vec::new());
+    let printed = RefCell::new(Vec::new());
     let has_peer_cancelled = Cell::new(false);
     let say = |to, line: &str| match to {
         To::Progress {
@@ -258,7 +269,7 @@ fn ask_to_send(
         To::Step => console.say(to, line),
         To::Copied { sent_mib, wire_mib } => {
             console.say(to, line);
-            wire::tell_event(session.context, domu, sent_mib, wire_mib);
+            wire::emit_event(session.context, domu, sent_mib, wire_mib);
         }
         To::Paused { pause_ms } => {
             progress.borrow_mut().pause = Some(Duration::from_millis(pause_ms.into()));
@@ -270,9 +281,9 @@ fn ask_to_send(
         To::Notice => progress.borrow().above_bar(|| console.say(to, line)),
         To::Cancelled => {
             has_peer_cancelled.set(true);
-            said.borrow_mut().push(line.to_string());
+            printed.borrow_mut().push(line.to_string());
         }
-        _ => said.borrow_mut().push(line.to_string()),
+        _ => printed.borrow_mut().push(line.to_string()),
     };
     let redirected = Redirected::new(console, &say);
     let system = session.context.system;
@@ -287,7 +298,9 @@ fn ask_to_send(
     });
     if has_timed_out {
         let text = msg!("{}: {}", domu, transfer::timed_out());
-        said.borrow_mut().insert(0, console.language().text(&text));
+        printed
+            .borrow_mut()
+            .insert(0, console.language().text(&text));
     }
     let progress = progress.borrow();
     progress.end();
@@ -296,7 +309,7 @@ fn ask_to_send(
         took: progress.took(),
         pause: progress.pause,
         was_cancelled: has_timed_out || has_peer_cancelled.get(),
-        said: said.take(),
+        detail: printed.take(),
     }
 }
 

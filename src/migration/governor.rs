@@ -104,7 +104,7 @@ impl<'a> Governor<'a> {
             return;
         };
         self.listing = None;
-        let domains = xen::domains_told(Toolstack::Xl, answer).unwrap_or_default();
+        let domains = xen::parse_domains(Toolstack::Xl, answer).unwrap_or_default();
         match domains.iter().find(|it| Some(it.id) == self.domid) {
             Some(domain) if domain.state.is_suspended() => self.controller.guest_is_suspended(),
             Some(_) => self.controller.guest_runs(),

@@ -46,11 +46,11 @@ impl<'a> HandoverGuard<'a> {
         let drbd = self.drbd.as_ref().map_err(Message::clone)?;
         let replicas = drbd.replicas_now(self.system)?;
         for name in &self.resources {
-            let seen = drbd.replica_without_options(name);
-            let mut seen = seen.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
+            let resource = drbd.replica_without_options(name);
+            let mut resource = resource.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
             let now = replicas.iter().find(|it| it.resource == *name);
-            seen.replica = now.cloned().unwrap_or_else(|| Replica::unseen(name));
-            check_handover(&seen, &self.target)?;
+            resource.replica = now.cloned().unwrap_or_else(|| Replica::unknown(name));
+            check_handover(&resource, &self.target)?;
         }
         Ok(())
     }

@@ -18,16 +18,16 @@ pub(crate) fn run(
 ) -> CommandResult {
     let console = context.console;
     let so_far: RefCell<SoFar> = RefCell::default();
-    let tell = |event: &Event| console.say(To::Machine, &event.line());
+    let print = |event: &Event| console.say(To::Machine, &event.line());
     let events = |event: &Event| {
         // With `--wait` each attempt has its own `done`; one is printed, after the last.
         if !so_far.borrow_mut().keeps(event) {
-            tell(event);
+            print(event);
         }
     };
-    let said = |to: To, line: &str| match to {
+    let printed = |to: To, line: &str| match to {
         To::Machine => console.say(to, line),
-        _ => tell(&line_event(which.one(), to, line)),
+        _ => print(&line_event(which.one(), to, line)),
     };
     let language = if which.french {
         Language::french()
@@ -37,22 +37,22 @@ pub(crate) fn run(
     let exit = body(Context {
         console: &Redirected {
             console,
-            say: &said,
+            say: &printed,
             language: &language,
         },
         events: Some(&events),
         ..context
     })
     .unwrap_or_else(|failure| {
-        said(To::Err, &language.text(&failure.text));
+        printed(To::Err, &language.text(&failure.text));
         failure.exit
     });
-    so_far.take().end(which, exit).iter().for_each(tell);
+    so_far.take().end(which, exit).iter().for_each(print);
     Ok(exit)
 }
 
 pub(crate) fn line_event(domu: Option<&DomuName>, to: To, line: &str) -> Event {
-    Event::Said {
+    Event::Text {
         domu: domu.cloned(),
         to: if to == To::Out { "out" } else { "err" }.to_string(),
         text: line.to_string(),
@@ -63,8 +63,8 @@ pub(crate) fn line_event(domu: Option<&DomuName>, to: To, line: &str) -> Event {
 }
 
 /// The line of such an event, and where it goes.
-pub(crate) fn said(event: Event) -> Option<(To, String)> {
-    let Event::Said {
+pub(crate) fn printed(event: Event) -> Option<(To, String)> {
+    let Event::Text {
         to,
         text,
         warning,
@@ -149,15 +149,15 @@ impl SoFar {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::migrate::DomuWord;
+    use crate::cli::migrate::DomuArgument;
     use crate::core::event::PlannedMove;
 
     fn which(words: &[&str]) -> DomuSelection {
         let word = |w: &&str| {
             if *w == "ALL" {
-                DomuWord::All
+                DomuArgument::All
             } else {
-                DomuWord::Domu(w.parse().unwrap())
+                DomuArgument::Domu(w.parse().unwrap())
             }
         };
         let words = words.iter().map(word).collect();
@@ -222,7 +222,7 @@ mod tests {
         let plan = Event::Plan {
             moves: vec![planned],
             left: vec![],
-            apart: vec![],
+            skipped: vec![],
             stays: vec![],
             jobs: 1,
         };

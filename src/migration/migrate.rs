@@ -14,7 +14,7 @@ use crate::core::migration::route::Route;
 use crate::core::names::DomuName;
 use crate::core::names::HostName;
 use crate::core::status_file::MigrationState;
-use crate::core::status_file::StatusRow;
+use crate::core::status_file::StateEntry;
 use crate::core::storage::own_resource_advice;
 use crate::fleet;
 use crate::host::context::Context;
@@ -24,7 +24,7 @@ use crate::host::observe::{conflicts, hostname};
 use crate::host::store::{domu_lock, status_file};
 use crate::migration::placement;
 use crate::migration::session;
-use crate::migration::session::{SeenHosts, Session};
+use crate::migration::session::{BothSnapshots, Session};
 use crate::migration::{checks, events, route, send};
 use crate::msg;
 use crate::system::{System, To};
@@ -40,13 +40,18 @@ pub(crate) fn run(
     let system = context.system;
     conflicts::refuse_where_clustered(system, domu)?;
     let table = crate::host::store::migrate_tab::read(system)?;
-    tell_faults(context, &table, domu);
+    print_faults(context, &table, domu);
     let us = hostname::host(system)?;
     let status_file = status_file::read(system, &us)?;
     let refuges = placement::refuges(context, domu)?;
     // The same live `migrate` on both hosts must not send a domU there and back.
     let is_meant = table.entry(domu).is_some() || to.is_some() || how.cold || !refuges.is_empty();
-    let route = Route::of(&us, table.entry(domu), status_file.row(domu), &refuges);
+    let route = Route::of(
+        &us,
+        table.entry(domu),
+        status_file.state_entry(domu),
+        &refuges,
+    );
     let Some(mut route) = route.filter(|_| is_meant || has_failed_disk(context, domu)) else {
         return Err(not_in_table(context, &session::host_state(context)?, domu));
     };
@@ -54,7 +59,7 @@ pub(crate) fn run(
         let Some(only) = route.only_to(to) else {
             let here = session::host_state(context)?;
             let objection = route::not_in_entry(system, &here, domu, &route.hosts, to);
-            let text = msg!("{}.", objection.seen);
+            let text = msg!("{}.", objection.what);
             return Err(Failure::new(Exit::Usage, text).advise(objection.advice));
         };
         route = only;
@@ -63,23 +68,26 @@ pub(crate) fn run(
     let mut others = route.hosts.iter().filter(|host| !host.same_host(&us));
     let first = others.next().unwrap_or(&route.hosts[0]);
     let mut session = send::session_to(context, &us, domu, first)?;
-    let seen = send::look(&mut session, how.transfer())?;
-    let options = route.options(seen.0.toolstack, how.transfer());
+    let snapshots = send::inspect(&mut session, how.transfer())?;
+    let options = route.options(snapshots.0.toolstack, how.transfer());
     let options = options.map_err(|bad| bad_option(&table, &route, &bad))?;
     // Whatever is wrong on this host is said of the first target, as is all without a key.
-    let (here, there) = &seen;
-    let is_ready =
-        here.running().is_some() && !here.row.as_ref().is_some_and(StatusRow::is_unfinished);
+    let (here, there) = &snapshots;
+    let is_ready = here.running().is_some()
+        && !here
+            .state_entry
+            .as_ref()
+            .is_some_and(StateEntry::is_unfinished);
     if route.hosts.len() > 1 && is_ready && there.is_some() {
-        let (to, seen) = choose(&mut session, &route, seen, &options, how)?;
-        warn_if_emptied(context, &seen);
-        return send::send_seen(session, seen, to, &options, how);
+        let (to, snapshots) = choose(&mut session, &route, snapshots, &options, how)?;
+        warn_if_emptied(context, &snapshots);
+        return send::send_inspected(session, snapshots, to, &options, how);
     }
     // A command for several domUs names the target, and has warned already.
     if is_ready && (to.is_none() || context.typed.is_some()) {
-        warn_if_emptied(context, &seen);
+        warn_if_emptied(context, &snapshots);
     }
-    send::send_seen(session, seen, first, &options, how).map_err(|failure| {
+    send::send_inspected(session, snapshots, first, &options, how).map_err(|failure| {
         let refused = matches!(failure.exit, Exit::Refused | Exit::Unreachable);
         match others.next() {
             Some(next) if refused => failure.advise(Advice::Do(msg!(
@@ -91,7 +99,7 @@ pub(crate) fn run(
     })
 }
 
-fn warn_if_emptied(context: Context<'_>, (_, there): &SeenHosts) {
+fn warn_if_emptied(context: Context<'_>, (_, there): &BothSnapshots) {
     if let Some(Ok(there)) = there
         && there.may_go_down
         && !there.shutting_down
@@ -106,10 +114,10 @@ fn warn_if_emptied(context: Context<'_>, (_, there): &SeenHosts) {
 fn choose<'r>(
     session: &mut Session<'_>,
     route: &'r Route<'_>,
-    first: SeenHosts,
+    first: BothSnapshots,
     options: &Checked,
     how: &MigrateFlags,
-) -> CommandResult<(&'r HostName, SeenHosts)> {
+) -> CommandResult<(&'r HostName, BothSnapshots)> {
     let context = session.context;
     let ignored = [&how.ignore[..], &options.ignored].concat();
     let mut first = Some(first);
@@ -123,8 +131,8 @@ fn choose<'r>(
         }
         session.connect_peer(to);
         let (here, there) = match first.take() {
-            Some(seen) => seen,
-            None => send::look(session, how.transfer())?,
+            Some(observed) => observed,
+            None => send::inspect(session, how.transfer())?,
         };
         let found = match &there {
             Some(Ok(there)) => {
@@ -149,7 +157,7 @@ fn choose<'r>(
                 context.warn(msg!("Warning: not to {}: {}", host, why));
             }
             for (host, objections) in &refusals {
-                let why = msg!("{}: {}", objections[0].check, objections[0].seen);
+                let why = msg!("{}: {}", objections[0].check, objections[0].what);
                 context.warn(msg!("Warning: not to {}: {}", host, why));
             }
             return Ok((to, (here, there)));
@@ -177,16 +185,16 @@ fn bad_option(table: &Table, route: &Route<'_>, bad: &BadOption) -> Failure {
 }
 
 /// Prints the errors in the domU's own entry, and the number of other entries with errors.
-pub(crate) fn tell_faults(context: Context<'_>, table: &Table, domu: &DomuName) {
+pub(crate) fn print_faults(context: Context<'_>, table: &Table, domu: &DomuName) {
     for fault in table.faults_of(domu) {
         let text = fault.render(migrate_tab::PATH, &table.text);
-        context.console.tell(To::Err, &text);
+        context.console.print_message(To::Err, &text);
     }
-    tell_others(context, table.faults_of_others(domu));
+    print_other_faults(context, table.faults_of_others(domu));
 }
 
 /// Prints the number of other entries with errors.
-pub(crate) fn tell_others(context: Context<'_>, count: usize) {
+pub(crate) fn print_other_faults(context: Context<'_>, count: usize) {
     if count > 0 {
         let text = msg!(
             "Warning: {} has errors in other entries ({}); see {}",
@@ -218,17 +226,17 @@ fn not_in_table(context: Context<'_>, host_state: &inspect::HostState, domu: &Do
             line
         ));
     }
-    let row = host_state.status_file.row(domu);
-    if let Some(row) = row.filter(|r| r.state == MigrationState::Visiting) {
-        let home = row.home.as_ref().unwrap_or(&row.host);
+    let entry = host_state.status_file.state_entry(domu);
+    if let Some(entry) = entry.filter(|r| r.state == MigrationState::Visiting) {
+        let home = entry.home.as_ref().unwrap_or(&entry.host);
         let advice = OwnCommand::Reverse(domu).fix().on(home);
         return usage(msg!("{} is visiting; its home is {}.", domu, home)).advise(advice);
     }
     // While the domU is on its way home, no second one may be started from a new entry.
-    if let Some(row) = row.filter(|r| r.state.in_flight()) {
+    if let Some(entry) = entry.filter(|r| r.state.in_flight()) {
         return match context.system.lock_holder(&domu_lock::lock_name(domu)) {
             Some(holder) => session::locked(domu, &holder),
-            None => session::interrupted(row),
+            None => session::interrupted(entry),
         };
     }
     if !host_state.domains.iter().any(|d| d.name == domu.as_str()) {

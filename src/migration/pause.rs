@@ -77,7 +77,7 @@ impl<'a, 'p> PauseWatch<'a, 'p> {
 
     fn on_note(&mut self, note: CopyNote) {
         let (context, us, domu) = (self.context, &self.here.host, &self.here.domu);
-        let notice = |text: Message| context.console.tell(To::Notice, &text);
+        let notice = |text: Message| context.console.print_message(To::Notice, &text);
         match note {
             CopyNote::NotShrinking(time) => notice(msg!(
                 "Warning: {} changes its memory too fast for the copy to catch up.\n  Expect a pause of {}. To limit it, use --max-pause.",
@@ -131,7 +131,9 @@ pub(super) fn report(context: Context<'_>, here: &DomuSnapshot, pause: Duration)
     let pause_ms = millis(pause);
     if context.asked_by.is_some() {
         let text = msg!("  {}: paused {}", here.host, seconds(pause_ms));
-        context.console.tell(To::Paused { pause_ms }, &text);
+        context
+            .console
+            .print_message(To::Paused { pause_ms }, &text);
     }
     if let Some(events) = context.events {
         let domu = here.domu.clone();

@@ -35,7 +35,7 @@ pub(super) fn record_outcome(
     };
     if here.takeover().is_some() || there.takeover().is_some() {
         // The look at a domU that has just arrived leaves out its config.
-        let whole = session.look_there().and_then(Result::ok);
+        let whole = session.inspect_peer().and_then(Result::ok);
         let domu = Domu::of_several(here, [whole.as_ref().unwrap_or(there)]);
         let event = PlacementEvent::RunsOn { host, lost: &[] };
         placement::record(session.context, &domu, event);
@@ -44,7 +44,7 @@ pub(super) fn record_outcome(
 }
 
 /// Records that the domU has arrived on a host that could not be looked at.
-pub(super) fn record_unseen_arrival(session: &mut Session<'_>, migration: &Migration) {
+pub(super) fn record_unconfirmed_arrival(session: &mut Session<'_>, migration: &Migration) {
     let (context, domu, to) = (session.context, session.domu.clone(), &migration.to);
     // A host that has fetched the domU records that by itself.
     if !placement::has_takeover(context.system, &domu) || migration.is_fetched {
@@ -57,7 +57,7 @@ pub(super) fn record_unseen_arrival(session: &mut Session<'_>, migration: &Migra
         host: to,
         has_entry: false,
     };
-    let here = session.look_here();
+    let here = session.inspect_here();
     match here.map(|here| changes(&Domu::of(&here), event)) {
         Ok(change) if !change.writes.is_empty() => placement::save_or_warn(context, &change),
         _ => {

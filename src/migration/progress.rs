@@ -189,9 +189,9 @@ mod tests {
 
     #[test]
     fn times_and_rates_are_short() {
-        let said = |seconds| time(Duration::from_secs_f64(seconds)).english();
+        let printed = |seconds| time(Duration::from_secs_f64(seconds)).english();
         assert_eq!(
-            [said(0.2), said(13.6), said(59.7), said(125.0)],
+            [printed(0.2), printed(13.6), printed(59.7), printed(125.0)],
             ["1 s", "14 s", "1 min 0 s", "2 min 5 s"]
         );
         assert_eq!(rate(64 << 20, 1.0), "64");

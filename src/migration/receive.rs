@@ -15,8 +15,8 @@ use crate::core::migration::authorize::permit;
 use crate::core::migration::receive_checks;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::{Coming, REFUSAL, STOPPED};
-use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
-use crate::core::status_file::StatusRow;
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::status_file::StateEntry;
 use crate::core::storage::shared::check_handover;
 use crate::host::act::actions::{self, Cause};
 use crate::host::act::login_scope;
@@ -76,13 +76,13 @@ fn admit<'a>(
     if !host.is_address() && !host.same_host(&us) && host.as_str() != hostname::fqdn(system, &us) {
         return Err(msg!("{} is meant for {}, and this is {}", domu, host, us));
     }
-    let expected_row = || {
+    let expected_entry = || {
         let status_file = status_file::read(system, &us)?;
-        let is_expected = |row: &&StatusRow| row.state.comes() && row.host.same_host(&peer);
-        let row = status_file.row(domu).filter(is_expected).cloned();
-        row.ok_or_else(|| msg!("no migration of {} from {} was announced", domu, peer))
+        let is_expected = |entry: &&StateEntry| entry.state.comes() && entry.host.same_host(&peer);
+        let entry = status_file.state_entry(domu).filter(is_expected).cloned();
+        entry.ok_or_else(|| msg!("no migration of {} from {} was announced", domu, peer))
     };
-    expected_row()?;
+    expected_entry()?;
     let purpose = format!("migrate2 receiving {domu} from {peer}");
     let lock = system.lock(&domu_lock::receive_lock_name(domu), &purpose);
     let lock = lock.map_err(|error| match error {
@@ -90,11 +90,11 @@ fn admit<'a>(
         LockError::Io(why) => msg!("the lock of {}: {}", domu, why),
     })?;
     // An earlier transfer may have written the row until it released the lock.
-    let row = expected_row()?;
+    let entry = expected_entry()?;
     // The mark of an earlier transfer under the same row ([`Leftovers::note_never_ran`]).
-    if row.never {
+    if entry.never {
         let never = false;
-        status_file::update(system, |file| file.put(StatusRow { never, ..row }))?;
+        status_file::update(system, |file| file.put(StateEntry { never, ..entry }))?;
     }
     let checks = &coming.checks;
     // If a hotplug script promotes, the roles do not matter yet.
@@ -103,8 +103,8 @@ fn admit<'a>(
         ([], _) => inspect::drbd_files(system, &us),
         _ => inspect::drbd_state(system, &us),
     };
-    if !drbd.unseen.is_empty() {
-        return Err(Message::plain(drbd.unseen.join("; ")));
+    if !drbd.read_errors.is_empty() {
+        return Err(Message::plain(drbd.read_errors.join("; ")));
     }
     let receiver = Receiver {
         context,
@@ -118,7 +118,7 @@ fn admit<'a>(
     };
     // Refuses before any memory is sent.
     for name in &receiver.coming.checks.promote {
-        receive_checks::may_promote(&receiver.seen(name)?, receiver.drbd.generation)?;
+        receive_checks::may_promote(&receiver.snapshot(name)?, receiver.drbd.major_version)?;
     }
     receiver.prepare_block_drbd();
     Ok(Some(receiver))
@@ -198,10 +198,10 @@ impl Receiver<'_> {
     /// `block-drbd` runs while the domU is paused, and would spend much of that time on drbd.conf.
     fn prepare_block_drbd(&self) {
         if self.has_script_disks()
-            && let Some(generation) = self.drbd.generation
+            && let Some(major_version) = self.drbd.major_version
         {
             let prepared = Prepared {
-                generation,
+                major_version,
                 resources: self.drbd.files.resources.clone(),
             };
             arrival::write(self.context.system, &self.coming.domu, prepared);
@@ -254,9 +254,9 @@ impl Receiver<'_> {
         if self.promoted.len() == self.coming.checks.promote.len() {
             return Ok(());
         }
-        self.look_again()?;
+        self.refresh()?;
         for name in self.coming.checks.promote.clone() {
-            receive_checks::may_promote(&self.seen(&name)?, self.drbd.generation)?;
+            receive_checks::may_promote(&self.snapshot(&name)?, self.drbd.major_version)?;
             self.promoted.push(name.clone());
             actions::promote(self.context.system, &name)?;
             self.log(&format!(
@@ -270,8 +270,8 @@ impl Receiver<'_> {
     fn may_say_ready(&mut self) -> Result<(), Message> {
         self.wait_for_own_resources()?;
         for name in &self.coming.checks.shared {
-            let seen = self.drbd.replica_without_options(name);
-            check_handover(&seen.ok_or_else(|| unknown(name))?, &self.peer)?;
+            let resource = self.drbd.replica_without_options(name);
+            check_handover(&resource.ok_or_else(|| unknown(name))?, &self.peer)?;
         }
         Ok(())
     }
@@ -280,31 +280,31 @@ impl Receiver<'_> {
         let system = self.context.system;
         let start = system.clock();
         loop {
-            let seen = self.look_again().and_then(|()| {
+            let observed = self.refresh().and_then(|()| {
                 self.coming.checks.primary.iter().try_for_each(|name| {
-                    let seen = self.drbd.shown(name);
-                    receive_checks::may_say_ready(seen.ok_or_else(|| not_up(name))?)
+                    let observed = self.drbd.shown(name);
+                    receive_checks::may_say_ready(observed.ok_or_else(|| not_up(name))?)
                 })
             });
-            if seen.is_ok() || system.clock().saturating_sub(start) >= OPENING_TIME {
-                return seen;
+            if observed.is_ok() || system.clock().saturating_sub(start) >= OPENING_TIME {
+                return observed;
             }
             system.sleep_uninterrupted(Duration::from_millis(200));
         }
     }
 
-    fn look_again(&mut self) -> Result<(), Message> {
+    fn refresh(&mut self) -> Result<(), Message> {
         if self.coming.checks == ReceiveChecks::default() {
             return Ok(());
         }
-        if self.drbd.generation.is_none() {
+        if self.drbd.major_version.is_none() {
             return Err(msg!("cannot find out the version of DRBD"));
         }
         self.drbd.replicas = self.drbd.replicas_now(self.context.system)?;
         Ok(())
     }
 
-    fn seen(&self, name: &ResourceName) -> Result<ReplicaSeen, Message> {
+    fn snapshot(&self, name: &ResourceName) -> Result<ResourceSnapshot, Message> {
         self.drbd
             .replica(self.context.system, name)
             .ok_or_else(|| unknown(name))
@@ -338,7 +338,7 @@ impl Leftovers {
                 host_state.snapshot(system, domu, &self.promoted, Purpose::General)
             })
             .map_err(Message::from);
-        let is_gone = |here: &DomuSnapshot| here.copies.is_empty() && here.unseen.is_empty();
+        let is_gone = |here: &DomuSnapshot| here.copies.is_empty() && here.read_errors.is_empty();
         if self.never_ran && here.as_ref().is_ok_and(is_gone) {
             self.note_never_ran(system);
         }
@@ -370,9 +370,13 @@ impl Leftovers {
     fn note_never_ran(&self, system: &dyn System) {
         let domu = &self.domu;
         let noted = status_file::update(system, |status_file| {
-            let is_its = |row: &&StatusRow| row.state.in_flight() && row.host.same_host(&self.peer);
-            if let Some(row) = status_file.row(domu).filter(is_its).cloned() {
-                status_file.put(StatusRow { never: true, ..row });
+            let is_its =
+                |entry: &&StateEntry| entry.state.in_flight() && entry.host.same_host(&self.peer);
+            if let Some(entry) = status_file.state_entry(domu).filter(is_its).cloned() {
+                status_file.put(StateEntry {
+                    never: true,
+                    ..entry
+                });
             }
         });
         log(

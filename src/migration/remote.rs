@@ -18,17 +18,17 @@ pub(crate) fn run_on(
     by_hand: Advice,
     request: impl Fn(&dyn Console) -> Result<i32, PeerError>,
 ) -> CommandResult {
-    let said: RefCell<Vec<String>> = RefCell::default();
+    let printed: RefCell<Vec<String>> = RefCell::default();
     let say = |to, line: &str| match to {
         To::Progress { .. } => context.console.say(to, line),
-        _ => said.borrow_mut().push(line.to_string()),
+        _ => printed.borrow_mut().push(line.to_string()),
     };
     let console = Redirected::new(context.console, &say);
     match request(&console) {
         Ok(code) => {
             let to = if code == 0 { To::Out } else { To::Err };
-            let said = said.borrow();
-            for line in said.iter() {
+            let printed = printed.borrow();
+            for line in printed.iter() {
                 context.console.say(to, line);
             }
             Ok(Exit::of_code(code))

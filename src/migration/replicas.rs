@@ -89,8 +89,8 @@ pub(super) fn ask_connected(context: Context<'_>, us: &HostName) -> CommandResul
     let drbd = inspect::drbd_state(context.system, us);
     let mut hosts = Vec::new();
     for replica in &drbd.replicas {
-        if let Some(seen) = drbd.replica_without_options(&replica.resource) {
-            hosts.extend(seen.hosts_to_compare_with());
+        if let Some(resource) = drbd.replica_without_options(&replica.resource) {
+            hosts.extend(resource.hosts_to_compare_with());
         }
     }
     if hosts.is_empty() {
@@ -111,8 +111,8 @@ fn try_repair(context: Context<'_>, us: &HostName, domu: &DomuName, what: Repair
         // The lock is free while a resync runs: the domU may have to be started meanwhile.
         let mut session =
             Session::start(context, us, domu, &format!("xen-migrate recover {domu}"))?;
-        let here = session.look_here()?;
-        let others = look_at(context.system, &here, &here.hosts_to_compare_with());
+        let here = session.inspect_here()?;
+        let others = inspect_at(context.system, &here, &here.hosts_to_compare_with());
         let domu = Domu::of_several(&here, &others);
         let mut mismatches = domu.mismatches();
         mismatches.retain(|mismatch| {
@@ -144,16 +144,16 @@ fn try_repair(context: Context<'_>, us: &HostName, domu: &DomuName, what: Repair
 
 /// Whether [`repair`] would find something.
 pub(super) fn disagree(system: &dyn System, here: &DomuSnapshot) -> bool {
-    let others = look_at(system, here, &here.hosts_to_compare_with());
+    let others = inspect_at(system, here, &here.hosts_to_compare_with());
     !Domu::of_several(here, &others).mismatches().is_empty()
 }
 
 /// Keeps dead hosts dead for the disks of a domU, after these may have been resynced or promoted.
 pub(super) fn renew_proofs(system: &dyn System, here: &DomuSnapshot) {
     let mut degraded = Vec::new();
-    for seen in here.all_replicas() {
-        if seen.configured.has_three_disks() && !seen.replica.is_connected() {
-            degraded.push(&seen.replica.resource);
+    for resource in here.all_replicas() {
+        if resource.configured.has_three_disks() && !resource.replica.is_connected() {
+            degraded.push(&resource.replica.resource);
         }
     }
     if !degraded.is_empty() {
@@ -163,7 +163,7 @@ pub(super) fn renew_proofs(system: &dyn System, here: &DomuSnapshot) {
 }
 
 /// The snapshots of the domU on those of these hosts that answer.
-pub(super) fn look_at(
+pub(super) fn inspect_at(
     system: &dyn System,
     here: &DomuSnapshot,
     hosts: &[HostName],
@@ -252,7 +252,7 @@ fn report(context: Context<'_>, here: &DomuSnapshot, left: &[ReplicaMismatch<'_>
     for mismatch in left {
         let Note { what, advice } = mismatch.note(&here.domu);
         let advice = advice.iter().map(|advice| advice.read_on(&here.host));
-        session::tell_note(context, &here.domu, &Note::new(what, advice));
+        session::print_note(context, &here.domu, &Note::new(what, advice));
     }
     if left.is_empty() {
         Exit::Done

@@ -19,7 +19,7 @@ pub(super) fn adopt(
     if !glance.is_visited() || glance.running().is_none() {
         return Ok(false);
     }
-    let here = session.look_in(host_state)?;
+    let here = session.snapshot_from(host_state)?;
     let on = DomuOnHost::of(&here);
     let Some(former) = on.retired_home().filter(|_| on.lists_as_own()) else {
         return Ok(false);

@@ -17,7 +17,7 @@ use crate::core::names::{DomuName, HostName, unique};
 use crate::core::pause::MaxPause;
 use crate::core::placement::events::PlacementWrite;
 use crate::core::snapshot::{CopyName, DomuSnapshot};
-use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::{migrate_options, migrate_tab};
 use crate::fleet;
 use crate::host::context::Context;
@@ -32,7 +32,7 @@ use crate::host::store::status_file;
 use crate::migration::fetch::{self, FetchRequest};
 use crate::migration::replicas;
 use crate::migration::retired;
-use crate::migration::search::{Depth, Found, PeerLook, find};
+use crate::migration::search::{Depth, Found, PeerInspection, find};
 use crate::migration::session::{self, Session};
 use crate::migration::verbosity;
 use crate::migration::{self, events, migrate};
@@ -51,8 +51,8 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
     } else {
         Depth::Glance
     };
-    let (looked, early) = look_while_asking(&mut session, depth);
-    let (host_state, mut here) = looked?;
+    let (inspected, early) = inspect_while_asking(&mut session, depth);
+    let (host_state, mut here) = inspected?;
     if retired::adopt(&mut session, &host_state, &here, how.dry_run)? {
         return Ok(Exit::Done);
     }
@@ -66,15 +66,18 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
     // Without a migration key the peer cannot look at this host, so both are checked from here.
     let is_checked_here = how.dry_run || there.contact().is_keyless();
     if there.running().is_none() || is_checked_here {
-        here = session.look_in(&host_state)?;
+        here = session.snapshot_from(&host_state)?;
     }
     if there.running().is_none() {
-        let interrupted = there.row.as_ref().filter(|row| row.state.in_flight());
+        let interrupted = there
+            .state_entry
+            .as_ref()
+            .filter(|entry| entry.state.in_flight());
         let failure = interrupted.map(session::interrupted);
         return Err(failure.unwrap_or_else(|| not_running(&here, there)));
     }
     if let Some(objection) = precheck::would_not_send(there, us) {
-        return Err(Failure::new(Exit::Refused, objection.seen).advise(objection.advice));
+        return Err(Failure::new(Exit::Refused, objection.what).advise(objection.advice));
     }
     let ignored = precheck::ignored_checks(&here, Some(there), &how.ignore);
     let exit = if how.cold {
@@ -153,7 +156,7 @@ pub(crate) fn refuse_while_closed(context: Context<'_>, how: &MigrateFlags) -> R
 /// the state file here need not lead to them.
 fn clear_trail(session: &mut Session<'_>, before: &DomuSnapshot, found: &Found<'_>) {
     let (context, domu) = (session.context, &before.domu);
-    let mut hosts = match before.row {
+    let mut hosts = match before.state_entry {
         Some(_) => found.passed.clone(),
         None => Vec::new(),
     };
@@ -168,8 +171,8 @@ fn clear_trail(session: &mut Session<'_>, before: &DomuSnapshot, found: &Found<'
     let mut peers = Peers::new(context.system, &before.host);
     for there in peers.ask_all(context.system, &thirds, &domus) {
         if there
-            .row
-            .is_some_and(|row| row.state == MigrationState::Passed)
+            .state_entry
+            .is_some_and(|entry| entry.state == MigrationState::Passed)
         {
             hosts.push(there.host);
         }
@@ -184,38 +187,41 @@ fn clear_trail(session: &mut Session<'_>, before: &DomuSnapshot, found: &Found<'
 }
 
 /// Looks at this host. If the state file has the domU on another one, that is asked meanwhile.
-fn look_while_asking<'a>(
+fn inspect_while_asking<'a>(
     session: &mut Session<'a>,
     depth: Depth,
 ) -> (
     CommandResult<(HostState, DomuSnapshot)>,
-    Option<PeerLook<'a>>,
+    Option<PeerInspection<'a>>,
 ) {
     let (context, us, domu) = (session.context, session.us.clone(), session.domu.clone());
     let has_key = session.has_key();
     let away_on = status_file::read(context.system, &us)
         .ok()
-        .and_then(|file| file.row(&domu).cloned())
-        .filter(|row| row.state == MigrationState::Away && has_key)
-        .map(|row| row.host);
-    let mut looked = None;
+        .and_then(|file| file.state_entry(&domu).cloned())
+        .filter(|entry| entry.state == MigrationState::Away && has_key)
+        .map(|entry| entry.host);
+    let mut inspected = None;
     let early = away_on.map(|host| {
-        PeerLook::at(context, &us, &host, &domu, depth, &mut || {
-            looked = Some(look_here(session, depth));
+        PeerInspection::at(context, &us, &host, &domu, depth, &mut || {
+            inspected = Some(inspect_here(session, depth));
         })
     });
-    let looked = looked.unwrap_or_else(|| look_here(session, Depth::Everything));
-    (looked, early)
+    let inspected = inspected.unwrap_or_else(|| inspect_here(session, Depth::Everything));
+    (inspected, early)
 }
 
-fn look_here(session: &mut Session<'_>, depth: Depth) -> CommandResult<(HostState, DomuSnapshot)> {
+fn inspect_here(
+    session: &mut Session<'_>,
+    depth: Depth,
+) -> CommandResult<(HostState, DomuSnapshot)> {
     let host_state = session::host_state(session.context)?;
-    migrate::tell_faults(session.context, &host_state.table, &session.domu);
+    migrate::print_faults(session.context, &host_state.table, &session.domu);
     let mut here = session.domains_in(&host_state);
     // With a third host, the disks tell where else the domU may be, or may have been.
     let is_pair = unique(host_state.drbd.peer_names()).len() == 1;
     if depth == Depth::Everything || !is_pair || !here.copies.is_empty() {
-        here = session.look_in(&host_state)?;
+        here = session.snapshot_from(&host_state)?;
     }
     Ok((host_state, here))
 }
@@ -315,8 +321,8 @@ fn hosts_to_ask(
     here: &DomuSnapshot,
 ) -> CommandResult<Vec<HostName>> {
     let (domu, us) = (&here.domu, &here.host);
-    let hosts = match (&here.row, host_state.table.entry(domu)) {
-        (Some(row), _) => vec![row.host.clone()],
+    let hosts = match (&here.state_entry, host_state.table.entry(domu)) {
+        (Some(state_entry), _) => vec![state_entry.host.clone()],
         (None, Some(entry)) => entry.hosts.clone(),
         (None, None) => {
             if !host_state.knows(context.system, domu) {
@@ -349,20 +355,20 @@ pub(crate) fn at_home(context: Context<'_>, here: &DomuSnapshot) -> Result<Optio
     if let Some(failure) = session::being_received(here) {
         return Err(failure);
     }
-    let row = here.row.as_ref();
-    if let Some(row) = row.filter(|row| row.is_unfinished()) {
-        return Err(session::interrupted(row));
+    let entry = here.state_entry.as_ref();
+    if let Some(entry) = entry.filter(|entry| entry.is_unfinished()) {
+        return Err(session::interrupted(entry));
     }
-    let is = |state| row.filter(|row| row.state == state);
+    let is = |state| entry.filter(|entry| entry.state == state);
     if here.copies.is_empty() {
         return Ok(None);
     }
     if here.running().is_none() || here.copies.len() > 1 || is(MigrationState::Away).is_some() {
-        let text = msg!("{}: {}", here.host, here.copies_in_words());
+        let text = msg!("{}: {}", here.host, here.describe_domains());
         return Err(Failure::new(Exit::Refused, text).advise(Advice::recover(domu)));
     }
-    if let Some(row) = is(MigrationState::Visiting) {
-        let home = row.home.as_ref().unwrap_or(&row.host);
+    if let Some(entry) = is(MigrationState::Visiting) {
+        let home = entry.home.as_ref().unwrap_or(&entry.host);
         let text = msg!("{} is visiting; its home is {}.", domu, home);
         return Err(
             Failure::new(Exit::Refused, text).advise(OwnCommand::Reverse(domu).fix().on(home))
@@ -370,17 +376,19 @@ pub(crate) fn at_home(context: Context<'_>, here: &DomuSnapshot) -> Result<Optio
     }
     context.out(msg!("{} is already running on {}.", domu, here.host));
     if let Some(note) = twice_warning(here) {
-        session::tell_note(context, domu, &note);
+        session::print_note(context, domu, &note);
     }
     Ok(Some(Exit::Done))
 }
 
 /// The domU was migrated to that host, and has stopped or is paused there.
 pub(crate) fn has_ended_away(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
-    let is_away = |row: &StatusRow| {
-        row.state == MigrationState::Away && row.open.is_empty() && row.host.same_host(&there.host)
+    let is_away = |entry: &StateEntry| {
+        entry.state == MigrationState::Away
+            && entry.open.is_empty()
+            && entry.host.same_host(&there.host)
     };
-    here.row.as_ref().is_some_and(is_away)
+    here.state_entry.as_ref().is_some_and(is_away)
         && here.copies.is_empty()
         && there.running().is_none()
         && there.went_on_to().is_none()

@@ -24,7 +24,7 @@ pub(crate) fn find<'a>(
     Route::of(
         &here.host,
         here.table.entry(domu),
-        here.status_file.row(domu),
+        here.status_file.state_entry(domu),
         &here.refuges(system, domu),
     )
 }
@@ -61,7 +61,7 @@ fn no_entry(context: Context<'_>, here: &HostState, domu: &DomuName) -> Objectio
         return Objection::new(Check::Domu, note.what, advice);
     }
     let path = migrate_tab::PATH;
-    let (seen, advice) = match here.table.faulty_line(domu) {
+    let (what, advice) = match here.table.faulty_line(domu) {
         Some(line) => (
             msg!("the entry of {} has an error ({}:{})", domu, path, line),
             OwnCommand::Check.see(),
@@ -71,7 +71,7 @@ fn no_entry(context: Context<'_>, here: &HostState, domu: &DomuName) -> Objectio
             migrate::add_entry(context.system, here, domu),
         ),
     };
-    Objection::new(Check::Domu, seen, advice)
+    Objection::new(Check::Domu, what, advice)
 }
 
 pub(super) fn not_in_entry(
@@ -99,6 +99,6 @@ pub(super) fn not_in_entry(
         })
     });
     let hosts = join(hosts, ", ");
-    let seen = msg!("{} can migrate to {}, not to {}", domu, hosts, to);
-    Objection::new(Check::Host, seen, advice)
+    let what = msg!("{} can migrate to {}, not to {}", domu, hosts, to);
+    Objection::new(Check::Host, what, advice)
 }

@@ -10,7 +10,7 @@ use crate::msg;
 use crate::peer::{PeerError, RemoteHost};
 
 /// What a host has answered about the domU, and the connection to it.
-pub(crate) struct PeerLook<'a> {
+pub(crate) struct PeerInspection<'a> {
     peer: RemoteHost<'a>,
     answer: Result<DomuSnapshot, PeerError>,
 }
@@ -22,7 +22,7 @@ pub(crate) enum Depth {
     Glance,
 }
 
-impl<'a> PeerLook<'a> {
+impl<'a> PeerInspection<'a> {
     pub(super) fn at(
         context: Context<'a>,
         us: &HostName,
@@ -30,13 +30,13 @@ impl<'a> PeerLook<'a> {
         domu: &DomuName,
         depth: Depth,
         meanwhile: &mut dyn FnMut(),
-    ) -> PeerLook<'a> {
+    ) -> PeerInspection<'a> {
         let peer = RemoteHost::connected(context.system, us, host);
         let answer = match depth {
-            Depth::Everything => peer.look_beside(domu, &[], meanwhile),
+            Depth::Everything => peer.inspect_while(domu, &[], meanwhile),
             Depth::Glance => peer.glance(domu, meanwhile),
         };
-        PeerLook { peer, answer }
+        PeerInspection { peer, answer }
     }
 }
 
@@ -56,16 +56,16 @@ pub(crate) fn find<'a>(
     context: Context<'a>,
     here: &DomuSnapshot,
     hosts: &[HostName],
-    mut early: Option<PeerLook<'a>>,
+    mut early: Option<PeerInspection<'a>>,
 ) -> CommandResult<Found<'a>> {
     let (us, domu) = (&here.host, &here.domu);
     let (mut found, mut silent, mut passed) = (None, None, vec![]);
     let mut trail = Trail::new(here, hosts, Leads::StateFilesAndDrbd);
     while let Some(host) = trail.next_host() {
-        let PeerLook { peer, answer } = early
+        let PeerInspection { peer, answer } = early
             .take_if(|early| early.peer.host == host)
             .unwrap_or_else(|| {
-                PeerLook::at(context, us, &host, domu, Depth::Everything, &mut || ())
+                PeerInspection::at(context, us, &host, domu, Depth::Everything, &mut || ())
             });
         let there = match answer {
             Ok(there) => there,
@@ -79,8 +79,8 @@ pub(crate) fn find<'a>(
             found = Some((peer, there));
             break;
         }
-        let row = there.row.as_ref();
-        if row.is_some_and(|row| row.state == MigrationState::Passed) {
+        let entry = there.state_entry.as_ref();
+        if entry.is_some_and(|entry| entry.state == MigrationState::Passed) {
             passed.push(host.clone());
         }
         for next in trail.follow(&there) {

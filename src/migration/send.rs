@@ -19,7 +19,7 @@ use crate::host::store::caps;
 use crate::host::store::history::Recording;
 use crate::host::store::{last_migration, shutdown_list};
 use crate::migration::progress::Progress;
-use crate::migration::session::{SeenHosts, Session, Settled};
+use crate::migration::session::{BothSnapshots, Session, Settled};
 use crate::migration::transfer::{TransferFailure, TransferOrder};
 use crate::migration::{
     checks, cold, crash, events, move_not_cancelled, pause, replicas, reverse, search, session,
@@ -42,8 +42,8 @@ pub(crate) fn send(
 ) -> CommandResult {
     let mut session = session_to(context, &known.host, domu, to)?;
     session.known = Some(known);
-    let seen = look(&mut session, how.transfer())?;
-    send_seen(session, seen, to, options, how)
+    let snapshots = inspect(&mut session, how.transfer())?;
+    send_inspected(session, snapshots, to, options, how)
 }
 
 /// Migrates the domU to the peer that has asked for it with these options. Fails if a peer may not
@@ -55,16 +55,16 @@ pub(crate) fn send_on_request(
     peer: &HostName,
     words: &[String],
 ) -> Result<CommandResult, BadOption> {
-    let looked = session_to(context, us, domu, peer)
-        .and_then(|mut session| Ok((look(&mut session, Transfer::Live)?, session)));
-    let (seen, session) = match looked {
-        Ok(looked) => looked,
+    let inspected = session_to(context, us, domu, peer)
+        .and_then(|mut session| Ok((inspect(&mut session, Transfer::Live)?, session)));
+    let (observed, session) = match inspected {
+        Ok(inspected) => inspected,
         Err(failure) => return Ok(Err(failure)),
     };
-    let options = migrate_options::check_from_peer(seen.0.toolstack, words)?;
-    Ok(send_seen(
+    let options = migrate_options::check_from_peer(observed.0.toolstack, words)?;
+    Ok(send_inspected(
         session,
-        seen,
+        observed,
         peer,
         &options,
         &MigrateFlags::default(),
@@ -89,15 +89,20 @@ pub(super) fn session_to<'a>(
 }
 
 /// Looks at both hosts, with all that the checks need.
-pub(super) fn look(session: &mut Session<'_>, transfer: Transfer) -> CommandResult<SeenHosts> {
-    let (mut here, mut there) = session.look_at_both()?;
+pub(super) fn inspect(
+    session: &mut Session<'_>,
+    transfer: Transfer,
+) -> CommandResult<BothSnapshots> {
+    let (mut here, mut there) = session.inspect_both()?;
     let of_config = here.resources_with_those_of_config();
     if transfer == Transfer::Cold
-        && let Some(Ok(seen)) = &there
-        && of_config.iter().any(|name| seen.replica(name).is_none())
+        && let Some(Ok(resource)) = &there
+        && of_config
+            .iter()
+            .any(|name| resource.replica(name).is_none())
     {
         session.include(&of_config);
-        there = session.look_there();
+        there = session.inspect_peer();
     }
     if let (Some(peer), Some(Ok(there))) = (&session.peer, &mut there) {
         details::complete(session.context.system, &session.us, peer, &mut here, there);
@@ -106,9 +111,9 @@ pub(super) fn look(session: &mut Session<'_>, transfer: Transfer) -> CommandResu
 }
 
 /// Migrates the domU after a [`look`].
-pub(super) fn send_seen(
+pub(super) fn send_inspected(
     mut session: Session<'_>,
-    (here, there): SeenHosts,
+    (here, there): BothSnapshots,
     to: &HostName,
     options: &Checked,
     how: &MigrateFlags,
@@ -118,7 +123,7 @@ pub(super) fn send_seen(
     let domu = &here.domu;
     let mut there = there
         .transpose()
-        .map_err(|error| unseen_target(&session, &here, to, error))?;
+        .map_err(|error| target_unreachable(&session, &here, to, error))?;
     if let Some(there) = &there {
         let is_there = there.running().is_some() && !there.in_flight();
         if is_there && here.copies.is_empty() && !here.in_flight() {
@@ -226,8 +231,8 @@ fn send_live(
     };
     let took = progress.took();
     if let (Some(before), Some(after)) = (there, &session.last_there) {
-        let look = || session.look_there()?.ok();
-        if crash::watch(context, here, before, after, look) {
+        let inspect = || session.inspect_peer()?.ok();
+        if crash::watch(context, here, before, after, inspect) {
             return recording.end_with(after_crash(session, migration, here, before));
         }
     }
@@ -239,7 +244,7 @@ fn send_live(
             let is_wanted = is_wanted || context.stopping();
             let to = if is_wanted { To::Cancelled } else { To::Err };
             let text = msg!("Migration cancelled: {}", failure.why);
-            context.console.tell(to, &text);
+            context.console.print_message(to, &text);
         }
         Err(failure) => context.err(msg!("Migration failed: {}", failure.why)),
         Ok(_) => {}
@@ -261,7 +266,7 @@ fn send_live(
         }
         // Also a cancelled migration may have suspended the guest.
         if failure.has_log || failure.cancelled {
-            session::tell_unwatched(context, &session.look_here()?);
+            session::warn_if_unwatched(context, &session.inspect_here()?);
         }
     }
     recording.end_with(Ok(match outcome.0.ending {
@@ -288,14 +293,14 @@ fn after_crash(
 }
 
 /// The failure when the target cannot be looked at.
-fn unseen_target(
+fn target_unreachable(
     session: &Session<'_>,
     here: &DomuSnapshot,
     to: &HostName,
     error: PeerError,
 ) -> Failure {
     if let Some(note) = twice_warning(here) {
-        session::tell_note(session.context, &here.domu, &note);
+        session::print_note(session.context, &here.domu, &note);
     }
     // The person is on the target, and has to be told which host has the problem.
     if session.context.asked_by.is_some() {
@@ -338,8 +343,8 @@ pub(crate) fn planned(
     how: &MigrateFlags,
 ) -> Migration {
     let is_fetched = match there {
-        Some(there) => there.row.as_ref().is_some_and(|row| {
-            row.state == MigrationState::Returning && row.host.same_host(&here.host)
+        Some(there) => there.state_entry.as_ref().is_some_and(|entry| {
+            entry.state == MigrationState::Returning && entry.host.same_host(&here.host)
         }),
         None => context.asked_by.is_some_and(|asker| asker.same_host(to)),
     };

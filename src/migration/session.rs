@@ -15,11 +15,11 @@ use crate::core::migration::precheck::does_not_end;
 use crate::core::migration::split_brain::{is_connected, is_standalone};
 use crate::core::migration::{Migration, unfinished};
 use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
-use crate::core::snapshot::{CopyName, DomuSnapshot, ReplicaSeen};
-use crate::core::status_file::{Moment, StatusRow};
+use crate::core::snapshot::{CopyName, DomuSnapshot, ResourceSnapshot};
+use crate::core::status_file::{Moment, StateEntry};
 use crate::host::act::actions::{self, Cause};
 use crate::host::context::Context;
-use crate::host::observe::inspect::{self, DrbdState, HostState, KnownHost, LookError, Purpose};
+use crate::host::observe::inspect::{self, DrbdState, HostState, InspectError, KnownHost, Purpose};
 use crate::host::peers::signs_of_life;
 use crate::host::store::domu_lock;
 use crate::migration::placement;
@@ -56,7 +56,7 @@ const MAX_ROUNDS: u32 = 20;
 pub(crate) type Settled = (Settlement, Option<Message>);
 
 /// What this host shows of the domU, and the peer: `None` without a migration key.
-pub(crate) type SeenHosts = (DomuSnapshot, Option<Result<DomuSnapshot, PeerError>>);
+pub(crate) type BothSnapshots = (DomuSnapshot, Option<Result<DomuSnapshot, PeerError>>);
 
 /// Access to one domU on this host and on its peer. Holds the domU's lock.
 pub(crate) struct Session<'a> {
@@ -74,7 +74,7 @@ pub(crate) struct Session<'a> {
     drbd: Option<DrbdState>,
     /// The domU's replicas on this host, as last seen, with the options that the peer has changed
     /// since.
-    replicas: RefCell<Vec<ReplicaSeen>>,
+    replicas: RefCell<Vec<ResourceSnapshot>>,
     /// The peer, as [`Session::settle`] saw it last.
     pub last_there: Option<DomuSnapshot>,
     /// Something may have been changed. From then on no message may say "No changes made."
@@ -132,48 +132,51 @@ impl<'a> Session<'a> {
     }
 
     /// Looks at the domU on this host.
-    pub(crate) fn look_here(&mut self) -> Result<DomuSnapshot, Failure> {
-        let host_state = self.look_at_host(KnownHost::look)?;
-        self.look_in(&host_state)
+    pub(crate) fn inspect_here(&mut self) -> Result<DomuSnapshot, Failure> {
+        let host_state = self.inspect_host(KnownHost::inspect)?;
+        self.snapshot_from(&host_state)
     }
 
-    /// Like `look_here`, but without disks, DRBD options and config, which is quicker.
-    pub(crate) fn look_at_domains(&mut self) -> Result<DomuSnapshot, Failure> {
-        let host_state = self.look_at_host(KnownHost::look_at_domains)?;
+    /// Like `inspect_here`, but without disks, DRBD options and config, which is quicker.
+    pub(crate) fn inspect_domains(&mut self) -> Result<DomuSnapshot, Failure> {
+        let host_state = self.inspect_host(KnownHost::inspect_domains)?;
         Ok(self.domains_in(&host_state))
     }
 
-    /// Like `look_at_domains`, if this host has just been looked at.
+    /// Like `inspect_domains`, if this host has just been looked at.
     pub(crate) fn domains_in(&mut self, host_state: &HostState) -> DomuSnapshot {
         self.known = Some(host_state.known_with_drbd());
         host_state.snapshot_of_domains(self.context.system, &self.domu)
     }
 
-    fn look_at_host(
+    fn inspect_host(
         &mut self,
-        look_again: fn(KnownHost, &dyn System) -> Result<HostState, LookError>,
+        refresh: fn(KnownHost, &dyn System) -> Result<HostState, InspectError>,
     ) -> Result<HostState, Failure> {
         let (system, toolstack) = (self.context.system, self.context.toolstack);
         let host_state = match self.known.take() {
-            Some(known) => look_again(known, system),
+            Some(known) => refresh(known, system),
             None => inspect::host_state(system, toolstack),
         };
-        host_state.map_err(|error| self.look_error(error))
+        host_state.map_err(|error| self.inspection_failure(error))
     }
 
-    /// [`Session::look_here`], if this host has just been looked at.
-    pub(crate) fn look_in(&mut self, host_state: &HostState) -> Result<DomuSnapshot, Failure> {
+    /// [`Session::inspect_here`], if this host has just been looked at.
+    pub(crate) fn snapshot_from(
+        &mut self,
+        host_state: &HostState,
+    ) -> Result<DomuSnapshot, Failure> {
         let system = self.context.system;
         let here = host_state.snapshot(system, &self.domu, &self.resources, Purpose::Sending);
         self.known = Some(host_state.known_with_drbd());
         self.drbd = Some(host_state.drbd.clone());
-        let here = here.map_err(|error| self.look_error(error))?;
+        let here = here.map_err(|error| self.inspection_failure(error))?;
         self.replicas.replace(here.replicas.clone());
         self.include(here.resources());
         Ok(here)
     }
 
-    fn look_error(&self, error: LookError) -> Failure {
+    fn inspection_failure(&self, error: InspectError) -> Failure {
         if !self.changed.get() {
             return error.into();
         }
@@ -192,17 +195,17 @@ impl<'a> Session<'a> {
     }
 
     /// Looks at the domU on the peer. `None` without a migration key.
-    pub(crate) fn look_there(&self) -> Option<Result<DomuSnapshot, PeerError>> {
+    pub(crate) fn inspect_peer(&self) -> Option<Result<DomuSnapshot, PeerError>> {
         let peer = self.peer.as_ref()?;
         self.announce(&peer.host);
-        let there = peer.look(&self.domu, &self.resources);
+        let there = peer.inspect(&self.domu, &self.resources);
         self.note_reach(&there);
         Some(there)
     }
 
     /// Looks at the domU on both hosts at the same time.
-    pub(crate) fn look_at_both(&mut self) -> Result<SeenHosts, Failure> {
-        let (here, there) = self.look_here_while(RemoteHost::look_beside)?;
+    pub(crate) fn inspect_both(&mut self) -> Result<BothSnapshots, Failure> {
+        let (here, there) = self.inspect_here_while(RemoteHost::inspect_while)?;
         // The peer knows only the resources of its own config of the domU.
         let lacks_one = |there: &DomuSnapshot| {
             let mut resources = here.resources();
@@ -210,14 +213,14 @@ impl<'a> Session<'a> {
         };
         let is_partial = matches!(&there, Some(Ok(there)) if lacks_one(there));
         Ok(if is_partial {
-            (here, self.look_there())
+            (here, self.inspect_peer())
         } else {
             (here, there)
         })
     }
 
     /// Looks at the domU on this host while the peer answers a request.
-    fn look_here_while(
+    fn inspect_here_while(
         &mut self,
         request: impl FnOnce(
             &RemoteHost<'a>,
@@ -225,26 +228,28 @@ impl<'a> Session<'a> {
             &[ResourceName],
             &mut dyn FnMut(),
         ) -> Result<DomuSnapshot, PeerError>,
-    ) -> Result<SeenHosts, Failure> {
+    ) -> Result<BothSnapshots, Failure> {
         let Some(peer) = self.peer.take() else {
-            return Ok((self.look_here()?, None));
+            return Ok((self.inspect_here()?, None));
         };
         let (domu, resources) = (self.domu.clone(), self.resources.clone());
         let mut here = None;
         let there = request(&peer, &domu, &resources, &mut || {
-            here = Some(self.look_here());
+            here = Some(self.inspect_here());
             self.announce(&peer.host);
         });
         self.peer = Some(peer);
         self.note_reach(&there);
-        let here = here.unwrap_or_else(|| self.look_here())?;
+        let here = here.unwrap_or_else(|| self.inspect_here())?;
         Ok((here, Some(there)))
     }
 
     /// If DRBD has lost the peer, ssh may get no answer either, which takes time.
     fn announce(&self, peer: &HostName) {
-        let is_lost = |seen: &ReplicaSeen| {
-            seen.replica.is_up() && !is_connected(seen, peer) && !is_standalone(seen, peer)
+        let is_lost = |resource: &ResourceSnapshot| {
+            resource.replica.is_up()
+                && !is_connected(resource, peer)
+                && !is_standalone(resource, peer)
         };
         if self.replicas.borrow().iter().any(is_lost) && !self.is_announced.replace(true) {
             self.context.warn(msg!(
@@ -258,7 +263,7 @@ impl<'a> Session<'a> {
     /// After `xl` has reported success: writes the state file here, then asks the target to clean
     /// up its own side. That saves a look at both hosts and a round of steps. Returns what both
     /// hosts look like; `None`: they have to be looked at first.
-    fn finish_there(&mut self, migration: &Migration) -> Result<Option<SeenHosts>, Failure> {
+    fn finish_there(&mut self, migration: &Migration) -> Result<Option<BothSnapshots>, Failure> {
         let Some(peer) = self
             .peer
             .as_ref()
@@ -266,8 +271,8 @@ impl<'a> Session<'a> {
         else {
             return Ok(None);
         };
-        if let Some(row) = migration.row_when_reported(&self.domu) {
-            let step = Step::here(Action::WriteStatus(row));
+        if let Some(entry) = migration.entry_when_reported(&self.domu) {
+            let step = Step::here(Action::WriteStatus(entry));
             if self.execute(&migration.to, &[step]).is_err() {
                 return Ok(None);
             }
@@ -276,7 +281,7 @@ impl<'a> Session<'a> {
             "  {}: disabling dual-primary mode, saving that the domU has arrived",
             peer.host
         ));
-        self.look_here_while(RemoteHost::finish).map(Some)
+        self.inspect_here_while(RemoteHost::finish).map(Some)
     }
 
     fn note_reach(&self, there: &Result<DomuSnapshot, PeerError>) {
@@ -343,10 +348,10 @@ impl<'a> Session<'a> {
             _ => return,
         };
         let mut replicas = self.replicas.borrow_mut();
-        for seen in replicas.iter_mut().filter(|r| r.replica.resource == *name) {
-            let by_file = seen.configured.options.two_primaries;
-            if let Some(options) = &mut seen.options
-                && seen.replica.is_connected()
+        for resource in replicas.iter_mut().filter(|r| r.replica.resource == *name) {
+            let by_file = resource.configured.options.two_primaries;
+            if let Some(options) = &mut resource.options
+                && resource.replica.is_connected()
             {
                 options.two_primaries = allowed || by_file;
             }
@@ -361,15 +366,15 @@ impl<'a> Session<'a> {
         reported: bool,
     ) -> Result<Settled, Failure> {
         let mut is_followed = false;
-        let settled = self.look_and_act(migration, reported, &mut is_followed)?;
+        let settled = self.inspect_and_act(migration, reported, &mut is_followed)?;
         if matches!(settled.0.ending, Outcome::Arrived(_)) && !is_followed {
-            placement::record_unseen_arrival(self, migration);
+            placement::record_unconfirmed_arrival(self, migration);
         }
         Ok(settled)
     }
 
     /// `is_followed`: a takeover has followed the domU, if there is one.
-    fn look_and_act(
+    fn inspect_and_act(
         &mut self,
         migration: &Migration,
         reported: bool,
@@ -390,8 +395,8 @@ impl<'a> Session<'a> {
         };
         loop {
             let (here, there) = match finished.take() {
-                Some(seen) => seen,
-                None => (self.look_here()?, self.look_there()),
+                Some(observed) => observed,
+                None => (self.inspect_here()?, self.inspect_peer()),
             };
             self.last_there = there.clone().and_then(Result::ok);
             let waited = system.clock().saturating_sub(start);
@@ -497,10 +502,14 @@ impl<'a> Session<'a> {
     /// link only after some seconds.
     pub(crate) fn is_replicating(&self) -> bool {
         let drbd = self.drbd.as_ref();
-        let seen = drbd.and_then(|drbd| drbd.replicas_now(self.context.system).ok());
-        let seen = seen.unwrap_or_default();
+        let observed = drbd.and_then(|drbd| drbd.replicas_now(self.context.system).ok());
+        let observed = observed.unwrap_or_default();
         let mut resources = self.resources.iter();
-        resources.all(|name| seen.iter().any(|r| r.resource == *name && r.is_connected()))
+        resources.all(|name| {
+            observed
+                .iter()
+                .any(|r| r.resource == *name && r.is_connected())
+        })
     }
 
     /// Prints the outcome and what a person has to do, and returns the exit code. `place` replaces
@@ -626,7 +635,10 @@ fn wait_for(
         _ if verdict.is_over() => None,
         _ => {
             let away = away?;
-            let is_alive = here.replicas.iter().any(|seen| is_connected(seen, away));
+            let is_alive = here
+                .replicas
+                .iter()
+                .any(|resource| is_connected(resource, away));
             let limit = if is_alive && !stopped {
                 WAIT_LIMIT
             } else {
@@ -647,7 +659,7 @@ fn no_progress(peer: &HostName) -> Message {
 }
 
 /// Prints a problem in the form that `status` uses.
-pub(crate) fn tell_note(context: Context<'_>, domu: &DomuName, note: &Note) {
+pub(crate) fn print_note(context: Context<'_>, domu: &DomuName, note: &Note) {
     let what = msg!("{}: {}", domu, note.what);
     context.console.advise(To::Err, &what, &note.advice, 2);
 }
@@ -659,11 +671,11 @@ pub(crate) fn note_as_failure(exit: Exit, domu: &DomuName, note: Note) -> Failur
 }
 
 /// Warns if no `xl` restarts the domU when the guest reboots.
-pub(crate) fn tell_unwatched(context: Context<'_>, here: &DomuSnapshot) {
+pub(crate) fn warn_if_unwatched(context: Context<'_>, here: &DomuSnapshot) {
     if here.is_unwatched() {
         let domu = Domu::of(here);
         let found = domu.seen_on(domu.here(), Problem::Unwatched);
-        tell_note(context, &here.domu, &found.note(&here.host));
+        print_note(context, &here.domu, &found.note(&here.host));
     }
 }
 
@@ -692,9 +704,9 @@ pub(crate) fn locked(domu: &DomuName, holder: &Holder) -> Failure {
     failure.advise(Advice::If(msg!("it hangs"), fuser))
 }
 
-pub(crate) fn interrupted(row: &StatusRow) -> Failure {
-    let text = msg!("{}: {}.", row.domu, unfinished(row));
-    Failure::new(Exit::Refused, text).advise(Advice::recover(&row.domu))
+pub(crate) fn interrupted(entry: &StateEntry) -> Failure {
+    let text = msg!("{}: {}.", entry.domu, unfinished(entry));
+    Failure::new(Exit::Refused, text).advise(Advice::recover(&entry.domu))
 }
 
 /// A step as it is printed: `  dom0-beta: promoting r0`.

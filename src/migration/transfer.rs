@@ -139,7 +139,7 @@ pub(crate) fn run<'a>(
     if successful || output.ended == ExitStatus::Exit(0) {
         if let Some(totals) = monitor.totals {
             monitor.progress.wire_mib = Some(totals.wire.div_ceil(1 << 20));
-            wire::tell_totals(context, &here.host, domu, totals);
+            wire::print_totals(context, &here.host, domu, totals);
         }
         if let Some(time) = monitor.pause.pause.filter(|_| !options.leave_paused) {
             monitor.progress.pause = Some(time);
@@ -225,7 +225,7 @@ impl From<Message> for TransferFailure {
 
 /// Seconds between two looks at DRBD 9, each of which has to start a program. DRBD itself takes up to ten
 /// seconds to notice a cut link.
-const LOOK_EVERY: u32 = 5;
+const CHECK_EVERY: u32 = 5;
 
 /// Follows a running migration.
 struct TransferMonitor<'a, 'p> {
@@ -344,12 +344,12 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
     /// with older data, or without its `phy:` disks, and `xl` would still say "Migration
     /// successful". So the migration is cancelled.
     fn lost_replication(&self) -> Option<Message> {
-        let (system, generation) = (self.context.system, self.here.generation?);
-        if generation == DrbdVersion::V9 && !self.ticks.is_multiple_of(LOOK_EVERY) {
+        let (system, version) = (self.context.system, self.here.major_version?);
+        if version == DrbdVersion::V9 && !self.ticks.is_multiple_of(CHECK_EVERY) {
             return None;
         }
-        let seen = drbd::replicas(system, generation, &self.resources).ok()?;
-        let lost = seen.iter().find(|now| {
+        let observed = drbd::replicas(system, version, &self.resources).ok()?;
+        let lost = observed.iter().find(|now| {
             let before = self.here.any_replica(&now.resource);
             before.is_some_and(|before| thirds::has_lost_its_way(before, now, self.to))
         })?;
@@ -380,7 +380,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
                 sent_bytes: bytes,
                 memory_bytes: self.memory,
             };
-            self.context.console.tell(to, &text);
+            self.context.console.print_message(to, &text);
         }
         if !self.sends_again && bytes > self.memory / 20 * 21 {
             self.sends_again = true;

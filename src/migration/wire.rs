@@ -122,7 +122,7 @@ pub(super) fn warn_of_older_version(context: Context<'_>, host: &HostName, optio
 }
 
 /// Tells `-v` and `--json` what went over the wire.
-pub(super) fn tell_totals(
+pub(super) fn print_totals(
     context: Context<'_>,
     us: &HostName,
     domu: &DomuName,
@@ -139,11 +139,11 @@ pub(super) fn tell_totals(
         sent_mib: sent,
         wire_mib: wire,
     };
-    context.console.tell(to, &text);
-    tell_event(context, domu, sent, wire);
+    context.console.print_message(to, &text);
+    emit_event(context, domu, sent, wire);
 }
 
-pub(super) fn tell_event(context: Context<'_>, domu: &DomuName, sent_mib: u64, wire_mib: u64) {
+pub(super) fn emit_event(context: Context<'_>, domu: &DomuName, sent_mib: u64, wire_mib: u64) {
     if let Some(events) = context.events {
         events(&Event::Copied {
             domu: domu.clone(),
@@ -170,9 +170,9 @@ mod tests {
     });
 
     #[derive(Default)]
-    struct Said(RefCell<String>);
+    struct Text(RefCell<String>);
 
-    impl Console for Said {
+    impl Console for Text {
         fn say(&self, _: To, text: &str) {
             self.0.borrow_mut().push_str(text);
         }
@@ -184,11 +184,11 @@ mod tests {
         abilities: Option<WireAbilities>,
         typed: &str,
     ) -> (String, String) {
-        let said = Said::default();
+        let text = Text::default();
         let environment = Environment::default();
         let context = Context {
             wire: SettingsFile::Migrate.parse(typed).0.wire,
-            ..Context::new(system, &said, &environment)
+            ..Context::new(system, &text, &environment)
         };
         let transport = XlTransport {
             from: &"alpha".parse().unwrap(),
@@ -200,7 +200,7 @@ mod tests {
         };
         let settings = settings::read(context, SettingsFile::Migrate);
         let command = transport.command(context, context.wire.or(settings.wire));
-        (command, said.0.take())
+        (command, text.0.take())
     }
 
     #[test]
@@ -217,12 +217,12 @@ mod tests {
             (None, "compress always", true),
             (CURRENT, "compress never", false),
         ] {
-            let (plain, said) = command(&system, abilities, typed);
+            let (plain, text) = command(&system, abilities, typed);
             assert!(
                 plain.starts_with("ssh ") && plain.ends_with(" receive web"),
                 "{plain}"
             );
-            assert_eq!(said.contains("beta has an older xen-drbd"), warns);
+            assert_eq!(text.contains("beta has an older xen-drbd"), warns);
         }
     }
 

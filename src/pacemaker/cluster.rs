@@ -14,7 +14,7 @@ struct Cluster {
 /// The hosts that were fenced, or have left the cluster cleanly, so that no domU runs there. None
 /// without fencing or quorum: then Pacemaker may start a domU on both sides of a cut link.
 pub(super) fn hosts_down(system: &dyn System) -> Vec<HostName> {
-    let cluster = look(system).ok().flatten().unwrap_or_default();
+    let cluster = inspect(system).ok().flatten().unwrap_or_default();
     if cluster.has_quorum {
         cluster.down()
     } else {
@@ -23,7 +23,7 @@ pub(super) fn hosts_down(system: &dyn System) -> Vec<HostName> {
 }
 
 pub(super) fn view(system: &dyn System, host: &HostName) -> ClusterView {
-    match look(system) {
+    match inspect(system) {
         Err(CallError::NotFound(_)) => ClusterView::NoCluster,
         Ok(Some(cluster)) if cluster.has_quorum => ClusterView::Quorum(cluster.peer(host)),
         _ => ClusterView::Unknown,
@@ -33,7 +33,7 @@ pub(super) fn view(system: &dyn System, host: &HostName) -> ClusterView {
 /// The name of a host in the cluster. corosync.conf may have it with a domain and drbd.conf without,
 /// or the other way round.
 pub(super) fn node_name(system: &dyn System, host: &HostName) -> Option<HostName> {
-    let cluster = look(system).ok()??;
+    let cluster = inspect(system).ok()??;
     cluster
         .hosts
         .into_iter()
@@ -42,7 +42,7 @@ pub(super) fn node_name(system: &dyn System, host: &HostName) -> Option<HostName
 }
 
 /// `None`: Pacemaker is not running, or its output is not understood.
-fn look(system: &dyn System) -> Result<Option<Cluster>, CallError> {
+fn inspect(system: &dyn System) -> Result<Option<Cluster>, CallError> {
     let output = crm_mon(system)?;
     Ok(output.ok().then(|| parse(&output.stdout)).flatten())
 }

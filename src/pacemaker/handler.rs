@@ -20,7 +20,7 @@ pub(crate) fn run(context: Context<'_>, event: DrbdEvent) -> i32 {
     let name = context.environment.drbd.get("DRBD_RESOURCE");
     let Some(resource) = name.and_then(|name| name.parse().ok()) else {
         let why = msg!("DRBD_RESOURCE is missing: only DRBD calls this, see drbd.conf(5)");
-        context.console.tell(To::Err, &why);
+        context.console.print_message(To::Err, &why);
         return FenceExit::Unknown as i32;
     };
     match event {
@@ -51,7 +51,7 @@ fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<Fe
     let began = system.clock();
     let mut noted = None;
     loop {
-        let lost = look(context, &us, resource, (began, noted))?;
+        let lost = inspect(context, &us, resource, (began, noted))?;
         let Some((peer, mut lost)) = lost else {
             system.log(&format!("{resource}: connected again"));
             return Ok(FenceExit::Unknown);
@@ -78,16 +78,16 @@ fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<Fe
 }
 
 /// `None`: the peer is connected. `began` and `noted` are times of the monotonic clock.
-fn look(
+fn inspect(
     context: Context<'_>,
     us: &HostName,
     resource: &ResourceName,
     (began, noted): (Duration, Option<Duration>),
 ) -> CommandResult<Option<(HostName, LostPeer)>> {
     let system = context.system;
-    let seen = drbd_state(system, us);
-    let (Some(file), Some(replica)) = (seen.file(resource), seen.shown(resource)) else {
-        let why = seen.unseen.join("; ");
+    let snapshot = drbd_state(system, us);
+    let (Some(file), Some(replica)) = (snapshot.file(resource), snapshot.shown(resource)) else {
+        let why = snapshot.read_errors.join("; ");
         return Err(failed(msg!("DRBD {} cannot be seen: {}", resource, why)));
     };
     let named = lost_host(context.environment);

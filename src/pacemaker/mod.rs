@@ -16,7 +16,7 @@ use crate::cli::common::Verbosity;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
-use crate::core::status_file::StatusRow;
+use crate::core::status_file::StateEntry;
 use crate::host::context::{Context, Environment};
 use crate::host::observe::hostname;
 use crate::host::store::status_file;
@@ -139,10 +139,10 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
 
 /// The entry of the domU in the state file. Under Pacemaker it is needed only during a migration,
 /// because the cluster knows where the domU runs.
-fn saved(context: Context<'_>, domu: &DomuName) -> CommandResult<Option<StatusRow>> {
+fn saved(context: Context<'_>, domu: &DomuName) -> CommandResult<Option<StateEntry>> {
     let us = hostname::host(context.system)?;
     let file = status_file::read(context.system, &us)?;
-    Ok(file.row(domu).cloned())
+    Ok(file.state_entry(domu).cloned())
 }
 
 fn forget(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {

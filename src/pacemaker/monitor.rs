@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// A domU that was running is looked for so often, once a second. When a guest reboots, `xl`
 /// destroys its domain and waits two seconds before it creates the next one.
-pub(super) const REBOOT_LOOKS: u32 = 5;
+pub(super) const REBOOT_CHECKS: u32 = 5;
 
 enum Seen {
     Running,
@@ -30,12 +30,12 @@ pub(super) fn monitor(context: Context<'_>, resource: &Resource) -> CommandResul
     let system = context.system;
     let until = system.clock() + resource.timeout * 2 / 3;
     let mut looks_left = if resource.is_recurring {
-        REBOOT_LOOKS
+        REBOOT_CHECKS
     } else {
         0
     };
     loop {
-        let ended = match look(context, &resource.domu)? {
+        let ended = match inspect(context, &resource.domu)? {
             Seen::Running => return Ok(true),
             Seen::Broken(why) => return Err(failed(why)),
             Seen::NotRunning if looks_left == 0 => return Ok(false),
@@ -44,7 +44,7 @@ pub(super) fn monitor(context: Context<'_>, resource: &Resource) -> CommandResul
                 Ok(false)
             }
             Seen::Changing(why) => {
-                looks_left = REBOOT_LOOKS;
+                looks_left = REBOOT_CHECKS;
                 Err(failed(why))
             }
         };
@@ -56,10 +56,10 @@ pub(super) fn monitor(context: Context<'_>, resource: &Resource) -> CommandResul
 }
 
 pub(super) fn runs_here(context: Context<'_>, domu: &DomuName) -> CommandResult<bool> {
-    Ok(matches!(look(context, domu)?, Seen::Running))
+    Ok(matches!(inspect(context, domu)?, Seen::Running))
 }
 
-fn look(context: Context<'_>, domu: &DomuName) -> CommandResult<Seen> {
+fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<Seen> {
     let system = context.system;
     let Some((toolstack, domains)) = domains(system, context.toolstack)? else {
         return Ok(Seen::NotRunning);
@@ -68,12 +68,12 @@ fn look(context: Context<'_>, domu: &DomuName) -> CommandResult<Seen> {
         .iter()
         .filter_map(|domain| Some((copy_name(domu, &domain.name)?, domain)))
         .collect();
-    let in_words = |domain: &Domain| domain.in_words().english();
+    let describe = |domain: &Domain| domain.describe().english();
     let Some((_, domain)) = copies.iter().find(|(called, _)| *called == CopyName::Plain) else {
         let receiving = system.lock_holder(&domu_lock::receive_lock_name(domu));
         return Ok(match copies.first() {
             Some((CopyName::Incoming, _)) if receiving.is_some() => Seen::NotRunning,
-            Some((_, left)) => Seen::Broken(in_words(left)),
+            Some((_, left)) => Seen::Broken(describe(left)),
             None if xen::is_restarting(system, domu.as_str()) => {
                 Seen::Changing(format!("{domu} is rebooting"))
             }
@@ -81,11 +81,11 @@ fn look(context: Context<'_>, domu: &DomuName) -> CommandResult<Seen> {
         });
     };
     if domain.state.dying {
-        return Ok(Seen::Changing(in_words(domain)));
+        return Ok(Seen::Changing(describe(domain)));
     }
     match domain.state.shutdown {
         Some(ShutdownReason::Poweroff | ShutdownReason::Reboot | ShutdownReason::SoftReset) => {
-            return Ok(Seen::Changing(in_words(domain)));
+            return Ok(Seen::Changing(describe(domain)));
         }
         // A domU is suspended in the last second of a migration.
         Some(ShutdownReason::Suspend)
@@ -93,7 +93,7 @@ fn look(context: Context<'_>, domu: &DomuName) -> CommandResult<Seen> {
         {
             return Ok(Seen::Running);
         }
-        Some(_) => return Ok(Seen::Broken(in_words(domain))),
+        Some(_) => return Ok(Seen::Broken(describe(domain))),
         None => {}
     }
     if domain.state.paused {

@@ -81,21 +81,21 @@ pub(super) fn note(
 /// Removes the notes about data that is up to date again.
 pub(super) fn remove_outlived(system: &dyn System) -> Result<(), Message> {
     remove_disproved(system, || {
-        let seen = hostname::host(system).map(|us| drbd_state(system, &us).replicas);
-        seen.unwrap_or_default()
+        let observed = hostname::host(system).map(|us| drbd_state(system, &us).replicas);
+        observed.unwrap_or_default()
     })
 }
 
 /// `look` is called after the notes were read, so that its result is not older than a note.
 fn remove_disproved(
     system: &dyn System,
-    look: impl FnOnce() -> Vec<Replica>,
+    inspect: impl FnOnce() -> Vec<Replica>,
 ) -> Result<(), Message> {
     let notes = notes(system)?;
     if notes.is_empty() {
         return Ok(());
     }
-    let replicas = look();
+    let replicas = inspect();
     for note in notes {
         let replica = replicas.iter().find(|r| r.resource == note.resource);
         if !replica.is_some_and(has_caught_up) {

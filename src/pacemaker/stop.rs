@@ -48,7 +48,7 @@ pub(super) fn stop(context: Context<'_>, resource: &Resource) -> CommandResult<(
 /// Destroys the domains of the domU until none comes back. A guest has none for a part of its reboot.
 fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandResult<()> {
     let system = context.system;
-    let mut looks_left = monitor::REBOOT_LOOKS;
+    let mut looks_left = monitor::REBOOT_CHECKS;
     loop {
         // Asked first: once the restart is over, its domain is in the list.
         let is_restarting = xen::is_restarting(system, domu.as_str());
@@ -57,9 +57,9 @@ fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandRes
             let toolstack = xen::find(system, context.toolstack).map_err(failed)?;
             let destroyed = xen::destroy(system, toolstack, domain.id, &domain.name);
             if is_late && destroyed.map_err(failed)?.is_some() {
-                return Err(failed(domain.in_words()));
+                return Err(failed(domain.describe()));
             }
-            looks_left = monitor::REBOOT_LOOKS;
+            looks_left = monitor::REBOOT_CHECKS;
         } else if is_restarting {
             if is_late {
                 return Err(failed(format!("{domu} is still rebooting")));
@@ -78,7 +78,7 @@ fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandRes
 fn release(system: &dyn System, resource: &ResourceName) -> CommandResult<()> {
     let drbd = inspect::drbd_state(system, &hostname::host(system)?);
     match drbd.shown(resource).filter(|replica| replica.is_up()) {
-        None if drbd.unseen.is_empty() => return Ok(()),
+        None if drbd.read_errors.is_empty() => return Ok(()),
         Some(replica) if replica.role == Role::Secondary => {}
         _ => actions::demote(system, resource).map_err(failed)?,
     }
@@ -117,13 +117,14 @@ fn end_and_lock(context: Context<'_>, lock: &str) -> CommandResult<Box<dyn LockG
 /// The domU's DRBD resources, as far as the host's state or the diary shows them.
 fn disks_of(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName> {
     let system = context.system;
-    let known = autostart_files::try_diary(system).map(|diary| diary.guarded_for(domu));
+    let known =
+        autostart_files::try_boot_state(system).map(|boot_state| boot_state.guarded_for(domu));
     let known = known.unwrap_or_default();
     let host_state = inspect::host_state(system, context.toolstack);
-    let seen = host_state
+    let snapshot = host_state
         .and_then(|host_state| host_state.snapshot(system, domu, &known, Purpose::Sending));
-    match seen {
-        Ok(seen) => seen.resources().cloned().collect(),
+    match snapshot {
+        Ok(snapshot) => snapshot.resources().cloned().collect(),
         Err(why) => {
             system.log(&format!("{domu}: {why}"));
             known

@@ -47,13 +47,16 @@ use std::time::Duration;
 #[serde(rename_all = "lowercase")]
 pub enum Answer {
     Pong(Pong),
-    Look(Box<DomuSnapshot>),
+    #[serde(rename = "look")]
+    Snapshot(Box<DomuSnapshot>),
     /// To `looks`: one for each domU, in the order of the request.
-    Looks(Vec<DomuSnapshot>),
+    #[serde(rename = "looks")]
+    Snapshots(Vec<DomuSnapshot>),
     Survey(Box<Inventory>),
     Details(Details),
     /// To `hear`, in the order of the request.
-    Heard(Vec<(HostName, Reachability)>),
+    #[serde(rename = "heard")]
+    Probed(Vec<(HostName, Reachability)>),
     /// To `absences`: the peer's own view of those resources.
     Absences(Vec<PeerAbsence>),
     /// To `outdate`: the state of the data afterwards.
@@ -105,7 +108,7 @@ pub struct PeerError {
     host: HostName,
     pub fault: PeerFault,
     /// The text of ssh or of the peer.
-    pub said: String,
+    pub detail: String,
     pub advice: Option<Advice>,
 }
 
@@ -144,18 +147,18 @@ impl PeerError {
 
     /// The error without the advice, for a person.
     pub fn message(&self) -> Message {
-        let PeerError { host, said, .. } = self;
+        let PeerError { host, detail, .. } = self;
         match self.fault {
-            _ if self.is_silence() => msg!("{} is unreachable ({})", host, said),
-            PeerFault::Unreachable(_) => msg!("cannot connect to {}: {}", host, said),
-            PeerFault::Refused => msg!("{} refused: {}", host, said),
-            PeerFault::Failed => msg!("{}: {}", host, said),
+            _ if self.is_silence() => msg!("{} is unreachable ({})", host, detail),
+            PeerFault::Unreachable(_) => msg!("cannot connect to {}: {}", host, detail),
+            PeerFault::Refused => msg!("{} refused: {}", host, detail),
+            PeerFault::Failed => msg!("{}: {}", host, detail),
             PeerFault::Invalid => msg!(
                 "{} answered what xen-migrate does not understand: {}",
                 host,
-                said
+                detail
             ),
-            PeerFault::Lost => msg!("{} stopped answering: {}", host, said),
+            PeerFault::Lost => msg!("{} stopped answering: {}", host, detail),
         }
     }
 
@@ -198,7 +201,7 @@ impl PeerError {
 
     /// The peer has an older version, which does not know the request.
     pub(crate) fn is_unknown_request(&self) -> bool {
-        self.fault == PeerFault::Refused && protocol::is_not_understood(&self.said)
+        self.fault == PeerFault::Refused && protocol::is_not_understood(&self.detail)
     }
 }
 
@@ -297,32 +300,32 @@ impl<'a> RemoteHost<'a> {
         self.call(RequestKind::Hear { hosts }, 60)
     }
 
-    pub fn heard(
+    pub fn parse_probe_results(
         &self,
         output: Result<Output, CallError>,
     ) -> Result<Vec<(HostName, Reachability)>, PeerError> {
         match self.read(output)? {
-            Answer::Heard(heard) => Ok(heard),
+            Answer::Probed(probed) => Ok(probed),
             other => Err(self.unexpected(&other)),
         }
     }
 
-    pub fn look(
+    pub fn inspect(
         &self,
         domu: &DomuName,
         resources: &[ResourceName],
     ) -> Result<DomuSnapshot, PeerError> {
-        self.look_beside(domu, resources, &mut || ())
+        self.inspect_while(domu, resources, &mut || ())
     }
 
     /// Like `look`, while `work` goes on here.
-    pub(crate) fn look_beside(
+    pub(crate) fn inspect_while(
         &self,
         domu: &DomuName,
         resources: &[ResourceName],
         work: &mut dyn FnMut(),
     ) -> Result<DomuSnapshot, PeerError> {
-        let kind = RequestKind::Look {
+        let kind = RequestKind::Snapshot {
             domu: domu.clone(),
             resources: resources.to_vec(),
         };
@@ -337,7 +340,7 @@ impl<'a> RemoteHost<'a> {
     ) -> Result<DomuSnapshot, PeerError> {
         let kind = RequestKind::Glance { domu: domu.clone() };
         match self.snapshot(domu, kind, work) {
-            Err(error) if error.is_unknown_request() => self.look(domu, &[]),
+            Err(error) if error.is_unknown_request() => self.inspect(domu, &[]),
             result => result,
         }
     }
@@ -355,7 +358,7 @@ impl<'a> RemoteHost<'a> {
             resources: resources.to_vec(),
         };
         match self.snapshot(domu, kind, work) {
-            Err(error) if error.is_unknown_request() => self.look(domu, resources),
+            Err(error) if error.is_unknown_request() => self.inspect(domu, resources),
             result => result,
         }
     }
@@ -367,7 +370,7 @@ impl<'a> RemoteHost<'a> {
         work: &mut dyn FnMut(),
     ) -> Result<DomuSnapshot, PeerError> {
         match self.ask_by(&self.call(kind, 90), work)? {
-            Answer::Look(snapshot) if &snapshot.domu == domu => {
+            Answer::Snapshot(snapshot) if &snapshot.domu == domu => {
                 self.release.set(Some(snapshot.contact().release));
                 Ok(snapshot.received())
             }
@@ -377,8 +380,8 @@ impl<'a> RemoteHost<'a> {
 
     /// Asks for several domUs at once. There are several calls, each with its domUs, only if the
     /// names are too long for one request.
-    pub(crate) fn looks_calls<'d>(&self, domus: &'d [Meant]) -> Vec<(Call, &'d [Meant])> {
-        self.calls_for(domus, |domus| RequestKind::Looks { domus })
+    pub(crate) fn snapshot_calls<'d>(&self, domus: &'d [Meant]) -> Vec<(Call, &'d [Meant])> {
+        self.calls_for(domus, |domus| RequestKind::Snapshots { domus })
     }
 
     /// As many calls as it takes to send these items, each with its part of them.
@@ -412,14 +415,16 @@ impl<'a> RemoteHost<'a> {
         Ok(theirs)
     }
 
-    pub fn looked(
+    pub fn parse_snapshots(
         &self,
         domus: &[Meant],
         output: Result<Output, CallError>,
     ) -> Result<Vec<DomuSnapshot>, PeerError> {
         let names = domus.iter().map(|(domu, _)| domu);
         match self.read(output) {
-            Ok(Answer::Looks(seen)) if seen.iter().map(|s| &s.domu).eq(names) => Ok(seen),
+            Ok(Answer::Snapshots(snapshots)) if snapshots.iter().map(|s| &s.domu).eq(names) => {
+                Ok(snapshots)
+            }
             Ok(other) => Err(self.unexpected(&other)),
             Err(error) => Err(error),
         }
@@ -456,7 +461,7 @@ impl<'a> RemoteHost<'a> {
     }
 
     /// Ends the peer's word that a host is dead. Only a version that knows this request has one.
-    pub(crate) fn end_word(&self, host: &HostName) -> Result<(), PeerError> {
+    pub(crate) fn end_declaration(&self, host: &HostName) -> Result<(), PeerError> {
         match self.ask(RequestKind::NotDead { host: host.clone() }, 30)? {
             Answer::Ended(0) => Ok(()),
             other => Err(self.unexpected(&other)),
@@ -482,9 +487,13 @@ impl<'a> RemoteHost<'a> {
         let Ok(domu) = resource.as_str().parse() else {
             return Err(self.invalid(resource.as_str()));
         };
-        let there = self.look(&domu, std::slice::from_ref(resource))?;
+        let there = self.inspect(&domu, std::slice::from_ref(resource))?;
         match there.replica(resource) {
-            Some(seen) => Ok(data_state(&seen.replica, Some(&seen.configured), &self.us)),
+            Some(snapshot) => Ok(data_state(
+                &snapshot.replica,
+                Some(&snapshot.configured),
+                &self.us,
+            )),
             None => Err(self.invalid(&there.host.to_string())),
         }
     }
@@ -623,14 +632,14 @@ impl<'a> RemoteHost<'a> {
             }
             Some(trouble) => trouble,
         };
-        let said = last_lines(&output.stderr);
-        let said = match trouble {
+        let text = last_lines(&output.stderr);
+        let text = match trouble {
             Trouble::TurnedAway => {
-                format!("its sshd refuses connections for the moment ({said})")
+                format!("its sshd refuses connections for the moment ({text})")
             }
-            _ => ssh::why(&said).to_string(),
+            _ => ssh::why(&text).to_string(),
         };
-        self.unreachable(trouble, said, &output.stderr)
+        self.unreachable(trouble, text, &output.stderr)
     }
 
     fn not_an_answer(&self, output: &Output, lines: &[&str]) -> PeerError {
@@ -641,8 +650,8 @@ impl<'a> RemoteHost<'a> {
             ));
         }
         // It is not installed there, or another program is in the line of the migration key.
-        let said = format!("{} {}", output.stdout.trim(), output.stderr.trim());
-        let said = format!("{} ({})", shortened(said.trim(), 160), output.ended);
+        let text = format!("{} {}", output.stdout.trim(), output.stderr.trim());
+        let text = format!("{} ({})", shortened(text.trim(), 160), output.ended);
         let install = msg!(
             "Install xen-drbd on {}, then run: {}",
             self.host,
@@ -650,12 +659,12 @@ impl<'a> RemoteHost<'a> {
         );
         PeerError {
             advice: Some(Advice::Do(install)),
-            ..self.invalid(said.trim())
+            ..self.invalid(text.trim())
         }
     }
 
     fn no_output(&self, error: CallError) -> PeerError {
-        let said = match error {
+        let text = match error {
             CallError::NotFound(_) | CallError::NotStarted { .. } => {
                 return self.unreachable(Trouble::NoClient, error.to_string(), "");
             }
@@ -663,13 +672,13 @@ impl<'a> RemoteHost<'a> {
             _ => error.to_string(),
         };
         // ssh ran, so the request may have been done.
-        self.error(PeerFault::Lost, said)
+        self.error(PeerFault::Lost, text)
     }
 
-    fn unreachable(&self, trouble: Trouble, said: String, stderr: &str) -> PeerError {
+    fn unreachable(&self, trouble: Trouble, text: String, stderr: &str) -> PeerError {
         PeerError {
             advice: Some(trouble.advice(self.system, &self.us, &self.host, stderr)),
-            ..self.error(PeerFault::Unreachable(trouble), said)
+            ..self.error(PeerFault::Unreachable(trouble), text)
         }
     }
 
@@ -677,16 +686,16 @@ impl<'a> RemoteHost<'a> {
         self.invalid(&answer.line())
     }
 
-    fn invalid(&self, said: &str) -> PeerError {
-        self.error(PeerFault::Invalid, printable(said))
+    fn invalid(&self, text: &str) -> PeerError {
+        self.error(PeerFault::Invalid, printable(text))
     }
 
-    fn error(&self, fault: PeerFault, said: String) -> PeerError {
+    fn error(&self, fault: PeerFault, text: String) -> PeerError {
         PeerError {
             host: self.host.clone(),
             fault,
             // ssh's command line and the refusal of an older version quote the request.
-            said: protocol::without_config(&said),
+            detail: protocol::without_config(&text),
             advice: None,
         }
     }
@@ -775,8 +784,8 @@ mod tests {
 
     #[test]
     fn an_answer_cannot_write_over_the_screen() {
-        let said = "\u{1b}]0;x\u{7}\u{9b}2J\r\u{8}\\u001b\\ é\n\"";
-        let answer = serde_json::json!({ "refused": said }).to_string();
+        let text = "\u{1b}]0;x\u{7}\u{9b}2J\r\u{8}\\u001b\\ é\n\"";
+        let answer = serde_json::json!({ "refused": text }).to_string();
         let shown = "?]0;x??2J??\\u001b\\ é\n\"".to_string();
         assert_eq!(answer_in(&answer), Some(Answer::Refused(shown)));
     }

@@ -228,7 +228,7 @@ mod tests {
 
     #[test]
     fn only_a_connection_that_reaches_nobody_is_silence() {
-        for (said, is_silent) in [
+        for (text, is_silent) in [
             (
                 "ssh: connect to host h port 22: Connection timed out\r\n",
                 true,
@@ -249,7 +249,7 @@ mod tests {
             ("Host key verification failed.\r\n", false),
             ("", false),
         ] {
-            assert_eq!(ssh::has_reached_nobody(said), is_silent, "{said}");
+            assert_eq!(ssh::has_reached_nobody(text), is_silent, "{text}");
         }
     }
 }

@@ -415,12 +415,12 @@ pub(crate) fn may_be_overload(stderr: &str) -> bool {
 }
 
 /// An error message of ssh without the host and port, which are shown anyway.
-pub(crate) fn why(said: &str) -> &str {
+pub(crate) fn why(text: &str) -> &str {
     ["ssh: connect to host ", "ssh: Could not resolve hostname "]
         .iter()
-        .find_map(|start| said.strip_prefix(start))
+        .find_map(|start| text.strip_prefix(start))
         .and_then(|rest| rest.split_once(": "))
-        .map_or(said, |(_, why)| why)
+        .map_or(text, |(_, why)| why)
 }
 
 /// What stands between these in one of the lines.

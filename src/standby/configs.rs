@@ -9,7 +9,7 @@ use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::core::placement::events::PlacementEvent;
-use crate::core::snapshot::{ConfigSeen, DomuSnapshot};
+use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
 use crate::core::standby::list::LONGEST_LIST;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
@@ -83,7 +83,7 @@ pub(crate) fn send_to(
     if here.copies_config_to(there)
         && let Some(ours) = transmit(system, here, there, host)?
     {
-        there.config = Asked::Yes(Some(ConfigSeen {
+        there.config = Asked::Yes(Some(ConfigSnapshot {
             path: config_copies::copy_path(&here.domu),
             ..ours.clone()
         }));
@@ -97,7 +97,7 @@ fn transmit<'a>(
     here: &'a DomuSnapshot,
     there: &DomuSnapshot,
     host: &HostName,
-) -> Result<Option<&'a ConfigSeen>, PeerError> {
+) -> Result<Option<&'a ConfigSnapshot>, PeerError> {
     let Some(ours) = here.config.found() else {
         return Ok(None);
     };
@@ -137,7 +137,7 @@ pub(crate) fn sync(
     }
 
     if let Some(mark) = there.mark().filter(|mark| mark.replaces(here.mark())) {
-        placement::record_here(system, here, PlacementEvent::Told(mark))?;
+        placement::record_here(system, here, PlacementEvent::Notified(mark))?;
         here.notes.get_or_insert_default().mark = Some(mark.clone());
     } else if let Some(mark) = here.mark().filter(|mark| mark.replaces(there.mark()))
         && there.contact().has(Ability::Lifecycle)

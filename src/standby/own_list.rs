@@ -5,7 +5,7 @@ use crate::core::inventory::{Config, domu_of};
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::protocol::hex;
-use crate::core::snapshot::DiskSeen;
+use crate::core::snapshot::DiskSnapshot;
 use crate::core::standby::describe::{FileLookup, FoundFile, ListFacts, Presence, describe};
 use crate::core::standby::list::{ConfigTexts, DomuList, ListedDomu, ListedEntry};
 use crate::core::standby::volumes;
@@ -23,8 +23,8 @@ pub(super) fn build(
     host_state: &HostState,
     previous: &DomuList,
 ) -> Result<(DomuList, ConfigTexts), Message> {
-    if !host_state.drbd.unseen.is_empty() {
-        return Err(Message::plain(host_state.drbd.unseen.join("; ")));
+    if !host_state.drbd.read_errors.is_empty() {
+        return Err(Message::plain(host_state.drbd.read_errors.join("; ")));
     }
     // The search for configs takes an unreadable folder for an empty one.
     autostart_files::names(system)?;
@@ -83,22 +83,24 @@ fn config_file(
     before: Option<&ListedDomu>,
     texts: &mut ConfigTexts,
 ) -> FileLookup<FoundFile> {
-    let seen = host_state.config(system, domu).0;
-    let has_error = seen.as_ref().is_some_and(|seen| seen.trouble.is_some());
+    let observed = host_state.config(system, domu).0;
+    let has_error = observed
+        .as_ref()
+        .is_some_and(|observed| observed.trouble.is_some());
     if has_error || before.is_some_and(|it| has_lost_its_file(system, host_state, it, config)) {
         return FileLookup::Unreadable;
     }
-    let (Some(seen), Some(config)) = (seen, config) else {
+    let (Some(observed), Some(config)) = (observed, config) else {
         return FileLookup::Missing;
     };
     let text = ConfigText::open(system, &config.path).ok();
     // It may have been edited since the toolstack read it.
-    let Some(text) = text.filter(|text| text.digest() == seen.digest) else {
+    let Some(text) = text.filter(|text| text.digest() == observed.digest) else {
         return FileLookup::Unreadable;
     };
-    texts.insert(seen.digest.clone(), hex(&text.bytes));
+    texts.insert(observed.digest.clone(), hex(&text.bytes));
     FileLookup::Found(FoundFile {
-        digest: seen.digest,
+        digest: observed.digest,
         resources: config.all_resources().cloned().collect(),
         is_copy: config.path.starts_with(COPIES),
         is_in_boot_folder: config.is_for_boot(),
@@ -138,7 +140,7 @@ fn disks_of_domain<'a>(
     system: &dyn System,
     host_state: &'a HostState,
     domu: &DomuName,
-) -> Option<&'a [DiskSeen]> {
+) -> Option<&'a [DiskSnapshot]> {
     if !host_state.has_domain(domu) {
         return None;
     }

@@ -52,7 +52,7 @@ pub(crate) fn answer(
     if host_state.toolstack == Toolstack::Xm {
         return Ok(None);
     }
-    if let Some(why) = host_state.drbd.files_unseen() {
+    if let Some(why) = host_state.drbd.files_read_error() {
         return Err(Message::plain(why));
     }
     host_state
@@ -169,9 +169,9 @@ impl Standby<'_> {
     fn end_takeover_if_home(&self, domu: &DomuName, listed: &ListedDomu) {
         let (system, host_state) = (self.system, self.host_state);
         let is_used_by_peer = |name: &ResourceName| {
-            let seen = host_state.drbd.replica_without_options(name);
+            let resource = host_state.drbd.replica_without_options(name);
             let is_it = |link: &DrbdLink<'_>| link.is_primary() && link.may_lead_to(self.peer);
-            seen.is_some_and(|it| {
+            resource.is_some_and(|it| {
                 it.replica.role == Role::Secondary && it.links().iter().any(is_it)
             })
         };
@@ -292,7 +292,7 @@ impl Standby<'_> {
         let is_needed = host_state.own_list(system).kept(domu).is_some()
             || placement.is_taken_over()
             || host_state.has_domain(domu)
-            || host_state.status_file.row(domu).is_some()
+            || host_state.status_file.state_entry(domu).is_some()
             || lists.any(|(host, list)| host != self.peer && list.kept(domu).is_some());
         let sent = domu_notes::received_config(system, domu);
         if is_needed || !sent.is_some_and(|sent| sent.from.same_host(self.peer)) {
@@ -311,7 +311,7 @@ impl Standby<'_> {
         let here = self.host_state.snapshot_with_disks(system, domu, &disks);
         let request = LifecycleRequest::Mark(mark.clone());
         if mark.replaces(here.mark()) && permit(&request, &here, self.peer).is_ok() {
-            placement::record_here(system, &here, PlacementEvent::Told(mark))?;
+            placement::record_here(system, &here, PlacementEvent::Notified(mark))?;
         }
         Ok(())
     }

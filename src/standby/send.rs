@@ -35,7 +35,7 @@ pub(crate) fn by_timer(context: Context<'_>) -> CommandResult {
     let problems = domu_lists::problems(system);
     for problem in &problems {
         if context.console.is_attended() || !known.contains(problem) {
-            context.console.tell(To::Err, &problem.what);
+            context.console.print_message(To::Err, &problem.what);
         }
     }
     Ok(if problems.is_empty() {

@@ -3,7 +3,7 @@
 //!
 //! A failover is a claim as well: a person, or the cluster, vouches for the missing peers.
 
-use crate::core::autostart::diary::{Diary, LookResult};
+use crate::core::autostart::boot_state::{BootState, StartOutcome};
 use crate::core::drbd::Role;
 use crate::core::history::Operation;
 use crate::core::message::Message;
@@ -34,8 +34,8 @@ use std::path::Path;
 pub(crate) fn create<'a>(
     system: &dyn System,
     mut claims: Vec<Claim<'a>>,
-    diary: &mut Diary,
-) -> Vec<(&'a PlannedStart, LookResult)> {
+    boot_state: &mut BootState,
+) -> Vec<(&'a PlannedStart, StartOutcome)> {
     let creations: Vec<Result<Creation<'_>, Message>> =
         claims.iter_mut().map(Claim::prepare).collect();
     let calls = creations.iter().flatten().map(|c| c.call.clone());
@@ -54,7 +54,7 @@ pub(crate) fn create<'a>(
                 Ok(warning)
             });
             claim.finish_step(ClaimStep::Create, created);
-            claim.run_steps(diary);
+            claim.run_steps(boot_state);
             (claim.planned, claim.result())
         });
     results.collect()
@@ -89,9 +89,9 @@ impl<'a> Claim<'a> {
         system: &'a dyn System,
         before: &HostState,
         wanted: WantedStart<'a>,
-        diary: &mut Diary,
+        boot_state: &mut BootState,
         inquiry: &mut StartInquiry,
-    ) -> Result<Claim<'a>, LookResult> {
+    ) -> Result<Claim<'a>, StartOutcome> {
         let domu = &wanted.planned.domu;
         let purpose = format!("xen-drbd-auto starting {domu}");
         let lock = system.lock(&domu_lock::lock_name(domu), &purpose);
@@ -99,9 +99,9 @@ impl<'a> Claim<'a> {
             LockError::Held(who) => wait(msg!("locked by {}", who)),
             LockError::Io(why) => wait(msg!("its lock: {}", why)),
         })?;
-        let check = procedure::check(system, before, wanted, diary, inquiry);
+        let check = procedure::check(system, before, wanted, boot_state, inquiry);
         let check = check.map_err(|error| wait(error.into()))?;
-        let mut claim = Claim::promote(system, check, diary)?;
+        let mut claim = Claim::promote(system, check, boot_state)?;
         claim._lock = Some(lock);
         Ok(claim)
     }
@@ -110,10 +110,10 @@ impl<'a> Claim<'a> {
     pub(super) fn promote(
         system: &'a dyn System,
         check: StartCheck<'a>,
-        diary: &mut Diary,
-    ) -> Result<Claim<'a>, LookResult> {
+        boot_state: &mut BootState,
+    ) -> Result<Claim<'a>, StartOutcome> {
         let planned = check.wanted.planned;
-        let permit = check.permit.map_err(LookResult::Decided)?;
+        let permit = check.permit.map_err(StartOutcome::Decided)?;
         for doubt in permit.doubts() {
             system.log(&format!("{}: {}", planned.domu, doubt.warning().english()));
         }
@@ -130,7 +130,7 @@ impl<'a> Claim<'a> {
             errors: vec![],
             _lock: None,
         };
-        claim.run_steps(diary);
+        claim.run_steps(boot_state);
         match claim.next {
             None => Err(claim.result()),
             Some(_) => Ok(claim),
@@ -149,14 +149,14 @@ impl<'a> Claim<'a> {
     }
 
     /// Does the rest of a single claim.
-    pub(super) fn finish(self, diary: &mut Diary) -> LookResult {
-        create(self.system, vec![self], diary).remove(0).1
+    pub(super) fn finish(self, boot_state: &mut BootState) -> StartOutcome {
+        create(self.system, vec![self], boot_state).remove(0).1
     }
 
     /// Ends the claim without a domU: the disks become Secondary again.
-    pub(super) fn give_up(mut self, diary: &mut Diary) -> Result<(), Message> {
+    pub(super) fn give_up(mut self, boot_state: &mut BootState) -> Result<(), Message> {
         self.next = Some(ClaimStep::Demote);
-        self.run_steps(diary);
+        self.run_steps(boot_state);
         if self.errors.is_empty() {
             return Ok(());
         }
@@ -164,11 +164,11 @@ impl<'a> Claim<'a> {
     }
 
     /// Does the next steps, up to the creation or to the end of the claim.
-    fn run_steps(&mut self, diary: &mut Diary) {
+    fn run_steps(&mut self, boot_state: &mut BootState) {
         while let Some(step) = self.next
             && step != ClaimStep::Create
         {
-            let ended = self.run_step(step, diary);
+            let ended = self.run_step(step, boot_state);
             self.finish_step(step, ended);
         }
     }
@@ -185,7 +185,7 @@ impl<'a> Claim<'a> {
         }
     }
 
-    fn result(self) -> LookResult {
+    fn result(self) -> StartOutcome {
         match self.errors.split_first() {
             None => {
                 // A failover has told its reasons before it asked, and prints only the warning.
@@ -193,25 +193,29 @@ impl<'a> Claim<'a> {
                 let evidence = (!is_told).then(|| self.permit.evidence().clone());
                 let texts = [evidence, self.warning].into_iter().flatten();
                 let texts = texts.filter(|text| !text.is_empty());
-                LookResult::Started(Message::join(texts, "; "))
+                StartOutcome::Started(Message::join(texts, "; "))
             }
-            Some((why, [])) => LookResult::SteppedBack(why.clone().into()),
+            Some((why, [])) => StartOutcome::SteppedBack(why.clone().into()),
             Some((why, rollback)) => {
                 let rollback = Message::join(rollback.to_vec(), "; ");
-                LookResult::SteppedBack(msg!("{}; rollback incomplete: {}", why, rollback).into())
+                StartOutcome::SteppedBack(msg!("{}; rollback incomplete: {}", why, rollback).into())
             }
         }
     }
 
     /// Returns a warning about a domU that runs.
-    fn run_step(&mut self, step: ClaimStep, diary: &mut Diary) -> Result<Option<Message>, Message> {
+    fn run_step(
+        &mut self,
+        step: ClaimStep,
+        boot_state: &mut BootState,
+    ) -> Result<Option<Message>, Message> {
         let (system, toolstack) = (self.system, self.host_state.toolstack);
         match step {
-            ClaimStep::SaveDiary => {
+            ClaimStep::SaveBootState => {
                 for (name, _) in self.permit.proofs() {
-                    diary.guard(name, &self.planned.domu);
+                    boot_state.guard(name, &self.planned.domu);
                 }
-                autostart_files::save(system, diary)?;
+                autostart_files::save(system, boot_state)?;
             }
             ClaimStep::SetFencing => {
                 for (name, proof) in self.permit.proofs() {
@@ -246,7 +250,7 @@ impl<'a> Claim<'a> {
                 self.still_primary = left;
                 ended?;
             }
-            ClaimStep::RestoreOptions => self.restore_options(diary)?,
+            ClaimStep::RestoreOptions => self.restore_options(boot_state)?,
         }
         Ok(None)
     }
@@ -320,12 +324,12 @@ impl<'a> Claim<'a> {
 
     /// Restores the options of drbd.conf. A resource that fails stays in the diary, and every
     /// round tries it again. Until then fencing stays on, which is safe.
-    fn restore_options(&self, diary: &mut Diary) -> Result<(), Message> {
+    fn restore_options(&self, boot_state: &mut BootState) -> Result<(), Message> {
         let system = self.system;
         let ended = self.for_each_resource(|name| {
             actions::put_options_back(system, name)?;
             if !self.still_primary.contains(name) {
-                diary.release(name);
+                boot_state.release(name);
             }
             Ok(())
         });
@@ -354,6 +358,6 @@ impl<'a> Claim<'a> {
     }
 }
 
-fn wait(why: Message) -> LookResult {
-    LookResult::Decided(Decision::wait(why))
+fn wait(why: Message) -> StartOutcome {
+    StartOutcome::Decided(Decision::wait(why))
 }

@@ -276,7 +276,7 @@ mod tests {
             Err(CallError::TimedOut {
                 call: "xl".into(),
                 limit: Duration::from_secs(300),
-                said: String::new(),
+                detail: String::new(),
             })
         };
         // 137 is 128 + SIGKILL, as a shell and `xen-drbd-auto keep` report it.

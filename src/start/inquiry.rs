@@ -1,13 +1,13 @@
 //! Asks the other hosts before a start whether they have the domU, and whether it is kept off. DRBD
 //! only knows about the disks that the config here names, and that config may be out of date.
 
-use crate::core::autostart::diary::Diary;
+use crate::core::autostart::boot_state::BootState;
 use crate::core::dead_host::DeadHost;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::placement::Wanted;
 use crate::core::placement::events::{PlacementEvent, PlacementWrite};
-use crate::core::snapshot::{DomuSnapshot, ReplicaSeen, resources_of};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, resources_of};
 use crate::core::start::Decision;
 use crate::core::start::PeerAnswers;
 use crate::core::start::{StartCause, shared};
@@ -33,18 +33,18 @@ const RIVAL_TIME: Duration = Duration::from_secs(45);
 #[derive(Debug)]
 pub(crate) struct StartInquiry {
     peers: Peers,
-    /// See [`PeerAnswers::held_off`].
-    held_off: Vec<ResourceName>,
+    /// See [`PeerAnswers::disconnected_for_move`].
+    disconnected_for_move: Vec<ResourceName>,
     /// The answers about the domU that was asked about last.
-    pub last_seen: Vec<DomuSnapshot>,
+    pub last_snapshots: Vec<DomuSnapshot>,
 }
 
 impl StartInquiry {
     pub(crate) fn new(system: &dyn System, host_state: &HostState) -> StartInquiry {
         StartInquiry {
             peers: Peers::new(system, &host_state.host),
-            held_off: Vec::new(),
-            last_seen: Vec::new(),
+            disconnected_for_move: Vec::new(),
+            last_snapshots: Vec::new(),
         }
     }
 
@@ -70,7 +70,7 @@ impl StartInquiry {
                 }
             }
         }
-        self.held_off = resources.to_vec();
+        self.disconnected_for_move = resources.to_vec();
         self
     }
 
@@ -102,17 +102,17 @@ impl StartInquiry {
         survivors::renew_proofs(system, &host_state.host, &host_state.drbd, &resources);
         let declared_here = signs_of_life::note_from_drbd(system, &host_state.drbd);
         self.probe_dead(system, host_state, &declared_here, &resources);
-        let seen = self.ask_hosts(
+        let snapshots = self.ask_hosts(
             system,
             host_state,
             &hosts,
             &[(&planned.domu, resources.clone())],
         );
-        let declared_there = seen.iter().flat_map(|there| there.dead_hosts.clone());
+        let declared_there = snapshots.iter().flat_map(|there| there.dead_hosts.clone());
         let mut called_dead: Vec<DeadHost> = declared_there.collect();
         self.probe_dead(system, host_state, &called_dead, &resources);
         called_dead.retain(|dead| !self.peers.has_responded(&dead.host));
-        for there in &seen {
+        for there in &snapshots {
             for dead in &there.dead_hosts {
                 if self.peers.has_responded(&dead.host) {
                     signs_of_life::pass_on(system, &host_state.host, &there.host, &dead.host);
@@ -121,16 +121,16 @@ impl StartInquiry {
         }
         let mut silent = hosts;
         silent.retain(|host| {
-            self.peers.has_key() && !seen.iter().any(|there| there.host.same_host(host))
+            self.peers.has_key() && !snapshots.iter().any(|there| there.host.same_host(host))
         });
-        self.last_seen.clone_from(&seen);
+        self.last_snapshots.clone_from(&snapshots);
         PeerAnswers {
             were_asked: true,
-            seen,
+            snapshots,
             earlier: Vec::new(),
             silent,
             called_dead,
-            held_off: self.held_off.clone(),
+            disconnected_for_move: self.disconnected_for_move.clone(),
         }
     }
 
@@ -150,14 +150,14 @@ impl StartInquiry {
         let here = host_state.snapshot_to_permit(system, &planned.domu, &[]);
         let until = system.clock() + RIVAL_TIME;
         loop {
-            if !shared::asks_again(&here, &first.seen, cause) {
-                if shared::is_settled_by(&here, &first.seen, cause) {
+            if !shared::asks_again(&here, &first.snapshots, cause) {
+                if shared::is_settled_by(&here, &first.snapshots, cause) {
                     return first;
                 }
                 let second = self.ask(system, host_state, planned);
-                if !shared::asks_again(&here, &second.seen, cause) {
+                if !shared::asks_again(&here, &second.snapshots, cause) {
                     return PeerAnswers {
-                        earlier: first.seen,
+                        earlier: first.snapshots,
                         ..second
                     };
                 }
@@ -218,11 +218,11 @@ impl StartInquiry {
         system: &dyn System,
         host_state: &HostState,
         wanted: WantedStart<'_>,
-        diary: &Diary,
+        boot_state: &BootState,
     ) -> Decision {
         let domu = &wanted.planned.domu;
         let not_asked = PeerAnswers::default();
-        let decision = wanted.decision(system, host_state, diary, &not_asked);
+        let decision = wanted.decision(system, host_state, boot_state, &not_asked);
         let is_shared = is_shared_only(&wanted.planned.disks);
         if matches!(decision, Decision::Wait(_))
             && (is_shared
@@ -231,9 +231,9 @@ impl StartInquiry {
                     && self.absent_host_answers(host_state, wanted.planned))
         {
             let answers = self.ask(system, host_state, wanted.planned);
-            return wanted.decision(system, host_state, diary, &answers);
+            return wanted.decision(system, host_state, boot_state, &answers);
         }
-        let has_ended_away = matches!(&decision, Decision::Migrated(seen) if !seen.well);
+        let has_ended_away = matches!(&decision, Decision::Migrated(evidence) if !evidence.well);
         let may_have_ended_away = is_shared && matches!(decision, Decision::Migrated(_));
         let may_be_off = wanted.cause.heeds_stop()
             && (has_ended_away
@@ -243,8 +243,8 @@ impl StartInquiry {
         }
         let answers = self.ask(system, host_state, wanted.planned);
         let answers = if is_shared { &answers } else { &not_asked };
-        let decision = wanted.decision(system, host_state, diary, answers);
-        if matches!(&decision, Decision::Ignored(seen) if seen.stopped)
+        let decision = wanted.decision(system, host_state, boot_state, answers);
+        if matches!(&decision, Decision::Ignored(evidence) if evidence.stopped)
             && let Ok(here) = host_state.snapshot(system, domu, &[], Purpose::Sending)
         {
             log_error(
@@ -273,9 +273,10 @@ impl StartInquiry {
     ) {
         let is_planned = |domu: &DomuName| planned.iter().any(|it| it.domu == *domu);
         let is_unused = |name: &ResourceName| {
-            let seen = host_state.drbd.replica_without_options(name);
-            seen.as_ref()
-                .is_some_and(ReplicaSeen::is_secondary_everywhere)
+            let resource = host_state.drbd.replica_without_options(name);
+            resource
+                .as_ref()
+                .is_some_and(ResourceSnapshot::is_secondary_everywhere)
         };
         // Mostly there is none, and then no config has to be read.
         let taken: Vec<_> = planned
@@ -352,10 +353,10 @@ impl StartInquiry {
 fn hosts_to_ask(host_state: &HostState, planned: &PlannedStart) -> Vec<HostName> {
     let mut hosts = inventory::peers(host_state);
     for name in shared_resources_of(&planned.disks) {
-        let Some(seen) = host_state.drbd.replica_without_options(name) else {
+        let Some(resource) = host_state.drbd.replica_without_options(name) else {
             continue;
         };
-        for link in seen.links() {
+        for link in resource.links() {
             if link.is_diskless && !link.is_secondary() {
                 for host in &link.hosts {
                     add_host(&mut hosts, host);

@@ -82,7 +82,7 @@ impl<'a> OtherSurvivors<'a> {
         let has_own_generation = (promoted == Promoted::ByForce || !self.was_up_to_date)
             && (self.generation.is_none() || self.generation != generation(system, &file.resource));
         self.carry_proofs_over();
-        let replica = self.look()?;
+        let replica = self.inspect()?;
         if !replica.is_up_to_date() || replica.peer_is_primary() {
             return Ok(());
         }
@@ -107,14 +107,14 @@ impl<'a> OtherSurvivors<'a> {
 
     /// Lets DRBD raise a Consistent disk to UpToDate, which it does only at a handshake.
     fn become_up_to_date(&self) -> Result<Replica, Message> {
-        let replica = self.look()?;
+        let replica = self.inspect()?;
         let is_consistent = replica.volumes.iter().any(|v| v.disk == Disk::Consistent);
         // A handshake between equal generations drops the marks of blocks that differ.
         let peer = replica.peers_in_step().find(|peer| peer.marked_kib() == 0);
         match peer {
             Some(peer) if is_consistent && !replica.peer_is_primary() => {
                 self.reconnect(peer)?;
-                self.look()
+                self.inspect()
             }
             _ => Ok(replica.clone()),
         }
@@ -145,7 +145,7 @@ impl<'a> OtherSurvivors<'a> {
     fn wait_for(&self, peer: &Peer, is_ready: fn(&Peer) -> bool) -> Result<(), Message> {
         let until = self.system.clock() + HANDSHAKE_TIME;
         while self.system.clock() < until {
-            let peers = self.look()?.peers;
+            let peers = self.inspect()?.peers;
             if peers
                 .iter()
                 .any(|now| now.name == peer.name && is_ready(now))
@@ -157,7 +157,7 @@ impl<'a> OtherSurvivors<'a> {
         Ok(())
     }
 
-    fn look(&self) -> Result<Replica, Message> {
+    fn inspect(&self) -> Result<Replica, Message> {
         let name = &self.file.resource;
         let mut replicas = self.drbd.replicas_now(self.system)?.into_iter();
         replicas

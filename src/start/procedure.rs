@@ -3,7 +3,7 @@
 //! A start by name, a failover and a cold move go through a [`Starter`]. A round of the daemon holds the
 //! lock and the diary for all its domUs, and uses [`check`] and the same claim.
 
-use crate::core::autostart::diary::{Diary, LookResult};
+use crate::core::autostart::boot_state::{BootState, StartOutcome};
 use crate::core::exit::Failure;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::ResourceName;
@@ -12,7 +12,7 @@ use crate::core::start::{Decision, PeerAnswers, Permit, StartCause};
 use crate::core::status_file::Moment;
 use crate::core::storage::needs_answers;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{HostState, LookError};
+use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::start_facts::WantedStart;
 use crate::host::store::{autostart_files, domu_lock};
 use crate::msg;
@@ -43,9 +43,9 @@ pub(crate) fn check<'a>(
     system: &dyn System,
     before: &HostState,
     wanted: WantedStart<'a>,
-    diary: &Diary,
+    boot_state: &BootState,
     inquiry: &mut StartInquiry,
-) -> Result<StartCheck<'a>, LookError> {
+) -> Result<StartCheck<'a>, InspectError> {
     let (planned, cause) = (wanted.planned, wanted.cause);
     // A failover asks the hosts as a fleet. Only on a shared resource does the gate need their answers too.
     let (answers, host_state) = if cause.is_failover() && !needs_answers(&planned.disks) {
@@ -53,14 +53,14 @@ pub(crate) fn check<'a>(
     } else {
         // Asking can take long, so it comes before the look that the claim relies on.
         let answers = inquiry.ask_under_lock(system, before, planned, cause);
-        (answers, before.known().look(system)?)
+        (answers, before.known().inspect(system)?)
     };
     // A cold move holds that lock itself, and a failover ends the receiver.
     let receiving = system.lock_holder(&domu_lock::receive_lock_name(&planned.domu));
     let busy = receiving.filter(|_| !cause.is_cold_move() && !cause.is_failover());
     Ok(StartCheck {
         wanted,
-        permit: wanted.permit(system, &host_state, diary, busy, &answers),
+        permit: wanted.permit(system, &host_state, boot_state, busy, &answers),
         host_state,
     })
 }
@@ -70,11 +70,11 @@ pub(crate) struct Starter<'a> {
     context: Context<'a>,
     purpose: String,
     lock: Box<dyn LockGuard>,
-    pub diary: Diary,
+    pub boot_state: BootState,
 }
 
 pub(crate) struct StartResult {
-    pub result: LookResult,
+    pub result: StartOutcome,
     /// The resources whose options are still to be restored.
     pub left: Vec<ResourceName>,
     /// Why the diary could not be saved.
@@ -85,13 +85,14 @@ impl<'a> Starter<'a> {
     /// Waits for other starts. `purpose` is what they are told while they wait for this one.
     pub(crate) fn begin(context: Context<'a>, purpose: &str) -> Result<Starter<'a>, Failure> {
         let lock = lock_round(context, purpose)?;
-        let mut diary = autostart_files::diary_to_continue(context.system, context.console);
-        diary.version = 1;
+        let mut boot_state =
+            autostart_files::boot_state_to_continue(context.system, context.console);
+        boot_state.version = 1;
         Ok(Starter {
             context,
             purpose: purpose.to_string(),
             lock,
-            diary,
+            boot_state,
         })
     }
 
@@ -101,36 +102,42 @@ impl<'a> Starter<'a> {
         before: &HostState,
         wanted: WantedStart<'p>,
         inquiry: &mut StartInquiry,
-    ) -> Result<StartCheck<'p>, LookError> {
-        check(self.context.system, before, wanted, &self.diary, inquiry)
+    ) -> Result<StartCheck<'p>, InspectError> {
+        check(
+            self.context.system,
+            before,
+            wanted,
+            &self.boot_state,
+            inquiry,
+        )
     }
 
     /// Promotes the disks, if the gate has permitted it. An error is the result of the start.
-    pub(crate) fn claim<'p>(&mut self, check: StartCheck<'p>) -> Result<Claim<'p>, LookResult>
+    pub(crate) fn claim<'p>(&mut self, check: StartCheck<'p>) -> Result<Claim<'p>, StartOutcome>
     where
         'a: 'p,
     {
-        Claim::promote(self.context.system, check, &mut self.diary)
+        Claim::promote(self.context.system, check, &mut self.boot_state)
     }
 
     /// Creates the domU on the disks of the claim, and saves the diary.
     pub(crate) fn finish(
         self,
         wanted: WantedStart<'_>,
-        claim: Result<Claim<'_>, LookResult>,
+        claim: Result<Claim<'_>, StartOutcome>,
     ) -> StartResult {
         let (context, domu) = (self.context, &wanted.planned.domu);
-        let mut diary = self.diary;
+        let mut boot_state = self.boot_state;
         // The failovers of one host create their domUs side by side. Other starts see by now that the
         // disks are in use, so the domU's own lock is enough.
         let lock = Some(self.lock).filter(|_| !wanted.cause.is_failover());
         let result = match claim {
-            Ok(claim) => claim.finish(&mut diary),
+            Ok(claim) => claim.finish(&mut boot_state),
             Err(ended) => ended,
         };
-        let left = diary.guarded_for(domu);
+        let left = boot_state.guarded_for(domu);
         let saved = if lock.is_some() {
-            note_and_save(context, wanted, &result, diary)
+            note_and_save(context, wanted, &result, boot_state)
         } else {
             let mut released = wanted.own_resources();
             released.retain(|name| !left.contains(name));
@@ -144,12 +151,12 @@ impl<'a> Starter<'a> {
     }
 
     /// Demotes the disks of a claim again without a domU, and saves the diary.
-    pub(crate) fn give_up(mut self, claim: Result<Claim<'_>, LookResult>) -> Result<(), Message> {
+    pub(crate) fn give_up(mut self, claim: Result<Claim<'_>, StartOutcome>) -> Result<(), Message> {
         let ended = match claim {
-            Ok(claim) => claim.give_up(&mut self.diary),
+            Ok(claim) => claim.give_up(&mut self.boot_state),
             Err(ended) => Err(ended.evidence().to_message()),
         };
-        autostart_files::save(self.context.system, &self.diary)?;
+        autostart_files::save(self.context.system, &self.boot_state)?;
         ended
     }
 }
@@ -159,15 +166,15 @@ fn save_beside_others(
     context: Context<'_>,
     purpose: &str,
     wanted: WantedStart<'_>,
-    result: &LookResult,
+    result: &StartOutcome,
     released: &[ResourceName],
 ) -> Result<(), Message> {
     let _lock = lock_round(context, purpose).map_err(|failure| failure.text)?;
-    let mut diary = autostart_files::diary(context.system, context.console);
+    let mut boot_state = autostart_files::boot_state(context.system, context.console);
     for name in released {
-        diary.release(name);
+        boot_state.release(name);
     }
-    note_and_save(context, wanted, result, diary)
+    note_and_save(context, wanted, result, boot_state)
 }
 
 /// The daemon may be waiting to start the domU, and must see that it runs. The diary has only the
@@ -175,20 +182,20 @@ fn save_beside_others(
 fn note_and_save(
     context: Context<'_>,
     wanted: WantedStart<'_>,
-    result: &LookResult,
-    mut diary: Diary,
+    result: &StartOutcome,
+    mut boot_state: BootState,
 ) -> Result<(), Message> {
-    if let (LookResult::Started(_), Some(file)) = (result, wanted.planned.file())
+    if let (StartOutcome::Started(_), Some(file)) = (result, wanted.planned.file())
         && !wanted.cause.is_cold_move()
     {
         let entry = match wanted.cause {
             StartCause::Failover | StartCause::FailoverOfHost | StartCause::Fenced => {
-                LookResult::Forced(msg!("failover: {}", context.reason.unwrap_or_default()))
+                StartOutcome::Forced(msg!("failover: {}", context.reason.unwrap_or_default()))
             }
             _ => result.clone(),
         };
         let now = Moment::from(context.system.now());
-        diary.note(file, Some(wanted.planned.domu.as_str()), now, entry);
+        boot_state.note(file, Some(wanted.planned.domu.as_str()), now, entry);
     }
-    autostart_files::save(context.system, &diary)
+    autostart_files::save(context.system, &boot_state)
 }

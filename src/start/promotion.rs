@@ -42,7 +42,7 @@ pub(crate) fn read_if_primary(system: &dyn System, drbd: &DrbdState, name: &Reso
     let (Some(replica), Some(file)) = (drbd.shown(name), drbd.file(name)) else {
         return false;
     };
-    if drbd.generation != Some(DrbdVersion::V9)
+    if drbd.major_version != Some(DrbdVersion::V9)
         || replica.role != Role::Primary
         || file.lacks_quorum(replica)
     {
@@ -58,11 +58,11 @@ fn make_primary(
     name: &ResourceName,
     proof: Proof,
 ) -> Result<Promoted, Message> {
-    match (drbd::promote(system, name), drbd.generation) {
+    match (drbd::promote(system, name), drbd.major_version) {
         // Only the missing peer may be overruled: a connected one may see a Primary that this host
         // does not see.
-        (Err(refusal), Some(generation)) if proof.allows_force() && refusal.why == Why::NotSafe => {
-            drbd::promote_by_force(system, generation, name)?;
+        (Err(refusal), Some(version)) if proof.allows_force() && refusal.why == Why::NotSafe => {
+            drbd::promote_by_force(system, version, name)?;
             Ok(Promoted::ByForce)
         }
         (Err(refusal), _) => Err(refusal.into()),
@@ -99,26 +99,26 @@ pub(crate) fn set_fencing(
     name: &ResourceName,
     proof: Proof,
 ) -> Result<(), Message> {
-    let generation = drbd.generation;
-    let generation = generation.ok_or_else(|| msg!("cannot read the version of DRBD"))?;
+    let version = drbd.major_version;
+    let version = version.ok_or_else(|| msg!("cannot read the version of DRBD"))?;
     let proof = match proof {
         Proof::DeadPeers if force_does_harm(system, drbd, name) => Proof::CalledDead,
         proof => proof,
     };
-    if proof == Proof::DeadPeers || !has_runtime_options(generation) {
+    if proof == Proof::DeadPeers || !has_runtime_options(version) {
         return Ok(());
     }
-    let seen = drbd.replica(system, name);
-    let seen = seen.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
-    let changes = option_changes(&seen, proof);
+    let resource = drbd.replica(system, name);
+    let resource = resource.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
+    let changes = option_changes(&resource, proof);
     let changes = changes.ok_or_else(|| msg!("cannot read the options of DRBD {}", name))?;
     if changes.is_empty() {
         return Ok(());
     }
-    drbd::change_options(system, generation, &seen.configured, &changes)?;
+    drbd::change_options(system, version, &resource.configured, &changes)?;
     let after = drbd.replica(system, name);
     match after
-        .and_then(|seen| option_changes(&seen, proof))
+        .and_then(|resource| option_changes(&resource, proof))
         .as_deref()
     {
         Some([]) => Ok(()),
@@ -128,7 +128,7 @@ pub(crate) fn set_fencing(
 
 /// Whether a failover has to lift the fencing instead of forcing the promotion.
 fn force_does_harm(system: &dyn System, drbd: &DrbdState, name: &ResourceName) -> bool {
-    match drbd.generation {
+    match drbd.major_version {
         // Force would overwrite the bitmap UUID.
         Some(DrbdVersion::V84) => drbd.is_ahead(system, name),
         // The other survivor would keep the dead host's data generation.

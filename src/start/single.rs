@@ -2,7 +2,7 @@
 //! daemon waits for it.
 
 use crate::core::asked::Asked;
-use crate::core::autostart::diary::{Diary, LookResult, REBOOTS_WITHIN};
+use crate::core::autostart::boot_state::{BootState, REBOOTS_WITHIN, StartOutcome};
 use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadHost;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
@@ -60,12 +60,18 @@ pub(crate) fn start_with(
         cause,
         trust_quorum,
     };
-    let claim = claim_patiently(context, &host_state, wanted, &mut starter.diary, inquiry)?;
+    let claim = claim_patiently(
+        context,
+        &host_state,
+        wanted,
+        &mut starter.boot_state,
+        inquiry,
+    )?;
     let recording = claim.as_ref().ok().map(|claim| claim.recording(context));
     let StartResult {
         result, save_error, ..
     } = starter.finish(wanted, claim);
-    let is_started = matches!(result, LookResult::Started(_));
+    let is_started = matches!(result, StartOutcome::Started(_));
     if let Some(recording) = recording {
         recording.end(if is_started { Exit::Done } else { Exit::Failed });
     }
@@ -73,23 +79,23 @@ pub(crate) fn start_with(
         return Err(failed(why));
     }
     if is_started && !cause.is_for_cluster() {
-        record_start(context, &host_state, planned, &inquiry.last_seen);
+        record_start(context, &host_state, planned, &inquiry.last_snapshots);
     }
     let host = &host_state.host;
     let text = match result {
-        LookResult::Started(_) => msg!("{} is now running on {}.", domu, host),
-        LookResult::Decided(Decision::Exists(seen)) if seen.well => {
+        StartOutcome::Started(_) => msg!("{} is now running on {}.", domu, host),
+        StartOutcome::Decided(Decision::Exists(evidence)) if evidence.well => {
             msg!("{} is already running on {}.", domu, host)
         }
         other => {
             let exit = match other {
-                LookResult::Decided(_) => Exit::Refused,
+                StartOutcome::Decided(_) => Exit::Refused,
                 _ => Exit::Failed,
             };
             return Err(not_started(domu, exit, other.evidence().to_message()));
         }
     };
-    context.console.tell(To::Out, &text);
+    context.console.print_message(To::Out, &text);
     Ok(0)
 }
 
@@ -116,7 +122,7 @@ pub(crate) fn find_config(
     let planned = planned.map_err(|why| {
         let exit = match why {
             ConfigError::Refused(_) => Exit::Usage,
-            ConfigError::Unseen(_) => Exit::Failed,
+            ConfigError::ReadError(_) => Exit::Failed,
         };
         not_started(domu, exit, why.into())
     })?;
@@ -133,20 +139,22 @@ fn claim_patiently<'a>(
     context: Context<'a>,
     host_state: &HostState,
     wanted: WantedStart<'a>,
-    diary: &mut Diary,
+    boot_state: &mut BootState,
     inquiry: &mut StartInquiry,
-) -> Result<Result<Claim<'a>, LookResult>, Failure> {
+) -> Result<Result<Claim<'a>, StartOutcome>, Failure> {
     let (system, planned) = (context.system, wanted.planned);
     let file = planned.file().unwrap_or(&planned.path);
-    match check_domu(system, host_state, wanted, diary, inquiry) {
-        Err(LookResult::Decided(Decision::Wait(why))) if diary.rebooting.remove(file) => {
+    match check_domu(system, host_state, wanted, boot_state, inquiry) {
+        Err(StartOutcome::Decided(Decision::Wait(why))) if boot_state.rebooting.remove(file) => {
             let text = msg!("Waiting a minute ({}) ...", why);
-            context.console.tell(To::Warning, &text);
+            context.console.print_message(To::Warning, &text);
             if context.sleep(Duration::from_secs(REBOOTS_WITHIN)) == SleepEnd::Stopped {
                 let why = msg!("cancelled");
                 return Err(not_started(&planned.domu, Exit::Failed, why));
             }
-            Ok(Claim::begin(system, host_state, wanted, diary, inquiry))
+            Ok(Claim::begin(
+                system, host_state, wanted, boot_state, inquiry,
+            ))
         }
         claim => Ok(claim),
     }
@@ -198,11 +206,11 @@ pub(crate) fn check_domu<'a>(
     system: &'a dyn System,
     host_state: &HostState,
     wanted: WantedStart<'a>,
-    diary: &mut Diary,
+    boot_state: &mut BootState,
     inquiry: &mut StartInquiry,
-) -> Result<Claim<'a>, LookResult> {
+) -> Result<Claim<'a>, StartOutcome> {
     let planned = wanted.planned;
-    let decided = inquiry.first_decision(system, host_state, wanted, diary);
+    let decided = inquiry.first_decision(system, host_state, wanted, boot_state);
     let mut resources = resources_of(&planned.disks).into_iter();
     let two_primaries = resources.any(|name| host_state.allows_two_primaries(name));
     // xend does not tell of a guest that is between two domains of a reboot.
@@ -210,8 +218,8 @@ pub(crate) fn check_domu<'a>(
         || host_state.toolstack == Toolstack::Xm && storage::needs_answers(&planned.disks);
     let now = Moment::from(system.now());
     let file = planned.file().unwrap_or(&planned.path);
-    match diary.delay_claim(file, now, decided, two_primaries) {
-        Decision::Claim(_) => Claim::begin(system, host_state, wanted, diary, inquiry),
-        decision => Err(LookResult::Decided(decision)),
+    match boot_state.delay_claim(file, now, decided, two_primaries) {
+        Decision::Claim(_) => Claim::begin(system, host_state, wanted, boot_state, inquiry),
+        decision => Err(StartOutcome::Decided(decision)),
     }
 }

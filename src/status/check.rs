@@ -27,7 +27,7 @@ use crate::fleet::{self, FleetRequest, LocalStatus, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::details::Inquiries;
-use crate::host::observe::inspect::{HostState, LookError, Purpose};
+use crate::host::observe::inspect::{HostState, InspectError, Purpose};
 use crate::host::store::{history, settings, status_file};
 use crate::migration::{route, session};
 use crate::msg;
@@ -75,7 +75,7 @@ impl<'a> FindingJson<'a> {
 }
 
 /// This host, the findings, and the number of domUs that were checked.
-pub(super) fn look(
+pub(super) fn inspect(
     context: Context<'_>,
     args: &CheckArgs,
 ) -> CommandResult<(HostName, Vec<Finding>, usize)> {
@@ -186,7 +186,7 @@ fn foreseen_dependents(
     host_state: &HostState,
     asked: &[HostAnswer],
     known: &[Dependent],
-) -> Result<Vec<Finding>, LookError> {
+) -> Result<Vec<Finding>, InspectError> {
     let is_leaving = |host: &HostName| {
         let mut inventories = asked.iter().filter_map(|it| it.answer.as_ref().ok());
         inventories
@@ -221,7 +221,7 @@ fn foreseen_dependents(
 }
 
 pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
-    let (host, found, checked) = look(context, args)?;
+    let (host, found, checked) = inspect(context, args)?;
     if args.json {
         let report = CheckJson {
             version: 1,
@@ -230,7 +230,7 @@ pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
         };
         json::print(context, &report)?;
     } else {
-        tell(context, &host, &found, checked, args.verbose);
+        print(context, &host, &found, checked, args.verbose);
     }
     let has_warnings = found.iter().any(|f| f.level() == Level::Warning);
     Ok(if health::has_faults(&found) {
@@ -327,7 +327,7 @@ fn sync(context: Context<'_>, here: &mut Inventory, asked: &mut [HostAnswer]) {
             {
                 context
                     .console
-                    .tell(To::Err, &msg!("{}: {}", here.domu, why));
+                    .print_message(To::Err, &msg!("{}: {}", here.domu, why));
             }
         }
     }
@@ -353,14 +353,17 @@ fn names(
         let table = &host_state.table;
         runs && table.faulty_line(domu).is_none()
             || table.entry(domu).is_some()
-            || host_state.status_file.row(domu).is_some()
+            || host_state.status_file.state_entry(domu).is_some()
     });
     Ok(all)
 }
 
 /// The host that a domU was migrated to, or came from.
 fn at<'a>(host_state: &'a HostState, domu: &DomuName) -> Option<&'a HostName> {
-    host_state.status_file.row(domu).map(|row| &row.host)
+    host_state
+        .status_file
+        .state_entry(domu)
+        .map(|entry| &entry.host)
 }
 
 /// The home of a domU that is visiting this host comes first among its partners.
@@ -368,8 +371,8 @@ fn wanted(host_state: &HostState, domu: DomuName) -> CheckedDomu {
     let entry = host_state.table.entry(&domu);
     let options = entry.and_then(|e| migrate_options::check(host_state.toolstack, &e.options).ok());
     let mut partners: Vec<HostName> = entry.map(|e| e.hosts.clone()).unwrap_or_default();
-    let row = host_state.status_file.row(&domu);
-    if let Some(home) = row.and_then(|row| row.home.as_ref())
+    let state_entry = host_state.status_file.state_entry(&domu);
+    if let Some(home) = state_entry.and_then(|state_entry| state_entry.home.as_ref())
         && !partners.iter().any(|h| h.same_host(home))
     {
         partners.insert(0, home.clone());
@@ -420,11 +423,11 @@ fn ask_peers(
     }
     fleet::follow(context.system, here, hosts, &request, |there| {
         there
-            .rows
+            .state_entries
             .iter()
-            .filter(|row| row.state == MigrationState::Passed)
-            .filter(|row| at(host_state, &row.domu).is_some())
-            .map(|row| row.host.clone())
+            .filter(|entry| entry.state == MigrationState::Passed)
+            .filter(|entry| at(host_state, &entry.domu).is_some())
+            .map(|entry| entry.host.clone())
             .collect()
     })
 }
@@ -463,7 +466,7 @@ fn key(context: Context<'_>, us: &HostName) -> Key {
         Ok(access) if access.mode & 0o077 != 0 => KeyState::Mode(access.mode),
         _ if ssh::has_passphrase(system, us) => KeyState::Passphrase,
         Ok(access) => KeyState::Mode(access.mode),
-        Err(_) => KeyState::Unseen,
+        Err(_) => KeyState::ReadError,
     };
     Key { path, state }
 }
@@ -475,7 +478,7 @@ struct Group<'a> {
     advice: Vec<Advice>,
 }
 
-fn tell(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, verbose: bool) {
+fn print(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, verbose: bool) {
     let mut groups: Vec<Group<'_>> = Vec::new();
     let mut positions = BTreeMap::new();
     // Nothing is wrong with a domU whose home is another host, and still it is not ready.
@@ -537,7 +540,7 @@ fn tell(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, ve
     if ready.len() == domus && errors + warnings + left_out == 0 {
         return context
             .console
-            .tell(To::Out, &msg!("{}, all ready.", domus_checked));
+            .print_message(To::Out, &msg!("{}, all ready.", domus_checked));
     }
     let errors = match errors {
         0 => None,
@@ -554,5 +557,5 @@ fn tell(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, ve
     let counts = [ready, errors, warnings, left_out].into_iter().flatten();
     let counts = Message::join(counts, ", ");
     let summary = msg!("{}: {}.", domus_checked, counts);
-    context.console.tell(To::Out, &summary);
+    context.console.print_message(To::Out, &summary);
 }

@@ -85,7 +85,7 @@ pub(super) fn print_strangers(context: Context<'_>, fleet: &Fleet) {
         if let Err(no_answer) = &stranger.answer {
             let why = no_answer.in_one_line();
             let text = msg!("The domUs of {} are not included ({}).", stranger.host, why);
-            context.console.tell(To::Err, &text);
+            context.console.print_message(To::Err, &text);
         }
     }
 }
@@ -110,7 +110,7 @@ pub(super) fn problems<'a>(
     report.add_domus(domus);
     for inventory in fleet.inventories() {
         let host = &inventory.host;
-        report.add_unseen(host, &inventory.unseen);
+        report.add_read_errors(host, &inventory.read_errors);
         let lost = fleet.lost_entries(inventory);
         for problem in inventory.problems.iter().chain(&lost) {
             let resource = problem.resource.as_ref();

@@ -34,7 +34,8 @@ struct StatusJson<'a> {
     toolstack: &'a str,
     domus: Vec<LocalDomuJson<'a>>,
     faults: Vec<Message>,
-    unseen: &'a [String],
+    #[serde(rename = "unseen")]
+    read_errors: &'a [String],
     #[serde(skip_serializing_if = "Option::is_none")]
     maintenance: Option<&'a str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -112,7 +113,7 @@ pub(super) fn print_local(
             .map(|domu| local_domu(status, domu, &faulty_lines))
             .collect(),
         faults: file_error::render_all(&faults, migrate_tab::PATH, &table.text),
-        unseen: &here.unseen,
+        read_errors: &here.read_errors,
         maintenance: here.maintenance.as_deref(),
         dead_hosts: dead_hosts::json(here),
         left_out: &here.left_out,
@@ -127,9 +128,9 @@ fn local_domu<'a>(
     faulty_lines: &HashSet<u32>,
 ) -> LocalDomuJson<'a> {
     let here = domu.here();
-    let (state, host) = match (&domu.location, here.row) {
-        (Location::On(host, domain), _) => (domain.state.in_words().to_string(), Some(*host)),
-        (_, Some(row)) if row.state.in_flight() => (row.state.to_string(), None),
+    let (state, host) = match (&domu.location, here.state_entry) {
+        (Location::On(host, domain), _) => (domain.state.describe().to_string(), Some(*host)),
+        (_, Some(entry)) if entry.state.in_flight() => (entry.state.to_string(), None),
         _ if here.sent_to().is_some() && domu.state() == DomuState::Away => {
             ("away".to_string(), domu.location.host())
         }
@@ -147,8 +148,8 @@ fn local_domu<'a>(
         state,
         partners: here.listed.unwrap_or_default(),
         resources: here.disks.iter().map(|it| resource(it.replica)).collect(),
-        since: here.row.map(|row| row.since.to_string()),
-        record: here.row.map(|row| row.state),
+        since: here.state_entry.map(|entry| entry.since.to_string()),
+        record: here.state_entry.map(|entry| entry.state),
         notes,
         shown: shown(domu),
         standby: domu.standby_for().map(|host| msg!("running on {}", host)),
@@ -171,7 +172,7 @@ fn local_facts(status: &LocalStatus, domu: &Domu<'_>, faulty_lines: &HashSet<u32
             facts.push(msg!("disk {} ({}) is not replicated by DRBD", vdev, target));
         }
     }
-    if here.row_is(MigrationState::Visiting) && here.running().is_some() {
+    if here.has_state(MigrationState::Visiting) && here.running().is_some() {
         facts.extend(here.home().map(|home| msg!("its home is {}", home)));
     }
     let line = table.entry(&domu.name).map(|entry| entry.line);
@@ -181,7 +182,7 @@ fn local_facts(status: &LocalStatus, domu: &Domu<'_>, faulty_lines: &HashSet<u32
             let path = migrate_tab::PATH;
             facts.push(msg!("{} line {}: error, entry ignored", path, line));
         }
-        None if here.row.is_none() && here.domain().is_some() => {
+        None if here.state_entry.is_none() && here.domain().is_some() => {
             facts.push(msg!("no entry in {}", migrate_tab::PATH));
         }
         _ => {}
@@ -225,7 +226,8 @@ struct HostJson<'a> {
     why: Option<String>,
     version: Option<&'a str>,
     running: usize,
-    unseen: &'a [String],
+    #[serde(rename = "unseen")]
+    read_errors: &'a [String],
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     problems: &'a [HostProblem],
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -242,7 +244,7 @@ struct FleetDomuJson<'a> {
     host: Option<&'a HostName>,
     state: &'static str,
     copies: Vec<CopyJson<'a>>,
-    resources: Vec<SeenResourceJson<'a>>,
+    resources: Vec<ResourceOnHostJson<'a>>,
     home: Option<&'a HostName>,
     since: Option<String>,
     notes: Vec<Note>,
@@ -258,7 +260,7 @@ struct CopyJson<'a> {
 }
 
 #[derive(Serialize)]
-struct SeenResourceJson<'a> {
+struct ResourceOnHostJson<'a> {
     name: &'a ResourceName,
     seen_on: &'a HostName,
     words: String,
@@ -280,7 +282,7 @@ pub(super) fn print_fleet(
             why: Some(no_answer.to_string()),
             version: None,
             running: 0,
-            unseen: &[],
+            read_errors: &[],
             problems: &[],
             domus: missing.orphans(host),
             maintenance: None,
@@ -305,7 +307,7 @@ fn answered(inventory: &Inventory) -> HostJson<'_> {
         why: None,
         version: Some(&inventory.version),
         running: domains.iter().filter(|it| it.state.executes()).count(),
-        unseen: &inventory.unseen,
+        read_errors: &inventory.read_errors,
         problems: &inventory.problems,
         domus: Vec::new(),
         maintenance: inventory.maintenance.as_deref(),
@@ -316,7 +318,7 @@ fn answered(inventory: &Inventory) -> HostJson<'_> {
 fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
     let location = &domu.location;
     let (state, host) = match location {
-        Location::On(host, domain) => (domain.state.in_words(), Some(*host)),
+        Location::On(host, domain) => (domain.state.describe(), Some(*host)),
         Location::Twice(_) => ("twice", None),
         Location::LeftOver(host) => ("left over", Some(*host)),
         Location::Primary(_) | Location::Recorded(_) => ("unseen", location.host()),
@@ -332,17 +334,17 @@ fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
             host: on.host,
             name: &copy.domain.name,
             id: copy.domain.id,
-            state: copy.domain.state.in_words(),
+            state: copy.domain.state.describe(),
         }));
     }
     let resources = domu
         .shown_disks()
         .into_iter()
         .filter(|(_, disk)| disk.replica.is_up())
-        .map(|(on, disk)| SeenResourceJson {
+        .map(|(on, disk)| ResourceOnHostJson {
             name: disk.name(),
             seen_on: on.host,
-            words: disk.replica.in_words(),
+            words: disk.replica.describe(),
             role: &disk.replica.role,
         });
     FleetDomuJson {
@@ -353,7 +355,7 @@ fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
         resources: resources.collect(),
         shown: shown(domu),
         home: domu.home(),
-        since: domu.row().map(|row| row.since.to_string()),
+        since: domu.state_entry().map(|entry| entry.since.to_string()),
         notes: on_missing_host(domu)
             .into_iter()
             .chain(notes(domu))

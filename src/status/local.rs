@@ -28,14 +28,14 @@ pub(super) fn run(
 ) -> CommandResult {
     let (system, console) = (context.system, context.console);
     let named = super::named(&args.domus)?;
-    let status = LocalStatus::look(context, &named)?;
+    let status = LocalStatus::inspect(context, &named)?;
     let (host_state, here) = (&status.host_state, &status.fleet.here);
     let domus = status.domus();
     let (known, unknown): (Vec<_>, Vec<_>) = domus.iter().partition(|it| status.knows(it));
     let faults = table_faults(system, host_state, (!named.is_empty()).then_some(&named));
 
     report.add_domus(known.iter().copied());
-    report.add_unseen(&here.host, &here.unseen);
+    report.add_read_errors(&here.host, &here.read_errors);
     for domu in &known {
         report.add_problems(&domu.problems(), &here.host);
     }
@@ -53,7 +53,7 @@ pub(super) fn run(
         table::begin_screen(context, args);
         if named.is_empty() && host_state.table.missing {
             let text = msg!("No {}; showing what is running on DRBD.", migrate_tab::PATH);
-            console.tell(To::Err, &text);
+            console.print_message(To::Err, &text);
         }
         if !known.is_empty() || unknown.is_empty() {
             let lines: Vec<_> = known.iter().map(|domu| line(system, domu)).collect();
@@ -66,7 +66,7 @@ pub(super) fn run(
         table::print_maintenance(context, here);
         super::dead_hosts::print(context, here, &here.host);
         for text in file_error::render_all(&faults, migrate_tab::PATH, &host_state.table.text) {
-            console.tell(To::Err, &text);
+            console.print_message(To::Err, &text);
         }
         report.print(context);
     }
@@ -91,7 +91,7 @@ fn line<'a>(system: &dyn System, domu: &'a Domu<'a>) -> StatusLine<'a> {
     if let Some(disk) = here.disks.iter().find(|disk| is_resyncing(disk.replica)) {
         line.drbd.percent = drbd::resync_done(system, disk.name()).map(Into::into);
     }
-    if here.row_is(MigrationState::Leaving)
+    if here.has_state(MigrationState::Leaving)
         && let Some(holder) = here.snapshot.and_then(|snapshot| snapshot.busy.as_ref())
         && holder.state != HolderState::Gone
     {

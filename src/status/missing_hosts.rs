@@ -36,22 +36,22 @@ impl<'a> MissingHosts<'a> {
 
     pub(super) fn note(&self, host: &HostName, no_answer: &NoAnswer) -> Note {
         if !no_answer.is_silence() {
-            return Note::new(no_answer.in_words(), no_answer.fix());
+            return Note::new(no_answer.describe(), no_answer.fix());
         }
-        let said = no_answer.in_one_line();
+        let text = no_answer.in_one_line();
         let just_died = advice::just_died(host.as_str());
         if let Some((witness, _)) = self.fleet.reached_by(host) {
-            let what = msg!("no answer ({}), but {} can reach it", said, witness);
+            let what = msg!("no answer ({}), but {} can reach it", text, witness);
             let check = Advice::Do(msg!("Check the link from {}.", self.fleet.here.host));
             Note::new(what, [just_died, check])
         } else if self.fleet.here.connected_to(host).is_some() {
-            let what = msg!("no answer by ssh ({}), but DRBD is connected to it", said);
+            let what = msg!("no answer by ssh ({}), but DRBD is connected to it", text);
             Note::new(
                 what,
                 [just_died].into_iter().chain(no_answer.advice.clone()),
             )
         } else {
-            Note::new(no_answer.in_words(), self.if_dead(host))
+            Note::new(no_answer.describe(), self.if_dead(host))
         }
     }
 
@@ -90,18 +90,18 @@ impl<'a> MissingHosts<'a> {
                 let text = msg!(
                     "{} would not be started: {}",
                     orphan.domu,
-                    reason.in_words()
+                    reason.describe()
                 );
                 advice.push(Advice::Do(text));
             }
         }
         let us = &self.fleet.here.host;
         let mut commands = self.commands(dead, &orphans);
-        let unseen = self.fleet.listed_without_config(std::slice::from_ref(dead));
-        if !unseen.is_empty() {
+        let read_errors = self.fleet.listed_without_config(std::slice::from_ref(dead));
+        if !read_errors.is_empty() {
             let text = msg!(
                 "These were running there, and have no usable config here: {}",
-                join(unseen, ", ")
+                join(read_errors, ", ")
             );
             advice.push(Advice::Do(text));
             // It makes the copies that are missing, or says what is wrong.
@@ -210,7 +210,7 @@ impl<'a> MissingHosts<'a> {
 /// Whether a running domU would start without that host only once it counts as dead. No host does with
 /// DRBD 8.3, nor for a disk that is only in the config so far.
 fn would_wait_for(runner: &DomuOnHost<'_>, dead: &HostName) -> bool {
-    let version = runner.snapshot.and_then(|it| it.generation);
+    let version = runner.snapshot.and_then(|it| it.major_version);
     let mut in_use = runner.clone();
     in_use
         .disks

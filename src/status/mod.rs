@@ -26,7 +26,7 @@ use std::time::Duration;
 pub(crate) fn run(context: Context<'_>, args: &StatusArgs) -> CommandResult {
     loop {
         let mut report = ProblemReport::default();
-        let result = look(context, args, &mut report);
+        let result = inspect(context, args, &mut report);
         if let Some(program) = &args.notify {
             if let Err(failure) = &result {
                 report.add(Subject::Program, Note::new(failure.text.clone(), None));
@@ -43,7 +43,7 @@ pub(crate) fn run(context: Context<'_>, args: &StatusArgs) -> CommandResult {
     }
 }
 
-fn look(context: Context<'_>, args: &StatusArgs, report: &mut ProblemReport) -> CommandResult {
+fn inspect(context: Context<'_>, args: &StatusArgs, report: &mut ProblemReport) -> CommandResult {
     if args.fleet {
         fleet::run(context, args, report)
     } else {

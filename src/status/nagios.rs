@@ -41,7 +41,7 @@ pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
         ..context
     };
     let mut report = ProblemReport::default();
-    let result = super::look(context, args, &mut report);
+    let result = super::inspect(context, args, &mut report);
     let mut alerts = status_alerts(&report);
     alerts.extend(failure_alert(args, result));
     let counts = status_counts(&report);
@@ -110,8 +110,8 @@ fn is_degraded(domu: &DomuSummary) -> bool {
 }
 
 pub(crate) fn check(context: Context<'_>, args: &CheckArgs) -> PluginOutput {
-    let (_, found, checked) = match super::check::look(context, args) {
-        Ok(looked) => looked,
+    let (_, found, checked) = match super::check::inspect(context, args) {
+        Ok(inspected) => inspected,
         Err(failure) => return PluginOutput::unknown(&failure.text.english()),
     };
     let count = |level| found.iter().filter(|it| it.level() == level).count();

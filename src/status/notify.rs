@@ -15,7 +15,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// The keys of the problems that were reported, one on each line.
-const TOLD: &str = "/var/lib/xen-migrate/notified";
+const NOTIFIED_FILE: &str = "/var/lib/xen-migrate/notified";
 
 /// Before the key of a problem that was not found any more, and may only be hidden. If it is found
 /// again, it is reported again.
@@ -29,7 +29,7 @@ pub(super) fn notify(
     result: &CommandResult,
 ) {
     let system = context.system;
-    let before = system.read(Path::new(TOLD)).unwrap_or_default();
+    let before = system.read(Path::new(NOTIFIED_FILE)).unwrap_or_default();
     let before = String::from_utf8_lossy(&before).into_owned();
     let known: BTreeSet<&str> = before.lines().collect();
     let problems = report.entries.iter().chain(&report.outages);
@@ -62,14 +62,16 @@ pub(super) fn notify(
         };
         // Without an entry in the file, the problem is reported again at the next run.
         if let Some(why) = why {
-            return context.console.tell(To::Err, &why);
+            return context.console.print_message(To::Err, &why);
         }
     }
-    let told: String = open.iter().map(|key| format!("{key}\n")).collect();
-    if told != before
-        && let Err(why) = system.replace(Path::new(TOLD), told.as_bytes())
+    let notified: String = open.iter().map(|key| format!("{key}\n")).collect();
+    if notified != before
+        && let Err(why) = system.replace(Path::new(NOTIFIED_FILE), notified.as_bytes())
     {
-        context.console.tell(To::Err, &msg!("{}: {}", TOLD, why));
+        context
+            .console
+            .print_message(To::Err, &msg!("{}: {}", NOTIFIED_FILE, why));
     }
 }
 

@@ -50,8 +50,8 @@ impl ProblemReport {
         self.entries.push(Diagnostic::new(host, severity, note));
     }
 
-    pub(crate) fn add_unseen(&mut self, host: &HostName, unseen: &[String]) {
-        for what in unseen {
+    pub(crate) fn add_read_errors(&mut self, host: &HostName, read_errors: &[String]) {
+        for what in read_errors {
             let note = Note::from(Message::plain(what));
             self.entries
                 .push(Diagnostic::new(host, Severity::Unknown, note));
@@ -120,13 +120,13 @@ impl ProblemReport {
         }
         if wants_rebalance {
             let advice = OwnCommand::Rebalance.when(msg!("they should run at home"));
-            console.tell(To::Err, &advice.to_message());
+            console.print_message(To::Err, &advice.to_message());
         }
         let count = match self.entries.len() {
             1 => msg!("1 problem"),
             n => msg!("{} problems", n),
         };
-        console.tell(To::Err, &count);
+        console.print_message(To::Err, &count);
     }
 
     pub(super) fn exit(&self, args: &StatusArgs) -> Exit {

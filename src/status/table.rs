@@ -35,9 +35,11 @@ impl<'a> StatusLine<'a> {
             self.drbd.clone(),
         ];
         if columns == Some(StatusColumns::Wide) {
-            cells.push(TableCell::or_dash(domu.row().map(|row| row.since)));
+            cells.push(TableCell::or_dash(
+                domu.state_entry().map(|entry| entry.since),
+            ));
             let disks = domu.shown_disks().into_iter();
-            cells.push(list(disks.map(|(_, disk)| disk.replica.in_words()), ", "));
+            cells.push(list(disks.map(|(_, disk)| disk.replica.describe()), ", "));
         }
         cells
     }
@@ -89,7 +91,7 @@ pub(super) fn print(context: Context<'_>, args: &StatusArgs, lines: &[StatusLine
 pub(super) fn print_maintenance(context: Context<'_>, inventory: &Inventory) {
     if let Some(mark) = &inventory.maintenance {
         let text = msg!("{} is {}.", inventory.host, mark);
-        context.console.tell(To::Err, &text);
+        context.console.print_message(To::Err, &text);
     }
 }
 
@@ -107,11 +109,13 @@ pub(super) fn print_left_out(
     for inventory in inventories {
         for LeftOutDomain { name, why } in &inventory.left_out {
             let text = msg!("{} on {} is left out: {}", name, inventory.host, why);
-            context.console.tell(To::Err, &text);
+            context.console.print_message(To::Err, &text);
             is_any = true;
         }
     }
     if listed.is_empty() && !is_any {
-        context.console.tell(To::Err, &msg!("No domUs here."));
+        context
+            .console
+            .print_message(To::Err, &msg!("No domUs here."));
     }
 }

@@ -25,7 +25,7 @@ pub(crate) fn run(context: Context<'_>, args: &WhereArgs) -> CommandResult {
             Some(domu) => sentence(domu),
             None => nowhere(context, &args.domu, &fleet)?,
         };
-        context.console.tell(To::Out, &answer);
+        context.console.print_message(To::Out, &answer);
         if domu.is_none() {
             super::fleet::print_strangers(context, &fleet);
         }

@@ -35,7 +35,7 @@ impl<'a> BackgroundProgram<'a> {
         Some(CallError::TimedOut {
             call: self.call.to_string(),
             limit,
-            said: program.last_words(),
+            detail: program.output_tail(),
         })
     }
 }

@@ -26,7 +26,7 @@ pub trait Console {
     }
 
     /// Writes a message in the person's language.
-    fn tell(&self, to: To, message: &Message) {
+    fn print_message(&self, to: To, message: &Message) {
         match to {
             To::Machine => self.say(to, &message.english()),
             _ => self.say(to, &self.language().lines(message, 2)),

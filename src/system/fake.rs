@@ -130,7 +130,7 @@ impl System for FakeSystem {
             FakeAnswer::Hangs => Err(CallError::TimedOut {
                 call: call.to_string(),
                 limit: call.limit.unwrap_or_else(|| panic!("{call} has no limit")),
-                said: String::new(),
+                detail: String::new(),
             }),
         }
     }

@@ -568,7 +568,7 @@ pub enum CallError {
     TimedOut {
         call: String,
         limit: Duration,
-        said: String,
+        detail: String,
     },
     /// The program was ended because it printed more than `most` bytes. A part of an answer must
     /// not be taken for the whole.

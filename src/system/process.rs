@@ -78,7 +78,7 @@ fn run_command(real: &RealSystem, call: &Call, command: Command) -> Result<Outpu
                 Some(limit) if left.is_zero() => CallError::TimedOut {
                     call: call.to_string(),
                     limit,
-                    said: program.last_words(),
+                    detail: program.output_tail(),
                 },
                 _ => too_much(call),
             });

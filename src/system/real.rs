@@ -357,7 +357,7 @@ impl Console for RealSystem {
         if !self.is_attended() {
             return None;
         }
-        self.tell(To::Err, question);
+        self.print_message(To::Err, question);
         // A read would go on after Ctrl-C.
         let stdin = io::stdin();
         loop {

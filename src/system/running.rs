@@ -102,7 +102,7 @@ impl Running {
     }
 
     /// The end of both outputs, for an error message.
-    pub(crate) fn last_words(&self) -> String {
+    pub(crate) fn output_tail(&self) -> String {
         let tails = [&self.out.text, &self.err.text].map(|text| {
             let tail = &text[text.len().saturating_sub(2048)..];
             String::from_utf8_lossy(tail).trim().to_string()
@@ -169,7 +169,7 @@ pub(crate) struct Printed {
     from: Option<OwnedFd>,
     pub(crate) text: Vec<u8>,
     /// How much of the text was returned as lines.
-    told: usize,
+    returned: usize,
 }
 
 impl Printed {
@@ -177,7 +177,7 @@ impl Printed {
         Printed {
             from,
             text: Vec::new(),
-            told: 0,
+            returned: 0,
         }
     }
 
@@ -203,7 +203,7 @@ impl Printed {
     /// `kept` bytes stay.
     pub(crate) fn lines(&mut self, is_ended: bool, kept: usize) -> Vec<String> {
         let is_end = |byte: &u8| matches!(byte, b'\n' | b'\r');
-        let new = &self.text[self.told..];
+        let new = &self.text[self.returned..];
         let length = match new.iter().rposition(is_end) {
             _ if is_ended => new.len(),
             None if new.len() > LONGEST_LINE => new.len(),
@@ -214,11 +214,11 @@ impl Printed {
             line.trim_end_matches(['\n', '\r']).to_string()
         });
         let lines = lines.collect();
-        self.told += length;
+        self.returned += length;
         // Not at each call, because that moves the rest.
-        if self.told > 2 * kept {
-            self.text.drain(..self.told - kept);
-            self.told = kept;
+        if self.returned > 2 * kept {
+            self.text.drain(..self.returned - kept);
+            self.returned = kept;
         }
         lines
     }

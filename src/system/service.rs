@@ -118,7 +118,7 @@ pub(crate) fn keeper_result(call: &Call, output: Output) -> Result<Output, CallE
         (ExitStatus::Exit(BROKE_ITS_LIMIT), Some(limit)) => Err(CallError::TimedOut {
             call: call.to_string(),
             limit,
-            said: format!("{}{}", output.stdout, output.stderr),
+            detail: format!("{}{}", output.stdout, output.stderr),
         }),
         _ => Ok(output),
     }

@@ -32,7 +32,7 @@ impl Transport {
     ///
     /// The eldest is replaced only by such a one. After the memory has been copied, the youngest
     /// child may be a hotplug script that releases the disks.
-    pub(crate) fn look(&mut self) {
+    pub(crate) fn inspect(&mut self) {
         if !self.found.as_ref().is_some_and(Process::is_transport) {
             let new = transport(children(self.program));
             if self.found.is_none() || new.as_ref().is_some_and(Process::is_transport) {

@@ -47,7 +47,7 @@ pub(crate) fn watch(
     let status = loop {
         beside.take_if(|beside| !beside.follow(&mut watched));
         watched.program.read();
-        watched.tell_lines(false);
+        watched.emit_lines(false);
         if let Some(status) = watched.program.status()? {
             break status;
         }
@@ -64,7 +64,7 @@ pub(crate) fn watch(
         running::wait_for(real, iter::once(&watched.program).chain(others), left);
     };
     watched.program.read_rest(real);
-    watched.tell_lines(true);
+    watched.emit_lines(true);
     Ok(watched.program.output(status))
 }
 
@@ -98,7 +98,7 @@ impl<'a> Beside<'a> {
         self.program.read();
         for _ in self.program.out.lines(false, 0) {
             self.lines += 1;
-            watched.tell(ProgramEvent::LinesBeside(self.lines));
+            watched.emit(ProgramEvent::LinesBeside(self.lines));
         }
         matches!(status, Ok(None))
     }
@@ -133,7 +133,7 @@ struct Watched<'a> {
 }
 
 impl Watched<'_> {
-    fn tell_lines(&mut self, has_ended: bool) {
+    fn emit_lines(&mut self, has_ended: bool) {
         let Running { out, err, .. } = &mut self.program;
         let lines = [out, err].map(|printed| printed.lines(has_ended, MOST_OUTPUT / 4));
         for line in lines.iter().flatten().filter(|line| !line.is_empty()) {
@@ -141,22 +141,22 @@ impl Watched<'_> {
             if let Some(after) = self.call.quiet_after.filter(|it| line.contains(it.line)) {
                 self.quiet_limit = Some(after.limit);
             }
-            self.tell(ProgramEvent::Line(line));
+            self.emit(ProgramEvent::Line(line));
         }
     }
 
     fn tick(&mut self) {
-        self.transport.look();
+        self.transport.inspect();
         if let Some(sent) = self.transport.sent() {
             if is_progress(sent, self.last_progress.1) {
                 self.last_progress = (now(), sent);
             }
-            self.tell(ProgramEvent::Sent(sent));
+            self.emit(ProgramEvent::Sent(sent));
         }
-        self.tell(ProgramEvent::Tick);
+        self.emit(ProgramEvent::Tick);
     }
 
-    fn tell(&mut self, event: ProgramEvent<'_>) {
+    fn emit(&mut self, event: ProgramEvent<'_>) {
         if (self.on_event)(event) == Flow::Stop {
             self.flow = Flow::Stop;
         }
@@ -174,7 +174,7 @@ impl Watched<'_> {
             return Ok(due);
         }
         if self.steps == 0 {
-            self.transport.look();
+            self.transport.inspect();
             if !self.transport.was_seen() {
                 self.steps = 2;
             }

@@ -32,37 +32,37 @@ pub enum ConfigError {
     Refused(Vec<String>),
     /// The toolstack failed, or its output was not understood. The file may be right.
     #[error(transparent)]
-    Unseen(#[from] XenError),
+    ReadError(#[from] XenError),
 }
 
 impl ConfigError {
     /// Where `xl` names the file and the line, its other messages add nothing and are left out.
     pub fn refused(path: &str, stderr: &str) -> ConfigError {
         let lines = || stderr.lines().map(str::trim).filter(|l| !l.is_empty());
-        let mut said: Vec<String> = lines()
+        let mut text: Vec<String> = lines()
             .filter(|line| line.starts_with(path))
             .map(String::from)
             .collect();
-        if said.is_empty() {
-            said = lines().map(|line| format!("{path}: {line}")).collect();
+        if text.is_empty() {
+            text = lines().map(|line| format!("{path}: {line}")).collect();
         }
-        if said.is_empty() {
-            said = vec![format!("{path}: refused without a word")];
+        if text.is_empty() {
+            text = vec![format!("{path}: refused without a word")];
         }
-        said.truncate(MOST_LINES);
-        said.iter_mut()
+        text.truncate(MOST_LINES);
+        text.iter_mut()
             .for_each(|line| *line = printable(&shortened(line, 300)));
-        ConfigError::Refused(said)
+        ConfigError::Refused(text)
     }
 
     /// Adds the cause if it is a character that an editor has left in the file (CRLF, a byte order
     /// mark), which the toolstack does not name. Takes out passwords that the toolstack has quoted.
     pub fn explained(self, path: &str, bytes: &[u8]) -> ConfigError {
-        let ConfigError::Refused(mut said) = self else {
+        let ConfigError::Refused(mut printed) = self else {
             return self;
         };
         for secret in secrets(&plain_text::read(bytes)) {
-            for line in &mut said {
+            for line in &mut printed {
                 let (file, text) = line.split_at(if line.starts_with(path) {
                     path.len()
                 } else {
@@ -72,9 +72,9 @@ impl ConfigError {
             }
         }
         if let Some(fault) = plain_text::oddity(bytes) {
-            said.insert(0, format!("{path}:{fault}"));
+            printed.insert(0, format!("{path}:{fault}"));
         }
-        ConfigError::Refused(said)
+        ConfigError::Refused(printed)
     }
 }
 
@@ -99,8 +99,8 @@ impl From<CallError> for XenError {
         let text = error.to_string();
         match error {
             CallError::NotFound(_) | CallError::NotStarted { .. } => XenError::Failed(text),
-            CallError::TimedOut { said, .. } if !said.trim().is_empty() => {
-                XenError::Unclear(format!("{text}; it had said: {}", tail(&said)))
+            CallError::TimedOut { detail, .. } if !detail.trim().is_empty() => {
+                XenError::Unclear(format!("{text}; it had said: {}", tail(&detail)))
             }
             _ => XenError::Unclear(text),
         }
@@ -120,7 +120,7 @@ pub(crate) fn judge(ts: Toolstack, call: &Call, output: &Output) -> XenError {
     // With the XenAPI server `xm list` prints that there is no such domain on standard output.
     let xm_knows_none = ts == Toolstack::Xm
         && (output.stdout.starts_with("Error: no domain") || output.code() == Some(3));
-    if cannot_look(stderr) {
+    if is_query_failure(stderr) {
         XenError::NoToolstack(text)
     } else if names_no_domain(stderr) || xm_knows_none {
         XenError::UnknownDomain(text)
@@ -143,7 +143,7 @@ pub(crate) fn names_no_domain(stderr: &str) -> bool {
 
 /// No Xen kernel, no permission, or `xm` without xend. `xl` then also says that there is no such
 /// domain.
-fn cannot_look(stderr: &str) -> bool {
+fn is_query_failure(stderr: &str) -> bool {
     [
         "cannot init xl context",
         "Could not obtain handle on privileged command interface",
@@ -192,8 +192,8 @@ mod tests {
     #[test]
     fn a_password_in_a_broken_line_is_not_repeated() {
         let path = "/etc/xen/web.cfg";
-        let said = "/etc/xen/web.cfg:2: config parsing error near `\"dummy123\"': syntax error\n";
-        let error = ConfigError::refused(path, said)
+        let text = "/etc/xen/web.cfg:2: config parsing error near `\"dummy123\"': syntax error\n";
+        let error = ConfigError::refused(path, text)
             .explained(path, b"name='web'\nvncpasswd \"dummy123\"\n");
         assert_eq!(
             error.to_string(),
@@ -280,7 +280,7 @@ mod tests {
         let late = XenError::from(CallError::TimedOut {
             call: "xl list".into(),
             limit: Duration::from_secs(30),
-            said: "x\n".into(),
+            detail: "x\n".into(),
         });
         assert_eq!(
             late.to_string(),

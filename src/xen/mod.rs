@@ -64,26 +64,26 @@ pub(crate) fn first_answer<T>(
     if let Some(ts) = wanted {
         return query(ts).map(|answer| (ts, answer));
     }
-    let mut said = Vec::new();
+    let mut text = Vec::new();
     for ts in [Toolstack::Xm, Toolstack::Xl] {
         match query(ts) {
             Ok(answer) => return Ok((ts, answer)),
             Err(error @ XenError::Unclear(_)) => return Err(error),
-            Err(error) => said.push(error.to_string()),
+            Err(error) => text.push(error.to_string()),
         }
     }
     Err(XenError::NoToolstack(format!(
         "no Xen toolstack answers on this host: {}",
-        said.join("; ")
+        text.join("; ")
     )))
 }
 
 pub fn info(system: &dyn System, ts: Toolstack) -> Result<Info, XenError> {
-    info_told(ts, system.run(&argv::info(ts)))
+    parse_info(ts, system.run(&argv::info(ts)))
 }
 
 /// [`info`], from the output of [`argv::info`].
-pub(crate) fn info_told(ts: Toolstack, answer: ToolAnswer) -> Result<Info, XenError> {
+pub(crate) fn parse_info(ts: Toolstack, answer: ToolAnswer) -> Result<Info, XenError> {
     let call = argv::info(ts);
     let output = answered(ts, &call, answer)?;
     parse::info::info(&output.stdout).map_err(|misread| {
@@ -115,11 +115,11 @@ pub(crate) fn is_arm(system: &dyn System) -> bool {
 
 /// All domains of this host, with Domain-0, and without managed `xm` domains that are halted.
 pub fn domains(system: &dyn System, ts: Toolstack) -> Result<Vec<Domain>, XenError> {
-    domains_told(ts, system.run(&argv::list(ts)))
+    parse_domains(ts, system.run(&argv::list(ts)))
 }
 
 /// [`domains`], from the output of [`argv::list`].
-pub(crate) fn domains_told(ts: Toolstack, answer: ToolAnswer) -> Result<Vec<Domain>, XenError> {
+pub(crate) fn parse_domains(ts: Toolstack, answer: ToolAnswer) -> Result<Vec<Domain>, XenError> {
     Ok(listing(ts, answer)?.domains)
 }
 
@@ -199,11 +199,11 @@ pub(crate) fn qemu_pid(system: &dyn System, id: u32) -> Option<u32> {
 ///
 /// `xm` runs the file as a program, so call this only for a domU that is to be started.
 pub fn config(system: &dyn System, ts: Toolstack, path: &str) -> Result<DomuConfig, ConfigError> {
-    config_told(ts, path, system.run(&argv::create_dry_run(ts, path)))
+    parse_config_output(ts, path, system.run(&argv::create_dry_run(ts, path)))
 }
 
 /// [`config`], from the output of [`argv::create_dry_run`].
-pub(crate) fn config_told(
+pub(crate) fn parse_config_output(
     ts: Toolstack,
     path: &str,
     answer: ToolAnswer,
@@ -263,8 +263,8 @@ pub fn creation(
 /// output.
 pub fn created(ts: Toolstack, call: &Call, answer: ToolAnswer) -> Result<String, XenError> {
     let output = answered(ts, call, answer)?;
-    let said = [output.stdout.trim(), output.stderr.trim()].join("\n");
-    Ok(said.trim().to_string())
+    let text = [output.stdout.trim(), output.stderr.trim()].join("\n");
+    Ok(text.trim().to_string())
 }
 
 /// Destroys the domain with this id, if it still has this name, which may be `(null)` or

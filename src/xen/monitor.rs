@@ -156,9 +156,9 @@ mod tests {
 
     #[test]
     fn a_domu_is_unwatched_if_its_monitor_in_the_log_has_ended() {
-        let said = "Waiting for domain web (domid 7) to die [pid 4711]\n\
+        let printed = "Waiting for domain web (domid 7) to die [pid 4711]\n\
                     Domain 7 has shut down, reason code 2 0x2\nDomain has suspended.\nDone. Exiting now\n";
-        let log = ("/var/log/xen/xl-web.log", said);
+        let log = ("/var/log/xen/xl-web.log", printed);
         let arrived = (
             "/var/log/xen/xl-web--incoming.log",
             "Waiting for domain web--incoming (domid 7) to die [pid 12]\n",

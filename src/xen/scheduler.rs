@@ -37,11 +37,11 @@ pub(crate) fn cap(system: &dyn System, scheduler: Scheduler, id: u32) -> Result<
 
 /// `xl_sched.c`: a heading, and a line for the domain. Before Xen 4.10, credit2 has no caps.
 fn parse(text: &str) -> Option<u32> {
-    let mut last_words = text.lines().map(|line| line.split_whitespace().last());
-    if last_words.next()? != Some("Cap") {
+    let mut output_tail = text.lines().map(|line| line.split_whitespace().last());
+    if output_tail.next()? != Some("Cap") {
         return None;
     }
-    last_words.next()??.parse().ok()
+    output_tail.next()??.parse().ok()
 }
 
 pub(crate) fn set_cap(

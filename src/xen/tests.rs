@@ -296,9 +296,9 @@ fn create(system: &dyn System, ts: Toolstack, config: &str) -> Result<String, Xe
 
 #[test]
 fn a_creation_and_what_it_says() {
-    let said = recorded("xl-4.17-create.stderr.txt");
+    let text = recorded("xl-4.17-create.stderr.txt");
     let made = create(
-        &*script(vec![("xl create /etc/xen/vm1.cfg", Says(0, "", said))]),
+        &*script(vec![("xl create /etc/xen/vm1.cfg", Says(0, "", text))]),
         Xl,
         "/etc/xen/vm1.cfg",
     )
@@ -407,24 +407,24 @@ fn a_domain_that_is_still_suspended_after_xl_resume_is_woken_otherwise() {
 
 #[test]
 fn a_disk_without_brackets_is_no_domu_without_disks() {
-    let said =
+    let text =
         "/etc/xen/web.cfg:3: warning: parameter `disk' is a single value but should be a list\n";
     let json = "{\"c_info\": {\"name\": \"web\"}}";
     let system = script(vec![(
         "xl create -n -q /etc/xen/web.cfg",
-        Says(0, json, said),
+        Says(0, json, text),
     )]);
     let error = config(&*system, Xl, "/etc/xen/web.cfg").unwrap_err();
-    assert_eq!(error.to_string(), said.trim_end());
+    assert_eq!(error.to_string(), text.trim_end());
 }
 
 #[test]
 fn a_destroyed_domain_may_linger_without_a_name() {
     let null = recorded("xl-4.17-list-null-name-dying.txt");
-    let said = recorded("xl-4.17-destroy-null-name.stderr.txt");
+    let text = recorded("xl-4.17-destroy-null-name.stderr.txt");
     let system = script(vec![
         ("xl list", Says(0, null, "")),
-        ("xl destroy 3", Says(0, "", said)),
+        ("xl destroy 3", Says(0, "", text)),
         ("xl list", Says(0, null, "")),
     ]);
     assert!(
@@ -435,7 +435,7 @@ fn a_destroyed_domain_may_linger_without_a_name() {
 #[test]
 fn a_command_never_hits_another_domain() {
     let refused = |system: &dyn System, ts, id, name: &str| match destroy(system, ts, id, name) {
-        Err(XenError::Failed(said)) if said.ends_with("nothing was done") => said,
+        Err(XenError::Failed(text)) if text.ends_with("nothing was done") => text,
         other => panic!("{other:?}"),
     };
     // The id has another name now.
@@ -528,16 +528,16 @@ fn the_smaller_commands_check_as_well() {
         };
         assert!(matches!(
             unpause(&*script(vec![list]), ts, 42, "vm1"),
-            Err(XenError::Failed(said)) if said.ends_with("nothing was done")
+            Err(XenError::Failed(text)) if text.ends_with("nothing was done")
         ));
     }
 }
 
 #[test]
 fn an_unknown_domain_of_xm() {
-    let said = recorded("xm-4.1-unknown-domain.stderr.txt");
+    let text = recorded("xm-4.1-unknown-domain.stderr.txt");
     let error = long(
-        &*script(vec![("xm list --long 99", Says(3, "", said))]),
+        &*script(vec![("xm list --long 99", Says(3, "", text))]),
         Xm,
         99,
     )

@@ -987,7 +987,7 @@ fn hostile_requests_change_nothing() {
             && (request.from.is_none() || address == "192.0.2.1")
             && !matches!(
                 request.kind,
-                protocol::RequestKind::Ping | protocol::RequestKind::Look { .. }
+                protocol::RequestKind::Ping | protocol::RequestKind::Snapshot { .. }
             )
             && request
                 .from
@@ -1009,7 +1009,7 @@ fn hostile_requests_change_nothing() {
             continue;
         }
         let ran = ask(&lab, B, Some(&text), address, argv);
-        let harmless = matches!(&parsed, Ok(r) if matches!(r.kind, protocol::RequestKind::Ping | protocol::RequestKind::Look { .. }));
+        let harmless = matches!(&parsed, Ok(r) if matches!(r.kind, protocol::RequestKind::Ping | protocol::RequestKind::Snapshot { .. }));
         assert!(
             ran.code == 3 || (ran.code == 0 && harmless),
             "{text:?} from {address}: exit {} {}{}",

@@ -86,13 +86,13 @@ fn create_key(
     let call = Call::new("ssh-keygen", words).within(Duration::from_secs(120));
     let output = system.run(&call).map_err(|e| failed(e.to_string()))?;
     if !output.ok() {
-        let said = [output.stdout.trim(), output.stderr.trim()].join(" ");
+        let printed = [output.stdout.trim(), output.stderr.trim()].join(" ");
         return Err(failed(msg!(
             "ssh-keygen: {}\n  Check that the directory /root/.ssh exists (mode 0700).",
-            said.trim()
+            printed.trim()
         )));
     }
     let text = msg!("Created key {}.", path);
-    context.console.tell(To::Out, &text);
+    context.console.print_message(To::Out, &text);
     Ok(())
 }

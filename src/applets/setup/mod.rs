@@ -85,7 +85,7 @@ pub(crate) fn run(context: Context<'_>, args: &Setup) -> CommandResult {
 fn confirm(context: Context<'_>, args: &Setup, us: &HostName) -> CommandResult {
     let peer = &args.host;
     let text = msg!("Key already installed on {}.", peer);
-    context.console.tell(To::Out, &text);
+    context.console.print_message(To::Out, &text);
     ping::run(context, peer)?;
     if args.install {
         way_back::install(context, args, &RootLogin::to(context.system, peer), us);
@@ -172,7 +172,7 @@ fn leave_to_operator(
         peer,
         us
     );
-    context.console.tell(To::Out, &others);
+    context.console.print_message(To::Out, &others);
     cause
         .into_iter()
         .fold(not_accepted(peer, error), Failure::explain)
@@ -180,14 +180,14 @@ fn leave_to_operator(
 
 fn not_accepted(peer: &HostName, error: &PeerError) -> Failure {
     // Without the advice of an unreachable host, which is this command.
-    let said = match error.fault {
-        PeerFault::Unreachable(_) => error.said.clone(),
+    let printed = match error.fault {
+        PeerFault::Unreachable(_) => error.detail.clone(),
         _ => error.to_string(),
     };
     let text = msg!(
         "{} does not accept the key yet.\n  {}\n  When the line is there: {}",
         peer,
-        said,
+        printed,
         OwnCommand::Ping(peer.as_str())
     );
     Failure::new(Exit::Unreachable, text)
@@ -227,6 +227,6 @@ fn blocked(
 }
 
 fn show_line(context: Context<'_>, heading: &Message, line: &str) {
-    context.console.tell(To::Out, heading);
+    context.console.print_message(To::Out, heading);
     context.console.say(To::Machine, line);
 }

@@ -54,11 +54,11 @@ pub(super) fn install(
         .run(&call)
         .map_err(|e| Failure::new(Exit::Unreachable, e.to_string()))?;
     match output.code() {
-        Some(0) => context.console.tell(To::Out, &msg!("Key installed on {}.", peer)),
+        Some(0) => context.console.print_message(To::Out, &msg!("Key installed on {}.", peer)),
         Some(ALREADY_THERE) => {
-            context.console.tell(To::Out, &msg!("Key already installed on {}.", peer));
+            context.console.print_message(To::Out, &msg!("Key already installed on {}.", peer));
         }
-        Some(OTHER_OPTIONS) => context.console.tell(
+        Some(OTHER_OPTIONS) => context.console.print_message(
             To::Err,
             &msg!("Warning: {} has this key already, with other options (the line above). No changes made.\n  \
                  If the test below fails, change that line to: {}", peer, Message::command(line)),

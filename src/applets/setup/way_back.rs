@@ -76,8 +76,8 @@ fn install_key_of_peer(
         return Ok(());
     }
     send_host_key(system, root, us);
-    let said = ask("setup")?.stdout;
-    let line = said.lines().find_map(|line| line_for_here(line, peer));
+    let printed = ask("setup")?.stdout;
+    let line = printed.lines().find_map(|line| line_for_here(line, peer));
     let line = line.ok_or(NoWayBack::NotAsked)?;
     // sshd follows a symbolic link, which must stay one.
     let file = system.resolve(Path::new(AUTHORIZED_KEYS));
@@ -87,7 +87,7 @@ fn install_key_of_peer(
         return Err(NoWayBack::Denied(line));
     }
     let text = msg!("Key of {} installed here.", peer);
-    context.console.tell(To::Out, &text);
+    context.console.print_message(To::Out, &text);
     Ok(())
 }
 

@@ -2,4 +2,4 @@
 //!
 //! * [`diary`]: the decisions since boot.
 
-pub mod diary;
+pub mod boot_state;

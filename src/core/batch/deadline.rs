@@ -141,7 +141,7 @@ impl Speeds {
 }
 
 impl Overrun {
-    pub(crate) fn in_words(&self) -> Message {
+    pub(crate) fn describe(&self) -> Message {
         msg!(
             "migrating all takes about {} min, so the deadline of {} may leave behind: {}",
             self.needed.as_secs().div_ceil(60),

@@ -162,7 +162,7 @@ struct Memory<'a> {
 }
 
 impl Memory<'_> {
-    fn in_words(&self, target: usize) -> Message {
+    fn describe(&self, target: usize) -> Message {
         let Target { host, free } = &self.targets[target];
         let others = match self.taken[target] {
             0 => Message::default(),
@@ -180,8 +180,8 @@ impl Memory<'_> {
 fn planned(request: &PlacementRequest, choice: usize, memory: &Memory<'_>) -> Move {
     let passed_over = request.hosts[..choice].iter().map(|preferred| {
         let why = match preferred.objections.first() {
-            Some(objection) => msg!("{}: {}", objection.check, objection.seen),
-            None => memory.in_words(preferred.target),
+            Some(objection) => msg!("{}: {}", objection.check, objection.what),
+            None => memory.describe(preferred.target),
         };
         (preferred.host.clone(), why)
     });
@@ -208,8 +208,8 @@ fn refused(request: &PlacementRequest, memory: &Memory<'_>) -> Left {
             && free < memory.taken[choice.target] + request.memory
         {
             let advice = msg!("Free memory there ({} MiB needed).", request.memory);
-            let seen = memory.in_words(choice.target);
-            objections.push(Objection::new(Check::Memory, seen, Advice::Do(advice)));
+            let what = memory.describe(choice.target);
+            objections.push(Objection::new(Check::Memory, what, Advice::Do(advice)));
         }
         (choice.host.clone(), objections)
     });

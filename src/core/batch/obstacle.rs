@@ -27,8 +27,8 @@ pub(crate) fn is_temporary(
 /// DRBD is trying to connect, or resyncs. A resource that is StandAlone stays so.
 fn drbd_recovers(source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
     let mut recovers = false;
-    for seen in source.replicas.iter().chain(&target.replicas) {
-        let replica = &seen.replica;
+    for resource in source.replicas.iter().chain(&target.replicas) {
+        let replica = &resource.replica;
         if replica.is_standalone() {
             return false;
         }

@@ -50,8 +50,8 @@ impl DrbdUse {
     ///
     /// It passes the name to `drbdadm role|primary`: 8.3 has no volumes, and 9 refuses
     /// them there.
-    pub(crate) fn objection(&self, generation: DrbdVersion) -> Option<&'static str> {
-        match (self, generation) {
+    pub(crate) fn objection(&self, version: DrbdVersion) -> Option<&'static str> {
+        match (self, version) {
             (DrbdUse::ResourceVolume(..), DrbdVersion::V83) => Some("DRBD 8.3 knows no volumes"),
             (DrbdUse::ResourceVolume(..), DrbdVersion::V9) => Some(
                 "the old block-drbd fails with RES/VOLUME on DRBD 9; run: xen-drbd replace-block-drbd",

@@ -1,7 +1,7 @@
 use super::*;
 use crate::core::drbd::Options;
 use crate::core::migration::testing;
-use crate::core::snapshot::{DiskSeen, resources_of};
+use crate::core::snapshot::{DiskSnapshot, resources_of};
 
 fn res(name: &str) -> ResourceName {
     name.parse().unwrap()
@@ -398,14 +398,14 @@ fn two_owners_are_told() {
 }
 
 fn resources(disks: &[DomainDisk], configured: &[Configured]) -> Vec<ResourceName> {
-    let mut seen = Vec::new();
+    let mut observed = Vec::new();
     for used in disks.iter().filter_map(|disk| disk.drbd_use().ok()) {
-        seen.push(DiskSeen {
+        observed.push(DiskSnapshot {
             resource: resolve(&used, configured).unwrap_or_default(),
             ..testing::disk(None)
         });
     }
-    resources_of(&seen).into_iter().cloned().collect()
+    resources_of(&observed).into_iter().cloned().collect()
 }
 
 #[test]

@@ -95,7 +95,7 @@ impl Settings {
         differing
     }
 
-    fn value_in_words(&self, key: &str) -> Message {
+    fn describe_value(&self, key: &str) -> Message {
         match self.0.get(key) {
             None => msg!("not set"),
             Some(value) if value.starts_with(HIDDEN) => msg!("set"),
@@ -105,14 +105,14 @@ impl Settings {
 }
 
 /// `memory: 1024 on dom0-alpha, 512 on dom0-beta; vncpasswd differs`.
-pub(crate) fn differences_in_words(
+pub(crate) fn describe_differences(
     one: (&HostName, &Settings),
     other: (&HostName, &Settings),
 ) -> Message {
     let keys = one.1.differing_keys(other.1);
     let mut listed = Vec::new();
     for key in keys.iter().take(MOST_LISTED) {
-        let (first, second) = (one.1.value_in_words(key), other.1.value_in_words(key));
+        let (first, second) = (one.1.describe_value(key), other.1.describe_value(key));
         listed.push(if first == second {
             msg!("{} differs", key)
         } else {
@@ -140,7 +140,7 @@ mod tests {
 
     fn told(one: &[(&str, &str)], other: &[(&str, &str)]) -> String {
         let (a, b) = ("a".parse().unwrap(), "b".parse().unwrap());
-        differences_in_words((&a, &settings_of(one)), (&b, &settings_of(other))).english()
+        describe_differences((&a, &settings_of(one)), (&b, &settings_of(other))).english()
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::core::drbd::{Configured, Peer, Replica, Role};
 use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::msg;
 
 /// What the first of two ends is connected for.
@@ -150,7 +150,7 @@ pub(crate) fn may_adjust(
     file: &Configured,
     replica: Option<&Replica>,
 ) -> Result<(), ConnectRefusal> {
-    let down = Replica::unseen(&file.resource);
+    let down = Replica::unknown(&file.resource);
     let replica = replica.unwrap_or(&down);
     for link in links(replica, Some(file)) {
         if link.is_standalone() || link.peer.is_none() && link.is_wanted {
@@ -227,22 +227,33 @@ impl LinkEnd {
     /// The end on the host of this snapshot, of its connection to another host.
     pub(crate) fn of(end: &DomuSnapshot, name: &ResourceName, towards: &HostName) -> LinkEnd {
         match end.any_replica(name) {
-            Some(seen) => LinkEnd::seen(&end.host, seen, seen.peer_towards(towards)),
-            None => LinkEnd::unseen(name, &end.host),
+            Some(resource) => {
+                LinkEnd::from_snapshot(&end.host, resource, resource.peer_towards(towards))
+            }
+            None => LinkEnd::unknown(name, &end.host),
         }
     }
 
     /// The end on `host`, which shows `seen`, of its connection to `peer`.
-    pub(crate) fn seen(host: &HostName, seen: &ReplicaSeen, peer: Option<&Peer>) -> LinkEnd {
-        LinkEnd::by_file(host.to_message(), &seen.configured, &seen.replica, peer)
-            .with_policies_of(seen)
+    pub(crate) fn from_snapshot(
+        host: &HostName,
+        resource: &ResourceSnapshot,
+        peer: Option<&Peer>,
+    ) -> LinkEnd {
+        LinkEnd::by_file(
+            host.to_message(),
+            &resource.configured,
+            &resource.replica,
+            peer,
+        )
+        .with_policies_of(resource)
     }
 
     /// The far end of a link, on a host that was not looked at.
     pub(crate) fn behind(name: &ResourceName, link: &DrbdLink<'_>) -> LinkEnd {
         LinkEnd {
             is_diskless: link.is_diskless,
-            ..LinkEnd::unseen(name, link.called())
+            ..LinkEnd::unknown(name, link.called())
         }
     }
 
@@ -251,12 +262,12 @@ impl LinkEnd {
         LinkEnd {
             role: Role::Secondary,
             written: Some(0),
-            ..LinkEnd::unseen(name, peer.called())
+            ..LinkEnd::unknown(name, peer.called())
         }
     }
 
     /// An end of which nothing is known.
-    pub(crate) fn unseen(name: &ResourceName, host: impl ToMessage) -> LinkEnd {
+    pub(crate) fn unknown(name: &ResourceName, host: impl ToMessage) -> LinkEnd {
         LinkEnd {
             resource: name.clone(),
             host: host.to_message(),
@@ -287,15 +298,15 @@ impl LinkEnd {
             has_only_waited: replica
                 .data_generation
                 .as_ref()
-                .is_some_and(|generation| generation.earlier.is_empty()),
+                .is_some_and(|version| version.earlier.is_empty()),
             policies: file.policies().cloned().collect(),
         }
     }
 
     /// Adds the policies that a replica has in drbd.conf or in force. Hosts with a release before
     /// 0.4.0 do not tell theirs.
-    pub(crate) fn with_policies_of(mut self, seen: &ReplicaSeen) -> LinkEnd {
-        let all = seen.configured.policies().chain(&seen.policies);
+    pub(crate) fn with_policies_of(mut self, resource: &ResourceSnapshot) -> LinkEnd {
+        let all = resource.configured.policies().chain(&resource.policies);
         self.policies.extend(all.cloned());
         self
     }

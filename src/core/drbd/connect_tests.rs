@@ -7,7 +7,7 @@ fn end(role: Role, written: Option<u64>) -> LinkEnd {
     LinkEnd {
         role,
         written,
-        ..LinkEnd::unseen(&"r0".parse().unwrap(), msg!("this host"))
+        ..LinkEnd::unknown(&"r0".parse().unwrap(), msg!("this host"))
     }
 }
 
@@ -24,16 +24,21 @@ fn with(mut end: LinkEnd, words: &str) -> LinkEnd {
 #[test]
 fn a_policy_forbids_a_connect_if_it_can_choose_a_side_with_changes() {
     let (idle, changed) = (end(Secondary, Some(0)), end(Secondary, Some(4)));
-    let (primary, unseen) = (end(Primary, Some(0)), end(Unknown, None));
+    let (primary, read_errors) = (end(Primary, Some(0)), end(Unknown, None));
     let guide = "discard-zero-changes discard-secondary";
     for (policies, one, other, is_permitted) in [
-        ("disconnect", &unseen, &unseen, true),
-        ("discard-zero-changes consensus", &unseen, &unseen, true),
+        ("disconnect", &read_errors, &read_errors, true),
+        (
+            "discard-zero-changes consensus",
+            &read_errors,
+            &read_errors,
+            true,
+        ),
         (guide, &primary, &changed, false),
-        (guide, &primary, &unseen, false),
-        (guide, &changed, &unseen, false),
+        (guide, &primary, &read_errors, false),
+        (guide, &changed, &read_errors, false),
         (guide, &primary, &idle, true),
-        (guide, &idle, &unseen, true),
+        (guide, &idle, &read_errors, true),
         (guide, &changed, &changed, true),
         (guide, &primary, &primary, true),
         ("discard-younger-primary", &idle, &changed, false),

@@ -15,7 +15,7 @@ use crate::core::drbd::{Configured, Peer, Replica, Role, verify};
 use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::ReplicaSeen;
+use crate::core::snapshot::ResourceSnapshot;
 use crate::msg;
 
 /// A resource as one host shows it.
@@ -203,11 +203,11 @@ fn marks_between(one: HostReplica<'_>, other: HostReplica<'_>) -> Marks {
 }
 
 impl<'a> HostReplica<'a> {
-    pub(crate) fn of(host: &'a HostName, seen: &'a ReplicaSeen) -> HostReplica<'a> {
+    pub(crate) fn of(host: &'a HostName, resource: &'a ResourceSnapshot) -> HostReplica<'a> {
         HostReplica {
             host,
-            replica: &seen.replica,
-            file: &seen.configured,
+            replica: &resource.replica,
+            file: &resource.configured,
         }
     }
 

@@ -5,7 +5,7 @@
 
 use crate::core::drbd::{Connection, Fencing, Options, Peer, Role};
 use crate::core::names::HostName;
-use crate::core::snapshot::ReplicaSeen;
+use crate::core::snapshot::ResourceSnapshot;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OptionChange {
@@ -15,7 +15,7 @@ pub struct OptionChange {
     pub wanted: Options,
 }
 
-impl ReplicaSeen {
+impl ResourceSnapshot {
     /// The options in force differ from drbd.conf, or could not be read.
     pub(crate) fn is_changed(&self) -> bool {
         self.changes_to_restore()
@@ -124,42 +124,50 @@ mod tests {
     }
 
     /// The strongest fencing towards beta, none towards gamma, and that is in force.
-    fn three_hosts() -> ReplicaSeen {
-        let mut seen = replica(Role::Primary, Role::Secondary);
+    fn three_hosts() -> ResourceSnapshot {
+        let mut resource = replica(Role::Primary, Role::Secondary);
         for (name, fencing) in [("beta", Fencing::Stonith), ("gamma", Fencing::DontCare)] {
-            seen.configured.peers.push(ConfiguredPeer {
+            resource.configured.peers.push(ConfiguredPeer {
                 name: Some(name.into()),
                 hosts: vec![name.into()],
                 connected: true,
                 options: Some(options(false, fencing.clone())),
                 ..ConfiguredPeer::default()
             });
-            seen.connections
+            resource
+                .connections
                 .insert(name.into(), options(false, fencing));
         }
-        seen
+        resource
     }
 
-    fn apply(seen: &mut ReplicaSeen, changes: Option<Vec<OptionChange>>) {
+    fn apply(resource: &mut ResourceSnapshot, changes: Option<Vec<OptionChange>>) {
         for change in changes.unwrap() {
-            seen.connections
+            resource
+                .connections
                 .insert(change.connection.unwrap(), change.wanted);
         }
     }
 
     #[test]
     fn a_migration_opens_one_connection_and_weakens_none() {
-        let mut seen = three_hosts();
-        let changes = seen.changes_to_migrate(&"beta".parse().unwrap());
-        apply(&mut seen, changes);
-        assert_eq!(seen.connections["beta"], options(true, Fencing::Stonith));
-        assert_eq!(seen.connections["gamma"], options(false, Fencing::DontCare));
-        assert!(seen.is_open());
+        let mut resource = three_hosts();
+        let changes = resource.changes_to_migrate(&"beta".parse().unwrap());
+        apply(&mut resource, changes);
+        assert_eq!(
+            resource.connections["beta"],
+            options(true, Fencing::Stonith)
+        );
+        assert_eq!(
+            resource.connections["gamma"],
+            options(false, Fencing::DontCare)
+        );
+        assert!(resource.is_open());
 
-        let changes = seen.changes_to_restore();
-        apply(&mut seen, changes);
-        assert_eq!(seen, three_hosts());
-        assert!(!seen.is_changed() && !seen.is_open());
+        let changes = resource.changes_to_restore();
+        apply(&mut resource, changes);
+        assert_eq!(resource, three_hosts());
+        assert!(!resource.is_changed() && !resource.is_open());
     }
 
     #[test]
@@ -173,31 +181,36 @@ mod tests {
             ),
             (Role::Primary, Connection::Connecting, Fencing::ResourceOnly),
         ] {
-            let mut seen = three_hosts();
-            seen.replica.role = role;
-            seen.replica.peers[0].name = "gamma".into();
-            seen.replica.peers[0].connection = connection;
+            let mut resource = three_hosts();
+            resource.replica.role = role;
+            resource.replica.peers[0].name = "gamma".into();
+            resource.replica.peers[0].connection = connection;
             let fenced = options(false, Fencing::ResourceOnly);
-            seen.connections.insert("gamma".into(), fenced);
-            let changes = seen.changes_to_migrate(&"beta".parse().unwrap());
-            apply(&mut seen, changes);
-            assert_eq!(seen.connections["gamma"], options(false, expected));
-            assert_eq!(seen.connections["beta"], options(true, Fencing::Stonith));
+            resource.connections.insert("gamma".into(), fenced);
+            let changes = resource.changes_to_migrate(&"beta".parse().unwrap());
+            apply(&mut resource, changes);
+            assert_eq!(resource.connections["gamma"], options(false, expected));
+            assert_eq!(
+                resource.connections["beta"],
+                options(true, Fencing::Stonith)
+            );
         }
     }
 
     #[test]
     fn a_weakened_connection_is_seen_although_the_weakest_is_the_same() {
-        let mut seen = three_hosts();
-        seen.connections.insert("beta".into(), Options::default());
-        assert!(seen.is_changed());
+        let mut resource = three_hosts();
+        resource
+            .connections
+            .insert("beta".into(), Options::default());
+        assert!(resource.is_changed());
     }
 
     #[test]
     fn a_connection_that_only_the_kernel_has_is_not_restored() {
-        let mut seen = three_hosts();
+        let mut resource = three_hosts();
         let old = options(false, Fencing::ResourceOnly);
-        seen.connections.insert("delta".into(), old);
-        assert_eq!(seen.changes_to_restore(), Some(vec![]));
+        resource.connections.insert("delta".into(), old);
+        assert_eq!(resource.changes_to_restore(), Some(vec![]));
     }
 }

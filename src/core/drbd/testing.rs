@@ -26,7 +26,7 @@ pub(crate) fn healthy(resource: &str, peer: &str) -> Replica {
             role: Role::Secondary,
             volumes: vec![peer_volume],
         }],
-        ..Replica::unseen(&resource.parse().unwrap())
+        ..Replica::unknown(&resource.parse().unwrap())
     }
 }
 

@@ -6,42 +6,42 @@ use crate::core::drbd::{Configured, Peer, Role};
 use crate::core::fleet::DrbdLink;
 use crate::core::message::Message;
 use crate::core::names::HostName;
-use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::msg;
 
 /// The blocks that differ between the disk of `end`, which shows `seen`, and that of `peer`.
 /// Which of the two disks is right, only a person can tell.
 pub(crate) fn differences(
     end: &DomuSnapshot,
-    seen: &ReplicaSeen,
+    resource: &ResourceSnapshot,
     peer: &Peer,
 ) -> Option<(Message, Advice)> {
-    let (host, name) = (&end.host, &seen.replica.resource);
+    let (host, name) = (&end.host, &resource.replica.resource);
     let kib = peer.differing_kib();
-    if kib == 0 || !seen.replica.is_up_to_date() {
+    if kib == 0 || !resource.replica.is_up_to_date() {
         return None;
     }
     let what = msg!(
         "{} KiB of {} are out of sync with {}, although both disks are UpToDate",
         kib,
         name,
-        DrbdLink::of(peer, Some(&seen.configured)).called()
+        DrbdLink::of(peer, Some(&resource.configured)).called()
     );
     // Two Primaries that are disconnected for a moment have a split brain.
-    let is_dual = seen.replica.role == Role::Primary && peer.role == Role::Primary;
+    let is_dual = resource.replica.role == Role::Primary && peer.role == Role::Primary;
     if is_dual || end.shared_replica(name).is_some() {
         return Some((what, see_shared_storage()));
     }
     let command = if peer.is_named() {
-        resync_command(&seen.configured, &peer.name)
-    } else if seen.replica.role == Role::Primary {
+        resync_command(&resource.configured, &peer.name)
+    } else if resource.replica.role == Role::Primary {
         // DRBD 8 copies the marked blocks from the Primary when it connects again.
-        let theirs = LinkEnd::behind(name, &DrbdLink::of(peer, Some(&seen.configured)));
-        let ours = LinkEnd::seen(host, seen, Some(peer));
+        let theirs = LinkEnd::behind(name, &DrbdLink::of(peer, Some(&resource.configured)));
+        let ours = LinkEnd::from_snapshot(host, resource, Some(peer));
         if let Err(refusal) = may_connect(&theirs, &ours, Intent::GiveUpChanges) {
             return Some((what, refusal.remove_policies()));
         }
-        let connect = connect::command(&seen.configured, peer);
+        let connect = connect::command(&resource.configured, peer);
         format!("drbdadm disconnect {name} && {connect}")
     } else {
         let start = msg!("Start the domU on the host whose disk is sound, then check again.");

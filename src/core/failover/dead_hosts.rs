@@ -149,14 +149,14 @@ impl<'a> DeadHosts<'a> {
         Ok(())
     }
 
-    pub(crate) fn lacks_testimony(&self) -> bool {
+    pub(crate) fn lacks_probe_results(&self) -> bool {
         let fleet = self.facts.fleet;
         !self.forced.is_empty()
             && !fleet.witnesses().is_empty()
             && self
                 .hosts
                 .iter()
-                .any(|host| fleet.testimony_about(host).next().is_none())
+                .any(|host| fleet.probe_results_for(host).next().is_none())
     }
 
     /// Refuses if another host can reach a dead one. If another host is up but cannot tell, the
@@ -204,10 +204,10 @@ pub(crate) fn doubts<'a>(fleet: &'a Fleet, dead: &[HostName]) -> Vec<(&'a HostNa
             doubts.push((host, doubt(format!("{host}: {}", no_answer.in_one_line()))));
         }
     }
-    for testimony in dead.iter().flat_map(|it| fleet.testimony_about(it)) {
-        if let Reachability::Unknown(why) = &testimony.reachability {
+    for probe_results in dead.iter().flat_map(|it| fleet.probe_results_for(it)) {
+        if let Reachability::Unknown(why) = &probe_results.reachability {
             let why = join(why.lines().map(str::trim), "; ");
-            doubts.push((&testimony.witness, doubt(why)));
+            doubts.push((&probe_results.witness, doubt(why)));
         }
     }
     doubts

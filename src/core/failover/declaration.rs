@@ -5,7 +5,7 @@ use crate::core::fleet::{DiskOnHost, Domu, DrbdLink, Fleet, Orphans};
 use crate::core::inventory::{Config, Inventory};
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::placement::events::{PlacementChange, PlacementEvent, changes};
-use crate::core::status_file::StatusRow;
+use crate::core::status_file::StateEntry;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Declaration {
@@ -33,7 +33,7 @@ pub(crate) struct Declaration {
     /// Further hosts for which the domUs would wait: they may be dead, and no host has that word.
     pub also_absent: Vec<HostName>,
     /// The other survivors that have not heard the word, and need it for a disk that this host lacks.
-    pub also_to_tell: Vec<HostName>,
+    pub also_to_notify: Vec<HostName>,
     /// Each host without a disk, with a shared resource. No metadata shows whether it has been back and
     /// runs a domU there, so the word cannot count.
     pub without_metadata: Vec<(HostName, ResourceName)>,
@@ -76,8 +76,8 @@ impl Declaration {
                     .links()
                     .any(|link| hosts.iter().any(|it| link.leads_to(it)));
                 // The entry of a visitor names the host that it came from, also after a failed migration.
-                let waits = |row: &StatusRow| {
-                    has_host(&hosts, &row.host) || is_linked && !row.state.in_flight()
+                let waits = |entry: &StateEntry| {
+                    has_host(&hosts, &entry.host) || is_linked && !entry.state.in_flight()
                 };
                 // The word is not for a disk that is StandAlone, so nothing could be ended.
                 let is_parted = runner
@@ -85,8 +85,8 @@ impl Declaration {
                     .any(|link| link.is_standalone() && hosts.iter().any(|it| link.leads_to(it)));
                 if !is_parted
                     && runner
-                        .row
-                        .is_some_and(|row| row.is_unfinished() && waits(row))
+                        .state_entry
+                        .is_some_and(|entry| entry.is_unfinished() && waits(entry))
                 {
                     let host = runner.host.clone();
                     declaration.interrupted.push((domu.name.clone(), host));
@@ -122,8 +122,8 @@ impl Declaration {
                     add_host(&mut declaration.also_absent, host);
                 }
             }
-            for survivor in survivors_to_tell(fleet, domu, &hosts) {
-                add_host(&mut declaration.also_to_tell, survivor);
+            for survivor in survivors_to_notify(fleet, domu, &hosts) {
+                add_host(&mut declaration.also_to_notify, survivor);
             }
             for disk in here.disks.iter().filter(|disk| disk.is_shared) {
                 let tiebreakers = disk.links.iter().filter(|link| link.is_diskless);
@@ -144,7 +144,7 @@ fn takeover(domu: &Domu<'_>, host: &HostName, lost: &[HostName]) -> PlacementCha
     changes(domu, PlacementEvent::RunsOn { host, lost })
 }
 
-fn survivors_to_tell<'a>(fleet: &Fleet, domu: &Domu<'a>, dead: &[HostName]) -> Vec<&'a HostName> {
+fn survivors_to_notify<'a>(fleet: &Fleet, domu: &Domu<'a>, dead: &[HostName]) -> Vec<&'a HostName> {
     let mut survivors = Vec::new();
     for on in &domu.hosts[1..] {
         let has_other_disk = on

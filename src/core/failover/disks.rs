@@ -28,13 +28,13 @@ pub(super) fn permit<'a>(
     local: &'a LocalFacts,
 ) -> Result<&'a Permit, FailoverRefusal> {
     let permit = local.permit.as_ref().map_err(|decision| match decision {
-        Decision::Exists(seen) if !seen.well => {
-            FailoverRefusal::CopyHere(seen.evidence.to_message())
+        Decision::Exists(evidence) if !evidence.well => {
+            FailoverRefusal::CopyHere(evidence.evidence.to_message())
         }
-        Decision::Ignored(seen) if seen.well && !here.is_shared_only() => {
+        Decision::Ignored(evidence) if evidence.well && !here.is_shared_only() => {
             let primary = here.links().find(|link| link.is_primary());
             FailoverRefusal::PeerIsPrimary {
-                evidence: seen.evidence.to_message(),
+                evidence: evidence.evidence.to_message(),
                 peer: primary.map_or("the peer".to_string(), DrbdLink::called),
             }
         }

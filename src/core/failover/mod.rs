@@ -69,11 +69,13 @@ pub enum LocalCopies {
 }
 
 pub(crate) fn local_copies(here: &DomuSnapshot) -> Result<LocalCopies, FailoverRefusal> {
-    match (&here.copies[..], &here.row) {
+    match (&here.copies[..], &here.state_entry) {
         ([], _) => Ok(LocalCopies::NoneThatCounts),
         ([_], _) if here.running().is_some() => Ok(LocalCopies::AlreadyRunning),
-        ([only], Some(row)) if is_left_over(&only.domain, row) => Ok(LocalCopies::NoneThatCounts),
-        _ => Err(FailoverRefusal::CopyHere(here.copies_in_words())),
+        ([only], Some(entry)) if is_left_over(&only.domain, entry) => {
+            Ok(LocalCopies::NoneThatCounts)
+        }
+        _ => Err(FailoverRefusal::CopyHere(here.describe_domains())),
     }
 }
 
@@ -90,13 +92,13 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     let returns_from = returns_from(facts)?;
     let dead = DeadHosts::new(facts, &by_force);
     dead.check()?;
-    if dead.lacks_testimony() {
+    if dead.lacks_probe_results() {
         return Ok(FailoverDecision::AskWitnesses(dead.hosts));
     }
     let mut warnings = dead.hear_witnesses()?;
     let dead = dead.hosts;
     for (host, no_answer) in facts.fleet.missing() {
-        warnings.push(msg!("{}: unreachable ({})", host, no_answer.said));
+        warnings.push(msg!("{}: unreachable ({})", host, no_answer.detail));
     }
     warnings.extend(unasked_tiebreakers(facts.fleet, here));
     warnings.extend(disks::missed_writes(facts.domu, &permit)?);
@@ -129,12 +131,12 @@ fn returns_from(facts: &FailoverFacts<'_>) -> Result<Option<HostName>, FailoverR
     // A visitor stays what both state files say that it is.
     let has_failed_disk = |on: &DomuOnHost<'_>| on.has_config && !on.can_start();
     let must_stay = |home| {
-        here.row_is(MigrationState::Visiting) && facts.domu.on(home).is_some_and(has_failed_disk)
+        here.has_state(MigrationState::Visiting) && facts.domu.on(home).is_some_and(has_failed_disk)
     };
     // Only this host can end its migration with a dead one, and until then the home starts nothing.
     let is_interrupted = here
-        .row
-        .is_some_and(|row| row.state.in_flight() && !facts.fleet.has_answered(&row.host));
+        .state_entry
+        .is_some_and(|entry| entry.state.in_flight() && !facts.fleet.has_answered(&entry.host));
     match here.home() {
         Some(home) if facts.fleet.has_answered(home) && !must_stay(home) && !is_interrupted => {
             Err(FailoverRefusal::HomeIsUp(home.clone()))
@@ -189,7 +191,7 @@ impl FailoverFacts<'_> {
         self.domu
             .location
             .host()
-            .or(here.row.map(|row| &row.host))
+            .or(here.state_entry.map(|entry| &entry.host))
             .or(self.named_dead.iter().find(has_a_disk))
             .or(self.named_dead.first())
             .or(here.listed.and_then(<[HostName]>::first))
@@ -208,11 +210,13 @@ impl FailoverFacts<'_> {
 
 /// The hosts that the table and the state file name for the domU.
 fn named_hosts<'a>(on: &DomuOnHost<'a>) -> impl Iterator<Item = &'a HostName> {
-    let in_row = on
-        .row
-        .into_iter()
-        .flat_map(|row| [&row.host].into_iter().chain(&row.home).chain(&row.from));
-    on.listed.into_iter().flatten().chain(in_row)
+    let in_entry = on.state_entry.into_iter().flat_map(|entry| {
+        [&entry.host]
+            .into_iter()
+            .chain(&entry.home)
+            .chain(&entry.from)
+    });
+    on.listed.into_iter().flatten().chain(in_entry)
 }
 
 /// The advice that starts the domU here if `host` is dead. Copies that `failover` does not remove

@@ -6,7 +6,7 @@ use crate::core::fleet::{Activity, DiskOnHost, DomuOnHost, DrbdLink};
 use crate::core::names::ResourceName;
 use crate::core::snapshot::CopyName;
 use crate::core::start::Permit;
-use crate::core::status_file::StatusRow;
+use crate::core::status_file::StateEntry;
 
 /// Refuses if another host has a copy of the domU, uses its disks, has an unfinished migration of
 /// it, or cannot tell.
@@ -32,19 +32,19 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
             check_disk(here, there, disk)?;
         }
         // That host ends its migration with a dead one by starting the domU, unless it cannot.
-        let is_abandoned = |row: &StatusRow| {
-            !facts.fleet.has_answered(&row.host)
+        let is_abandoned = |entry: &StateEntry| {
+            !facts.fleet.has_answered(&entry.host)
                 && there.activity == Activity::Idle
                 && there.disks.iter().any(DiskOnHost::has_failed)
         };
-        if let Some(row) = there
-            .row
-            .filter(|row| row.state.in_flight() && !is_abandoned(row))
+        if let Some(entry) = there
+            .state_entry
+            .filter(|entry| entry.state.in_flight() && !is_abandoned(entry))
         {
             let host = there.host.clone();
             return Err(FailoverRefusal::InFlightElsewhere(
                 host,
-                Box::new(row.clone()),
+                Box::new(entry.clone()),
             ));
         }
         // Each failover locks the domU before it asks, so of two at once, at least one sees the
@@ -52,9 +52,12 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
         if there.activity == Activity::Working {
             return Err(FailoverRefusal::BusyElsewhere(there.host.clone()));
         }
-        if !there.unseen.is_empty() && facts.may_have_domu(there.host) {
+        if !there.read_errors.is_empty() && facts.may_have_domu(there.host) {
             let host = there.host.clone();
-            return Err(FailoverRefusal::CannotSee(host, there.unseen.join("; ")));
+            return Err(FailoverRefusal::CannotSee(
+                host,
+                there.read_errors.join("; "),
+            ));
         }
     }
     Ok(())

@@ -7,7 +7,7 @@ use crate::core::exit::{Exit, Failure};
 use crate::core::fleet::NoAnswer;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, join};
-use crate::core::status_file::StatusRow;
+use crate::core::status_file::StateEntry;
 use crate::core::xen::Domain;
 use crate::msg;
 
@@ -38,7 +38,7 @@ pub enum FailoverRefusal {
         resource: ResourceName,
         primary: String,
     },
-    InFlightElsewhere(HostName, Box<StatusRow>),
+    InFlightElsewhere(HostName, Box<StateEntry>),
     BusyElsewhere(HostName),
     CannotSee(HostName, String),
     HomeIsUp(HostName),
@@ -146,8 +146,8 @@ impl FailoverRefusal {
                 primary,
                 domu
             ),
-            Self::InFlightElsewhere(host, row) => {
-                msg!("the state file of {} says: {}", host, row.in_words())
+            Self::InFlightElsewhere(host, entry) => {
+                msg!("the state file of {} says: {}", host, entry.describe())
             }
             Self::BusyElsewhere(host) => msg!("another command is working on {} on {}", domu, host),
             Self::CannotSee(host, what) => {

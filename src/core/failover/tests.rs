@@ -1,10 +1,10 @@
 use super::*;
 use crate::core::drbd::{Connection, Disk};
 use crate::core::fleet::testing::{TestHosts, host, no_answer, web};
-use crate::core::fleet::{NoAnswerKind, Testimony};
+use crate::core::fleet::{NoAnswerKind, ProbeResult};
 use crate::core::inventory::Reachability;
 use crate::core::migration::testing::disk;
-use crate::core::migration::testing::{copy, pair, row};
+use crate::core::migration::testing::{copy, pair, state_entry};
 use crate::core::placement::Placement;
 use crate::core::snapshot::CopyName;
 use crate::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
@@ -23,7 +23,7 @@ fn local_for(fleet: &Fleet, cause: StartCause, ours: &[ResourceName]) -> LocalFa
             disks: &[disk(Some("r0"))],
             placement: Placement::AT_HOME,
             copies: vec![],
-            row: None,
+            state_entry: None,
             closed: None,
             replicas: &fleet.here.replicas,
             ours,
@@ -34,7 +34,7 @@ fn local_for(fleet: &Fleet, cause: StartCause, ours: &[ResourceName]) -> LocalFa
             outlived: &[],
             local_users: &[],
             busy: None,
-            unseen: &[],
+            read_errors: &[],
             answers: &PeerAnswers::default(),
         }),
     }
@@ -74,7 +74,7 @@ fn beta_has_died() -> TestHosts {
 }
 
 fn testified(mut fleet: Fleet, reachability: Reachability) -> Fleet {
-    fleet.testimony.push(Testimony {
+    fleet.probe_results.push(ProbeResult {
         witness: host("gamma"),
         host: host("beta"),
         reachability,
@@ -92,7 +92,7 @@ fn a_domu_of_a_silent_host_is_started_by_force() {
 
 #[test]
 fn a_domu_that_has_stopped_on_a_connected_host_needs_no_force() {
-    let hosts = TestHosts::pair().row("alpha", MigrationState::Away, "beta");
+    let hosts = TestHosts::pair().state_entry("alpha", MigrationState::Away, "beta");
     assert!(plan(&hosts.asked("alpha", &[]), &[]).by_force.is_empty());
 }
 
@@ -111,12 +111,17 @@ fn a_host_that_answers_is_not_dead() {
         refused(&cut.clone().primary("beta")),
         Refusal::PrimaryElsewhere(..)
     ));
-    let leaving = cut.clone().row("beta", MigrationState::Leaving, "alpha");
+    let leaving = cut
+        .clone()
+        .state_entry("beta", MigrationState::Leaving, "alpha");
     assert!(matches!(refused(&leaving), Refusal::InFlightElsewhere(..)));
     let mut changed = cut;
     changed.on("beta").replicas.clear();
     assert!(matches!(refused(&changed), Refusal::DownElsewhere(..)));
-    changed.on("beta").unseen.push("DRBD's roles".to_string());
+    changed
+        .on("beta")
+        .read_errors
+        .push("DRBD's roles".to_string());
     assert!(matches!(refused(&changed), Refusal::CannotSee(..)));
 }
 
@@ -226,9 +231,10 @@ fn of_two_failovers_at_once_at_least_one_sees_the_other() {
 
 #[test]
 fn a_guest_is_left_to_its_home_while_that_is_up() {
-    let hosts = TestHosts::trio()
-        .isolate("gamma")
-        .row("beta", MigrationState::Passed, "gamma");
+    let hosts =
+        TestHosts::trio()
+            .isolate("gamma")
+            .state_entry("beta", MigrationState::Passed, "gamma");
     let fleet = hosts.asked("beta", &["gamma"]);
     assert_eq!(refusal(&fleet, &[]), Refusal::HomeIsUp(host("alpha")));
 }
@@ -261,10 +267,10 @@ fn only_a_copy_that_has_never_run_or_has_been_handed_over_is_removed() {
     let (_, mut here) = pair();
     here.copies = vec![copy(CopyName::Incoming, "--p---")];
     assert!(local_copies(&here).is_err());
-    here.row = Some(row(MigrationState::Arriving));
+    here.state_entry = Some(state_entry(MigrationState::Arriving));
     assert_eq!(local_copies(&here), Ok(LocalCopies::NoneThatCounts));
 
-    here.row = Some(row(MigrationState::Leaving));
+    here.state_entry = Some(state_entry(MigrationState::Leaving));
     here.copies = vec![copy(CopyName::MigratedAway, "---ss-")];
     assert_eq!(local_copies(&here), Ok(LocalCopies::NoneThatCounts));
     here.copies = vec![copy(CopyName::Plain, "---ss-")];

@@ -97,7 +97,9 @@ impl DependencyFacts<'_> {
                 if self.is_user(replica, user) {
                     all.extend(self.dependent(&used(None)));
                 } else if !user.is_connected() && may_serve_others(replica, file) {
-                    let inventory = self.inventory_of(user).filter(|it| it.unseen.is_empty());
+                    let inventory = self
+                        .inventory_of(user)
+                        .filter(|it| it.read_errors.is_empty());
                     all.extend(match inventory.map(|it| it.replica(&replica.resource)) {
                         Some(Some(theirs)) if theirs.role == Role::Primary => {
                             self.dependent(&used(Some(theirs)))
@@ -105,7 +107,7 @@ impl DependencyFacts<'_> {
                         Some(_) => None,
                         // The domU is known to run on another host.
                         None if replica.peer_is_primary() => None,
-                        None => self.unseen_user(&replica.resource, user),
+                        None => self.unconfirmed_user(&replica.resource, user),
                     });
                 }
             }
@@ -135,7 +137,7 @@ impl DependencyFacts<'_> {
 
     /// The dependency of a host that is neither connected nor could be looked at. If it has
     /// reacted, it is up.
-    fn unseen_user(&self, name: &ResourceName, link: &DrbdLink<'_>) -> Option<Dependent> {
+    fn unconfirmed_user(&self, name: &ResourceName, link: &DrbdLink<'_>) -> Option<Dependent> {
         let mut dead = self.fleet?.here.dead_hosts.iter();
         if link.is_diskless || dead.any(|dead| link.leads_to(&dead.host)) {
             return None;
@@ -353,7 +355,7 @@ impl Dependent {
         };
         let mut advice = Vec::new();
         for (third, absence) in &self.absent {
-            what += msg!("; {}", absence.in_words(third));
+            what += msg!("; {}", absence.describe(third));
             if let Absence::MayGoDown(third) = absence {
                 let command = OwnCommand::ReverseEvacuated.to_string();
                 advice.push(Advice::If(msg!("{} stays up", third), command).on(third));
@@ -371,7 +373,7 @@ impl Dependent {
 }
 
 impl Absence {
-    fn in_words(&self, host: &str) -> Message {
+    fn describe(&self, host: &str) -> Message {
         match self {
             Absence::NotConnected => msg!("{} is not connected", host),
             Absence::NotUpToDate => msg!("the disk on {} is not UpToDate", host),

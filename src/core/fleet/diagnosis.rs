@@ -18,7 +18,7 @@ use crate::core::lock_holder::HolderState;
 use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::placement::Wanted;
 use crate::core::snapshot::{CopyName, DomuSnapshot};
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::storage::shared::{SharedSplit, how_to_prepare};
 use crate::core::xen::ShutdownReason;
 use crate::msg;
@@ -31,7 +31,7 @@ impl<'a> Domu<'a> {
         }
         let mut found: Vec<DomuProblem> = Vec::new();
         if let [one, other, ..] = self.claimants()[..]
-            && self.rows().next().is_none()
+            && self.state_entries().next().is_none()
         {
             let problem = Problem::TwoHomes(one.clone(), other.clone());
             found.push(self.seen_on(self.here(), problem));
@@ -52,10 +52,11 @@ impl<'a> Domu<'a> {
                 problems.extend(self.at_rest(on));
             }
             problems.extend(self.without_uplink(on));
-            problems.extend(unseen(on));
+            problems.extend(read_problems(on));
             // One `recover` looks at the other hosts, too, but not at a third replica.
             if found.iter().any(|it| it.problem.is_for_recover()) {
-                let is_third = self.hosts.len() > 2 && on.row.is_none() && on.copies.is_empty();
+                let is_third =
+                    self.hosts.len() > 2 && on.state_entry.is_none() && on.copies.is_empty();
                 // An entry is only corrected once no migration is open.
                 let is_outdated =
                     |it: &DomuProblem| matches!(it.problem, Problem::OutdatedEntry(_));
@@ -228,9 +229,9 @@ impl<'a> Domu<'a> {
             return vec![problem];
         }
         let mut problems = Vec::new();
-        if let Some(row) = on.row {
-            problems.extend(self.unfinished(on, row));
-            problems.extend(self.misplaced(on, row));
+        if let Some(entry) = on.state_entry {
+            problems.extend(self.unfinished(on, entry));
+            problems.extend(self.misplaced(on, entry));
         }
         for copy in &on.copies {
             problems.extend(self.of_copy(on, copy));
@@ -270,31 +271,31 @@ impl<'a> Domu<'a> {
     }
 
     /// The state file has an unfinished migration, or cleanup is pending.
-    fn unfinished(&self, on: &DomuOnHost<'a>, row: &StatusRow) -> Option<Problem> {
-        let host = row.host.clone();
-        if row.state.in_flight() {
-            return Some(Problem::Interrupted(host, interruption(on, row)));
+    fn unfinished(&self, on: &DomuOnHost<'a>, entry: &StateEntry) -> Option<Problem> {
+        let host = entry.host.clone();
+        if entry.state.in_flight() {
+            return Some(Problem::Interrupted(host, interruption(on, entry)));
         }
-        if on.row_to_end_alone().is_some() && on.is_retired(&host) {
-            return Some(Problem::OutdatedEntry(row.clone()));
+        if on.entry_to_end_alone().is_some() && on.is_retired(&host) {
+            return Some(Problem::OutdatedEntry(entry.clone()));
         }
-        if !row.open.is_empty() {
+        if !entry.open.is_empty() {
             let is_up = self.reach(&host) == Reach::Answered
                 || on.disks.iter().all(|disk| disk.replica.is_connected());
             return Some(Problem::CleanupPending {
-                open: row.open.clone(),
+                open: entry.open.clone(),
                 waits_for: (!is_up).then_some(host),
             });
         }
         // A split brain comes first, and `recover` ends both.
         let is_split = on.links().any(DrbdLink::is_standalone);
-        (row.state == MigrationState::Here && !is_split).then_some(Problem::PeerNotTold(host))
+        (entry.state == MigrationState::Here && !is_split).then_some(Problem::PeerNotNotified(host))
     }
 
     /// The domU is not where the state file says.
-    fn misplaced(&self, on: &DomuOnHost<'a>, row: &StatusRow) -> Option<Problem> {
-        let host = row.host.clone();
-        match row.state {
+    fn misplaced(&self, on: &DomuOnHost<'a>, entry: &StateEntry) -> Option<Problem> {
+        let host = entry.host.clone();
+        match entry.state {
             MigrationState::Away | MigrationState::Passed if on.running().is_some() => {
                 Some(Problem::RunsHereButRecordedOn(host))
             }
@@ -308,16 +309,16 @@ impl<'a> Domu<'a> {
             MigrationState::Passed
                 if on.has_forwarded_for_retired_home()
                     && self.reach(&host) == Reach::Answered
-                    && self.rows().count() == 1 =>
+                    && self.state_entries().count() == 1 =>
             {
-                Some(Problem::OutdatedEntry(row.clone()))
+                Some(Problem::OutdatedEntry(entry.clone()))
             }
             MigrationState::Passed if self.is_at_home() => Some(Problem::BackHome {
                 home: self.home()?.clone(),
                 recorded: host,
             }),
-            MigrationState::Away | MigrationState::Passed if self.is_outdated(on, row) => {
-                Some(Problem::OutdatedEntry(row.clone()))
+            MigrationState::Away | MigrationState::Passed if self.is_outdated(on, entry) => {
+                Some(Problem::OutdatedEntry(entry.clone()))
             }
             MigrationState::Visiting if on.copies.is_empty() && user_of_disks(on).is_none() => {
                 // Its home tells how to start it, which corrects both state files.
@@ -329,23 +330,23 @@ impl<'a> Domu<'a> {
     }
 
     fn is_stopped_away(&self, home: &DomuOnHost<'a>) -> bool {
-        home.row_is(MigrationState::Away)
+        home.has_state(MigrationState::Away)
             && self.location == Location::Stopped
             && (self.is_stopped_for(home) || self.disks().next().is_none())
     }
 
     /// The entry leads to a host that neither has the domU nor has forwarded it.
-    pub(super) fn is_outdated(&self, on: &DomuOnHost<'a>, row: &StatusRow) -> bool {
+    pub(super) fn is_outdated(&self, on: &DomuOnHost<'a>, entry: &StateEntry) -> bool {
         let host = match &self.location {
             Location::On(host, _) => *host,
             Location::Primary(Some(host)) => host,
             _ => return false,
         };
-        if host.same_host(&row.host) || host.same_host(on.host) {
+        if host.same_host(&entry.host) || host.same_host(on.host) {
             return false;
         }
-        self.on(&row.host)
-            .is_some_and(|next| !next.row_is(MigrationState::Passed))
+        self.on(&entry.host)
+            .is_some_and(|next| !next.has_state(MigrationState::Passed))
     }
 
     fn of_copy(&self, on: &DomuOnHost<'a>, copy: &DomuCopy<'a>) -> Option<Problem> {
@@ -399,21 +400,24 @@ impl<'a> Domu<'a> {
         let name = disk.name();
         if !disk.replica.is_up() {
             let down = Problem::DrbdDown(name.clone());
-            return Vec::from_iter((!on.is_partly_unseen()).then_some(down));
+            return Vec::from_iter((!on.has_read_errors()).then_some(down));
         }
         let mut problems = Vec::from_iter(self.of_role(on, disk));
-        let is_pending = on.is_in_migration() || on.row.is_some_and(|row| row.open.contains(name));
+        let is_pending = on.is_in_migration()
+            || on
+                .state_entry
+                .is_some_and(|entry| entry.open.contains(name));
         if on.running().is_some() {
             problems.extend(not_replicated(disk));
             problems.extend(not_promoted(on, disk));
-            let seen = on.snapshot.and_then(|it| it.any_replica(name));
-            if seen.is_some_and(|seen| seen.is_open()) && !is_pending {
+            let resource = on.snapshot.and_then(|it| it.any_replica(name));
+            if resource.is_some_and(|resource| resource.is_open()) && !is_pending {
                 problems.push(Problem::DualPrimaryLeftEnabled(name.clone()));
             }
             problems.extend(self.unwritten_peers(on, disk));
             for peer in &disk.replica.peers {
-                if let Some((end, seen)) = on.snapshot.zip(seen)
-                    && let Some((what, advice)) = verify::differences(end, seen, peer)
+                if let Some((end, resource)) = on.snapshot.zip(resource)
+                    && let Some((what, advice)) = verify::differences(end, resource, peer)
                     && !self.has_mismatch(on, disk, &DrbdLink::of(peer, disk.file))
                 {
                     problems.push(Problem::OutOfSync(Note::new(what, [advice])));
@@ -488,7 +492,7 @@ impl<'a> Domu<'a> {
         }
         // A peer that has answered has its own problem: a second copy, or a Primary without one.
         let link = self.hidden_primary(disk)?;
-        let fix = PrimaryFix::LookAt(PeerName::of(link));
+        let fix = PrimaryFix::Inspect(PeerName::of(link));
         Some(Problem::DualPrimary(name, fix))
     }
 
@@ -576,7 +580,9 @@ impl<'a> Domu<'a> {
 
     /// No domain is on this host, and no state file there says where the domU is.
     fn absent(&self, on: &DomuOnHost<'a>) -> Option<Problem> {
-        let is_recorded = on.row.is_some_and(|row| row.state != MigrationState::Here);
+        let is_recorded = on
+            .state_entry
+            .is_some_and(|entry| entry.state != MigrationState::Here);
         if !on.copies.is_empty() || is_recorded {
             return None;
         }
@@ -705,15 +711,15 @@ fn of_worker(on: &DomuOnHost<'_>) -> Option<Problem> {
 }
 
 /// What the host could not find out about this domU alone.
-fn unseen(on: &DomuOnHost<'_>) -> Vec<Problem> {
+fn read_problems(on: &DomuOnHost<'_>) -> Vec<Problem> {
     let Some(snapshot) = on.snapshot else {
         return Vec::new();
     };
     let mut problems: Vec<Problem> = snapshot
-        .unseen
+        .read_errors
         .iter()
-        .filter(|what| !on.unseen.contains(what))
-        .map(|what| Problem::Unseen(what.clone()))
+        .filter(|what| !on.read_errors.contains(what))
+        .map(|what| Problem::ReadError(what.clone()))
         .collect();
     if let Some(config) = snapshot.config.found()
         && let Some(why) = &config.trouble
@@ -726,9 +732,9 @@ fn unseen(on: &DomuOnHost<'_>) -> Vec<Problem> {
     problems
 }
 
-fn interruption(on: &DomuOnHost<'_>, row: &StatusRow) -> Interruption {
+fn interruption(on: &DomuOnHost<'_>, entry: &StateEntry) -> Interruption {
     let is_running = on.running().is_some();
-    if row.state.comes() {
+    if entry.state.comes() {
         return if is_running {
             Interruption::RunningOnTarget
         } else {
@@ -737,7 +743,7 @@ fn interruption(on: &DomuOnHost<'_>, row: &StatusRow) -> Interruption {
     }
     let is_handed_over = on
         .own_links()
-        .any(|link| link.is_primary() && link.leads_to(&row.host));
+        .any(|link| link.is_primary() && link.leads_to(&entry.host));
     if is_running {
         Interruption::RunningOnSource
     } else if on.domain().is_some_and(|it| it.state.is_suspended()) {

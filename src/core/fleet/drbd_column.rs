@@ -58,7 +58,7 @@ impl<'a> Domu<'a> {
 
     pub(crate) fn drbd_health(&self) -> DrbdHealth {
         let shown = self.shown_disks();
-        if shown.is_empty() && self.here().is_partly_unseen() {
+        if shown.is_empty() && self.here().has_read_errors() {
             return DrbdHealth::Unknown;
         }
         let mut worst = DrbdHealth::NoDisks;
@@ -86,14 +86,14 @@ impl<'a> Domu<'a> {
             let theirs = on.disk(disk.name()).filter(|it| it.is_primary());
             primaries.extend(theirs.map(|it| WriteReach::of(on.host, &it.links)));
         }
-        WriteReach::any_apart(&primaries)
+        WriteReach::any_diverged(&primaries)
     }
 
     /// For a migration, not by drbd.conf.
     fn is_dual_primary_enabled(&self) -> bool {
         self.hosts.iter().any(|on| match on.snapshot {
             Some(snapshot) => snapshot.is_dual_primary_enabled(),
-            None => on.row.is_some_and(|row| !row.open.is_empty()),
+            None => on.state_entry.is_some_and(|entry| !entry.open.is_empty()),
         })
     }
 }

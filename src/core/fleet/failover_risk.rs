@@ -6,7 +6,7 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::network::LostUplink;
 use crate::core::settings::{ACCEPT_LOW_MEMORY, SettingsFile};
-use crate::core::snapshot::DiskSeen;
+use crate::core::snapshot::DiskSnapshot;
 use crate::core::standby::selection::SkipReason;
 use crate::msg;
 
@@ -30,7 +30,7 @@ pub(crate) enum FailoverObstacle {
     /// A shared resource is Secondary.
     NotPromoted(HostName, ResourceName),
     /// A volume is not active, or a file system is not mounted.
-    DiskMissing(HostName, Box<DiskSeen>),
+    DiskMissing(HostName, Box<DiskSnapshot>),
 
     // What the survivors know.
     MarkedAsStopped,
@@ -81,7 +81,7 @@ impl FailoverObstacle {
         )
     }
 
-    fn in_words(&self) -> Message {
+    fn describe(&self) -> Message {
         match self {
             FailoverObstacle::NoStandby => msg!("no other host has its disks"),
             FailoverObstacle::NoAnswer(host) => msg!("{} does not answer", host),
@@ -97,7 +97,7 @@ impl FailoverObstacle {
                 msg!("its home {} would take it for stopped", host)
             }
             FailoverObstacle::Skipped(host, reason) => {
-                msg!("{} would leave it out ({})", host, reason.in_words())
+                msg!("{} would leave it out ({})", host, reason.describe())
             }
             FailoverObstacle::NoConfig { standby, .. } => {
                 msg!("{} has no config for it", standby)
@@ -111,7 +111,7 @@ impl FailoverObstacle {
             FailoverObstacle::LocalDisk(why) => why.clone(),
             FailoverObstacle::CannotBoot(host, why) => msg!("on {}, {}", host, why),
             FailoverObstacle::NoBridge(host, bridge) => msg!("{} has no bridge {}", host, bridge),
-            FailoverObstacle::NoUplink(host, lost) => lost.in_words(host),
+            FailoverObstacle::NoUplink(host, lost) => lost.describe(host),
         }
     }
 }
@@ -119,7 +119,7 @@ impl FailoverObstacle {
 impl FailoverRisk {
     /// For a person on `reader`. The text follows the name of the domU.
     pub(crate) fn note(&self, reader: &HostName) -> Note {
-        let why = self.obstacle.in_words();
+        let why = self.obstacle.describe();
         let what = match self.obstacle {
             FailoverObstacle::NoAnswer(_) => {
                 msg!("may not survive the death of {}: {}", self.dead, why)

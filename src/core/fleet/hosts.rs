@@ -19,7 +19,7 @@ pub struct Fleet {
     /// They need not accept the key of this host, so they count as not asked.
     pub strangers: Vec<HostAnswer>,
     /// What the hosts that answer say about the silent ones.
-    pub testimony: Vec<Testimony>,
+    pub probe_results: Vec<ProbeResult>,
 }
 
 /// What a host answered when it was asked for its inventory.
@@ -34,7 +34,7 @@ pub struct HostAnswer {
 pub struct NoAnswer {
     pub kind: NoAnswerKind,
     /// The error of ssh, or of the program on that host.
-    pub said: String,
+    pub detail: String,
     pub advice: Option<Advice>,
 }
 
@@ -56,7 +56,7 @@ pub enum NoAnswerKind {
 
 /// Whether `witness` can reach `host`. A cut link looks like a dead host from both of its ends.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Testimony {
+pub struct ProbeResult {
     pub witness: HostName,
     pub host: HostName,
     pub reachability: Reachability,
@@ -87,11 +87,11 @@ impl Fleet {
                     others.push(wrong_host(host, "this name leads to this host".to_string()));
                 }
                 Ok(inventory) if !host.is_address() && !inventory.host.same_host(&host) => {
-                    let said = format!(
+                    let text = format!(
                         "it answers that it is {}; is the name right in the table and in /etc/hosts?",
                         inventory.host
                     );
-                    others.push(wrong_host(host, said));
+                    others.push(wrong_host(host, text));
                     // What it shows is true of the host that it is.
                     others.push(HostAnswer {
                         host: inventory.host.clone(),
@@ -105,7 +105,7 @@ impl Fleet {
             here,
             others,
             strangers: Vec::new(),
-            testimony: Vec::new(),
+            probe_results: Vec::new(),
         }
     }
 
@@ -186,21 +186,21 @@ impl Fleet {
         others.map(|it| self.address_of(&it.host)).collect()
     }
 
-    pub(crate) fn testimony_about(
+    pub(crate) fn probe_results_for(
         &self,
         host: &HostName,
-    ) -> impl Iterator<Item = &Testimony> + use<'_> {
+    ) -> impl Iterator<Item = &ProbeResult> + use<'_> {
         let host = host.clone();
-        self.testimony
+        self.probe_results
             .iter()
             .filter(move |it| it.host.same_host(&host))
     }
 
     /// Another host that reaches this one, and how it knows.
     pub(crate) fn reached_by(&self, host: &HostName) -> Option<(&HostName, &str)> {
-        self.testimony_about(host)
-            .find_map(|testimony| match &testimony.reachability {
-                Reachability::Alive(how) => Some((&testimony.witness, how.as_str())),
+        self.probe_results_for(host)
+            .find_map(|probe_results| match &probe_results.reachability {
+                Reachability::Alive(how) => Some((&probe_results.witness, how.as_str())),
                 _ => None,
             })
     }
@@ -213,7 +213,7 @@ fn with_down_replicas(mut inventory: Inventory) -> Inventory {
         .configured
         .iter()
         .filter(|file| !up.contains(&file.resource))
-        .map(|file| Replica::unseen(&file.resource))
+        .map(|file| Replica::unknown(&file.resource))
         .collect();
     inventory.replicas.extend(down);
     inventory
@@ -223,8 +223,8 @@ fn with_down_replicas(mut inventory: Inventory) -> Inventory {
 /// state file, and those that may use one of its disks.
 pub(crate) fn hosts_to_follow(inventory: &Inventory) -> Vec<HostName> {
     let mut hosts = Vec::new();
-    for row in &inventory.rows {
-        add_host(&mut hosts, &row.host);
+    for entry in &inventory.state_entries {
+        add_host(&mut hosts, &entry.host);
     }
     for link in inventory.links() {
         if link.peer.is_some() && !link.is_secondary() {
@@ -241,12 +241,12 @@ pub(crate) fn hosts_to_follow(inventory: &Inventory) -> Vec<HostName> {
     hosts
 }
 
-fn wrong_host(host: HostName, said: String) -> HostAnswer {
+fn wrong_host(host: HostName, detail: String) -> HostAnswer {
     HostAnswer {
         host,
         answer: Err(NoAnswer {
             kind: NoAnswerKind::Responded,
-            said,
+            detail,
             advice: None,
         }),
     }
@@ -267,11 +267,11 @@ impl NoAnswer {
     }
 
     pub(crate) fn in_one_line(&self) -> String {
-        join(self.said.lines().map(str::trim), "; ")
+        join(self.detail.lines().map(str::trim), "; ")
     }
 
     /// `unreachable (No route to host)`.
-    pub fn in_words(&self) -> Message {
+    pub fn describe(&self) -> Message {
         if self.is_silence() {
             msg!("unreachable ({})", self.in_one_line())
         } else {
@@ -301,7 +301,7 @@ impl NoAnswer {
 
 impl fmt::Display for NoAnswer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.said)?;
+        f.write_str(&self.detail)?;
         match &self.advice {
             Some(advice) => write!(f, "; {}", advice.to_message().english()),
             None => Ok(()),
@@ -313,7 +313,7 @@ impl fmt::Display for NoAnswer {
 /// host, and there is no advice for a dead one.
 pub(crate) fn find_mistyped(here: &Inventory, answers: &mut [HostAnswer]) {
     let mut known = here.hosts_of_disks();
-    known.extend(here.rows.iter().map(|row| row.host.clone()));
+    known.extend(here.state_entries.iter().map(|entry| entry.host.clone()));
     for HostAnswer { host, answer } in answers.iter() {
         if !matches!(answer, Err(none) if none.kind == NoAnswerKind::NoAddress) {
             known.push(host.clone());

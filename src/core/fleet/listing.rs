@@ -8,7 +8,7 @@ use crate::core::drbd::{Configured, Replica};
 use crate::core::inventory::{Config, Inventory, domu_of};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{CopyName, DomuSnapshot, copy_name};
-use crate::core::status_file::StatusRow;
+use crate::core::status_file::StateEntry;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 impl Fleet {
@@ -87,12 +87,15 @@ impl Fleet {
                 disk.is_shared |= index.shared.contains(disk.name());
             }
             on.mark_shareable(&read_only);
-            on.mark_held_off();
+            on.mark_disconnected_for_move();
             for disk in &mut on.disks {
                 let (name, inventory) = (disk.name(), index.inventory);
                 disk.user = index.users.get(name).copied();
                 disk.stalled_since = inventory.stalled.get(name).copied();
-                let guests = inventory.guests_apart.get(name).map(Vec::as_slice);
+                let guests = inventory
+                    .guests_while_disconnected
+                    .get(name)
+                    .map(Vec::as_slice);
                 disk.guests = disk.guests.or(guests);
                 disk.is_ahead = inventory.ahead.contains(name);
                 for dead in &inventory.dead_hosts {
@@ -128,7 +131,7 @@ fn has_only_local_disks(domu: &DomuName, indexes: &[InventoryIndex<'_>]) -> bool
 struct InventoryIndex<'a> {
     inventory: &'a Inventory,
     copies: HashMap<DomuName, Vec<DomuCopy<'a>>>,
-    rows: HashMap<&'a DomuName, &'a StatusRow>,
+    state_entries: HashMap<&'a DomuName, &'a StateEntry>,
     listed: HashMap<&'a DomuName, &'a [HostName]>,
     configs: HashMap<&'a DomuName, &'a Config>,
     snapshots: HashMap<&'a DomuName, &'a DomuSnapshot>,
@@ -182,7 +185,11 @@ impl<'a> InventoryIndex<'a> {
             users,
             shared: with_disks.flat_map(|config| &config.shared).collect(),
             copies,
-            rows: inventory.rows.iter().map(|it| (&it.domu, it)).collect(),
+            state_entries: inventory
+                .state_entries
+                .iter()
+                .map(|it| (&it.domu, it))
+                .collect(),
             listed: inventory
                 .listed
                 .iter()
@@ -209,7 +216,12 @@ impl<'a> InventoryIndex<'a> {
     /// The domUs of the table and of the state file.
     fn entries(&self) -> impl Iterator<Item = &DomuName> {
         let listed = self.inventory.listed.iter().map(|entry| &entry.domu);
-        listed.chain(self.inventory.rows.iter().map(|row| &row.domu))
+        listed.chain(
+            self.inventory
+                .state_entries
+                .iter()
+                .map(|state_entry| &state_entry.domu),
+        )
     }
 
     /// One that is stopped and in no table would be missed by nobody: the table that had it may be
@@ -232,7 +244,7 @@ impl<'a> InventoryIndex<'a> {
                 is_awaited,
                 damaged_mark,
                 bridges: Some(&inventory.bridges),
-                unseen: &inventory.unseen,
+                read_errors: &inventory.read_errors,
                 ..DomuOnHost::of(snapshot)
             };
         }
@@ -241,7 +253,7 @@ impl<'a> InventoryIndex<'a> {
             host: &inventory.host,
             toolstack: inventory.toolstack,
             copies: self.copies.get(domu).cloned().unwrap_or_default(),
-            row: self.rows.get(domu).copied(),
+            state_entry: self.state_entries.get(domu).copied(),
             listed: self.listed.get(domu).copied(),
             has_config: config.is_some(),
             config_path: config.map(|config| config.path.as_str()),
@@ -260,7 +272,7 @@ impl<'a> InventoryIndex<'a> {
             is_in_maintenance: inventory.maintenance.is_some(),
             release: inventory.release(),
             bridges: Some(&inventory.bridges),
-            unseen: &inventory.unseen,
+            read_errors: &inventory.read_errors,
             snapshot: None,
         };
         let shared = config.iter().flat_map(|config| &config.shared);

@@ -9,7 +9,7 @@ use crate::core::lifecycle::notes::StopMark;
 use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::placement::{Home, Placement};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::Domain;
 
 /// One domU on all hosts that have answered.
@@ -163,9 +163,9 @@ impl<'a> Domu<'a> {
         let here = self.here();
         let mut named = self.suspects();
         named.extend(here.listed.into_iter().flatten().cloned());
-        for row in self.rows() {
-            named.push(row.host.clone());
-            named.extend(row.home.clone());
+        for entry in self.state_entries() {
+            named.push(entry.host.clone());
+            named.extend(entry.home.clone());
         }
         for link in here.links().filter(|link| !link.is_diskless) {
             named.extend(link.hosts.iter().cloned());
@@ -181,7 +181,7 @@ impl<'a> Domu<'a> {
     pub(crate) fn has_ended_on_last_host(&self) -> bool {
         let here = self.here();
         let was_last = |on: &DomuOnHost<'_>| {
-            on.row_is(MigrationState::Visiting)
+            on.has_state(MigrationState::Visiting)
                 && here
                     .own_disks()
                     .all(|disk| disk.link_to(on.host).is_some_and(DrbdLink::is_secondary))
@@ -256,14 +256,14 @@ impl<'a> Domu<'a> {
     }
 
     /// The entry that tells since when it is where it is: that of the host that has sent it.
-    pub fn row(&self) -> Option<&'a StatusRow> {
-        self.rows()
-            .find(|row| matches!(row.state, MigrationState::Away | MigrationState::Leaving))
-            .or_else(|| self.rows().next())
+    pub fn state_entry(&self) -> Option<&'a StateEntry> {
+        self.state_entries()
+            .find(|entry| matches!(entry.state, MigrationState::Away | MigrationState::Leaving))
+            .or_else(|| self.state_entries().next())
     }
 
-    pub(super) fn rows(&self) -> impl Iterator<Item = &'a StatusRow> {
-        self.hosts.iter().filter_map(|on| on.row)
+    pub(super) fn state_entries(&self) -> impl Iterator<Item = &'a StateEntry> {
+        self.hosts.iter().filter_map(|on| on.state_entry)
     }
 
     /// A migration has not ended, or has left a copy.
@@ -282,12 +282,12 @@ impl<'a> Domu<'a> {
 
     /// A receiver keeps waiting for a while after its sender has ended.
     fn has_sender_ended(&self, receiver: &DomuOnHost<'_>) -> bool {
-        let Some(sender) = receiver.row.and_then(|row| self.on(&row.host)) else {
+        let Some(sender) = receiver.state_entry.and_then(|entry| self.on(&entry.host)) else {
             return false;
         };
         sender.activity == Activity::Idle
-            && (sender.row.is_some_and(StatusRow::is_unfinished)
-                || sender.row_is(MigrationState::Here))
+            && (sender.state_entry.is_some_and(StateEntry::is_unfinished)
+                || sender.has_state(MigrationState::Here))
     }
 
     /// The link leads to a host that has not answered, or was not asked.
@@ -396,7 +396,7 @@ impl<'a> Domu<'a> {
             .hosts
             .iter()
             .filter(|on| !on.copies.is_empty())
-            .min_by_key(|on| (!on.row_is(MigrationState::Leaving), on.host));
+            .min_by_key(|on| (!on.has_state(MigrationState::Leaving), on.host));
         let primary = self.hidden_user();
         // Beside a copy here, a Primary may be the other half of that migration.
         if let (Some(link), None) = (primary, left_over) {
@@ -417,7 +417,7 @@ impl<'a> Domu<'a> {
         }
         // No disk tells which hosts could have it.
         let missing = self.missing();
-        let is_unclear = self.here().is_partly_unseen() || self.here().missing_disk.is_some();
+        let is_unclear = self.here().has_read_errors() || self.here().missing_disk.is_some();
         if !missing.is_empty() || self.hosts.len() == 1 && is_unclear {
             Location::Unknown(missing.into_iter().cloned().collect())
         } else if self.hosts.iter().any(DomuOnHost::has_any_part) {
@@ -430,9 +430,9 @@ impl<'a> Domu<'a> {
     /// The hidden host on which a state file has the domU, unless DRBD contradicts that.
     fn recorded_host(&self, suspects: &[&DrbdLink<'_>]) -> Option<&'a HostName> {
         let host = self
-            .rows()
-            .filter(|row| !matches!(row.state, MigrationState::Visiting | MigrationState::Here))
-            .map(|row| &row.host)
+            .state_entries()
+            .filter(|entry| !matches!(entry.state, MigrationState::Visiting | MigrationState::Here))
+            .map(|entry| &entry.host)
             .find(|host| self.reach(host) != Reach::Answered)?;
         if suspects.is_empty() {
             return self.disks().next().is_none().then_some(host);

@@ -61,7 +61,7 @@ pub(crate) use dependents::{Certainty, Dependency, DependencyFacts, Dependent};
 pub(crate) use diagnosis::twice_warning;
 pub(crate) use drbd_column::DrbdHealth;
 pub(crate) use failover_risk::FailoverObstacle;
-pub use hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, Testimony};
+pub use hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, ProbeResult};
 pub(crate) use hosts::{Reach, find_mistyped, hosts_to_follow};
 pub use links::links;
 pub(crate) use links::{DrbdLink, connected_to, is_connected_to_partner};

@@ -9,8 +9,8 @@ use crate::core::lock_holder::Holder;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::network::Bridges;
 use crate::core::placement::HostRecords;
-use crate::core::snapshot::{CopyName, DiskSeen, DomuSnapshot, ReplicaSeen, resources_of};
-use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::core::snapshot::{CopyName, DiskSnapshot, DomuSnapshot, ResourceSnapshot, resources_of};
+use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::xen::{Domain, Toolstack};
 
 #[derive(Debug, Clone)]
@@ -19,7 +19,7 @@ pub struct DomuOnHost<'a> {
     pub toolstack: Toolstack,
     pub copies: Vec<DomuCopy<'a>>,
     /// The domU's entry in the state file.
-    pub row: Option<&'a StatusRow>,
+    pub state_entry: Option<&'a StateEntry>,
     /// The hosts of its entry in the table.
     pub listed: Option<&'a [HostName]>,
     pub has_config: bool,
@@ -28,7 +28,7 @@ pub struct DomuOnHost<'a> {
     pub has_config_for_boot: bool,
     pub disks: Vec<DiskOnHost<'a>>,
     /// A disk of its config that is not there, and may be on a shared resource.
-    pub missing_disk: Option<&'a DiskSeen>,
+    pub missing_disk: Option<&'a DiskSnapshot>,
     pub activity: Activity,
     /// `xen-drbd-auto` waits to start it.
     pub is_awaited: bool,
@@ -42,7 +42,7 @@ pub struct DomuOnHost<'a> {
     pub release: Release,
     pub bridges: Option<&'a Bridges>,
     /// What the host could not find out about itself.
-    pub unseen: &'a [String],
+    pub read_errors: &'a [String],
     /// The details. A host sends them only where its inventory does not tell everything.
     pub snapshot: Option<&'a DomuSnapshot>,
 }
@@ -70,7 +70,7 @@ pub struct DiskOnHost<'a> {
     /// The disk is only Consistent, although no absent host has newer data.
     pub is_ahead: bool,
     /// It is StandAlone only towards third hosts that an unfinished migration has stopped calling.
-    pub is_held_off: bool,
+    pub is_disconnected_for_move: bool,
     /// Other domUs may use it at the same time, so its roles do not tell where this one is: it is
     /// shared, or the domU only reads it and writes to another.
     pub is_shareable: bool,
@@ -110,7 +110,7 @@ impl<'a> DomuOnHost<'a> {
                     domain: &copy.domain,
                 })
                 .collect(),
-            row: snapshot.row.as_ref(),
+            state_entry: snapshot.state_entry.as_ref(),
             listed: snapshot.listed.as_deref(),
             has_config: snapshot.config.found().is_some(),
             config_path: snapshot.config.found().map(|config| config.path.as_str()),
@@ -118,7 +118,7 @@ impl<'a> DomuOnHost<'a> {
             disks: snapshot
                 .replicas
                 .iter()
-                .map(|seen| DiskOnHost::new(&seen.replica, Some(&seen.configured)))
+                .map(|resource| DiskOnHost::new(&resource.replica, Some(&resource.configured)))
                 .collect(),
             missing_disk: snapshot.disks.iter().find(|disk| disk.is_missing()),
             activity,
@@ -129,30 +129,33 @@ impl<'a> DomuOnHost<'a> {
             is_in_maintenance: snapshot.maintenance.is_some(),
             release: snapshot.contact().release,
             bridges: snapshot.bridges(),
-            unseen: &[],
+            read_errors: &[],
             snapshot: Some(snapshot),
         };
-        for seen in &snapshot.shared_replicas {
-            let mut disk = DiskOnHost::new(&seen.replica, Some(&seen.configured)).shared();
-            disk.guests = snapshot.guests_apart.get(disk.name()).map(Vec::as_slice);
+        for resource in &snapshot.shared_replicas {
+            let mut disk = DiskOnHost::new(&resource.replica, Some(&resource.configured)).shared();
+            disk.guests = snapshot
+                .guests_while_disconnected
+                .get(disk.name())
+                .map(Vec::as_slice);
             on.disks.push(disk);
         }
         on.mark_shareable(&read_only);
-        on.mark_held_off();
+        on.mark_disconnected_for_move();
         on
     }
 
     /// No migration begins beside a third host that is StandAlone, so the migration has made it so.
-    pub(super) fn mark_held_off(&mut self) {
-        let Some(row) = self.row.filter(|row| row.state.in_flight()) else {
+    pub(super) fn mark_disconnected_for_move(&mut self) {
+        let Some(entry) = self.state_entry.filter(|entry| entry.state.in_flight()) else {
             return;
         };
         for disk in &mut self.disks {
             let mut parted = disk.links.iter().filter(|link| link.is_standalone());
-            disk.is_held_off = row.open.contains(disk.name())
+            disk.is_disconnected_for_move = entry.open.contains(disk.name())
                 && disk.replica.is_standalone()
-                && disk.link_to(&row.host).is_some()
-                && parted.all(|link| !link.may_lead_to(&row.host));
+                && disk.link_to(&entry.host).is_some()
+                && parted.all(|link| !link.may_lead_to(&entry.host));
         }
     }
 
@@ -190,18 +193,19 @@ impl<'a> DomuOnHost<'a> {
         self.mark.is_some_and(|mark| mark.off)
     }
 
-    pub(crate) fn row_is(&self, state: MigrationState) -> bool {
-        self.row.is_some_and(|row| row.state == state)
+    pub(crate) fn has_state(&self, state: MigrationState) -> bool {
+        self.state_entry.is_some_and(|entry| entry.state == state)
     }
 
     /// The host to which the domU went from here, by the state file.
     pub(crate) fn sent_to(&self) -> Option<&'a HostName> {
-        let row = self.row?;
-        matches!(row.state, MigrationState::Away | MigrationState::Passed).then_some(&row.host)
+        let entry = self.state_entry?;
+        matches!(entry.state, MigrationState::Away | MigrationState::Passed).then_some(&entry.host)
     }
 
     pub(crate) fn in_flight(&self) -> bool {
-        self.row.is_some_and(|row| row.state.in_flight())
+        self.state_entry
+            .is_some_and(|entry| entry.state.in_flight())
     }
 
     /// A migration has not ended, or has left a copy.
@@ -213,7 +217,7 @@ impl<'a> DomuOnHost<'a> {
     pub(crate) fn records(&self) -> HostRecords<'a> {
         HostRecords {
             entry: self.listed,
-            row: self.row,
+            state_entry: self.state_entry,
             config_path: self.config_path,
             takeover: self.takeover,
             mark: self.mark,
@@ -246,31 +250,31 @@ impl<'a> DomuOnHost<'a> {
     }
 
     /// The entry that has the domU as away or visiting, if it runs nowhere.
-    pub(crate) fn row_of_ended_visit(&self) -> Option<&'a StatusRow> {
-        self.row
-            .filter(|row| !row.is_unfinished() && self.shows_no_trace())
+    pub(crate) fn entry_of_ended_visit(&self) -> Option<&'a StateEntry> {
+        self.state_entry
+            .filter(|entry| !entry.is_unfinished() && self.shows_no_trace())
     }
 
     /// The home by the state file, if drbd.conf no longer names it.
     pub(crate) fn retired_home(&self) -> Option<&'a HostName> {
-        let row = self.row.filter(|row| !row.is_unfinished())?;
-        let home = row.home_seen_from(self.host);
+        let entry = self.state_entry.filter(|entry| !entry.is_unfinished())?;
+        let home = entry.home_for(self.host);
         self.is_retired(home).then_some(home)
     }
 
     /// What is left of a migration, if it takes no other host to tell that the domU belongs here.
-    pub(crate) fn row_to_end_alone(&self) -> Option<&'a StatusRow> {
-        let row = self.row?;
-        let is_here = match row.state {
+    pub(crate) fn entry_to_end_alone(&self) -> Option<&'a StateEntry> {
+        let entry = self.state_entry?;
+        let is_here = match entry.state {
             MigrationState::Here => true,
-            MigrationState::Visiting => row.is_unfinished(),
+            MigrationState::Visiting => entry.is_unfinished(),
             MigrationState::Away | MigrationState::Passed => false,
             MigrationState::Leaving | MigrationState::Returning | MigrationState::Arriving => {
                 self.running().is_some()
             }
         };
         let has_stale_copy = self.copies.iter().any(|it| it.called != CopyName::Plain);
-        (is_here && !has_stale_copy).then_some(row)
+        (is_here && !has_stale_copy).then_some(entry)
     }
 
     /// Whether these declarations call the host dead for every disk that it has.
@@ -294,7 +298,7 @@ impl<'a> DomuOnHost<'a> {
 
     /// This host has only forwarded the domU, for such a home.
     pub(crate) fn has_forwarded_for_retired_home(&self) -> bool {
-        self.row_is(MigrationState::Passed) && self.retired_home().is_some()
+        self.has_state(MigrationState::Passed) && self.retired_home().is_some()
     }
 
     pub(crate) fn is_home(&self) -> bool {
@@ -353,13 +357,16 @@ impl<'a> DomuOnHost<'a> {
     }
 
     /// Something could not be found out, so there may be more of the domU than is shown.
-    pub(crate) fn is_partly_unseen(&self) -> bool {
-        !self.unseen.is_empty() || self.snapshot.is_some_and(|it| !it.unseen.is_empty())
+    pub(crate) fn has_read_errors(&self) -> bool {
+        !self.read_errors.is_empty() || self.snapshot.is_some_and(|it| !it.read_errors.is_empty())
     }
 
     /// The host has more of the domU than an entry in its table.
     pub(crate) fn has_any_part(&self) -> bool {
-        !self.copies.is_empty() || self.row.is_some() || self.has_config || !self.disks.is_empty()
+        !self.copies.is_empty()
+            || self.state_entry.is_some()
+            || self.has_config
+            || !self.disks.is_empty()
     }
 }
 
@@ -371,7 +378,7 @@ impl<'a> DiskOnHost<'a> {
             stalled_since: None,
             dead: Vec::new(),
             is_ahead: false,
-            is_held_off: false,
+            is_disconnected_for_move: false,
             is_shareable: false,
             is_shared: false,
             guests: None,
@@ -472,8 +479,8 @@ impl<'a> DiskOnHost<'a> {
 
 /// The copy is useless once the other host of that migration is dead, and `failover` removes it.
 /// The caller must hold the domU's lock, so that no `xl migrate` continues with it.
-pub(crate) fn is_left_over(copy: &Domain, row: &StatusRow) -> bool {
-    row.state.comes() && has_never_run(&row.domu, copy) || has_left(copy, row)
+pub(crate) fn is_left_over(copy: &Domain, entry: &StateEntry) -> bool {
+    entry.state.comes() && has_never_run(&entry.domu, copy) || has_left(copy, entry)
 }
 
 /// `xl` renames a copy and lets it run only when its memory is complete and the sender has
@@ -486,9 +493,9 @@ pub(super) fn has_never_run(domu: &DomuName, copy: &Domain) -> bool {
 /// The copy that is left here when the target of a migration dies at the end. `xl` gives it this
 /// name when the target has received everything, and then the target runs: so this copy is older
 /// than the disks.
-pub(super) fn has_left(copy: &Domain, row: &StatusRow) -> bool {
-    row.state == MigrationState::Leaving
-        && copy.name == row.domu.migrated_away()
+pub(super) fn has_left(copy: &Domain, entry: &StateEntry) -> bool {
+    entry.state == MigrationState::Leaving
+        && copy.name == entry.domu.migrated_away()
         && copy.state.is_suspended()
         && !copy.state.dying
 }
@@ -502,9 +509,11 @@ impl DomuSnapshot {
     /// Like `holder`, but a receiver does not count if DRBD is not connected to its sender: that
     /// migration cannot succeed any more.
     pub fn worker(&self) -> Option<&Holder> {
-        if let Some(row) = &self.row
-            && row.state.in_flight()
-            && self.all_replicas().any(|it| it.is_cut_off_from(&row.host))
+        if let Some(entry) = &self.state_entry
+            && entry.state.in_flight()
+            && self
+                .all_replicas()
+                .any(|it| it.is_cut_off_from(&entry.host))
         {
             return self.busy.as_ref();
         }
@@ -513,7 +522,7 @@ impl DomuSnapshot {
 
     /// Dual-primary mode is enabled for a migration, not by drbd.conf.
     pub(crate) fn is_dual_primary_enabled(&self) -> bool {
-        self.replicas.iter().any(ReplicaSeen::is_open)
+        self.replicas.iter().any(ResourceSnapshot::is_open)
     }
 
     pub(crate) fn is_in_migration(&self) -> bool {
@@ -533,7 +542,7 @@ impl DomuSnapshot {
     }
 }
 
-impl ReplicaSeen {
+impl ResourceSnapshot {
     pub fn links(&self) -> Vec<DrbdLink<'_>> {
         links(&self.replica, Some(&self.configured))
     }

@@ -78,7 +78,7 @@ impl Orphans {
             }
             let mut others = domu.suspects();
             others.retain(|host| !is_dead(host));
-            let was_sent = domu.rows().any(|row| is_dead(&row.host));
+            let was_sent = domu.state_entries().any(|entry| is_dead(&entry.host));
             let home = domu.hosts.iter().find(|on| on.is_home());
             if let Location::Recorded(host) = domu.location
                 && !is_dead(host)
@@ -290,12 +290,12 @@ impl Domu<'_> {
     fn is_awaited(&self) -> bool {
         self.hosts
             .iter()
-            .any(|on| on.is_awaited && (on.is_home() || on.row_is(MigrationState::Visiting)))
+            .any(|on| on.is_awaited && (on.is_home() || on.has_state(MigrationState::Visiting)))
     }
 
     /// A state file names that host, or a disk has a replica there and is not connected to it.
     fn depends_on(&self, dead: &HostName) -> bool {
-        self.rows().any(|row| row.host.same_host(dead))
+        self.state_entries().any(|entry| entry.host.same_host(dead))
             || self
                 .hosts
                 .iter()
@@ -327,10 +327,10 @@ impl Domu<'_> {
             return host.as_ref().is_none_or(|host| !has_host(dead, host));
         }
         self.hosts.iter().any(|on| {
-            let row = on.row.filter(|row| has_host(dead, &row.host));
+            let entry = on.state_entry.filter(|entry| has_host(dead, &entry.host));
             on.copies.iter().any(|copy| {
                 !has_never_run(&self.name, copy.domain)
-                    && !row.is_some_and(|row| has_left(copy.domain, row))
+                    && !entry.is_some_and(|entry| has_left(copy.domain, entry))
             })
         })
     }
@@ -374,7 +374,10 @@ impl DomuOnHost<'_> {
 impl DiskOnHost<'_> {
     /// Without fencing, DRBD calls it UpToDate however long another host has gone on without it.
     pub(crate) fn may_be_left_behind(&self) -> bool {
-        !self.is_shared && !self.is_primary() && self.replica.is_standalone() && !self.is_held_off
+        !self.is_shared
+            && !self.is_primary()
+            && self.replica.is_standalone()
+            && !self.is_disconnected_for_move
     }
 }
 

@@ -9,7 +9,7 @@ use crate::core::lock_holder::Holder;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::network::LostUplink;
-use crate::core::status_file::{Moment, StatusRow};
+use crate::core::status_file::{Moment, StateEntry};
 use crate::core::storage::shared::SharedSplit;
 use crate::core::xen::{Domain, Toolstack};
 use crate::msg;
@@ -82,7 +82,7 @@ pub enum Problem {
         waits_for: Option<HostName>,
     },
     /// The domU was started here while this host was dead.
-    PeerNotTold(HostName),
+    PeerNotNotified(HostName),
     RunsHereButRecordedOn(HostName),
     /// The domU was forwarded from here, and went home from there.
     BackHome {
@@ -90,7 +90,7 @@ pub enum Problem {
         recorded: HostName,
     },
     /// The domU is on another host than this entry says.
-    OutdatedEntry(StatusRow),
+    OutdatedEntry(StateEntry),
     /// The domU came from this host, and is not here any more.
     VisitorGone(HostName),
 
@@ -182,7 +182,7 @@ pub enum Problem {
     NotAdjusted(ResourceName, PeerName),
 
     // What could not be seen.
-    Unseen(String),
+    ReadError(String),
     UnreadableConfig {
         path: String,
         why: String,
@@ -231,7 +231,7 @@ pub enum PrimaryFix {
     /// This is safe: DRBD does not demote a disk that is in use.
     DemoteHere,
     /// The domU is here, and may be running there as well.
-    LookAt(PeerName),
+    Inspect(PeerName),
 }
 
 /// What a lost connection means on one of its hosts.
@@ -274,7 +274,7 @@ impl Problem {
     /// `recover` solves it, or says how; a migration would be refused before that.
     pub(crate) fn is_for_recover(&self) -> bool {
         match self {
-            Problem::CleanupPending { .. } | Problem::PeerNotTold(_) | Problem::Slowed => true,
+            Problem::CleanupPending { .. } | Problem::PeerNotNotified(_) | Problem::Slowed => true,
             Problem::ProbablyRunningTwice(_) | Problem::MayRunTwice(_) => true,
             Problem::SharedSplit(_) => true,
             problem => problem.only_needs_recover(),
@@ -369,7 +369,7 @@ impl DomuProblem {
                 msg!("split brain, may be RUNNING on {} as well", peer.called)
             }
             Problem::SecondCopy(domain) => {
-                msg!("second copy on {}: {}", self.host, domain.in_words())
+                msg!("second copy on {}: {}", self.host, domain.describe())
             }
             Problem::TwoHomes(one, other) => {
                 msg!("both {} and {} list it as their own", one, other)
@@ -389,7 +389,7 @@ impl DomuProblem {
                 msg!("cannot read whether it was stopped on purpose: {}", why)
             }
             Problem::Stopped => msg!("stopped"),
-            Problem::StoppedOnOldData(old) => msg!("stopped, and {}", old.in_words()),
+            Problem::StoppedOnOldData(old) => msg!("stopped, and {}", old.describe()),
             Problem::StoppedWithOlderDisk { resource, .. } => {
                 msg!(
                     "stopped, and the disks of {} may lack its last writes",
@@ -415,12 +415,12 @@ impl DomuProblem {
                 msg!("DRBD {} is Inconsistent, and reaches no good disk", name)
             }
             Problem::DiskMissing(note) => note.what.clone(),
-            Problem::Interrupted(host, interruption) => interruption.in_words(host),
+            Problem::Interrupted(host, interruption) => interruption.describe(host),
             Problem::CleanupPending { open, .. } => msg!(
                 "cleanup pending, dual-primary mode of {} is still enabled",
                 join(open, ", ")
             ),
-            Problem::PeerNotTold(host) => {
+            Problem::PeerNotNotified(host) => {
                 msg!("{} has not been told yet that it was started here", host)
             }
             Problem::RunsHereButRecordedOn(host) => {
@@ -431,17 +431,17 @@ impl DomuProblem {
                 home,
                 recorded
             ),
-            Problem::OutdatedEntry(row) => msg!(
+            Problem::OutdatedEntry(entry) => msg!(
                 "the state file of {} is outdated ({} {})",
                 self.host,
-                row.state,
-                row.host
+                entry.state,
+                entry.host
             ),
             Problem::VisitorGone(host) => {
                 msg!("migrated here from {}, no longer running here", host)
             }
             Problem::LeftCopy(domain) => {
-                msg!("a migration has left a copy here: {}", domain.in_words())
+                msg!("a migration has left a copy here: {}", domain.describe())
             }
             Problem::Crashed(_) => msg!("crashed, its disks are still in use"),
             Problem::Paused | Problem::PausedAndMayRunElsewhere | Problem::PausedAndCutOff => {
@@ -454,7 +454,7 @@ impl DomuProblem {
             Problem::WorkerSuspended(holder, _) => msg!("{} is suspended", holder),
             Problem::Slowed => msg!("still slowed by the CPU cap of a migration"),
             Problem::WorkerKilled => msg!("xen-migrate was killed, and xl continues the migration"),
-            Problem::NoUplink { lost, .. } => lost.in_words(&self.host),
+            Problem::NoUplink { lost, .. } => lost.describe(&self.host),
             Problem::DrbdDown(name) => msg!("DRBD {} is down", name),
             Problem::WithoutDisk(name) => {
                 msg!("running without its disk: DRBD {} is Secondary here", name)
@@ -478,7 +478,7 @@ impl DomuProblem {
             Problem::StandAloneAfterMigration => {
                 msg!("DRBD is StandAlone after an interrupted migration")
             }
-            Problem::NotConnected { peer, effect, .. } => effect.in_words(&peer.called),
+            Problem::NotConnected { peer, effect, .. } => effect.describe(&peer.called),
             Problem::LocalDiskFailed {
                 resource: name,
                 peer,
@@ -540,7 +540,7 @@ impl DomuProblem {
                 peer.called
             ),
             Problem::OutOfSync(note) | Problem::GenerationsDiffer(note) => note.what.clone(),
-            Problem::Unseen(what) => Message::plain(what),
+            Problem::ReadError(what) => Message::plain(what),
             Problem::UnreadableConfig { path, why } => msg!("cannot read {}: {}", path, why),
         }
     }
@@ -548,7 +548,7 @@ impl DomuProblem {
 
 impl Interruption {
     /// `host`: the other host of the migration.
-    fn in_words(self, host: &HostName) -> Message {
+    fn describe(self, host: &HostName) -> Message {
         match self {
             Interruption::RunningOnSource => msg!("interrupted migration to {}", host),
             Interruption::FrozenOnSource => msg!(
@@ -570,7 +570,7 @@ impl Interruption {
 }
 
 impl LinkEffect {
-    fn in_words(&self, peer: &str) -> Message {
+    fn describe(&self, peer: &str) -> Message {
         match self {
             LinkEffect::NotReplicated(state) => {
                 msg!("not replicated, DRBD is {} to {}", state, peer)

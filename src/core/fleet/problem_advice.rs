@@ -46,12 +46,12 @@ impl DomuProblem {
     fn usual_advice(&self) -> Vec<Advice> {
         let (domu, tool) = (&self.domu, self.toolstack);
         let recover = OwnCommand::Recover(domu).fix();
-        let look = OwnCommand::Where(domu).see();
+        let inspect_command = OwnCommand::Where(domu).see();
         match &self.problem {
             Problem::RunningTwice(copies) => {
                 pause_all(domu, copies.iter().map(|it| (&it.host, it.toolstack)))
             }
-            Problem::SeenTwiceWhileMigrating(_) => vec![look],
+            Problem::SeenTwiceWhileMigrating(_) => vec![inspect_command],
             Problem::ProbablyRunningTwice(peer) | Problem::MayRunTwice(peer) => {
                 let mut advice = self.pause_if_twice(peer);
                 advice.push(recover);
@@ -61,7 +61,7 @@ impl DomuProblem {
                 "Delete its line on the one that is not its home."
             ))],
             Problem::NotFound => vec![OwnCommand::Check.see()],
-            Problem::NotRunningHere => vec![look],
+            Problem::NotRunningHere => vec![inspect_command],
             Problem::SharedSplit(split) => split.note().advice,
             Problem::NotPromoted(name, host) => {
                 vec![Advice::Fix(format!("drbdadm primary {name}")).on(host)]
@@ -94,7 +94,7 @@ impl DomuProblem {
                 attach,
             } => choose_older_disk(resource, outdated, attach.clone()),
             Problem::StoppedAway(_) => vec![self.how_to_start.clone()],
-            Problem::StoppedOrRebootingAway(_) => vec![look, self.how_to_start.clone()],
+            Problem::StoppedOrRebootingAway(_) => vec![inspect_command, self.how_to_start.clone()],
             Problem::StartedElsewhere => {
                 vec![OwnCommand::Reverse(domu).when(msg!("{} should run at home", domu))]
             }
@@ -102,7 +102,7 @@ impl DomuProblem {
                 waits_for: Some(host),
                 ..
             }
-            | Problem::PeerNotTold(host) => vec![recover.once(host)],
+            | Problem::PeerNotNotified(host) => vec![recover.once(host)],
             Problem::Crashed(id) => vec![Advice::If(
                 msg!("its memory need not be examined"),
                 format!("{tool} destroy {id}"),
@@ -112,7 +112,7 @@ impl DomuProblem {
                 msg!("it was not paused on purpose"),
                 format!("{tool} unpause {domu}"),
             )],
-            Problem::PausedAndCutOff => vec![look],
+            Problem::PausedAndCutOff => vec![inspect_command],
             Problem::Frozen => vec![Advice::If(
                 msg!("it is not being saved or migrated by hand"),
                 format!("{tool} destroy {domu}"),
@@ -198,7 +198,7 @@ impl DomuProblem {
                 )),
                 Advice::rescue_failed_disk(name, &self.host),
             ],
-            Problem::NoQuorum { missing, .. } if missing.is_empty() => vec![look],
+            Problem::NoQuorum { missing, .. } if missing.is_empty() => vec![inspect_command],
             Problem::NoQuorum {
                 missing, is_shared, ..
             } => {
@@ -210,7 +210,7 @@ impl DomuProblem {
                         "If that cannot be done, destroy the domU, and start it with a failover."
                     )));
                 }
-                advice.push(look);
+                advice.push(inspect_command);
                 advice
             }
             Problem::Suspended(name, Suspension::User) => vec![Advice::If(
@@ -231,7 +231,7 @@ impl DomuProblem {
                 .map(|host| Advice::replace_disk(name).on(host))
                 .collect(),
             Problem::OutOfSync(note) | Problem::GenerationsDiffer(note) => note.advice.clone(),
-            Problem::Behind(_) | Problem::Unseen(_) | Problem::UnreadableConfig { .. } => vec![],
+            Problem::Behind(_) | Problem::ReadError(_) | Problem::UnreadableConfig { .. } => vec![],
             Problem::SecondCopy(_)
             | Problem::Interrupted(..)
             | Problem::CleanupPending { .. }
@@ -252,7 +252,7 @@ impl DomuProblem {
         match fix {
             PrimaryFix::Recover => vec![OwnCommand::Recover(&self.domu).fix()],
             PrimaryFix::DemoteHere => vec![Advice::Fix(demote)],
-            PrimaryFix::LookAt(peer) => {
+            PrimaryFix::Inspect(peer) => {
                 let mut advice = self.pause_if_twice(peer);
                 if let Some(host) = &peer.host {
                     advice.push(Advice::If(msg!("it is running only here"), demote).on(host));

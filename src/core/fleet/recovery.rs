@@ -4,13 +4,13 @@ use super::links::DrbdLink;
 use super::location::{Domu, Location};
 use super::on_host::DomuOnHost;
 use crate::core::names::HostName;
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, StateEntry};
 
 /// The domU was started on another host than the one to which it was migrated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct EntryCorrection {
     /// The entry of this host, as it should be.
-    pub row: StatusRow,
+    pub state_entry: StateEntry,
     /// The hosts whose state files still have it as their visitor.
     pub former_hosts: Vec<HostName>,
 }
@@ -25,16 +25,16 @@ impl Domu<'_> {
     /// that the domU went to or would go to.
     pub(crate) fn recovery_peer(&self) -> Option<HostName> {
         let (here, others) = (self.here(), &self.hosts[1..]);
-        let recorded = here.row.map(|row| &row.host);
-        if here.row.is_some_and(StatusRow::is_unfinished) {
+        let recorded = here.state_entry.map(|entry| &entry.host);
+        if here.state_entry.is_some_and(StateEntry::is_unfinished) {
             return recorded.cloned();
         }
         let with_copy = others.iter().find(|on| !on.copies.is_empty());
         // Two copies come before everything else: one of them must not be unpaused.
         let second_copy = with_copy.filter(|_| here.domain().is_some());
         let waiting = others.iter().find(|on| {
-            on.row
-                .is_some_and(|row| row.is_unfinished() && row.host.same_host(here.host))
+            on.state_entry
+                .is_some_and(|entry| entry.is_unfinished() && entry.host.same_host(here.host))
         });
         // A standby has no part in the domU's migrations.
         let visited = with_copy.filter(|_| here.listed.is_some());
@@ -47,14 +47,14 @@ impl Domu<'_> {
             .or(recorded)
             .or(waiting.or(visited).map(|on| on.host))
             .or_else(|| self.other_side_of_split())
-            .or_else(|| self.listed_host_apart())
+            .or_else(|| self.disconnected_listed_host())
             .or(here.listed.and_then(<[HostName]>::first))
             .cloned()
             .or_else(only_other)
     }
 
     /// A host of the entry that has disconnected, which this one cannot tell from its being off.
-    fn listed_host_apart(&self) -> Option<&HostName> {
+    fn disconnected_listed_host(&self) -> Option<&HostName> {
         let here = self.here();
         here.listed?.iter().find(|host| {
             self.on(host).is_some_and(|on| {
@@ -78,7 +78,7 @@ impl Domu<'_> {
     /// `None`: the entry of this host is right, or more is wrong than the host that it names.
     pub(crate) fn correction(&self) -> Option<EntryCorrection> {
         let here = self.here();
-        let row = here.row.filter(|row| !row.is_unfinished())?;
+        let entry = here.state_entry.filter(|entry| !entry.is_unfinished())?;
         let host = self.location.host()?;
         let copies: usize = self.hosts.iter().map(|on| on.copies.len()).sum();
         let is_settled = match self.location {
@@ -88,18 +88,18 @@ impl Domu<'_> {
         if here.sent_to().is_none() || !is_settled || self.is_in_migration() || self.is_at_home() {
             return None;
         }
-        if !self.is_outdated(here, row) {
+        if !self.is_outdated(here, entry) {
             return None;
         }
         let former_hosts = self
             .hosts
             .iter()
-            .filter(|on| on.row_is(MigrationState::Visiting) && on.copies.is_empty())
+            .filter(|on| on.has_state(MigrationState::Visiting) && on.copies.is_empty())
             .map(|on| on.host.clone());
         Some(EntryCorrection {
-            row: StatusRow {
+            state_entry: StateEntry {
                 host: host.clone(),
-                ..row.clone()
+                ..entry.clone()
             },
             former_hosts: former_hosts.collect(),
         })

@@ -168,7 +168,7 @@ impl<'a> RehearsedHosts<'a> {
             host: dead.clone(),
             answer: Err(NoAnswer {
                 kind: NoAnswerKind::NoReaction,
-                said: String::new(),
+                detail: String::new(),
                 advice: None,
             }),
         }];

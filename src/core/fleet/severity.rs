@@ -28,7 +28,7 @@ impl Problem {
     /// `state`: that of its domU. Every problem of a domU that may be down is critical.
     pub(crate) fn severity(&self, state: &DomuState) -> Severity {
         match self {
-            Problem::Unseen(_) => Severity::Unknown,
+            Problem::ReadError(_) => Severity::Unknown,
             // The next look tells whether a migration has only ended between two answers.
             Problem::SeenTwiceWhileMigrating(_) => Severity::Warning,
             Problem::RunningTwice(_)

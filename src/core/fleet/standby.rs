@@ -16,7 +16,7 @@ impl<'a> Domu<'a> {
             for disk in standby.disks.iter().filter(may_be_kept) {
                 let name = disk.name();
                 let mut others = self.hosts.iter().filter(|on| on.host != standby.host);
-                if others.any(|other| is_kept_apart(standby, other, name)) {
+                if others.any(|other| is_kept_disconnected(standby, other, name)) {
                     found.push((standby, name, disk.replica.peer_is_primary()));
                 }
             }
@@ -27,7 +27,11 @@ impl<'a> Domu<'a> {
     }
 }
 
-fn is_kept_apart(standby: &DomuOnHost<'_>, other: &DomuOnHost<'_>, name: &ResourceName) -> bool {
+fn is_kept_disconnected(
+    standby: &DomuOnHost<'_>,
+    other: &DomuOnHost<'_>,
+    name: &ResourceName,
+) -> bool {
     let (Some(ours), Some(theirs)) = (standby.disk(name), other.disk(name)) else {
         return false;
     };
@@ -43,6 +47,6 @@ fn is_kept_apart(standby: &DomuOnHost<'_>, other: &DomuOnHost<'_>, name: &Resour
 
 /// Whether the state file has an unfinished migration, which may have disconnected any host.
 fn has_open_migration(on: &DomuOnHost<'_>) -> bool {
-    on.row
-        .is_some_and(|row| row.state.in_flight() || !row.open.is_empty())
+    on.state_entry
+        .is_some_and(|entry| entry.state.in_flight() || !entry.open.is_empty())
 }

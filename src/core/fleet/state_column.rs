@@ -67,7 +67,7 @@ impl Domu<'_> {
             }
             // A source gives up its copy only when the target runs. But a source that is still
             // Primary may have a frozen one.
-            Location::Primary(host) if !self.rows().any(|row| row.state.comes()) => {
+            Location::Primary(host) if !self.state_entries().any(|entry| entry.state.comes()) => {
                 self.state_on_primary(host.as_ref())
             }
             _ => DomuState::Interrupted,
@@ -104,7 +104,10 @@ impl Domu<'_> {
             return false;
         };
         let is_named = |host: &HostName| {
-            has_host(entry, host) || self.rows().any(|row| row.host.same_host(host))
+            has_host(entry, host)
+                || self
+                    .state_entries()
+                    .any(|state_entry| state_entry.host.same_host(host))
         };
         let links = self.suspect_links();
         !links.is_empty()
@@ -155,7 +158,7 @@ impl DomuState {
     pub fn label(&self) -> &'static str {
         match self {
             DomuState::Running | DomuState::RunningAfterInterruption => "running",
-            DomuState::Halted(state) => state.in_words(),
+            DomuState::Halted(state) => state.describe(),
             DomuState::Rebooting => "rebooting",
             DomuState::Away => "away",
             DomuState::Migrating => "migrating",

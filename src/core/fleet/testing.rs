@@ -7,7 +7,7 @@ use crate::core::inventory::{Inventory, Listed};
 use crate::core::migration::testing::copy;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::CopyName;
-use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use serde_json::{Value, json};
 
 #[derive(Debug, Clone)]
@@ -85,20 +85,25 @@ impl TestHosts {
         self.primary(name).domain(name, CopyName::Plain, "-b----")
     }
 
-    pub(crate) fn row(mut self, name: &str, state: MigrationState, other: &str) -> TestHosts {
-        let mut row = StatusRow::new(&web(), state, &host(other), Moment(0));
+    pub(crate) fn state_entry(
+        mut self,
+        name: &str,
+        state: MigrationState,
+        other: &str,
+    ) -> TestHosts {
+        let mut entry = StateEntry::new(&web(), state, &host(other), Moment(0));
         if matches!(state, MigrationState::Visiting | MigrationState::Passed) {
-            row.home = Some(self.0[0].host.clone());
+            entry.home = Some(self.0[0].host.clone());
         }
-        self.on(name).rows = vec![row];
+        self.on(name).state_entries = vec![entry];
         self
     }
 
     /// It was migrated from alpha, and runs there.
     pub(crate) fn away_on(self, name: &str) -> TestHosts {
         self.runs(name)
-            .row("alpha", MigrationState::Away, name)
-            .row(name, MigrationState::Visiting, "alpha")
+            .state_entry("alpha", MigrationState::Away, name)
+            .state_entry(name, MigrationState::Visiting, "alpha")
     }
 
     pub(crate) fn cut(mut self, one: &str, other: &str) -> TestHosts {
@@ -143,7 +148,7 @@ impl TestHosts {
 pub(crate) fn no_answer(kind: NoAnswerKind) -> NoAnswer {
     NoAnswer {
         kind,
-        said: "No route to host".to_string(),
+        detail: "No route to host".to_string(),
         advice: None,
     }
 }

@@ -95,7 +95,7 @@ fn a_host_that_does_not_answer_proves_nothing() {
     );
 
     let mut fleet = isolated.asked("alpha", &["gamma"]);
-    fleet.testimony.push(Testimony {
+    fleet.probe_results.push(ProbeResult {
         witness: host("beta"),
         host: host("gamma"),
         reachability: Reachability::Alive("it answers".to_string()),
@@ -176,8 +176,8 @@ fn a_migration_is_interrupted_when_no_process_works_on_it() {
     let mut hosts = TestHosts::pair()
         .runs("alpha")
         .domain("beta", CopyName::Incoming, "--p---")
-        .row("alpha", Leaving, "beta")
-        .row("beta", Arriving, "alpha");
+        .state_entry("alpha", Leaving, "beta")
+        .state_entry("beta", Arriving, "alpha");
     hosts.on("beta").working.push(web());
     hosts.on("beta").receiving.push(web());
     let fleet = hosts.asked("alpha", &[]);
@@ -198,8 +198,8 @@ fn the_target_of_an_interrupted_migration_does_not_take_a_primary_for_running() 
     let hosts = TestHosts::pair()
         .primary("alpha")
         .domain("alpha", CopyName::Plain, "---ss-")
-        .row("alpha", Leaving, "beta")
-        .row("beta", Arriving, "alpha");
+        .state_entry("alpha", Leaving, "beta")
+        .state_entry("beta", Arriving, "alpha");
     for fleet in [
         hosts.local("alpha"),
         hosts.local("beta"),
@@ -211,13 +211,15 @@ fn the_target_of_an_interrupted_migration_does_not_take_a_primary_for_running() 
 
 #[test]
 fn an_entry_is_outdated_unless_its_host_has_forwarded_the_domu() {
-    let hosts = TestHosts::trio().runs("beta").row("alpha", Away, "gamma");
+    let hosts = TestHosts::trio()
+        .runs("beta")
+        .state_entry("alpha", Away, "gamma");
     assert_eq!(
         problems(&hosts.asked("alpha", &[])),
         ["the state file of alpha is outdated (away gamma)"]
     );
     assert!(problems(&hosts.local("alpha")).is_empty());
-    let forwarded = hosts.row("gamma", Passed, "beta");
+    let forwarded = hosts.state_entry("gamma", Passed, "beta");
     assert!(problems(&forwarded.asked("alpha", &[])).is_empty());
 }
 
@@ -243,12 +245,12 @@ fn a_lost_link_is_reported_once_and_a_failover_advised_only_for_the_host_of_the_
 fn no_link_is_blamed_for_a_replica_that_is_standalone_or_down() {
     let mut hosts = TestHosts::pair().runs("alpha").cut("alpha", "beta");
     hosts.peer("beta", "alpha").connection = Connection::StandAlone;
-    let said = advice(&hosts.asked("alpha", &[]));
-    assert!(said.contains("Fix (on beta): xen-migrate recover web") && !said.contains("repair"));
+    let text = advice(&hosts.asked("alpha", &[]));
+    assert!(text.contains("Fix (on beta): xen-migrate recover web") && !text.contains("repair"));
 
     hosts.on("beta").replicas.clear();
-    let said = advice(&hosts.asked("alpha", &[]));
-    assert!(said.contains("Fix (on beta): drbdadm up r0") && !said.contains("repair"));
+    let text = advice(&hosts.asked("alpha", &[]));
+    assert!(text.contains("Fix (on beta): drbdadm up r0") && !text.contains("repair"));
 }
 
 #[test]
@@ -441,12 +443,12 @@ fn every_situation() -> Vec<TestHosts> {
     for name in ["alpha", "beta", "gamma"] {
         all.extend(all.clone().into_iter().map(|it| it.runs(name)));
     }
-    let without_row = all.clone();
+    let without_entry = all.clone();
     for state in [Away, Leaving] {
         all.extend(
-            without_row
+            without_entry
                 .iter()
-                .map(|it| it.clone().row("alpha", state, "beta")),
+                .map(|it| it.clone().state_entry("alpha", state, "beta")),
         );
     }
     all
@@ -485,7 +487,7 @@ fn recover_works_with_the_host_that_has_a_copy_unless_a_migration_is_unfinished(
     let twice = TestHosts::trio().runs("alpha").runs("gamma");
     assert_eq!(peer(&twice), Some(host("gamma")));
     assert_eq!(
-        peer(&twice.row("alpha", Leaving, "beta")),
+        peer(&twice.state_entry("alpha", Leaving, "beta")),
         Some(host("beta"))
     );
 }
@@ -494,13 +496,15 @@ fn recover_works_with_the_host_that_has_a_copy_unless_a_migration_is_unfinished(
 fn recover_corrects_an_entry_whose_domu_was_started_on_a_third_host() {
     let hosts = TestHosts::trio()
         .runs("gamma")
-        .row("alpha", Away, "beta")
-        .row("beta", Visiting, "alpha");
+        .state_entry("alpha", Away, "beta")
+        .state_entry("beta", Visiting, "alpha");
     let fleet = hosts.asked("alpha", &[]);
     let correction = fleet.domu(&web()).correction().unwrap();
-    assert_eq!(correction.row.host, host("gamma"));
+    assert_eq!(correction.state_entry.host, host("gamma"));
     assert_eq!(correction.former_hosts, [host("beta")]);
 
-    let forwarded = hosts.row("beta", Passed, "gamma").asked("alpha", &[]);
+    let forwarded = hosts
+        .state_entry("beta", Passed, "gamma")
+        .asked("alpha", &[]);
     assert_eq!(forwarded.domu(&web()).correction(), None);
 }

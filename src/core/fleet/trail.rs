@@ -5,7 +5,7 @@
 
 use super::links::DrbdLink;
 use crate::core::names::{HostName, add_host};
-use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 
 /// Answers can name any number of hosts. No more than these are added to the first ones.
 const MOST_FOLLOWED: usize = 16;
@@ -83,8 +83,8 @@ fn primary_hosts(snapshot: &DomuSnapshot, leads: Leads) -> Vec<HostName> {
         .replicas
         .iter()
         .chain(shared.filter(|_| snapshot.is_shared_only()))
-        .filter(|seen| seen.replica.peers.len() > 1)
-        .flat_map(ReplicaSeen::links)
+        .filter(|resource| resource.replica.peers.len() > 1)
+        .flat_map(ResourceSnapshot::links)
         .filter(DrbdLink::is_primary)
         .filter_map(|link| link.host().cloned())
         .collect()
@@ -99,7 +99,7 @@ pub(crate) fn third_primary<'a>(
     here.replicas
         .iter()
         .chain(&there.replicas)
-        .flat_map(ReplicaSeen::links)
+        .flat_map(ResourceSnapshot::links)
         .filter(|link| link.is_primary() && link.is_named())
         .find(|link| !link.leads_to(&here.host) && !link.leads_to(&there.host))
 }

@@ -34,13 +34,13 @@ impl WriteReach {
     }
 
     /// Two of these writers each have data that the other lacks.
-    pub(crate) fn any_apart(writers: &[WriteReach]) -> bool {
+    pub(crate) fn any_diverged(writers: &[WriteReach]) -> bool {
         writers
             .iter()
-            .any(|one| writers.iter().any(|other| one.is_apart_from(other)))
+            .any(|one| writers.iter().any(|other| one.has_diverged_from(other)))
     }
 
-    fn is_apart_from(&self, other: &WriteReach) -> bool {
+    fn has_diverged_from(&self, other: &WriteReach) -> bool {
         self.host != other.host && self.misses(other) && other.misses(self)
     }
 

@@ -8,12 +8,12 @@ use crate::core::health::{Finding, HostFacts, Level};
 use crate::core::inventory::{AfterSplitBrain, Health, Inventory};
 use crate::core::message::Message;
 use crate::core::names::{join, unique};
-use crate::core::snapshot::ReplicaSeen;
+use crate::core::snapshot::ResourceSnapshot;
 use crate::core::storage::shared::unnamed_hosts;
 use crate::msg;
 
 pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
-    for (inventory, health) in facts.seen() {
+    for (inventory, health) in facts.answered_hosts() {
         let before = found.len();
         in_force(facts, inventory, health, found);
         in_the_files(inventory, health, found);
@@ -24,7 +24,7 @@ pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         linstor(inventory, health, found);
         unnamed_sharers(inventory, health, found);
         // Options that differ during a migration are reported with the domU.
-        let changed = |r: &ReplicaSeen| r.replica.is_up() && r.is_changed();
+        let changed = |r: &ResourceSnapshot| r.replica.is_up() && r.is_changed();
         if found[before..].iter().all(|f| f.level() == Level::Ok)
             && !health.resources.is_empty()
             && !health.resources.iter().any(changed)
@@ -49,18 +49,18 @@ fn third_copies(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         let Some(end) = health.end(&wanted.domu) else {
             continue;
         };
-        for seen in end
+        for resource in end
             .replicas
             .iter()
-            .filter(|seen| seen.replica.role == Role::Primary)
+            .filter(|resource| resource.replica.role == Role::Primary)
         {
             let partners: Vec<&ConfiguredPeer> = wanted
                 .partners
                 .iter()
-                .filter_map(|partner| seen.configured.peer_towards(partner))
+                .filter_map(|partner| resource.configured.peer_towards(partner))
                 .collect();
-            for peer in &seen.replica.peers {
-                if let Some((what, advice)) = verify::differences(end, seen, peer)
+            for peer in &resource.replica.peers {
+                if let Some((what, advice)) = verify::differences(end, resource, peer)
                     && !partners.iter().any(|partner| partner.is(peer))
                 {
                     found.push(Finding::warning(host, "drbd", what, advice.read_on(host)));
@@ -71,7 +71,10 @@ fn third_copies(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
 }
 
 /// The names of the resources that match.
-fn those(resources: &[ReplicaSeen], is: impl Fn(&&ReplicaSeen) -> bool) -> Option<String> {
+fn those(
+    resources: &[ResourceSnapshot],
+    is: impl Fn(&&ResourceSnapshot) -> bool,
+) -> Option<String> {
     let names = join(
         resources.iter().filter(is).map(|r| &r.replica.resource),
         " ",
@@ -87,19 +90,22 @@ fn in_force(
     found: &mut Vec<Finding>,
 ) {
     let host = &inventory.host;
-    let at_work = |seen: &ReplicaSeen| {
+    let at_work = |resource: &ResourceSnapshot| {
         let mut ends = health.ends.iter();
-        let end = ends.find(|end| end.replica(&seen.replica.resource).is_some());
+        let end = ends.find(|end| end.replica(&resource.replica.resource).is_some());
         end.is_some_and(|end| end.holder().is_some())
     };
     // What the state file mentions is reported with the domU.
-    let recorded = |seen: &ReplicaSeen| {
-        let mut rows = inventory.rows.iter();
-        rows.any(|row| row.open.contains(&seen.replica.resource))
+    let recorded = |resource: &ResourceSnapshot| {
+        let mut entries = inventory.state_entries.iter();
+        entries.any(|entry| entry.open.contains(&resource.replica.resource))
     };
-    let quiet = |seen: &&ReplicaSeen| seen.replica.is_up() && !at_work(seen) && !recorded(seen);
-    let open = |r: &&ReplicaSeen| quiet(r) && r.is_open();
-    let other = |r: &&ReplicaSeen| quiet(r) && !open(r) && r.options.is_some() && r.is_changed();
+    let quiet = |resource: &&ResourceSnapshot| {
+        resource.replica.is_up() && !at_work(resource) && !recorded(resource)
+    };
+    let open = |r: &&ResourceSnapshot| quiet(r) && r.is_open();
+    let other =
+        |r: &&ResourceSnapshot| quiet(r) && !open(r) && r.options.is_some() && r.is_changed();
     let adjust = |names: &str| checked(health, facts.fix(host, format!("drbdadm adjust {names}")));
     if let Some(names) = those(&health.resources, open) {
         let what = msg!("dual-primary mode of {} was left enabled", names);
@@ -128,11 +134,12 @@ fn in_force(
 /// Returns advice that may connect any resource on any host, or what has to come first.
 fn checked(health: &Health, advice: Advice) -> Advice {
     let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
-    for seen in health.resources.iter().chain(shared) {
+    for resource in health.resources.iter().chain(shared) {
         // The end that is StandAlone may be on the other host.
-        if !seen.replica.is_connected()
-            && let Err(refusal) = connect::may_adjust(&seen.configured, None)
-                .and(connect::may_adjust(&seen.configured, Some(&seen.replica)))
+        if !resource.replica.is_connected()
+            && let Err(refusal) = connect::may_adjust(&resource.configured, None).and(
+                connect::may_adjust(&resource.configured, Some(&resource.replica)),
+            )
         {
             return refusal.instead_of(advice);
         }
@@ -160,13 +167,13 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
         .filter(|it| it.missing_disk.is_none())
     {
         for name in &config.shared {
-            own.retain(|seen| seen.replica.resource != *name);
+            own.retain(|resource| resource.replica.resource != *name);
         }
     }
     // 8.3 cannot change the option at run time, so its file must have it.
-    let old = health.generation == Some(DrbdVersion::V83);
-    let two = |r: &&ReplicaSeen| !old && r.configured.options.two_primaries;
-    let promoted = |r: &&ReplicaSeen| health.promoted_at_boot.contains(&r.replica.resource);
+    let old = health.major_version == Some(DrbdVersion::V83);
+    let two = |r: &&ResourceSnapshot| !old && r.configured.options.two_primaries;
+    let promoted = |r: &&ResourceSnapshot| health.promoted_at_boot.contains(&r.replica.resource);
     if let Some(names) = those(&own, promoted) {
         let what = msg!(
             "DRBD promotes {} at boot, so xen-drbd-auto starts no domU on it",
@@ -200,7 +207,7 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
 
 /// The section of drbd.conf that has the option `fencing`.
 fn fencing_section(health: &Health) -> &'static str {
-    match health.generation {
+    match health.major_version {
         Some(DrbdVersion::V9) => "net",
         _ => "disk",
     }
@@ -209,9 +216,9 @@ fn fencing_section(health: &Health) -> &'static str {
 fn shared_without_fencing(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
     let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
     // While the hosts are apart, the advice could reconnect a split brain.
-    let connected = shared.filter(|seen| seen.replica.is_connected());
-    let unfenced = connected.filter(|seen| both_go_on_writing(&seen.configured));
-    let names = unique(unfenced.map(|seen| &seen.replica.resource));
+    let connected = shared.filter(|resource| resource.replica.is_connected());
+    let unfenced = connected.filter(|resource| both_go_on_writing(&resource.configured));
+    let names = unique(unfenced.map(|resource| &resource.replica.resource));
     if names.is_empty() {
         return;
     }
@@ -231,9 +238,10 @@ fn shared_without_fencing(inventory: &Inventory, health: &Health, found: &mut Ve
 fn shared_with_our_handler(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
     let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
     // While the hosts are apart, the advice could reconnect a split brain.
-    let connected = shared.filter(|seen| seen.replica.is_connected());
-    let waiting = connected.filter(|seen| seen.configured.options.fencing == Fencing::Stonith);
-    let mut names = unique(waiting.map(|seen| &seen.replica.resource));
+    let connected = shared.filter(|resource| resource.replica.is_connected());
+    let waiting =
+        connected.filter(|resource| resource.configured.options.fencing == Fencing::Stonith);
+    let mut names = unique(waiting.map(|resource| &resource.replica.resource));
     names.retain(|name| health.with_our_handler.contains(name));
     if names.is_empty() {
         return;
@@ -260,7 +268,7 @@ fn both_go_on_writing(file: &Configured) -> bool {
 /// With `usermode_helper=disabled` DRBD 9 takes the handler for successful, so `primary --force`
 /// never overrules fencing (`drbd_set_role`).
 fn fencing_without_helper(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
-    if !health.has_no_helper || health.generation != Some(DrbdVersion::V9) {
+    if !health.has_no_helper || health.major_version != Some(DrbdVersion::V9) {
         return;
     }
     if let Some(names) = those(&health.resources, |r| has_fencing(&r.configured)) {
@@ -285,7 +293,7 @@ fn linstor(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
     let disks = health.ends.iter().flat_map(|end| &end.disks);
     let stacks = disks.filter_map(|disk| disk.stack.as_ref());
     let below = stacks.flat_map(|stack| &stack.resources);
-    let mut names = unique(used.map(|seen| &seen.replica.resource).chain(below));
+    let mut names = unique(used.map(|resource| &resource.replica.resource).chain(below));
     names.retain(|name| health.managed_by_linstor.contains(name));
     if !names.is_empty() {
         let names = join(names, " ");
@@ -302,7 +310,7 @@ fn linstor(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
 
 fn unnamed_sharers(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
     let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
-    for file in unique(shared.map(|seen| &seen.configured)) {
+    for file in unique(shared.map(|resource| &resource.configured)) {
         if let Some((what, advice)) = unnamed_hosts(file) {
             found.push(Finding::fault(&inventory.host, "drbd", what, advice));
         }
@@ -362,20 +370,20 @@ fn split_brain(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>)
 /// DRBD compares these options when it connects, and refuses if they differ (`drbd_receiver.c`,
 /// `receive_protocol`).
 fn differences(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
-    let of = |health: &Health, seen: &ReplicaSeen| -> Vec<AfterSplitBrain> {
+    let of = |health: &Health, resource: &ResourceSnapshot| -> Vec<AfterSplitBrain> {
         let all = health.after_split_brain.iter();
-        all.filter(|s| s.resource == seen.replica.resource)
+        all.filter(|s| s.resource == resource.replica.resource)
             .cloned()
             .collect()
     };
     let Some(own) = facts.here.health.as_deref() else {
         return;
     };
-    for (inventory, health) in facts.seen().into_iter().skip(1) {
-        for seen in &own.resources {
-            let name = &seen.replica.resource;
+    for (inventory, health) in facts.answered_hosts().into_iter().skip(1) {
+        for resource in &own.resources {
+            let name = &resource.replica.resource;
             let there = health.resources.iter().any(|r| r.replica.resource == *name);
-            if there && of(own, seen) != of(health, seen) {
+            if there && of(own, resource) != of(health, resource) {
                 let what = msg!(
                     "after-sb options of {} differ, DRBD will not reconnect",
                     name

@@ -152,13 +152,13 @@ fn to_partners(
         _ => vec![],
     };
     found.extend(common.iter().map(|o| finding(&domu.into(), o)));
-    let is_lost = whole.here().row_is(MigrationState::Away)
+    let is_lost = whole.here().has_state(MigrationState::Away)
         && whole.location == Location::Stopped
         && !whole.is_kept_off();
-    if let Some(row) = &here.row
+    if let Some(entry) = &here.state_entry
         && is_lost
     {
-        let what = msg!("stopped on {}", row.host);
+        let what = msg!("stopped on {}", entry.host);
         let advice = whole.here().how_to_start(domu);
         found.push(Finding::fault(domu, "domu", what, advice));
     }
@@ -167,7 +167,7 @@ fn to_partners(
     for partner in &partners {
         let about = Subject::Migration(domu.clone(), partner.host.clone());
         let own = partner.against.iter();
-        let own = own.filter(|o| !common.iter().any(|c| c.seen == o.seen));
+        let own = own.filter(|o| !common.iter().any(|c| c.what == o.what));
         found.extend(own.map(|o| finding(&about, o)));
         let Some(there) = partner.there else {
             continue;
@@ -262,7 +262,7 @@ impl<'a> PartnerCheck<'a> {
             });
         }
         // A stopped domU is no fault, and is reported once.
-        if here.copies.is_empty() && here.unseen.is_empty() {
+        if here.copies.is_empty() && here.read_errors.is_empty() {
             against.retain(|o| o.check != Check::Domu);
         }
         PartnerCheck {
@@ -273,7 +273,7 @@ impl<'a> PartnerCheck<'a> {
     }
 
     fn has(&self, objection: &Objection) -> bool {
-        self.against.iter().any(|own| own.seen == objection.seen)
+        self.against.iter().any(|own| own.what == objection.what)
     }
 }
 
@@ -305,7 +305,7 @@ fn back(
         found.push(told);
     }
     if let Some(o) = precheck::would_not_send(there, us) {
-        found.push(Finding::fault(&about, "way-back", o.seen, o.advice));
+        found.push(Finding::fault(&about, "way-back", o.what, o.advice));
     } else if objections.is_empty() && here.maintenance.is_none() {
         found.push(Finding::ready(&about, msg!("ready to return")));
     }
@@ -345,7 +345,7 @@ fn finding(about: &Subject, objection: &Objection) -> Finding {
         Check::Devices => "devices",
         Check::Files => "files",
     };
-    let (mut what, advice) = (objection.seen.clone(), objection.advice.clone());
+    let (mut what, advice) = (objection.what.clone(), objection.advice.clone());
     if objection.can_move_cold {
         what += msg!("; it can move with --cold");
     }
@@ -410,7 +410,7 @@ fn all_at_once(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     if let Some(deadline) = facts.evacuation
         && let Some(overrun) = facts.speeds.overrun(&plan.moves, deadline)
     {
-        let (what, advice) = (overrun.in_words(), overrun.longer_deadline());
+        let (what, advice) = (overrun.describe(), overrun.longer_deadline());
         found.push(Finding::warning(
             Subject::Shutdown,
             "deadline",

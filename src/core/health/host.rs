@@ -15,7 +15,7 @@ use crate::core::status_file;
 use crate::msg;
 
 /// In seconds. With a larger difference the logs of two hosts are hard to compare.
-const CLOCKS_APART: u64 = 5;
+const MAX_CLOCK_SKEW: u64 = 5;
 
 pub(crate) fn key(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     let path = &facts.key.path;
@@ -41,7 +41,7 @@ pub(crate) fn key(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
             msg!("others can read {} (mode {})", path, format!("{mode:04o}")),
             format!("chmod 600 {path}"),
         ),
-        KeyState::Mode(_) | KeyState::Unseen => {
+        KeyState::Mode(_) | KeyState::ReadError => {
             return found.push(Finding::ok(Subject::File("key"), "key", msg!("{}", path)));
         }
     };
@@ -124,7 +124,7 @@ pub(crate) fn peer(facts: &HostFacts<'_>, one: &HostAnswer, found: &mut Vec<Find
                 _ => {
                     // It tells what to do if the host is dead.
                     let see = none.is_silence().then(|| OwnCommand::StatusOfFleet.see());
-                    Finding::fault(host, "peer", none.in_words(), none.fix().or(see))
+                    Finding::fault(host, "peer", none.describe(), none.fix().or(see))
                 }
             };
             return found.push(Finding {
@@ -201,7 +201,7 @@ fn clock(facts: &HostFacts<'_>, inventory: &Inventory, found: &mut Vec<Finding>)
     } else {
         msg!("clock is {} s behind", behind)
     };
-    if ahead.max(behind) > CLOCKS_APART {
+    if ahead.max(behind) > MAX_CLOCK_SKEW {
         let advice = Advice::Do(msg!("Enable NTP on both hosts."));
         found.push(Finding::warning(&inventory.host, "clock", what, advice));
     }
@@ -241,8 +241,12 @@ fn differences(
         ours
     );
     add(theirs != ours, Level::Warning, what, same("Xen"));
-    let what = msg!("DRBD {}, here {}", generation(health), generation(own));
-    let differs = health.generation != own.generation;
+    let what = msg!(
+        "DRBD {}, here {}",
+        major_version(health),
+        major_version(own)
+    );
+    let differs = health.major_version != own.major_version;
     add(differs, Level::Warning, what, same("DRBD"));
     // Where the peer tells its uplinks, they are checked for each domU.
     if !inventory.bridges.is_empty() {
@@ -260,8 +264,8 @@ fn differences(
     }
 }
 
-fn generation(health: &Health) -> &str {
-    match (health.module.as_deref(), health.generation) {
+fn major_version(health: &Health) -> &str {
+    match (health.module.as_deref(), health.major_version) {
         (Some(version), _) => version,
         (None, Some(DrbdVersion::V83)) => "8.3",
         (None, Some(DrbdVersion::V84)) => "8.4",
@@ -351,7 +355,7 @@ fn one_host(
     }
     hotplug::xendomains(facts, inventory, health, found);
     hotplug::script(facts, inventory, health, found);
-    for what in &inventory.unseen {
+    for what in &inventory.read_errors {
         found.push(Finding::fault(host, "seen", Message::plain(what), None));
     }
 }

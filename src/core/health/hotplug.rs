@@ -6,7 +6,7 @@ use crate::core::inventory::{Config, Health, Inventory};
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, join};
 use crate::core::snapshot::{DomuSnapshot, Promoter};
-use crate::core::xendomains::{NoShutdown, SAVE, XendomainsSeen, clear_setting};
+use crate::core::xendomains::{NoShutdown, SAVE, XendomainsSnapshot, clear_setting};
 use crate::msg;
 
 pub(super) fn script(
@@ -46,7 +46,9 @@ fn risks_of_another_script(users: &[&DomuSnapshot]) -> Vec<Message> {
     let (mut stay_down, mut run_twice) = (Vec::new(), Vec::new());
     for end in users {
         let replicas = attached_by_script(end).filter_map(|name| end.replica(name));
-        let options: Vec<_> = replicas.map(|seen| &seen.configured.options).collect();
+        let options: Vec<_> = replicas
+            .map(|resource| &resource.configured.options)
+            .collect();
         if options.iter().any(|o| o.fencing.guards()) {
             stay_down.push(&end.domu);
         }
@@ -80,17 +82,17 @@ pub(super) fn xendomains(
     found: &mut Vec<Finding>,
 ) {
     let host = &inventory.host;
-    let by_configs = XendomainsSeen::by_configs(&inventory.configs);
-    let seen = health.xendomains.as_ref().unwrap_or(&by_configs);
-    if let Some(file) = &seen.saving_set_in {
+    let by_configs = XendomainsSnapshot::by_configs(&inventory.configs);
+    let observed = health.xendomains.as_ref().unwrap_or(&by_configs);
+    if let Some(file) = &observed.saving_set_in {
         let what = msg!("xendomains saves domUs at shutdown; restoring one can ruin its disks");
         let fix = clear_setting(SAVE, file);
         found.push(Finding::warning(host, "xendomains", what, fix));
     }
-    found.extend(no_shutdown(facts, host, seen));
+    found.extend(no_shutdown(facts, host, observed));
     let is_on_drbd = |config: &&Config| config.all_resources().next().is_some();
     for config in inventory.configs.iter().filter(is_on_drbd) {
-        let Some(fix) = seen.starts.get(&config.domu) else {
+        let Some(fix) = observed.starts.get(&config.domu) else {
             continue;
         };
         let domu = &config.domu;
@@ -109,14 +111,18 @@ pub(super) fn xendomains(
     }
 }
 
-fn no_shutdown(facts: &HostFacts<'_>, host: &HostName, seen: &XendomainsSeen) -> Option<Finding> {
-    let why = seen.no_shutdown.as_ref()?;
+fn no_shutdown(
+    facts: &HostFacts<'_>,
+    host: &HostName,
+    observed: &XendomainsSnapshot,
+) -> Option<Finding> {
+    let why = observed.no_shutdown.as_ref()?;
     // It must not be enabled while it would save or start domUs, which has a warning of its own.
-    let would_harm = seen.saving_set_in.is_some() || !seen.starts.is_empty();
+    let would_harm = observed.saving_set_in.is_some() || !observed.starts.is_empty();
     if would_harm && matches!(why, NoShutdown::Disabled(_)) {
         return None;
     }
-    let (what, advice) = why.in_words();
+    let (what, advice) = why.describe();
     let advice = advice.on(host).read_on(&facts.here.host);
     Some(Finding::warning(host, "xendomains", what, advice))
 }

@@ -100,7 +100,7 @@ pub(crate) struct Key {
 pub(crate) enum KeyState {
     Missing,
     /// The key exists, but its permissions could not be read.
-    Unseen,
+    ReadError,
     /// The key has a passphrase, which a daemon cannot type.
     Passphrase,
     /// The key belongs to another user than root.
@@ -246,7 +246,7 @@ impl HostFacts<'_> {
     }
 
     /// Every host that answered, this one first.
-    fn seen(&self) -> Vec<(&Inventory, &Health)> {
+    fn answered_hosts(&self) -> Vec<(&Inventory, &Health)> {
         let own = self
             .here
             .health

@@ -12,13 +12,13 @@ use crate::msg;
 
 fn health_of(end: DomuSnapshot) -> Health {
     let mut resources = end.replicas.clone();
-    for seen in &mut resources {
-        seen.configured.options.fencing = Fencing::ResourceOnly;
-        seen.options = Some(seen.configured.options.clone());
+    for resource in &mut resources {
+        resource.configured.options.fencing = Fencing::ResourceOnly;
+        resource.options = Some(resource.configured.options.clone());
     }
     Health {
         xen: end.xen.clone(),
-        generation: Some(DrbdVersion::V84),
+        major_version: Some(DrbdVersion::V84),
         module: Some("8.4.11".into()),
         block_drbd: true,
         block_drbd_is_ours: Some(true),
@@ -46,10 +46,10 @@ fn health_of(end: DomuSnapshot) -> Health {
     }
 }
 
-fn no_answer(said: &str, advice: Option<&str>) -> NoAnswer {
+fn no_answer(text: &str, advice: Option<&str>) -> NoAnswer {
     NoAnswer {
         kind: NoAnswerKind::NoReaction,
-        said: said.into(),
+        detail: text.into(),
         advice: advice.map(|command| Advice::Fix(command.into())),
     }
 }
@@ -70,9 +70,9 @@ fn survey(end: DomuSnapshot) -> Inventory {
         domains: vec![],
         replicas: vec![],
         configs: vec![],
-        rows: vec![],
+        state_entries: vec![],
         listed: vec![],
-        unseen: vec![],
+        read_errors: vec![],
         unshown: vec![],
         working: vec![],
         receiving: vec![],
@@ -84,7 +84,7 @@ fn survey(end: DomuSnapshot) -> Inventory {
         drbd_addresses: vec![],
         maintenance: None,
         dead_hosts: vec![],
-        guests_apart: Default::default(),
+        guests_while_disconnected: Default::default(),
         failover_refusals: Default::default(),
         left_out: vec![],
         disk_users: vec![],
@@ -248,7 +248,7 @@ fn everything_that_can_be_wrong_is_reported() {
             f.health_there().xen = "4.18.0".into()
         }),
         ("DRBD 9.2.16, here", Level::Warning, |f| {
-            f.health_there().generation = Some(DrbdVersion::V9);
+            f.health_there().major_version = Some(DrbdVersion::V9);
             f.health_there().module = Some("9.2.16".into());
         }),
         ("block-drbd is missing", Level::Fault, |f| {
@@ -264,7 +264,7 @@ fn everything_that_can_be_wrong_is_reported() {
             f.health_here().daemon_died = true
         }),
         ("drbd.conf: broken", Level::Fault, |f| {
-            f.there.unseen.push("drbd.conf: broken".into())
+            f.there.read_errors.push("drbd.conf: broken".into())
         }),
         ("even if a peer is running it", Level::Warning, |f| {
             auto(f, &["/etc/xen/auto/web"]);
@@ -306,8 +306,8 @@ fn everything_that_can_be_wrong_is_reported() {
         }),
         ("(split brain): r0", Level::Warning, |f| {
             unfenced(f.health_here());
-            f.health_here().generation = Some(DrbdVersion::V83);
-            f.health_there().generation = Some(DrbdVersion::V83);
+            f.health_here().major_version = Some(DrbdVersion::V83);
+            f.health_there().major_version = Some(DrbdVersion::V83);
         }),
         (
             "discard-younger-primary of r0 can discard data",
@@ -339,7 +339,8 @@ fn everything_that_can_be_wrong_is_reported() {
             f.health_there().ends[0].config = Asked::Yes(None)
         }),
         ("interrupted migration", Level::Fault, |f| {
-            f.health_here().ends[0].row = Some(testing::row(MigrationState::Leaving))
+            f.health_here().ends[0].state_entry =
+                Some(testing::state_entry(MigrationState::Leaving))
         }),
     ];
     for (words, level, spoil) in cases {
@@ -350,17 +351,17 @@ fn everything_that_can_be_wrong_is_reported() {
             fixture.health_there().block_drbd = false;
         }
         let found = fixture.findings();
-        let said: Vec<&Finding> = found
+        let text: Vec<&Finding> = found
             .iter()
             .filter(|f| f.what().english().contains(words))
             .collect();
-        assert!(!said.is_empty(), "{words}: {found:#?}");
+        assert!(!text.is_empty(), "{words}: {found:#?}");
         // These are messages of a parser or a program, which need no advice.
         let speaks_for_itself = ["entry ignored", "drbd.conf: broken"].contains(&words);
         assert!(
-            said.iter()
+            text.iter()
                 .all(|f| f.level() == level && f.advice().is_some() != speaks_for_itself),
-            "{words}: {said:#?}"
+            "{words}: {text:#?}"
         );
         let worst = found.iter().map(|f| f.level()).max();
         assert_eq!(worst, Some(level), "{words}: {found:#?}");
@@ -375,13 +376,13 @@ fn an_entry_without_a_domu_is_a_typing_error() {
         let end = &mut health.as_mut().unwrap().ends[0];
         end.copies.clear();
         end.config = Asked::Yes(None);
-        end.row = None;
+        end.state_entry = None;
         end.replicas.clear();
     }
     let found = fixture.findings();
-    let said = found.iter().find(|f| f.level() == Level::Fault).unwrap();
+    let text = found.iter().find(|f| f.level() == Level::Fault).unwrap();
     assert_eq!(
-        said.what().english(),
+        text.what().english(),
         "/etc/xen/migrate-tab.txt:1: no domU or config named \"web\""
     );
 }
@@ -459,10 +460,10 @@ fn options_may_differ_while_a_migration_runs() {
 #[test]
 fn an_unreachable_peer_is_one_fault() {
     let found = well().asked(Err(no_answer("No route to host", Some("ssh root@dom0-b"))));
-    let said: Vec<&Finding> = found.iter().filter(|f| f.level() == Level::Fault).collect();
-    assert_eq!(said.len(), 1, "{found:#?}");
+    let text: Vec<&Finding> = found.iter().filter(|f| f.level() == Level::Fault).collect();
+    assert_eq!(text.len(), 1, "{found:#?}");
     assert_eq!(
-        *said[0].what(),
+        *text[0].what(),
         msg!("unreachable ({})", "No route to host")
     );
     assert!(is_blind(&found) && !has_faults(&found));
@@ -496,9 +497,9 @@ fn for_a_domu_that_is_away_its_return_is_checked() {
     std::mem::swap(&mut here.replicas, &mut there.replicas);
     std::mem::swap(&mut here.disks, &mut there.disks);
     std::mem::swap(&mut here.bridges_used, &mut there.bridges_used);
-    here.row = Some(testing::row(MigrationState::Away));
-    there.row = Some(testing::row(MigrationState::Visiting));
-    there.row.as_mut().unwrap().host = here.host.clone();
+    here.state_entry = Some(testing::state_entry(MigrationState::Away));
+    there.state_entry = Some(testing::state_entry(MigrationState::Visiting));
+    there.state_entry.as_mut().unwrap().host = here.host.clone();
     fixture.here.health = Some(Box::new(health_of(here)));
     fixture.there.health = Some(Box::new(health_of(there)));
     let found = fixture.findings();
@@ -510,21 +511,21 @@ fn for_a_domu_that_is_away_its_return_is_checked() {
     );
     fixture.health_here().ends[0].free_memory = 10;
     let found = fixture.findings();
-    let said = found.iter().find(|f| f.check == "memory").unwrap();
+    let text = found.iter().find(|f| f.check == "memory").unwrap();
     assert!(
-        said.level() == Level::Fault && said.what().english().starts_with("dom0-a has 10 MiB free"),
-        "{said:#?}"
+        text.level() == Level::Fault && text.what().english().starts_with("dom0-a has 10 MiB free"),
+        "{text:#?}"
     );
 
     // A domU that was started there by hand is sent to this host only if the state file or the
     // table there names it.
     fixture.health_here().ends[0].free_memory = 4096;
-    fixture.health_there().ends[0].row = None;
+    fixture.health_there().ends[0].state_entry = None;
     let found = fixture.findings();
-    let said = found.iter().find(|f| f.check == "way-back").unwrap();
+    let text = found.iter().find(|f| f.check == "way-back").unwrap();
     assert!(
-        said.level() == Level::Fault && said.what().english().contains("no entry for web"),
-        "{said:#?}"
+        text.level() == Level::Fault && text.what().english().contains("no entry for web"),
+        "{text:#?}"
     );
     fixture.health_there().ends[0].listed = Some(vec!["dom0-a".parse().unwrap()]);
     assert!(!has_faults(&fixture.findings()));
@@ -617,7 +618,7 @@ fn each_host_of_an_entry_is_checked_and_a_problem_here_is_reported_once() {
     assert!(has_faults(&found));
 
     let mut fixture = well();
-    fixture.health_here().ends[0].row = Some(testing::row(MigrationState::Leaving));
+    fixture.health_here().ends[0].state_entry = Some(testing::state_entry(MigrationState::Leaving));
     let found = with_two(
         &fixture,
         [Ok(fixture.there.clone()), Ok(third(&fixture))],
@@ -644,7 +645,7 @@ fn problems_of_this_host_are_reported_if_no_peer_answers() {
         "{found:#?}"
     );
     assert!(is_blind(&found) && !has_faults(&found));
-    fixture.health_here().ends[0].row = Some(testing::row(MigrationState::Leaving));
+    fixture.health_here().ends[0].state_entry = Some(testing::state_entry(MigrationState::Leaving));
     let found = with_two(&fixture, [no(), no()], &["web"]);
     assert!(
         has_faults(&found)

@@ -3,10 +3,10 @@
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
-use crate::core::domu_config::settings::differences_in_words;
+use crate::core::domu_config::settings::describe_differences;
 use crate::core::message::Message;
 use crate::core::names::{ResourceName, join};
-use crate::core::snapshot::{ConfigSeen, DiskSeen, DomuSnapshot};
+use crate::core::snapshot::{ConfigSnapshot, DiskSnapshot, DomuSnapshot};
 use crate::core::storage::{DiskKind, only_in};
 use crate::core::xen::Toolstack;
 use crate::msg;
@@ -23,7 +23,7 @@ pub(crate) fn difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Option<Mes
     }
     match (&first.settings, &second.settings) {
         (Some(first), Some(second)) if one.toolstack == other.toolstack => (first != second)
-            .then(|| differences_in_words((&one.host, first), (&other.host, second))),
+            .then(|| describe_differences((&one.host, first), (&other.host, second))),
         _ => Some(msg!(
             "compare {} on {} with {} on {}",
             first.path,
@@ -34,14 +34,14 @@ pub(crate) fn difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Option<Mes
     }
 }
 
-fn readable(host: &DomuSnapshot) -> Option<&ConfigSeen> {
+fn readable(host: &DomuSnapshot) -> Option<&ConfigSnapshot> {
     host.config
         .found()
         .filter(|config| config.trouble.is_none())
 }
 
 /// The disks in a host's config. An older version shows them only while it has no domain.
-pub(crate) fn config_disks(host: &DomuSnapshot) -> Option<&[DiskSeen]> {
+pub(crate) fn config_disks(host: &DomuSnapshot) -> Option<&[DiskSnapshot]> {
     match host.boot() {
         Some(boot) => Some(&boot.disks),
         None => host
@@ -70,7 +70,10 @@ pub(crate) fn missing_disks(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec
     missing
 }
 
-fn missing_shared_disks<'a>(source: &'a DomuSnapshot, target: &DomuSnapshot) -> Vec<&'a DiskSeen> {
+fn missing_shared_disks<'a>(
+    source: &'a DomuSnapshot,
+    target: &DomuSnapshot,
+) -> Vec<&'a DiskSnapshot> {
     let Some(configured) = config_disks(target) else {
         return Vec::new();
     };
@@ -83,17 +86,17 @@ fn missing_shared_disks<'a>(source: &'a DomuSnapshot, target: &DomuSnapshot) -> 
 /// What to say of the config on `host`, which does not have these disks.
 pub(crate) fn lacks_disks(
     host: &DomuSnapshot,
-    config: &ConfigSeen,
+    config: &ConfigSnapshot,
     missing: &[String],
 ) -> (Message, Advice) {
-    let seen = msg!("the config on {} lacks {}", host.host, join(missing, ", "));
+    let what = msg!("the config on {} lacks {}", host.host, join(missing, ", "));
     let add = msg!(
         "Give {} on {} the disks that {} is using.",
         config.path,
         host.host,
         host.domu
     );
-    (seen, Advice::Do(add))
+    (what, Advice::Do(add))
 }
 
 /// What the running domU has and its config has not, so that it is lost at the next start.
@@ -132,7 +135,7 @@ pub(crate) fn has_other_disks_in_copy(home: &DomuSnapshot, there: &DomuSnapshot)
         return false;
     };
     there.takeover().is_some()
-        && there.config.found().is_some_and(ConfigSeen::is_copy)
+        && there.config.found().is_some_and(ConfigSnapshot::is_copy)
         && only_in(theirs, ours).next().is_some()
 }
 
@@ -160,7 +163,7 @@ pub(crate) fn update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Config
     }
     let theirs = there.config.found()?;
     if here.config.is_missing() {
-        let is_unused = theirs.is_copy() && there.copies.is_empty() && here.row.is_none();
+        let is_unused = theirs.is_copy() && there.copies.is_empty() && here.state_entry.is_none();
         return is_unused.then_some(ConfigUpdate::Hide);
     }
     let ours = readable(here).filter(|ours| !ours.is_copy())?;
@@ -170,7 +173,7 @@ pub(crate) fn update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Config
     (is_xl && is_wrong && !has_received(there, ours)).then_some(ConfigUpdate::Offer)
 }
 
-fn has_received(there: &DomuSnapshot, ours: &ConfigSeen) -> bool {
+fn has_received(there: &DomuSnapshot, ours: &ConfigSnapshot) -> bool {
     let received = there.notes.as_ref().and_then(|notes| notes.config.as_ref());
     received.is_some_and(|received| received.digest == ours.digest)
 }
@@ -243,8 +246,8 @@ mod tests {
     use crate::core::migration::testing::{disk, pair};
     use crate::core::status_file::Moment;
 
-    fn config(folder: &str, digest: &str, memory: &str) -> Option<ConfigSeen> {
-        Some(ConfigSeen {
+    fn config(folder: &str, digest: &str, memory: &str) -> Option<ConfigSnapshot> {
+        Some(ConfigSnapshot {
             path: format!("{folder}/web.cfg"),
             digest: digest.to_string(),
             trouble: None,
@@ -254,7 +257,7 @@ mod tests {
     }
 
     /// The home with 1024 MiB in its config, and its peer with this config.
-    fn hosts(theirs: Option<ConfigSeen>) -> (DomuSnapshot, DomuSnapshot) {
+    fn hosts(theirs: Option<ConfigSnapshot>) -> (DomuSnapshot, DomuSnapshot) {
         let (mut here, mut there) = pair();
         here.listed = Some(vec![there.host.clone()]);
         here.config = Asked::Yes(config("/etc/xen", "a", "1024"));

@@ -37,7 +37,7 @@ pub struct AbandonedData {
 
 impl AbandonedData {
     /// For a disk that has this data again.
-    pub(crate) fn in_words(&self) -> Message {
+    pub(crate) fn describe(&self) -> Message {
         msg!(
             "DRBD {} has the old data of {}, without what was written since that host was called dead",
             self.resource,
@@ -67,7 +67,7 @@ pub struct Takeover {
 pub struct ReceivedConfig {
     pub from: HostName,
     pub since: Moment,
-    /// As in [`crate::core::snapshot::ConfigSeen`].
+    /// As in [`crate::core::snapshot::ConfigSnapshot`].
     pub digest: String,
 }
 
@@ -127,7 +127,7 @@ impl StopMark {
     }
 
     /// `stopped by admin (sudo): disk check`.
-    pub fn in_words(&self) -> Message {
+    pub fn describe(&self) -> Message {
         match &self.reason {
             Some(reason) => msg!("stopped by {}: {}", self.by, reason),
             None => msg!("stopped by {}", self.by),

@@ -10,9 +10,9 @@ use crate::core::message::Message;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{Check, Objection};
 use crate::core::names::HostName;
-use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::MigrationState;
-use crate::core::status_file::StatusRow;
+use crate::core::status_file::StateEntry;
 use crate::msg;
 
 pub(crate) fn permit(
@@ -21,8 +21,8 @@ pub(crate) fn permit(
     peer: &HostName,
 ) -> Result<(), Message> {
     let moves_with_peer = |state: fn(MigrationState) -> bool| {
-        let row = here.row.as_ref();
-        row.is_some_and(|row| state(row.state) && row.host.same_host(peer))
+        let entry = here.state_entry.as_ref();
+        entry.is_some_and(|entry| state(entry.state) && entry.host.same_host(peer))
     };
     let is_leaving = moves_with_peer(|state| state == MigrationState::Leaving);
     let is_permitted = match request {
@@ -37,12 +37,13 @@ pub(crate) fn permit(
         LifecycleRequest::Halt(..) => belongs_to(here, peer),
         LifecycleRequest::Forget | LifecycleRequest::HideConfig => {
             if !here.copies.is_empty() {
-                return Err(here.copies_in_words());
+                return Err(here.describe_domains());
             }
             // Without its DRBD resources, nothing shows whose it was, and it cannot run any more.
-            let is_gone =
-                here.all_replicas().next().is_none() && here.row.is_none() && !here.is_at_home();
-            is_gone && here.unseen.is_empty() || belongs_to(here, peer)
+            let is_gone = here.all_replicas().next().is_none()
+                && here.state_entry.is_none()
+                && !here.is_at_home();
+            is_gone && here.read_errors.is_empty() || belongs_to(here, peer)
         }
         // Any peer can announce a migration, so that alone is not enough.
         LifecycleRequest::Boot(_) => {
@@ -67,7 +68,7 @@ pub(crate) fn permit(
 /// A copy of a config may come from any host with the domU's disks. Before the first one arrives,
 /// this host does not know which disks those are.
 pub(crate) fn permit_config(here: &DomuSnapshot, peer: &HostName) -> Result<(), Message> {
-    let mut links = here.all_replicas().flat_map(ReplicaSeen::links);
+    let mut links = here.all_replicas().flat_map(ResourceSnapshot::links);
     if here.all_replicas().next().is_none() || links.any(|link| link.may_lead_to(peer)) {
         Ok(())
     } else {
@@ -87,8 +88,8 @@ fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
     if is_used_by(here, peer) {
         return true;
     }
-    match &here.row {
-        Some(row) => row.host.same_host(peer) || row.home_seen_from(&here.host).same_host(peer),
+    match &here.state_entry {
+        Some(entry) => entry.host.same_host(peer) || entry.home_for(&here.host).same_host(peer),
         // A standby has no file that names the home. It is one of the hosts with the disks.
         None => !here.is_at_home() && has_disks(here, peer),
     }
@@ -97,9 +98,9 @@ fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
 /// The peer has the domU's resources, and could have run it. If the domU comes to its home, the table
 /// must not send it elsewhere; the entry of a visitor only forwards it.
 fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
-    let row = here.row.as_ref();
-    let returns = row.map(|row| row.state) == Some(MigrationState::Returning);
-    let home = row.and_then(|row| row.home.as_ref());
+    let entry = here.state_entry.as_ref();
+    let returns = entry.map(|entry| entry.state) == Some(MigrationState::Returning);
+    let home = entry.and_then(|entry| entry.home.as_ref());
     let is_visitor = home.is_some_and(|home| !home.same_host(&here.host));
     !here.is_kept_off()
         && has_resources(here, peer)
@@ -116,22 +117,22 @@ pub(crate) fn refusal_to_boot(
     let mut announced = target.clone();
     let shown = target.details().into_iter().flat_map(|it| &it.replicas);
     announced.shared_replicas.extend(shown.cloned());
-    announced.row = Some(StatusRow {
+    announced.state_entry = Some(StateEntry {
         home: Some(migration.home.clone().unwrap_or_else(|| from.clone())),
-        ..StatusRow::new(domu, MigrationState::Arriving, from, migration.now)
+        ..StateEntry::new(domu, MigrationState::Arriving, from, migration.now)
     });
     let is_too_old =
         !target.contact().has(Ability::ColdVisitWithEntry) && lists_for_others(target, from);
     if may_come_from(&announced, from) && !is_too_old {
         return None;
     }
-    let seen = msg!("{} would not start {} for {}", to, domu, from);
+    let what = msg!("{} would not start {} for {}", to, domu, from);
     let advice = if has_resources(target, from) {
         msg!("Add {} to its entry on {}.", from, to)
     } else {
         msg!("Run the domU only on hosts that have its disks.")
     };
-    Some(Objection::new(Check::Host, seen, Advice::Do(advice)))
+    Some(Objection::new(Check::Host, what, Advice::Do(advice)))
 }
 
 /// Why the source would refuse its part of a cold move that `target` asks for.
@@ -139,7 +140,7 @@ pub(crate) fn refusal_to_halt(source: &DomuSnapshot, target: &HostName) -> Optio
     if belongs_to(source, target) {
         return None;
     }
-    let seen = msg!("{} has {} as its own", source.host, source.domu);
+    let what = msg!("{} has {} as its own", source.host, source.domu);
     let command = format!(
         "{} --cold",
         OwnCommand::Migrate {
@@ -149,7 +150,7 @@ pub(crate) fn refusal_to_halt(source: &DomuSnapshot, target: &HostName) -> Optio
     );
     Some(Objection::new(
         Check::Host,
-        seen,
+        what,
         Advice::Fix(command).on(&source.host),
     ))
 }
@@ -167,7 +168,10 @@ fn has_disks(here: &DomuSnapshot, peer: &HostName) -> bool {
 
 /// With or without a disk of its own.
 fn has_resources(here: &DomuSnapshot, peer: &HostName) -> bool {
-    let mut files = here.all_replicas().map(|seen| &seen.configured).peekable();
+    let mut files = here
+        .all_replicas()
+        .map(|resource| &resource.configured)
+        .peekable();
     files.peek().is_some() && files.all(|file| file.has_host(peer))
 }
 
@@ -178,7 +182,7 @@ fn is_used_by(here: &DomuSnapshot, peer: &HostName) -> bool {
     } else {
         &here.replicas
     };
-    let mut links = replicas.iter().flat_map(ReplicaSeen::links);
+    let mut links = replicas.iter().flat_map(ResourceSnapshot::links);
     links.any(|link| link.is_primary() && link.may_lead_to(peer))
 }
 
@@ -190,12 +194,12 @@ mod tests {
     use crate::core::lifecycle::request::DEFAULT_TIMEOUT;
     use crate::core::migration::testing::{self, copy, pair};
     use crate::core::snapshot::CopyName;
-    use crate::core::status_file::{Moment, StatusRow};
+    use crate::core::status_file::{Moment, StateEntry};
 
-    fn row(state: MigrationState) -> StatusRow {
-        StatusRow {
+    fn state_entry(state: MigrationState) -> StateEntry {
+        StateEntry {
             host: "dom0-a".parse().unwrap(),
-            ..testing::row(state)
+            ..testing::state_entry(state)
         }
     }
 
@@ -270,7 +274,7 @@ mod tests {
     #[test]
     fn the_home_believes_the_host_that_runs_its_domu() {
         let mut away = home();
-        away.row = Some(row(MigrationState::Away));
+        away.state_entry = Some(state_entry(MigrationState::Away));
         let mut failed_over = home();
         failed_over.replicas[0].replica.peers[0].role = Role::Primary;
         for here in [away, failed_over] {
@@ -282,7 +286,7 @@ mod tests {
     #[test]
     fn a_visitor_is_stopped_for_its_home_alone_and_is_not_forgotten() {
         let mut here = standby();
-        here.row = Some(row(MigrationState::Visiting));
+        here.state_entry = Some(state_entry(MigrationState::Visiting));
         here.copies = vec![copy(CopyName::Plain, "-b----")];
         assert_eq!(permitted(&here, "dom0-a"), "mark halt");
         let here = kept_off(here);
@@ -300,17 +304,17 @@ mod tests {
     #[test]
     fn an_announced_migration_starts_no_domu_of_another_host_and_none_that_is_off() {
         let mut here = standby();
-        here.row = Some(row(MigrationState::Arriving));
+        here.state_entry = Some(state_entry(MigrationState::Arriving));
         assert!(permitted(&here, "dom0-a").contains("boot"));
         assert!(!permitted(&kept_off(here.clone()), "dom0-a").contains("boot"));
-        here.row.as_mut().unwrap().host = "dom0-x".parse().unwrap();
+        here.state_entry.as_mut().unwrap().host = "dom0-x".parse().unwrap();
         assert!(!permitted(&here, "dom0-x").contains("boot"));
     }
 
     #[test]
     fn the_source_believes_a_cold_move_when_drbd_shows_it() {
         let mut here = standby();
-        here.row = Some(row(MigrationState::Leaving));
+        here.state_entry = Some(state_entry(MigrationState::Leaving));
         assert!(!permitted(&here, "dom0-a").contains("left"));
         here.replicas[0].replica.peers[0].role = Role::Primary;
         assert!(permitted(&here, "dom0-a").contains("left"));

@@ -14,26 +14,30 @@ use crate::msg;
 
 /// The steps on this host after the domU has come from `peer`. Empty: the source decides.
 pub(crate) fn steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
-    let row = here.row.as_ref();
-    let expected = row.filter(|row| row.state.comes() && row.host.same_host(peer));
+    let entry = here.state_entry.as_ref();
+    let expected = entry.filter(|entry| entry.state.comes() && entry.host.same_host(peer));
     let is_here_alone = here.running().is_some() && here.copies.len() == 1;
-    let Some(row) = expected.filter(|_| is_here_alone && here.nameless == 0) else {
+    let Some(entry) = expected.filter(|_| is_here_alone && here.nameless == 0) else {
         return vec![];
     };
     // If the options of two hosts differ, a resource that is not connected could not connect again.
     let is_in_order = |name| {
-        here.replica(name)
-            .is_some_and(|seen| seen.replica.is_connected() && !seen.replica.peer_is_primary())
+        here.replica(name).is_some_and(|resource| {
+            resource.replica.is_connected() && !resource.replica.peer_is_primary()
+        })
     };
-    if !here.unseen.is_empty() || !row.open.iter().all(is_in_order) || !doubts(here).is_empty() {
+    if !here.read_errors.is_empty()
+        || !entry.open.iter().all(is_in_order)
+        || !doubts(here).is_empty()
+    {
         return vec![];
     }
     let changed = cleanup::changed_options(here).into_iter();
     let mut steps: Vec<Action> = changed.map(Action::RestoreOptions).collect();
     // On its home the domU needs no row. The row is cleared only after the source has restored its
     // own options: if the link is cut before that, `recover` finds the reason in the row.
-    let comes_home = row.state == MigrationState::Returning
-        || row
+    let comes_home = entry.state == MigrationState::Returning
+        || entry
             .home
             .as_ref()
             .is_none_or(|home| home.same_host(&here.host));
@@ -63,7 +67,7 @@ pub(crate) fn doubts(there: &DomuSnapshot) -> Vec<Message> {
     let copy = copy.filter(|copy| copy.kind.as_deref() != Some("hvm"));
     if let Some(blocks) = copy.and_then(|copy| copy.blocks.as_ref()) {
         let dead = blocks.iter().filter(|block| block.state != 4);
-        let dead = Message::join(dead.map(BlockDevice::in_words), ", ");
+        let dead = Message::join(dead.map(BlockDevice::describe), ", ");
         let disks = there.disks.iter().filter(|d| d.resource.is_some()).count();
         let count = blocks.len();
         if !dead.is_empty() {
@@ -77,7 +81,7 @@ pub(crate) fn doubts(there: &DomuSnapshot) -> Vec<Message> {
             ));
         }
     }
-    for r in there.replicas.iter().map(|seen| &seen.replica) {
+    for r in there.replicas.iter().map(|resource| &resource.replica) {
         if r.role != Role::Primary && may_use(there, &r.resource) {
             doubts.push(msg!("{} is {} on {}", r.resource, r.role, host));
         }
@@ -96,14 +100,14 @@ mod tests {
     use super::*;
     use crate::core::drbd::{Connection, Fencing, Options};
     use crate::core::migration::testing::*;
-    use crate::core::status_file::StatusRow;
+    use crate::core::status_file::StateEntry;
 
     fn arrived() -> DomuSnapshot {
         let (_, mut there) = pair();
-        there.row = Some(StatusRow {
+        there.state_entry = Some(StateEntry {
             open: vec!["r0".parse().unwrap()],
             home: Some("dom0-a".parse().unwrap()),
-            ..row(MigrationState::Arriving)
+            ..state_entry(MigrationState::Arriving)
         });
         there.copies = vec![copy(CopyName::Plain, "-b----")];
         there.replicas = vec![replica(Role::Primary, Role::Secondary)];
@@ -124,19 +128,19 @@ mod tests {
         assert_eq!(steps(&arrived(), &peer), all);
         assert_eq!(steps(&arrived(), &"dom0-c".parse().unwrap()), []);
         let mut back = arrived();
-        back.row.as_mut().unwrap().state = MigrationState::Returning;
+        back.state_entry.as_mut().unwrap().state = MigrationState::Returning;
         assert_eq!(
             steps(&back, &peer),
             all[..1],
             "the row stays until the source is done"
         );
         for spoil in [
-            |end: &mut DomuSnapshot| end.row = None,
-            |end: &mut DomuSnapshot| end.row = Some(row(MigrationState::Visiting)),
+            |end: &mut DomuSnapshot| end.state_entry = None,
+            |end: &mut DomuSnapshot| end.state_entry = Some(state_entry(MigrationState::Visiting)),
             |end: &mut DomuSnapshot| end.copies.clear(),
             |end: &mut DomuSnapshot| end.copies = vec![copy(CopyName::Plain, "--p---")],
             |end: &mut DomuSnapshot| end.copies.push(copy(CopyName::Incoming, "--p---")),
-            |end: &mut DomuSnapshot| end.unseen = vec!["DRBD's roles".to_string()],
+            |end: &mut DomuSnapshot| end.read_errors = vec!["DRBD's roles".to_string()],
             |end: &mut DomuSnapshot| end.replicas.clear(),
             |end: &mut DomuSnapshot| end.replicas[0].replica.role = Role::Secondary,
             |end: &mut DomuSnapshot| end.replicas[0].replica.peers[0].role = Role::Primary,

@@ -6,10 +6,10 @@ use crate::core::drbd::Role;
 use crate::core::fleet::DrbdLink;
 use crate::core::message::Message;
 use crate::core::migration::receive_checks::may_promote;
-use crate::core::migration::reunion;
+use crate::core::migration::reconnect;
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::{CopyName, DomuSnapshot, ReplicaSeen};
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::snapshot::{CopyName, DomuSnapshot, ResourceSnapshot};
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::msg;
 
 /// The error says what is here instead.
@@ -18,19 +18,26 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
         nobody_else_is_at_work(here)?;
     }
     // The row of a migration with that peer.
-    let row = here.row.as_ref().filter(|row| row.host.same_host(peer));
-    let is_coming = row.is_some_and(|row| row.state.comes());
+    let entry = here
+        .state_entry
+        .as_ref()
+        .filter(|entry| entry.host.same_host(peer));
+    let is_coming = entry.is_some_and(|entry| entry.state.comes());
     let is_disk = |name: &ResourceName| {
         let mut disks = here.disks.iter();
         let is_its_own = disks.any(|disk| disk.resource.as_ref() == Some(name));
-        row.is_some_and(|row| is_its_own || row.open.contains(name))
+        entry.is_some_and(|entry| is_its_own || entry.open.contains(name))
     };
     let incoming = here.copy(CopyName::Incoming);
     let is_permitted = match action {
         Action::ExpectIncoming { open, .. } => may_come(here, open, peer),
-        Action::AllowTwoPrimaries(name) | Action::HoldOff(name) => is_coming && is_disk(name),
+        Action::AllowTwoPrimaries(name) | Action::DisconnectThirds(name) => {
+            is_coming && is_disk(name)
+        }
         Action::Promote(name) => match here.replica(name) {
-            Some(seen) if is_coming && is_disk(name) => return may_promote(seen, here.generation),
+            Some(resource) if is_coming && is_disk(name) => {
+                return may_promote(resource, here.major_version);
+            }
             _ => false,
         },
         Action::Demote(name) => {
@@ -42,36 +49,45 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
             true
         }
         Action::RestoreOptions(name) => {
-            let is_both = |seen: &ReplicaSeen| is_primary(seen) && seen.replica.peer_is_primary();
-            is_disk(name) && here.replica(name).is_some_and(|seen| !is_both(seen))
+            let is_both = |resource: &ResourceSnapshot| {
+                is_primary(resource) && resource.replica.peer_is_primary()
+            };
+            is_disk(name)
+                && here
+                    .replica(name)
+                    .is_some_and(|resource| !is_both(resource))
         }
-        Action::Connect(name) => row.is_some() && here.replica(name).is_some(),
-        Action::ConnectTo(name, host) => shared_with(here, name, peer).is_some_and(|seen| {
-            reunion::can_keep(seen) || reunion::has_nothing_to_lose(here, seen, host)
+        Action::Connect(name) => entry.is_some() && here.replica(name).is_some(),
+        Action::ConnectTo(name, host) => shared_with(here, name, peer).is_some_and(|resource| {
+            reconnect::can_keep(resource) || reconnect::has_nothing_to_lose(here, resource, host)
         }),
         Action::TakeDataOf(name, host) => shared_with(here, name, peer)
-            .is_some_and(|seen| reunion::has_nothing_to_lose(here, seen, host)),
-        Action::Resync(name, _) => {
-            shared_with(here, name, peer).is_some_and(|seen| seen.configured.has_three_disks())
-        }
-        Action::EndReceiving => row.is_some(),
+            .is_some_and(|resource| reconnect::has_nothing_to_lose(here, resource, host)),
+        Action::Resync(name, _) => shared_with(here, name, peer)
+            .is_some_and(|resource| resource.configured.has_three_disks()),
+        Action::EndReceiving => entry.is_some(),
         // If there is none, it has been destroyed already.
         Action::Destroy {
             called: CopyName::Incoming,
             id,
-        } => row.is_some() && (incoming.is_none() || is_waiting(here, CopyName::Incoming, *id)),
+        } => entry.is_some() && (incoming.is_none() || is_waiting(here, CopyName::Incoming, *id)),
         Action::Adopt { id } => {
             let is_alone = here.copy(CopyName::Plain).is_none();
-            row.is_some() && is_alone && is_waiting(here, CopyName::Incoming, *id)
+            entry.is_some() && is_alone && is_waiting(here, CopyName::Incoming, *id)
         }
-        Action::Unpause { id } => row.is_some() && is_waiting(here, CopyName::Plain, *id),
-        Action::Arrived => row.is_some() && here.copy(CopyName::Plain).is_some(),
+        Action::Unpause { id } => entry.is_some() && is_waiting(here, CopyName::Plain, *id),
+        Action::Arrived => entry.is_some() && here.copy(CopyName::Plain).is_some(),
         // The domU's home has started it again while this host was down or after it was forwarded.
-        Action::CancelIncoming if here.row.as_ref().is_some_and(|row| is_guest_of(row, peer)) => {
+        Action::CancelIncoming
+            if here
+                .state_entry
+                .as_ref()
+                .is_some_and(|entry| is_guest_of(entry, peer)) =>
+        {
             here.copies.is_empty()
         }
         Action::CancelIncoming => {
-            row.is_some() && incoming.is_none_or(|copy| copy.domain.state.dying)
+            entry.is_some() && incoming.is_none_or(|copy| copy.domain.state.dying)
         }
         Action::WriteStatus(_)
         | Action::ClearStatus
@@ -81,7 +97,7 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
     };
     if is_permitted {
         Ok(())
-    } else if here.row.is_none() && here.copies.is_empty() {
+    } else if here.state_entry.is_none() && here.copies.is_empty() {
         Err(msg!(
             "no migration of {} from {} was announced",
             here.domu,
@@ -94,12 +110,12 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
 
 /// All that may be the reason for a refusal.
 fn situation(here: &DomuSnapshot) -> Message {
-    let mut facts = vec![here.copies_in_words()];
-    let row = here.row.as_ref();
-    facts.extend(row.map(|row| msg!("state file: {} {}", row.state, row.host)));
+    let mut facts = vec![here.describe_domains()];
+    let entry = here.state_entry.as_ref();
+    facts.extend(entry.map(|entry| msg!("state file: {} {}", entry.state, entry.host)));
     let holders = here.busy.iter().chain(&here.receiving);
     facts.extend(holders.map(|holder| msg!("locked by {}", holder)));
-    facts.extend(here.replicas.iter().map(|r| Message::plain(r.in_words())));
+    facts.extend(here.replicas.iter().map(|r| Message::plain(r.describe())));
     Message::join(facts, "; ")
 }
 
@@ -108,24 +124,27 @@ fn shared_with<'a>(
     here: &'a DomuSnapshot,
     name: &ResourceName,
     peer: &HostName,
-) -> Option<&'a ReplicaSeen> {
-    let seen = here.replica(name);
-    seen.filter(|seen| seen.links().iter().any(|link| link.may_lead_to(peer)))
+) -> Option<&'a ResourceSnapshot> {
+    let resource = here.replica(name);
+    resource.filter(|resource| resource.links().iter().any(|link| link.may_lead_to(peer)))
 }
 
-fn is_primary(seen: &ReplicaSeen) -> bool {
-    seen.replica.role == Role::Primary
+fn is_primary(resource: &ResourceSnapshot) -> bool {
+    resource.replica.role == Role::Primary
 }
 
 /// DRBD passes the options of a migration on to every replica. If a host of the migration boots
 /// with those of drbd.conf, a replica that took no part in it is left StandAlone.
 fn is_stranded_third_replica(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
     here.copies.is_empty()
-        && !here.row.as_ref().is_some_and(StatusRow::is_unfinished)
-        && here.replica(name).is_some_and(|seen| {
-            let links = seen.links();
-            !is_primary(seen)
-                && seen.replica.peers.len() > 1
+        && !here
+            .state_entry
+            .as_ref()
+            .is_some_and(StateEntry::is_unfinished)
+        && here.replica(name).is_some_and(|resource| {
+            let links = resource.links();
+            !is_primary(resource)
+                && resource.replica.peers.len() > 1
                 && links.iter().any(|link| link.is_to_partner(peer))
                 && links.iter().any(DrbdLink::is_standalone)
         })
@@ -142,19 +161,19 @@ fn is_waiting(here: &DomuSnapshot, called: CopyName, id: u32) -> bool {
 /// Whether a migration from that peer may begin. `open`: the resources whose options it changes
 /// here.
 fn may_come(here: &DomuSnapshot, open: &[ResourceName], peer: &HostName) -> bool {
-    let row = here.row.as_ref();
+    let entry = here.state_entry.as_ref();
     // A resource is already Primary if the same request was done before and its answer was lost.
     // Otherwise another domU uses it.
     let is_free = |name: &ResourceName| {
-        row.is_some_and(|row| row.open.contains(name))
+        entry.is_some_and(|entry| entry.open.contains(name))
             || !here.replica(name).is_some_and(is_primary)
     };
-    let is_right = match row {
-        Some(row) if row.state == MigrationState::Leaving => false,
-        Some(row) if row.state.in_flight() && !row.host.same_host(peer) => false,
+    let is_right = match entry {
+        Some(entry) if entry.state == MigrationState::Leaving => false,
+        Some(entry) if entry.state.in_flight() && !entry.host.same_host(peer) => false,
         _ if is_elsewhere(here, peer) => false,
         // `reverse` on this host holds the lock while it waits for the peer.
-        Some(row) if row.state == MigrationState::Returning => true,
+        Some(entry) if entry.state == MigrationState::Returning => true,
         _ => here.busy.is_none(),
     };
     here.copies.is_empty() && open.iter().all(is_free) && is_right
@@ -166,7 +185,7 @@ fn may_come(here: &DomuSnapshot, open: &[ResourceName], peer: &HostName) -> bool
 /// of a name, or the domU has no resource here, this cannot be checked.
 fn is_elsewhere(here: &DomuSnapshot, peer: &HostName) -> bool {
     let is_other = |host: &HostName| !host.same_host(peer) && !host.is_address();
-    let mut links = here.replicas.iter().flat_map(ReplicaSeen::links);
+    let mut links = here.replicas.iter().flat_map(ResourceSnapshot::links);
     here.went_on_to().is_some_and(is_other)
         && !here.replicas.is_empty()
         && !links.any(|link| link.is_primary() && link.is_named() && link.leads_to(peer))
@@ -183,9 +202,9 @@ pub(crate) fn nobody_else_is_at_work(here: &DomuSnapshot) -> Result<(), Message>
 }
 
 /// The domU came from that host or has its home there, and no migration is unfinished.
-fn is_guest_of(row: &StatusRow, host: &HostName) -> bool {
-    let is_home = row.home.as_ref().is_some_and(|home| home.same_host(host));
-    row.visits_from(host) || row.state == MigrationState::Passed && is_home
+fn is_guest_of(entry: &StateEntry, host: &HostName) -> bool {
+    let is_home = entry.home.as_ref().is_some_and(|home| home.same_host(host));
+    entry.visits_from(host) || entry.state == MigrationState::Passed && is_home
 }
 
 #[cfg(test)]
@@ -197,9 +216,9 @@ mod tests {
 
     fn arriving() -> DomuSnapshot {
         let (_, mut there) = pair();
-        there.row = Some(StatusRow {
+        there.state_entry = Some(StateEntry {
             open: vec!["r0".parse().unwrap()],
-            ..row(MigrationState::Arriving)
+            ..state_entry(MigrationState::Arriving)
         });
         there.replicas[0].options = Some(Options {
             two_primaries: true,
@@ -220,10 +239,10 @@ mod tests {
             (MigrationState::Away, "dom0-c", Some("dom0-a"), false),
         ] {
             let home = home.map(|h| h.parse().unwrap());
-            there.row = Some(StatusRow {
+            there.state_entry = Some(StateEntry {
                 host: host.parse().unwrap(),
                 home,
-                ..row(state)
+                ..state_entry(state)
             });
             there.copies.clear();
             assert_eq!(may(Action::CancelIncoming, &there), ok, "{state} {host}");
@@ -270,8 +289,8 @@ mod tests {
     #[test]
     fn nothing_is_done_for_a_domu_that_is_not_expected_from_that_peer() {
         for spoil in [
-            |e: &mut DomuSnapshot| e.row = None,
-            |e: &mut DomuSnapshot| e.row.as_mut().unwrap().host = "dom0-x".parse().unwrap(),
+            |e: &mut DomuSnapshot| e.state_entry = None,
+            |e: &mut DomuSnapshot| e.state_entry.as_mut().unwrap().host = "dom0-x".parse().unwrap(),
         ] {
             let mut end = arriving();
             end.copies = vec![
@@ -281,7 +300,7 @@ mod tests {
             spoil(&mut end);
             for action in [
                 Action::AllowTwoPrimaries(r0()),
-                Action::HoldOff(r0()),
+                Action::DisconnectThirds(r0()),
                 Action::RestoreOptions(r0()),
                 Action::Connect(r0()),
                 Action::EndReceiving,
@@ -316,8 +335,8 @@ mod tests {
                 e.replicas[0].replica.peers[0].connection = Connection::Connecting
             },
             |e: &mut DomuSnapshot| e.replicas[0].replica.peers[0].role = Role::Secondary,
-            |e: &mut DomuSnapshot| e.row.as_mut().unwrap().state = MigrationState::Visiting,
-            |e: &mut DomuSnapshot| e.row.as_mut().unwrap().open.clear(),
+            |e: &mut DomuSnapshot| e.state_entry.as_mut().unwrap().state = MigrationState::Visiting,
+            |e: &mut DomuSnapshot| e.state_entry.as_mut().unwrap().open.clear(),
         ] {
             let mut end = arriving();
             spoil(&mut end);
@@ -418,19 +437,19 @@ mod tests {
         };
         let mut end = arriving();
         assert!(may(expect(), &end), "again, after a lost answer");
-        end.row = None;
+        end.state_entry = None;
         assert!(may(expect(), &end));
         end.busy = Some(Holder::awake("pid 1"));
         assert!(!may(expect(), &end));
-        end.row = Some(row(MigrationState::Returning));
+        end.state_entry = Some(state_entry(MigrationState::Returning));
         assert!(may(expect(), &end), "a reverse waits for it");
         end.busy = None;
-        end.row = Some(StatusRow {
+        end.state_entry = Some(StateEntry {
             host: "dom0-x".parse().unwrap(),
-            ..row(MigrationState::Arriving)
+            ..state_entry(MigrationState::Arriving)
         });
         assert!(!may(expect(), &end));
-        end.row = None;
+        end.state_entry = None;
         end.copies = vec![copy(CopyName::Plain, "--p---")];
         assert!(!may(expect(), &end));
     }
@@ -438,7 +457,7 @@ mod tests {
     #[test]
     fn a_domu_may_not_come_with_the_disk_of_another_one() {
         let mut end = arriving();
-        end.row = None;
+        end.state_entry = None;
         let name = end.replicas[0].replica.resource.clone();
         let expect = || Action::ExpectIncoming {
             open: vec![name.clone()],
@@ -449,9 +468,9 @@ mod tests {
         end.replicas[0].replica.role = Role::Primary;
         assert!(!may(expect(), &end));
         // The same request was done before, and its answer was lost.
-        end.row = Some(StatusRow {
+        end.state_entry = Some(StateEntry {
             open: vec![name.clone()],
-            ..row(MigrationState::Arriving)
+            ..state_entry(MigrationState::Arriving)
         });
         assert!(may(expect(), &end));
     }
@@ -471,9 +490,9 @@ mod tests {
                 ("dom0-x", Some(0), true),
                 ("192.0.2.1", None, true),
             ] {
-                end.row = Some(StatusRow {
+                end.state_entry = Some(StateEntry {
                     host: host.parse().unwrap(),
-                    ..row(state)
+                    ..state_entry(state)
                 });
                 for (at, peer) in end.replicas[0].replica.peers.iter_mut().enumerate() {
                     peer.role = if primary == Some(at) {

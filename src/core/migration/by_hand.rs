@@ -6,7 +6,7 @@ use crate::core::command::OwnCommand;
 use crate::core::drbd::connect::{Intent, LinkEnd, may_connect};
 use crate::core::migration::split_brain;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
-use crate::core::snapshot::{CopyName, CopySeen, DomuSnapshot, ReplicaSeen};
+use crate::core::snapshot::{CopyName, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
 use crate::core::xen::Toolstack;
 use crate::msg;
 
@@ -77,7 +77,7 @@ pub(super) fn choose_disk(
             .iter()
             .filter_map(|name| end.replica(name).or(here.replica(name)));
         join(
-            replicas.map(|seen| split_brain::connecting(seen, to.host.as_str())),
+            replicas.map(|resource| split_brain::connecting(resource, to.host.as_str())),
             "; ",
         )
     };
@@ -87,7 +87,8 @@ pub(super) fn choose_disk(
             .filter_map(|name| end.replica(name).or(here.replica(name)));
         let keeper = keeper.host.as_str();
         join(
-            replicas.flat_map(|seen| split_brain::discarding(end.generation, seen, keeper)),
+            replicas
+                .flat_map(|resource| split_brain::discarding(end.major_version, resource, keeper)),
             "; ",
         )
     };
@@ -117,7 +118,7 @@ pub(super) fn choose_disk(
 }
 
 /// How a copy goes on that does not execute. It may have been paused on purpose.
-pub(crate) fn go_on(end: &DomuSnapshot, copy: &CopySeen) -> Advice {
+pub(crate) fn go_on(end: &DomuSnapshot, copy: &DomainSnapshot) -> Advice {
     let (tool, state) = (end.toolstack, &copy.domain.state);
     let (condition, command) = match state.shutdown {
         Some(_) => (
@@ -139,7 +140,7 @@ pub(super) fn copy_id(end: &DomuSnapshot) -> String {
 }
 
 /// Lets a suspended copy go on under the domU's name.
-pub(super) fn resume_command(here: &DomuSnapshot, copy: &CopySeen) -> String {
+pub(super) fn resume_command(here: &DomuSnapshot, copy: &DomainSnapshot) -> String {
     let (domu, tool, id) = (&here.domu, here.toolstack, copy.domain.id);
     let rename = match copy.called {
         CopyName::Plain => String::new(),
@@ -150,7 +151,7 @@ pub(super) fn resume_command(here: &DomuSnapshot, copy: &CopySeen) -> String {
 
 /// A suspended copy may only go on if the domU has certainly not run anywhere since: else its
 /// memory is older than the disk.
-pub(super) fn resume_or_restart(here: &DomuSnapshot, copy: &CopySeen) -> Vec<Advice> {
+pub(super) fn resume_or_restart(here: &DomuSnapshot, copy: &DomainSnapshot) -> Vec<Advice> {
     let (domu, tool, id) = (&here.domu, here.toolstack, copy.domain.id);
     let restart = format!("{tool} destroy {id}; {}", OwnCommand::Recover(domu));
     let is_latest = msg!("{} has certainly not run on another host since", domu);
@@ -167,9 +168,11 @@ pub(super) fn resume_or_restart(here: &DomuSnapshot, copy: &CopySeen) -> Vec<Adv
 /// Starts the domU from its disk, then cleans up after the migration. Only if all replicas are
 /// connected it is known that this disk is the newest.
 pub(super) fn start_again(here: &DomuSnapshot) -> Vec<Advice> {
-    let is_whole = |seen: &ReplicaSeen| {
-        let replica = &seen.replica;
-        seen.is_secondary_everywhere() && replica.is_up_to_date() && replica.peers_are_up_to_date()
+    let is_whole = |resource: &ResourceSnapshot| {
+        let replica = &resource.replica;
+        resource.is_secondary_everywhere()
+            && replica.is_up_to_date()
+            && replica.peers_are_up_to_date()
     };
     if here.is_shared_only() {
         // Only the other hosts can tell that it runs nowhere, and `xl create` does not ask them.

@@ -11,11 +11,11 @@ use crate::core::message::Message;
 use crate::core::migration::Migration;
 use crate::core::migration::outcome::{Outcome, PeerView, Settlement};
 use crate::core::migration::split_brain::{
-    self, Split, is_connected, is_either_standalone, is_standalone, third_apart,
+    self, Split, disconnected_third, is_connected, is_either_standalone, is_standalone,
 };
 use crate::core::names::{ResourceName, unique};
-use crate::core::snapshot::{CopyName, CopySeen, DomuSnapshot, ReplicaSeen};
-use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::core::snapshot::{CopyName, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
+use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::msg;
 
 /// Adds the steps that clean up, and what a person has to do before the commands of `found`: DRBD
@@ -42,7 +42,7 @@ pub(crate) fn clean_up(
         Outcome::Arrived(_) => cleanup.after_arrival(),
         Outcome::Stayed(_) => cleanup.after_staying(),
         // Something is wrong on the target: only the state file is written.
-        Outcome::Unwell(_) => cleanup.write_first(cleanup.row_when_arrived()),
+        Outcome::Unwell(_) => cleanup.write_first(cleanup.entry_when_arrived()),
         Outcome::Nowhere(_) => cleanup.while_stopped(),
         Outcome::Moving(_) | Outcome::Undecided(_) => {}
     }
@@ -54,22 +54,22 @@ pub(crate) fn clean_up(
 
 /// The steps that end a migration for which the domU has stayed or arrived here, and whose other host
 /// will not answer.
-pub(crate) fn without_peer(here: &DomuSnapshot, row: &StatusRow, now: Moment) -> Vec<Step> {
+pub(crate) fn without_peer(here: &DomuSnapshot, entry: &StateEntry, now: Moment) -> Vec<Step> {
     let mut actions = Vec::new();
     for name in changed_options(here) {
         actions.push(Action::RestoreOptions(name));
     }
-    let remaining = match row.state {
-        MigrationState::Leaving => Migration::of_row(row, now).row_when_stayed(&here.domu),
-        MigrationState::Visiting => Some(StatusRow {
+    let remaining = match entry.state {
+        MigrationState::Leaving => Migration::of_entry(entry, now).entry_when_stayed(&here.domu),
+        MigrationState::Visiting => Some(StateEntry {
             open: Vec::new(),
-            ..row.clone()
+            ..entry.clone()
         }),
         _ => None,
     };
     actions.push(match remaining {
-        Some(row) => Action::WriteStatus(row),
-        None if row.state.comes() => Action::Arrived,
+        Some(entry) => Action::WriteStatus(entry),
+        None if entry.state.comes() => Action::Arrived,
         None => Action::ClearStatus,
     });
     actions.into_iter().map(Step::here).collect()
@@ -87,22 +87,26 @@ struct Cleanup<'a> {
 impl Cleanup<'_> {
     /// A standby, or a target at which the domU never arrived, has nothing to remember: it is not
     /// the domU's home, and has not passed it on.
-    fn row_when_arrived(&self) -> Option<StatusRow> {
-        let has_left_from_here = self.here.row.as_ref().is_some_and(|row| match row.state {
-            MigrationState::Here => false,
-            MigrationState::Arriving => row.from.is_some(),
-            _ => true,
-        });
+    fn entry_when_arrived(&self) -> Option<StateEntry> {
+        let has_left_from_here =
+            self.here
+                .state_entry
+                .as_ref()
+                .is_some_and(|entry| match entry.state {
+                    MigrationState::Here => false,
+                    MigrationState::Arriving => entry.from.is_some(),
+                    _ => true,
+                });
         if !has_left_from_here && !self.here.is_at_home() {
             return None;
         }
-        self.migration.row_when_arrived(&self.here.domu)
+        self.migration.entry_when_arrived(&self.here.domu)
     }
 
     fn after_arrival(&mut self) {
-        let row = self.row_when_arrived();
-        self.write_first(row.clone());
-        let is_stale = |copy: &&CopySeen| {
+        let entry = self.entry_when_arrived();
+        self.write_first(entry.clone());
+        let is_stale = |copy: &&DomainSnapshot| {
             let state = &copy.domain.state;
             copy.called != CopyName::Plain && !state.dying && !state.executes()
         };
@@ -110,13 +114,13 @@ impl Cleanup<'_> {
         self.steps(stale.map(|copy| Step::here(destroy(copy))));
         self.steps(demote(Side::Here, self.here));
         self.restore_options();
-        self.tell_peer();
-        self.write_last(row);
+        self.notify_peer();
+        self.write_last(entry);
     }
 
     fn after_staying(&mut self) {
-        let row = self.migration.row_when_stayed(&self.here.domu);
-        self.write_first(row.clone());
+        let entry = self.migration.entry_when_stayed(&self.here.domu);
+        self.write_first(entry.clone());
         if let Some(there) = self.there {
             let incoming = there.copy(CopyName::Incoming);
             let incoming = incoming.filter(|copy| !copy.domain.state.dying);
@@ -130,11 +134,12 @@ impl Cleanup<'_> {
         }
         self.restore_options();
         // The domU was started here while the peer was down, which still has it as a visitor.
-        let was_started = self.here.row.as_ref();
-        let was_started = was_started.is_some_and(|row| row.state == MigrationState::Here);
-        let visits = |row: &StatusRow| row.visits_from(&self.here.host);
+        let was_started = self.here.state_entry.as_ref();
+        let was_started = was_started.is_some_and(|entry| entry.state == MigrationState::Here);
+        let visits = |entry: &StateEntry| entry.visits_from(&self.here.host);
         let is_told = |there: &DomuSnapshot| {
-            let is_visited = there.copies.is_empty() && there.row.as_ref().is_some_and(visits);
+            let is_visited =
+                there.copies.is_empty() && there.state_entry.as_ref().is_some_and(visits);
             there.in_flight() || was_started && is_visited
         };
         // As long as DRBD is not connected, the target must still expect the domU: else it does not
@@ -142,20 +147,20 @@ impl Cleanup<'_> {
         if !self.settlement.waits && self.there.is_some_and(is_told) {
             self.steps([Step::there(Action::CancelIncoming)]);
         }
-        self.write_last(row);
+        self.write_last(entry);
     }
 
     /// Without a key, only DRBD shows that the target has kept its copy.
     fn report_primary_target(&mut self) {
         let (to, tool) = (&self.migration.to, self.here.toolstack);
-        let is_primary_there = |seen: &&ReplicaSeen| {
-            let links = seen.links_towards(to);
+        let is_primary_there = |resource: &&ResourceSnapshot| {
+            let links = resource.links_towards(to);
             links.iter().any(|it| it.is_connected() && it.is_primary())
         };
-        let Some(seen) = self.here.replicas.iter().find(is_primary_there) else {
+        let Some(resource) = self.here.replicas.iter().find(is_primary_there) else {
             return;
         };
-        let name = &seen.replica.resource;
+        let name = &resource.replica.resource;
         self.report(Split {
             resource: name.clone(),
             what: msg!("DRBD {} is still Primary on {}", name, to),
@@ -173,17 +178,17 @@ impl Cleanup<'_> {
     /// host and both are Primary. The state file keeps the migration until the domU runs again.
     fn while_stopped(&mut self) {
         let here = self.here;
-        let is_other_migration = |row: &StatusRow| {
-            !row.host.same_host(&here.host) || row.state == MigrationState::Leaving
+        let is_other_migration = |entry: &StateEntry| {
+            !entry.host.same_host(&here.host) || entry.state == MigrationState::Leaving
         };
         let Some(there) = self.there else { return };
-        if there.row.as_ref().is_some_and(is_other_migration)
+        if there.state_entry.as_ref().is_some_and(is_other_migration)
             || third_primary(here, there).is_some()
         {
             return;
         }
         let has_no_copy = |end: &DomuSnapshot| end.copies.iter().all(|c| c.domain.state.dying);
-        if has_no_copy(there) && there.row.is_some() {
+        if has_no_copy(there) && there.state_entry.is_some() {
             self.steps(demote(Side::There, there));
         }
         if has_no_copy(here) {
@@ -198,20 +203,22 @@ impl Cleanup<'_> {
     /// The options stay as they are while the peer is away. But this host may need a third one for
     /// its quorum, so that is called again at once.
     fn call_thirds(&mut self) {
-        let Some(row) = &self.here.row else { return };
+        let Some(entry) = &self.here.state_entry else {
+            return;
+        };
         if !matches!(self.peer, PeerView::Hidden(_))
             || matches!(self.settlement.ending, Outcome::Moving(_))
             || self.migration.has_called_thirds
         {
             return;
         }
-        for seen in row.open.iter().filter_map(|name| self.here.replica(name)) {
-            if seen.replica.peer_is_primary() && seen.replica.role == Role::Primary {
+        for resource in entry.open.iter().filter_map(|name| self.here.replica(name)) {
+            if resource.replica.peer_is_primary() && resource.replica.role == Role::Primary {
                 continue;
             }
-            for link in seen.thirds(&self.migration.to) {
+            for link in resource.thirds(&self.migration.to) {
                 if let Some(host) = link.host().filter(|_| link.is_standalone()) {
-                    let call = Action::ConnectTo(seen.replica.resource.clone(), host.clone());
+                    let call = Action::ConnectTo(resource.replica.resource.clone(), host.clone());
                     self.steps([Step::here(call)]);
                 }
             }
@@ -225,7 +232,7 @@ impl Cleanup<'_> {
     /// Writes first where the domU is, with the resources whose options are not restored yet. While
     /// the peer cannot be looked at, its options may not be restored, so the resources stay in the
     /// row.
-    fn write_first(&mut self, row: Option<StatusRow>) {
+    fn write_first(&mut self, entry: Option<StateEntry>) {
         let is_hidden = matches!(self.peer, PeerView::Hidden(_));
         // Only a person can end a split brain, so the state file does not wait for that.
         let is_split = |name: &ResourceName| {
@@ -237,23 +244,27 @@ impl Cleanup<'_> {
         let opened = self.migration.opened.iter();
         let waiting = opened.filter(|name| !is_done(name)).cloned();
         let open = unique(changed_options(self.here).into_iter().chain(waiting));
-        let row = match row {
-            Some(row) => row,
-            None if open.is_empty() && !(is_hidden && self.here.row.is_some()) => return,
+        let entry = match entry {
+            Some(entry) => entry,
+            None if open.is_empty() && !(is_hidden && self.here.state_entry.is_some()) => return,
             None => {
                 let (domu, to) = (&self.here.domu, &self.migration.to);
-                self.migration.row(domu, MigrationState::Here, to)
+                self.migration.state_entry(domu, MigrationState::Here, to)
             }
         };
-        self.write(StatusRow { open, ..row });
+        self.write(StateEntry { open, ..entry });
     }
 
     /// Writes the row, unless only its time would change.
-    fn write(&mut self, row: StatusRow) {
-        let since = row.since;
-        let now = self.here.row.clone().map(|now| StatusRow { since, ..now });
-        if now.as_ref() != Some(&row) {
-            self.steps([Step::here(Action::WriteStatus(row))]);
+    fn write(&mut self, entry: StateEntry) {
+        let since = entry.since;
+        let now = self
+            .here
+            .state_entry
+            .clone()
+            .map(|now| StateEntry { since, ..now });
+        if now.as_ref() != Some(&entry) {
+            self.steps([Step::here(Action::WriteStatus(entry))]);
         }
     }
 
@@ -276,7 +287,7 @@ impl Cleanup<'_> {
                 self.report_disconnected(there);
             }
             PeerView::Hidden(why) => {
-                if self.here.row.is_some() {
+                if self.here.state_entry.is_some() {
                     self.wait_for(why.clone());
                 }
             }
@@ -297,12 +308,12 @@ impl Cleanup<'_> {
     /// afterwards, that is a split brain. `first_restore`: where the steps begin that restore the
     /// options.
     fn connect(&mut self, there: &DomuSnapshot, first_restore: usize) {
-        for seen in &self.here.replicas {
-            let name = &seen.replica.resource;
+        for resource in &self.here.replicas {
+            let name = &resource.replica.resource;
             let was_connected = self.migration.reconnected.contains(name);
-            let mut rows = self.here.row.iter().chain(&there.row);
+            let mut entries = self.here.state_entry.iter().chain(&there.state_entry);
             if there.replica(name).is_none()
-                || !(was_connected || rows.any(|row| row.open.contains(name)))
+                || !(was_connected || entries.any(|entry| entry.open.contains(name)))
                 || !self.is_standalone(name)
             {
                 continue;
@@ -315,13 +326,14 @@ impl Cleanup<'_> {
                 self.settlement.waits |= !is_for_a_person;
                 let migration = Some(self.migration);
                 let split =
-                    split_brain::of_two(seen, self.here, Some(there), migration, &mut vec![]);
+                    split_brain::of_two(resource, self.here, Some(there), migration, &mut vec![]);
                 self.report(split);
                 continue;
             }
             let connect = Action::Connect(name.clone());
-            let row_ends = there.row.as_ref().map(|row| row.state) == Some(MigrationState::Here);
-            if row_ends && is_standalone(seen, &there.host) {
+            let entry_ends =
+                there.state_entry.as_ref().map(|entry| entry.state) == Some(MigrationState::Here);
+            if entry_ends && is_standalone(resource, &there.host) {
                 // Restoring the options clears that row, and without a row the peer refuses to
                 // connect. Nothing is compared before this host connects, too.
                 let steps = &mut self.settlement.steps;
@@ -358,7 +370,7 @@ impl Cleanup<'_> {
                 let up = format!("drbdadm up {name}");
                 let advice = match [self.here, there].iter().find(is_down) {
                     Some(end) => {
-                        let file = self.here.replica(name).map(|seen| &seen.configured);
+                        let file = self.here.replica(name).map(|resource| &resource.configured);
                         connect::checked(Advice::Fix(up), file, None).on(&end.host)
                     }
                     None => Advice::Do(msg!("Restore the network link between the hosts.")),
@@ -366,15 +378,15 @@ impl Cleanup<'_> {
                 self.settlement.commands.push(advice);
             }
             // The state file does not wait for a third host. One that is away connects by itself.
-            let third = third_apart(name, self.here, there);
+            let third = disconnected_third(name, self.here, there);
             third.into_iter().for_each(|third| self.report(third));
         }
     }
 
     fn is_connected(&self, name: &ResourceName) -> bool {
         let peer = self.there.map_or(&self.migration.to, |there| &there.host);
-        let seen = self.here.replica(name);
-        seen.is_some_and(|seen| is_connected(seen, peer))
+        let resource = self.here.replica(name);
+        resource.is_some_and(|resource| is_connected(resource, peer))
     }
 
     /// StandAlone on either host, as far as they can be looked at.
@@ -382,15 +394,15 @@ impl Cleanup<'_> {
         match self.there {
             Some(there) => is_either_standalone(name, self.here, there),
             None => {
-                let seen = self.here.replica(name);
-                seen.is_some_and(|seen| is_standalone(seen, &self.migration.to))
+                let resource = self.here.replica(name);
+                resource.is_some_and(|resource| is_standalone(resource, &self.migration.to))
             }
         }
     }
 
     /// The peer's state file does not have this migration any more.
     fn is_forgotten(&self) -> bool {
-        self.there.is_some_and(|there| there.row.is_none())
+        self.there.is_some_and(|there| there.state_entry.is_none())
     }
 
     /// For something that a later `recover` can do.
@@ -403,10 +415,10 @@ impl Cleanup<'_> {
     fn report_shared(&mut self) {
         let splits = split_brain::of_shared(self.here, self.there);
         let has_arrived = matches!(self.settlement.ending, Outcome::Arrived(_));
-        for seen in &self.here.shared_replicas {
-            let name = &seen.replica.resource;
+        for resource in &self.here.shared_replicas {
+            let name = &resource.replica.resource;
             let is_told = splits.iter().any(|split| split.resource == *name);
-            if has_arrived && !is_told && !is_connected(seen, &self.migration.to) {
+            if has_arrived && !is_told && !is_connected(resource, &self.migration.to) {
                 self.report(Split {
                     resource: name.clone(),
                     what: msg!(
@@ -429,9 +441,12 @@ impl Cleanup<'_> {
 
     /// The peer's state file still has the migration, or waits for the connection: the target
     /// restored its options while this host was away.
-    fn tell_peer(&mut self) {
+    fn notify_peer(&mut self) {
         let is_told = |there: &DomuSnapshot| {
-            let is_open = there.row.as_ref().is_some_and(|row| !row.open.is_empty());
+            let is_open = there
+                .state_entry
+                .as_ref()
+                .is_some_and(|entry| !entry.open.is_empty());
             there.in_flight()
                 || is_open && !self.settlement.waits && changed_options(there).is_empty()
         };
@@ -441,13 +456,15 @@ impl Cleanup<'_> {
     }
 
     /// Writes the final row, or clears it, if nothing is left for a later `recover`.
-    fn write_last(&mut self, row: Option<StatusRow>) {
+    fn write_last(&mut self, entry: Option<StateEntry>) {
         if self.settlement.waits {
             return;
         }
-        match row {
-            Some(row) => self.write(row),
-            None if self.here.row.is_some() => self.steps([Step::here(Action::ClearStatus)]),
+        match entry {
+            Some(entry) => self.write(entry),
+            None if self.here.state_entry.is_some() => {
+                self.steps([Step::here(Action::ClearStatus)])
+            }
             None => {}
         }
         // If nothing had to be done in between, the first row and the last are the same.
@@ -459,7 +476,7 @@ fn not_connected(name: &ResourceName) -> Message {
     msg!("DRBD resource {} is not connected", name)
 }
 
-fn destroy(copy: &CopySeen) -> Action {
+fn destroy(copy: &DomainSnapshot) -> Action {
     Action::Destroy {
         called: copy.called,
         id: copy.domain.id,
@@ -470,20 +487,20 @@ fn destroy(copy: &CopySeen) -> Action {
 /// that differ from drbd.conf but are not in the state file were changed by a person. DRBD 8.3
 /// cannot change them at run time. A third host that is no longer called counts as a change.
 pub(crate) fn changed_options(end: &DomuSnapshot) -> Vec<ResourceName> {
-    let Some(row) = end.row.as_ref() else {
+    let Some(entry) = end.state_entry.as_ref() else {
         return vec![];
     };
-    end.resources_where(|seen| {
-        row.open.contains(&seen.replica.resource)
-            && end.generation != Some(DrbdVersion::V83)
-            && seen.replica.is_up()
-            && (seen.is_changed() || !seen.standalone_thirds(&row.host).is_empty())
+    end.resources_where(|resource| {
+        entry.open.contains(&resource.replica.resource)
+            && end.major_version != Some(DrbdVersion::V83)
+            && resource.replica.is_up()
+            && (resource.is_changed() || !resource.standalone_thirds(&entry.host).is_empty())
     })
 }
 
 /// The domU's resources that are Primary on that host.
 fn primaries(end: &DomuSnapshot) -> impl Iterator<Item = &ResourceName> {
-    let replicas = end.replicas.iter().map(|seen| &seen.replica);
+    let replicas = end.replicas.iter().map(|resource| &resource.replica);
     let primary = replicas.filter(|replica| replica.role == Role::Primary);
     primary.map(|replica| &replica.resource)
 }

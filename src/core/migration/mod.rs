@@ -22,7 +22,7 @@ pub(crate) mod outcome;
 pub(crate) mod plan;
 pub(crate) mod precheck;
 pub(crate) mod receive_checks;
-pub(crate) mod reunion;
+pub(crate) mod reconnect;
 pub(crate) mod route;
 pub(crate) mod split_brain;
 pub mod stream;
@@ -32,8 +32,8 @@ pub(crate) mod thirds;
 
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, Promoter, ReplicaSeen};
-use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::core::snapshot::{DomuSnapshot, Promoter, ResourceSnapshot};
+use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::xen::Toolstack;
 use crate::msg;
 
@@ -109,28 +109,30 @@ impl Migration {
 
     /// The migration of a row in the state file. It is unfinished, or its options are not restored
     /// yet.
-    pub(crate) fn of_row(row: &StatusRow, now: Moment) -> Migration {
-        let home = || row.home.clone().or_else(|| Some(row.host.clone()));
-        let (home, from) = match row.state {
+    pub(crate) fn of_entry(entry: &StateEntry, now: Moment) -> Migration {
+        let home = || entry.home.clone().or_else(|| Some(entry.host.clone()));
+        let (home, from) = match entry.state {
             // If the domU runs on the target after all, it is a visitor there.
-            MigrationState::Visiting | MigrationState::Arriving => (home(), Some(row.host.clone())),
+            MigrationState::Visiting | MigrationState::Arriving => {
+                (home(), Some(entry.host.clone()))
+            }
             MigrationState::Passed => (home(), home()),
-            _ => (row.home.clone(), row.from.clone()),
+            _ => (entry.home.clone(), entry.from.clone()),
         };
         Migration {
             home,
             from,
-            opened: row.open.clone(),
-            ..Migration::to(&row.host, now)
+            opened: entry.open.clone(),
+            ..Migration::to(&entry.host, now)
         }
     }
 
-    fn row(&self, domu: &DomuName, state: MigrationState, host: &HostName) -> StatusRow {
+    fn state_entry(&self, domu: &DomuName, state: MigrationState, host: &HostName) -> StateEntry {
         let leaving = state == MigrationState::Leaving;
-        StatusRow {
+        StateEntry {
             home: self.home.clone(),
             from: self.from.clone().filter(|_| leaving),
-            ..StatusRow::new(domu, state, host, self.now)
+            ..StateEntry::new(domu, state, host, self.now)
         }
     }
 
@@ -142,55 +144,57 @@ impl Migration {
     }
 
     /// The row on the source before a cold move. `open`: the resources that `recover` has to look at.
-    pub(crate) fn row_when_leaving(&self, domu: &DomuName, open: &[ResourceName]) -> StatusRow {
-        StatusRow {
+    pub(crate) fn entry_when_leaving(&self, domu: &DomuName, open: &[ResourceName]) -> StateEntry {
+        StateEntry {
             open: open.to_vec(),
-            ..self.row(domu, MigrationState::Leaving, &self.to)
+            ..self.state_entry(domu, MigrationState::Leaving, &self.to)
         }
     }
 
     /// The row on the source when the domU is on the target. `None`: the target is its home.
-    pub(crate) fn row_when_arrived(&self, domu: &DomuName) -> Option<StatusRow> {
+    pub(crate) fn entry_when_arrived(&self, domu: &DomuName) -> Option<StateEntry> {
         match &self.home {
-            None => Some(self.row(domu, MigrationState::Away, &self.to)),
+            None => Some(self.state_entry(domu, MigrationState::Away, &self.to)),
             Some(home) if home.same_host(&self.to) => None,
-            Some(_) => Some(self.row(domu, MigrationState::Passed, &self.to)),
+            Some(_) => Some(self.state_entry(domu, MigrationState::Passed, &self.to)),
         }
     }
 
     /// The row on the source when `xl` reports success: the options are not restored yet.
-    pub(crate) fn row_when_reported(&self, domu: &DomuName) -> Option<StatusRow> {
+    pub(crate) fn entry_when_reported(&self, domu: &DomuName) -> Option<StateEntry> {
         let open = self.opened.clone();
         let here = || {
             let is_open = !open.is_empty();
-            is_open.then(|| self.row(domu, MigrationState::Here, &self.to))
+            is_open.then(|| self.state_entry(domu, MigrationState::Here, &self.to))
         };
-        let row = self.row_when_arrived(domu).or_else(here)?;
-        Some(StatusRow { open, ..row })
+        let entry = self.entry_when_arrived(domu).or_else(here)?;
+        Some(StateEntry { open, ..entry })
     }
 
     /// The row on the source if the domU stays there. `None`: the source is its home.
-    pub(crate) fn row_when_stayed(&self, domu: &DomuName) -> Option<StatusRow> {
+    pub(crate) fn entry_when_stayed(&self, domu: &DomuName) -> Option<StateEntry> {
         self.from
             .as_ref()
-            .map(|from| self.row(domu, MigrationState::Visiting, from))
+            .map(|from| self.state_entry(domu, MigrationState::Visiting, from))
     }
 }
 
 impl DomuSnapshot {
     /// The domU's resources whose replica here has a property.
-    fn resources_where(&self, has: impl Fn(&ReplicaSeen) -> bool) -> Vec<ResourceName> {
-        let replicas = self.replicas.iter().filter(|seen| has(seen));
-        replicas.map(|seen| seen.replica.resource.clone()).collect()
+    fn resources_where(&self, has: impl Fn(&ResourceSnapshot) -> bool) -> Vec<ResourceName> {
+        let replicas = self.replicas.iter().filter(|resource| has(resource));
+        replicas
+            .map(|resource| resource.replica.resource.clone())
+            .collect()
     }
 }
 
 /// Why a migration that the state file has is to be recovered.
-pub(crate) fn unfinished(row: &StatusRow) -> Message {
-    if row.state.in_flight() {
-        msg!("interrupted migration ({})", row.in_words())
+pub(crate) fn unfinished(entry: &StateEntry) -> Message {
+    if entry.state.in_flight() {
+        msg!("interrupted migration ({})", entry.describe())
     } else {
-        msg!("cleanup pending after its migration ({})", row.host)
+        msg!("cleanup pending after its migration ({})", entry.host)
     }
 }
 

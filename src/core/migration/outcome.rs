@@ -29,8 +29,8 @@ use crate::core::migration::by_hand::{
 };
 use crate::core::migration::{Migration, arrival, cleanup, promoted_early, split_brain};
 use crate::core::names::{HostName, ResourceName, join};
-use crate::core::snapshot::{CopyName, CopySeen, DomuSnapshot, ReplicaSeen};
-use crate::core::status_file::StatusRow;
+use crate::core::snapshot::{CopyName, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
+use crate::core::status_file::StateEntry;
 use crate::core::xen::Toolstack;
 use crate::msg;
 
@@ -118,18 +118,18 @@ pub(crate) fn settle(
     migration: &Migration,
     reported: bool,
 ) -> Settlement {
-    let unseen;
+    let read_errors;
     let there = match there {
         // An incomplete snapshot must not permit anything.
-        PeerView::Seen(there) if !there.unseen.is_empty() => {
-            unseen = Message::plain(there.unseen.join("; "));
-            PeerView::Hidden(&unseen)
+        PeerView::Seen(there) if !there.read_errors.is_empty() => {
+            read_errors = Message::plain(there.read_errors.join("; "));
+            PeerView::Hidden(&read_errors)
         }
         there => there,
     };
     let found = match there {
-        _ if !here.unseen.is_empty() => Settlement::new(
-            Outcome::Undecided(msg!("{}: {}", here.host, here.unseen.join("; "))),
+        _ if !here.read_errors.is_empty() => Settlement::new(
+            Outcome::Undecided(msg!("{}: {}", here.host, here.read_errors.join("; "))),
             vec![Advice::Do(msg!("Fix that first.")), recover(&here.domu)],
         ),
         PeerView::Seen(there) => BothHosts {
@@ -166,10 +166,10 @@ enum Is {
 
 /// The copies on one host. Those that are being destroyed are only in `dying`.
 struct Copies<'a> {
-    plain: Option<(&'a CopySeen, Is)>,
-    incoming: Option<(&'a CopySeen, Is)>,
-    sent: Option<(&'a CopySeen, Is)>,
-    dying: Option<&'a CopySeen>,
+    plain: Option<(&'a DomainSnapshot, Is)>,
+    incoming: Option<(&'a DomainSnapshot, Is)>,
+    sent: Option<(&'a DomainSnapshot, Is)>,
+    dying: Option<&'a DomainSnapshot>,
 }
 
 impl<'a> Copies<'a> {
@@ -307,7 +307,7 @@ impl BothHosts<'_> {
     }
 
     fn both_copies(&self) -> Message {
-        let line = |end: &DomuSnapshot| msg!("\n  {}: {}", end.host, end.copies_in_words());
+        let line = |end: &DomuSnapshot| msg!("\n  {}: {}", end.host, end.describe_domains());
         Message::join([self.here, self.there].map(line), "")
     }
 
@@ -332,7 +332,7 @@ impl BothHosts<'_> {
             }
             _ => {
                 let copies = |end: &DomuSnapshot| {
-                    let destroy = |copy: &CopySeen| {
+                    let destroy = |copy: &DomainSnapshot| {
                         let name = &copy.domain.name;
                         let wrong = msg!("{} on {} is the wrong copy", name, end.host);
                         Advice::If(wrong, format!("{} destroy {name}", end.toolstack)).on(&end.host)
@@ -356,8 +356,9 @@ impl BothHosts<'_> {
         let there = self.there;
         let is_last = self.here.copies.is_empty() && there.copies.len() == 1;
         let mut replicas = there.replicas.iter();
-        let has_disks = replicas.all(|seen| {
-            seen.replica.role == Role::Primary || !arrival::may_use(there, &seen.replica.resource)
+        let has_disks = replicas.all(|resource| {
+            resource.replica.role == Role::Primary
+                || !arrival::may_use(there, &resource.replica.resource)
         });
         if !is_last || !has_disks || !matches!(self.t.plain, Some((_, Is::Paused))) {
             return None;
@@ -404,7 +405,11 @@ impl BothHosts<'_> {
     /// This host is the target, and the domU runs on the source, which does not know the migration
     /// any more.
     fn is_rolled_back(&self) -> bool {
-        let comes = self.here.row.as_ref().is_some_and(|row| row.state.comes());
+        let comes = self
+            .here
+            .state_entry
+            .as_ref()
+            .is_some_and(|entry| entry.state.comes());
         comes && matches!(self.t.plain, Some((_, Is::Executing)))
     }
 
@@ -412,13 +417,18 @@ impl BothHosts<'_> {
     /// was settled without this host, and the domU may have run elsewhere since: no copy may be
     /// started.
     fn is_expected(&self) -> bool {
-        let expects = |row: &StatusRow| row.state.comes() && row.host.same_host(&self.here.host);
-        self.there.row.as_ref().is_some_and(expects)
+        let expects =
+            |entry: &StateEntry| entry.state.comes() && entry.host.same_host(&self.here.host);
+        self.there.state_entry.as_ref().is_some_and(expects)
     }
 
     /// The source has a suspended copy. It may be resumed only if the domU has not run anywhere
     /// since: else its memory is older than the disk.
-    fn suspended_here(&self, copy: &CopySeen, incoming: Option<(&CopySeen, Is)>) -> Settlement {
+    fn suspended_here(
+        &self,
+        copy: &DomainSnapshot,
+        incoming: Option<(&DomainSnapshot, Is)>,
+    ) -> Settlement {
         let (here, there) = (self.here, self.there);
         let may_resume = here.toolstack == Toolstack::Xl
             && self.is_expected()
@@ -429,7 +439,7 @@ impl BothHosts<'_> {
                 CopyName::Plain => true,
                 // The domU may have run on the target, unless migrate2 there has seen that it did
                 // not.
-                _ => there.row.as_ref().is_some_and(|row| row.never),
+                _ => there.state_entry.as_ref().is_some_and(|entry| entry.never),
             };
         let (called, id) = (copy.called, copy.domain.id);
         match incoming {
@@ -451,7 +461,7 @@ impl BothHosts<'_> {
 
     /// The domU is on a third host, by the peer's state file or by DRBD. `stale`: its copy here,
     /// which can never run again.
-    fn passed_on(&self, stale: Option<&CopySeen>) -> Option<Settlement> {
+    fn passed_on(&self, stale: Option<&DomainSnapshot>) -> Option<Settlement> {
         let (here, there) = (self.here, self.there);
         let trail = there
             .went_on_to()
@@ -508,7 +518,7 @@ impl BothHosts<'_> {
     }
 }
 
-fn destroy(end: &DomuSnapshot, copy: &CopySeen) -> Advice {
+fn destroy(end: &DomuSnapshot, copy: &DomainSnapshot) -> Advice {
     let command = format!("{} destroy {}", end.toolstack, copy.domain.id);
     Advice::Fix(command).on(&end.host)
 }
@@ -518,7 +528,7 @@ fn moving(what: Message) -> Settlement {
 }
 
 /// xend can fail to give a domU its name back, if the guest reboots during the migration.
-fn still_sending(here: &DomuSnapshot, copy: &CopySeen) -> Settlement {
+fn still_sending(here: &DomuSnapshot, copy: &DomainSnapshot) -> Settlement {
     let domu = &here.domu;
     let rename = format!("xm rename {} {domu}", copy.domain.name);
     let commands = vec![
@@ -540,13 +550,13 @@ fn first(here: &DomuSnapshot, step: Step) -> Settlement {
 }
 
 /// `web is shut down on dom0-beta.`
-fn state_of(end: &DomuSnapshot, copy: &CopySeen) -> Message {
+fn state_of(end: &DomuSnapshot, copy: &DomainSnapshot) -> Message {
     let state = copy.domain.state.to_message();
     msg!("{} is {} on {}.", end.domu, state, end.host)
 }
 
 /// The only copy is on the source, and it is not suspended.
-fn stayed(here: &DomuSnapshot, copy: &CopySeen, is: Is) -> Settlement {
+fn stayed(here: &DomuSnapshot, copy: &DomainSnapshot, is: Is) -> Settlement {
     let state = (is != Is::Executing).then(|| state_of(here, copy));
     Settlement::new(Outcome::Stayed(state), vec![])
 }
@@ -555,7 +565,8 @@ fn stayed(here: &DomuSnapshot, copy: &CopySeen, is: Is) -> Settlement {
 /// have been started here as well.
 fn may_be_elsewhere(here: &DomuSnapshot) -> bool {
     let mut replicas = here.replicas.iter();
-    let is_shown_here = !here.is_shared_only() && replicas.all(ReplicaSeen::is_secondary_elsewhere);
+    let is_shown_here =
+        !here.is_shared_only() && replicas.all(ResourceSnapshot::is_secondary_elsewhere);
     here.went_on_to().is_some() && !is_shown_here
 }
 
@@ -569,12 +580,12 @@ fn may_lack_writes<'a>(
     // A replica that is StandAlone may only have different options, so `cleanup` connects it once.
     // If both hosts have changes, DRBD refuses.
     let will_be_connected = |name: &ResourceName| {
-        let mut rows = here.row.iter().chain(&there.row);
+        let mut entries = here.state_entry.iter().chain(&there.state_entry);
         let source = LinkEnd::of(here, name, &there.host).demoted();
         let target = LinkEnd::of(there, name, &here.host);
         !migration.reconnected.contains(name)
             && may_connect(&source, &target, Intent::Join).is_ok()
-            && rows.any(|row| row.open.contains(name))
+            && entries.any(|entry| entry.open.contains(name))
             && split_brain::is_either_standalone(name, here, there)
     };
     let replicas = here.replicas.iter();
@@ -590,20 +601,20 @@ fn may_lack_writes<'a>(
 /// has taken over every disk, and would have given it up again if its copy had failed. A config may
 /// name further disks, which the guest does not use.
 fn xend_has_handed_over(here: &DomuSnapshot, migration: &Migration) -> bool {
-    let is_handed_over = |seen: &ReplicaSeen| {
-        let mut links = seen.links().into_iter();
-        seen.replica.role == Role::Secondary
+    let is_handed_over = |resource: &ResourceSnapshot| {
+        let mut links = resource.links().into_iter();
+        resource.replica.role == Role::Secondary
             && links.any(|link| link.may_lead_to(&migration.to) && link.is_primary())
     };
-    let is_unused = |seen: &ReplicaSeen| {
-        !migration.opened.contains(&seen.replica.resource)
-            && seen.replica.role != Role::Primary
-            && !seen.replica.peer_is_primary()
+    let is_unused = |resource: &ResourceSnapshot| {
+        !migration.opened.contains(&resource.replica.resource)
+            && resource.replica.role != Role::Primary
+            && !resource.replica.peer_is_primary()
     };
     let mut replicas = here.replicas.iter();
     here.toolstack == Toolstack::Xm
         && here.replicas.iter().any(is_handed_over)
-        && replicas.all(|seen| is_handed_over(seen) || is_unused(seen))
+        && replicas.all(|resource| is_handed_over(resource) || is_unused(resource))
 }
 
 fn one_seen(
@@ -636,16 +647,16 @@ fn one_seen(
     let mut what = msg!("{} may be running on {}.\n  {}", domu, to, why);
     let mut commands = vec![];
     if !here.copies.is_empty() {
-        what += msg!("\n  Here: {}", here.copies_in_words());
+        what += msg!("\n  Here: {}", here.describe_domains());
         commands.push(Advice::Do(msg!(
             "Do not resume it here until you know that it is not running there."
         )));
     }
-    let look = msg!(
+    let inspect_command = msg!(
         "If you can log in to {} another way, look there: xl list",
         to
     );
-    commands.push(Advice::Do(look));
+    commands.push(Advice::Do(inspect_command));
     // With the link cut, only a person can bring back a domU that is frozen on both hosts. Under the
     // name `--incoming` it has never run there.
     if let Some((copy, Is::Suspended)) = h.sent

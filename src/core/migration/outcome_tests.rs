@@ -6,7 +6,7 @@ use crate::core::drbd::{Connection, Fencing, Options};
 use crate::core::lock_holder::Holder;
 use crate::core::message::ToMessage;
 use crate::core::migration::testing::*;
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, StateEntry};
 
 fn no_answer() -> Message {
     Message::plain("no answer")
@@ -17,13 +17,13 @@ fn no_answer() -> Message {
 fn migrating() -> (DomuSnapshot, DomuSnapshot) {
     let (mut here, mut there) = pair();
     let open = vec!["r0".parse().unwrap()];
-    here.row = Some(StatusRow {
+    here.state_entry = Some(StateEntry {
         open: open.clone(),
-        ..row(MigrationState::Leaving)
+        ..state_entry(MigrationState::Leaving)
     });
-    there.row = Some(StatusRow {
+    there.state_entry = Some(StateEntry {
         open,
-        ..row(MigrationState::Arriving)
+        ..state_entry(MigrationState::Arriving)
     });
     for end in [&mut here, &mut there] {
         end.copies.clear();
@@ -142,9 +142,9 @@ fn options_are_restored_beside_a_stopped_copy_unless_both_hosts_are_primary() {
 
     let (mut here, mut there) = both_secondary();
     here.copies.push(copy(CopyName::Plain, "---ss-"));
-    there.row = Some(StatusRow {
+    there.state_entry = Some(StateEntry {
         host: "dom0-c".parse().unwrap(),
-        ..row(MigrationState::Passed)
+        ..state_entry(MigrationState::Passed)
     });
     assert!(
         settle(&here, PeerView::Seen(&there), &migration(), false)
@@ -155,7 +155,7 @@ fn options_are_restored_beside_a_stopped_copy_unless_both_hosts_are_primary() {
 
     let (mut here, mut there) = both_secondary();
     here.copies.push(copy(CopyName::Plain, "---ss-"));
-    there.row = None;
+    there.state_entry = None;
     for end in [&mut here, &mut there] {
         end.replicas[0].replica.role = Role::Primary;
         end.replicas[0].replica.peers[0].role = Role::Primary;
@@ -193,7 +193,7 @@ fn a_suspended_copy_goes_on_only_where_permission_was_never_given() {
         Some(MigrationState::Passed),
         Some(MigrationState::Leaving),
     ] {
-        there.row = state.map(row);
+        there.state_entry = state.map(state_entry);
         for (ours, theirs) in [
             (CopyName::Plain, None),
             (CopyName::MigratedAway, Some(CopyName::Incoming)),
@@ -401,8 +401,8 @@ fn a_disk_that_does_not_work_on_the_target_is_not_a_success() {
 fn options_that_are_not_in_the_state_file_are_not_restored() {
     let (mut here, mut there) = migrating();
     here.copies.push(copy(CopyName::Plain, "-b----"));
-    here.row = None;
-    there.row = None;
+    here.state_entry = None;
+    there.state_entry = None;
     let s = settle(&here, PeerView::Seen(&there), &migration(), false);
     assert!(
         !s.steps
@@ -429,7 +429,7 @@ fn a_visitor_leaves_a_row_only_if_its_next_host_is_not_its_home() {
     };
     let s = settle(&here, PeerView::Seen(&there), &on, false);
     assert!(
-        matches!(&s.steps.last().unwrap().action, Action::WriteStatus(row) if row.state == MigrationState::Passed)
+        matches!(&s.steps.last().unwrap().action, Action::WriteStatus(entry) if entry.state == MigrationState::Passed)
     );
 }
 
@@ -452,7 +452,7 @@ fn every_combination_of_copies_is_safe() {
         Some("-b----"),
         Some("-----d"),
     ];
-    let mut seen = 0;
+    let mut observed = 0;
     for toolstack in [Toolstack::Xl, Toolstack::Xm] {
         for hp in plain {
             for hs in other {
@@ -472,21 +472,21 @@ fn every_combination_of_copies_is_safe() {
                         there.copies.extend(ti.map(|l| copy(CopyName::Incoming, l)));
                         let s = settle(&here, PeerView::Seen(&there), &migration(), true);
                         assert_safe(&here, &there, &s);
-                        seen += 1;
+                        observed += 1;
                     }
                 }
             }
         }
     }
-    assert_eq!(seen, 2 * 7 * 5 * 7 * 5);
+    assert_eq!(observed, 2 * 7 * 5 * 7 * 5);
 }
 
 fn assert_safe(here: &DomuSnapshot, there: &DomuSnapshot, s: &Settlement) {
     let case = || {
         format!(
             "{:?} | {:?} -> {:?} {:?}",
-            here.copies_in_words(),
-            there.copies_in_words(),
+            here.describe_domains(),
+            there.describe_domains(),
             s.ending,
             words(&s.steps)
         )
@@ -568,7 +568,7 @@ fn the_source_resumes_its_copy_if_that_on_the_target_never_ran() {
     let (mut here, mut there) = pair();
     here.copies = vec![copy(CopyName::MigratedAway, "---ss-")];
     there.copies.clear();
-    there.row = Some(row(MigrationState::Arriving));
+    there.state_entry = Some(state_entry(MigrationState::Arriving));
     let resumes = |here: &DomuSnapshot, there: &DomuSnapshot| {
         let verdict = settle(here, PeerView::Seen(there), &migration(), false);
         verdict.steps.iter().any(|s| {
@@ -582,9 +582,9 @@ fn the_source_resumes_its_copy_if_that_on_the_target_never_ran() {
         })
     };
     assert!(!resumes(&here, &there), "it may have run there, and ended");
-    there.row.as_mut().unwrap().never = true;
+    there.state_entry.as_mut().unwrap().never = true;
     assert!(resumes(&here, &there));
-    there.row.as_mut().unwrap().host = "dom0-x".parse().unwrap();
+    there.state_entry.as_mut().unwrap().host = "dom0-x".parse().unwrap();
     assert!(!resumes(&here, &there), "another migration");
 }
 
@@ -595,7 +595,7 @@ fn the_state_file_does_not_wait_for_a_third_replica() {
     let (mut here, b) = (
         DomuSnapshot {
             replicas: a.replicas,
-            generation: a.generation,
+            major_version: a.major_version,
             ..here
         },
         b.replicas,

@@ -6,8 +6,8 @@ use crate::core::contact::Ability;
 use crate::core::drbd::{DrbdVersion, Options};
 use crate::core::migration::Migration;
 use crate::core::names::ResourceName;
-use crate::core::snapshot::{DiskSeen, DomuSnapshot, Promoter, ReplicaSeen, resources_of};
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, Promoter, ResourceSnapshot, resources_of};
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::Toolstack;
 
 /// Without a migration key `there` is `None`, and only this host is prepared.
@@ -24,9 +24,9 @@ pub(crate) fn plan(
     migration: &Migration,
 ) -> Vec<Step> {
     let open = opening(here);
-    let leaving = StatusRow {
+    let leaving = StateEntry {
         open: open.clone(),
-        ..migration.row(&here.domu, MigrationState::Leaving, &migration.to)
+        ..migration.state_entry(&here.domu, MigrationState::Leaving, &migration.to)
     };
     let mut steps = vec![Step::here(Action::WriteStatus(leaving))];
     let is_late = here.toolstack == Toolstack::Xl && !migration.own_transport;
@@ -34,10 +34,10 @@ pub(crate) fn plan(
     promoted_now.retain(|_| !is_late);
     if let Some(there) = there {
         // The config there may name resources that the running domU does not have.
-        let is_opened = |r: &ReplicaSeen| {
+        let is_opened = |r: &ResourceSnapshot| {
             let name = &r.replica.resource;
             open.contains(name)
-                || here.replica(name).is_some() && needs_opening(r, there.generation)
+                || here.replica(name).is_some() && needs_opening(r, there.major_version)
         };
         let open_there = there.resources_where(is_opened);
         // The target promotes only what its config or its state file names.
@@ -60,8 +60,9 @@ pub(crate) fn plan(
         if is_late {
             // DRBD 9 needs no promotion for a disk that is only read (drbd.conf(5), `auto-promote`).
             // It would promote the others by itself, but then also demote them at each reboot.
-            let is_promoted = |disk: &DiskSeen| disk.promoter != Promoter::Opening || disk.writable;
-            let is_phy = |disk: &DiskSeen| disk.promoter != Promoter::Script;
+            let is_promoted =
+                |disk: &DiskSnapshot| disk.promoter != Promoter::Opening || disk.writable;
+            let is_phy = |disk: &DiskSnapshot| disk.promoter != Promoter::Script;
             checks = ReceiveChecks {
                 promote: resources_with(here, |disk| is_promoted(disk) && is_phy(disk)),
                 primary: resources_with(here, is_promoted),
@@ -80,32 +81,32 @@ pub(crate) fn plan(
 }
 
 /// The steps before the shutdown of a cold move, for the resources of
-/// [`to_hold_off`](crate::core::migration::thirds::to_hold_off).
+/// [`to_disconnect`](crate::core::migration::thirds::to_hold_off).
 pub(crate) fn holding_off(held: &[ResourceName]) -> Vec<Step> {
-    let actions = held.iter().cloned().map(Action::HoldOff);
+    let actions = held.iter().cloned().map(Action::DisconnectThirds);
     let there = actions.clone().map(Step::there);
     there.chain(actions.map(Step::here)).collect()
 }
 
 /// The resources of the disks that have a property.
-fn resources_with(here: &DomuSnapshot, has: impl Fn(&DiskSeen) -> bool) -> Vec<ResourceName> {
+fn resources_with(here: &DomuSnapshot, has: impl Fn(&DiskSnapshot) -> bool) -> Vec<ResourceName> {
     let resources = resources_of(here.disks.iter().filter(|disk| has(disk)));
     resources.into_iter().cloned().collect()
 }
 
 /// The resources whose options the plan changes on this host.
 pub(crate) fn opening(here: &DomuSnapshot) -> Vec<ResourceName> {
-    here.resources_where(|r| needs_opening(r, here.generation))
+    here.resources_where(|r| needs_opening(r, here.major_version))
 }
 
 /// Whether two Primaries are not allowed yet, or fencing is not set. DRBD 8.3 cannot change either
 /// at run time. A third host that is away needs a change, too.
-fn needs_opening(seen: &ReplicaSeen, generation: Option<DrbdVersion>) -> bool {
+fn needs_opening(resource: &ResourceSnapshot, version: Option<DrbdVersion>) -> bool {
     let is_open = |options: &Options| options.two_primaries && options.fencing.guards();
-    let is_ready = seen.options.as_ref().is_some_and(is_open)
-        && seen.connections.values().all(is_open)
-        && (seen.connections.is_empty() || seen.replica.is_connected());
-    generation != Some(DrbdVersion::V83) && !is_ready
+    let is_ready = resource.options.as_ref().is_some_and(is_open)
+        && resource.connections.values().all(is_open)
+        && (resource.connections.is_empty() || resource.replica.is_connected());
+    version != Some(DrbdVersion::V83) && !is_ready
 }
 
 #[cfg(test)]
@@ -236,8 +237,8 @@ mod tests {
     #[test]
     fn the_options_of_drbd_8_3_are_not_changed() {
         let (mut here, mut there) = pair();
-        here.generation = Some(DrbdVersion::V83);
-        there.generation = Some(DrbdVersion::V83);
+        here.major_version = Some(DrbdVersion::V83);
+        there.major_version = Some(DrbdVersion::V83);
         assert!(
             !plan(&here, Some(&there), &migration())
                 .iter()

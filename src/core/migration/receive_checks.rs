@@ -3,24 +3,24 @@
 
 use crate::core::drbd::{Connection, DrbdVersion, Peer, Replica, Role};
 use crate::core::message::Message;
-use crate::core::snapshot::ReplicaSeen;
+use crate::core::snapshot::ResourceSnapshot;
 use crate::msg;
 
 /// Whether the resource may be promoted here. It must be connected to a Primary, and fencing must
 /// be set towards that host: if the link is cut at this moment, DRBD then refuses.
 pub(crate) fn may_promote(
-    seen: &ReplicaSeen,
-    generation: Option<DrbdVersion>,
+    resource: &ResourceSnapshot,
+    version: Option<DrbdVersion>,
 ) -> Result<(), Message> {
-    let name = &seen.replica.resource;
-    let source = seen.replica.peers.iter().find(|peer| is_source(peer));
-    let towards_source = source.and_then(|peer| seen.connections.get(&peer.name));
+    let name = &resource.replica.resource;
+    let source = resource.replica.peers.iter().find(|peer| is_source(peer));
+    let towards_source = source.and_then(|peer| resource.connections.get(&peer.name));
     // Without a source, that is what has to be said.
     let guarded = towards_source
-        .or(seen.options.as_ref())
+        .or(resource.options.as_ref())
         .is_some_and(|o| o.fencing.guards())
-        || source.is_none() && !seen.connections.is_empty()
-        || generation == Some(DrbdVersion::V83);
+        || source.is_none() && !resource.connections.is_empty()
+        || version == Some(DrbdVersion::V83);
     if !guarded {
         return Err(msg!(
             "fencing is not set for {} here: after a cut link it could become Primary alone",
@@ -31,7 +31,7 @@ pub(crate) fn may_promote(
         return Err(msg!(
             "{} is not connected to a Primary: {}",
             name,
-            seen.in_words()
+            resource.describe()
         ));
     }
     Ok(())
@@ -48,7 +48,7 @@ pub(crate) fn may_say_ready(r: &Replica) -> Result<(), Message> {
         Err(msg!(
             "{} is not Primary, UpToDate and connected here: {}",
             r.resource,
-            r.in_words()
+            r.describe()
         ))
     }
 }
@@ -63,13 +63,13 @@ mod tests {
     use crate::core::drbd::{Disk, Fencing, Options};
     use crate::core::migration::testing::*;
 
-    fn opened(role: Role) -> ReplicaSeen {
-        let mut seen = replica(role, Role::Primary);
-        seen.options = Some(Options {
+    fn opened(role: Role) -> ResourceSnapshot {
+        let mut resource = replica(role, Role::Primary);
+        resource.options = Some(Options {
             two_primaries: true,
             fencing: Fencing::ResourceOnly,
         });
-        seen
+        resource
     }
 
     #[test]
@@ -77,23 +77,23 @@ mod tests {
         let secondary = || opened(Role::Secondary);
         assert_eq!(may_promote(&secondary(), Some(DrbdVersion::V84)), Ok(()));
         for spoil in [
-            |r: &mut ReplicaSeen| r.options = None,
-            |r: &mut ReplicaSeen| {
+            |r: &mut ResourceSnapshot| r.options = None,
+            |r: &mut ResourceSnapshot| {
                 r.options = Some(Options {
                     two_primaries: true,
                     fencing: Fencing::DontCare,
                 })
             },
-            |r: &mut ReplicaSeen| r.replica.peers[0].connection = Connection::Connecting,
-            |r: &mut ReplicaSeen| r.replica.peers[0].role = Role::Secondary,
-            |r: &mut ReplicaSeen| r.replica.peers.clear(),
+            |r: &mut ResourceSnapshot| r.replica.peers[0].connection = Connection::Connecting,
+            |r: &mut ResourceSnapshot| r.replica.peers[0].role = Role::Secondary,
+            |r: &mut ResourceSnapshot| r.replica.peers.clear(),
         ] {
-            let mut seen = secondary();
-            spoil(&mut seen);
+            let mut resource = secondary();
+            spoil(&mut resource);
             assert!(
-                may_promote(&seen, Some(DrbdVersion::V84)).is_err(),
+                may_promote(&resource, Some(DrbdVersion::V84)).is_err(),
                 "{}",
-                seen.in_words()
+                resource.describe()
             );
         }
         let mut old = secondary();
@@ -109,15 +109,19 @@ mod tests {
     fn the_source_hears_ready_only_if_the_disk_is_complete() {
         assert_eq!(may_say_ready(&opened(Role::Primary).replica), Ok(()));
         for spoil in [
-            |r: &mut ReplicaSeen| r.replica.role = Role::Secondary,
-            |r: &mut ReplicaSeen| r.replica.volumes[0].disk = Disk::Inconsistent,
-            |r: &mut ReplicaSeen| r.replica.volumes.clear(),
-            |r: &mut ReplicaSeen| r.replica.peers[0].connection = Connection::StandAlone,
-            |r: &mut ReplicaSeen| r.replica.peers[0].role = Role::Unknown,
+            |r: &mut ResourceSnapshot| r.replica.role = Role::Secondary,
+            |r: &mut ResourceSnapshot| r.replica.volumes[0].disk = Disk::Inconsistent,
+            |r: &mut ResourceSnapshot| r.replica.volumes.clear(),
+            |r: &mut ResourceSnapshot| r.replica.peers[0].connection = Connection::StandAlone,
+            |r: &mut ResourceSnapshot| r.replica.peers[0].role = Role::Unknown,
         ] {
-            let mut seen = opened(Role::Primary);
-            spoil(&mut seen);
-            assert!(may_say_ready(&seen.replica).is_err(), "{}", seen.in_words());
+            let mut resource = opened(Role::Primary);
+            spoil(&mut resource);
+            assert!(
+                may_say_ready(&resource.replica).is_err(),
+                "{}",
+                resource.describe()
+            );
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::core::migrate_tab::TableEntry;
 use crate::core::migration::{Migration, Transfer, plan};
 use crate::core::names::{HostName, add_host};
 use crate::core::snapshot::{DomuSnapshot, resources_of};
-use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::xen::Toolstack;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,12 +24,14 @@ impl<'a> Route<'a> {
     pub(crate) fn of(
         us: &HostName,
         entry: Option<&'a TableEntry>,
-        row: Option<&StatusRow>,
+        state_entry: Option<&StateEntry>,
         refuges: &[HostName],
     ) -> Option<Route<'a>> {
         let mut way_back = Vec::new();
-        if let Some(visit) = row.filter(|row| row.state == MigrationState::Visiting) {
-            way_back.push(visit.home_seen_from(us).clone());
+        if let Some(visit) =
+            state_entry.filter(|state_entry| state_entry.state == MigrationState::Visiting)
+        {
+            way_back.push(visit.home_for(us).clone());
             add_host(&mut way_back, &visit.host);
         }
         for host in refuges {
@@ -40,7 +42,9 @@ impl<'a> Route<'a> {
         let entry = entry.filter(|entry| way_back.is_empty() || !names_us(entry));
         let mut hosts = entry.map_or(&way_back, |entry| &entry.hosts).clone();
         // The host that has the domU already is asked first.
-        if let Some(away) = row.filter(|row| row.state == MigrationState::Away) {
+        if let Some(away) =
+            state_entry.filter(|state_entry| state_entry.state == MigrationState::Away)
+        {
             hosts.sort_by_key(|host| !host.same_host(&away.host));
         }
         (!hosts.is_empty()).then_some(Route {
@@ -89,10 +93,10 @@ impl Migration {
         transfer: Transfer,
         now: Moment,
     ) -> Migration {
-        let visit = source.row.as_ref().filter(|_| source.is_visited());
+        let visit = source.state_entry.as_ref().filter(|_| source.is_visited());
         // A host that asks for the domU is its home, even if this host's state file has no row that
         // says so: the domU may have been started here at boot or by hand.
-        let home = visit.map(|row| row.home_seen_from(&source.host));
+        let home = visit.map(|entry| entry.home_for(&source.host));
         // The state files cannot say that a home is unknown. Such a domU leaves no row, as if it came home.
         let takeover = source.takeover().filter(|_| !source.is_at_home());
         let noted = takeover.map(|it| it.home.as_ref().unwrap_or(to));
@@ -100,7 +104,7 @@ impl Migration {
             transfer,
             is_fetched,
             home: home.or(is_fetched.then_some(to)).or(noted).cloned(),
-            from: visit.map(|row| row.host.clone()),
+            from: visit.map(|entry| entry.host.clone()),
             opened: match transfer {
                 Transfer::Live => plan::opening(source),
                 Transfer::Cold => resources_of(&source.disks).into_iter().cloned().collect(),
@@ -122,7 +126,7 @@ impl Migration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::migration::testing::row;
+    use crate::core::migration::testing::state_entry;
     use crate::core::names::join;
 
     fn host(name: &str) -> HostName {
@@ -140,16 +144,16 @@ mod tests {
         }
     }
 
-    fn visit() -> StatusRow {
-        StatusRow {
+    fn visit() -> StateEntry {
+        StateEntry {
             host: host("from"),
             home: Some(host("home")),
-            ..row(MigrationState::Visiting)
+            ..state_entry(MigrationState::Visiting)
         }
     }
 
-    fn hosts(entry: Option<&TableEntry>, row: Option<&StatusRow>) -> Option<String> {
-        Route::of(&host("us"), entry, row, &[]).map(|route| join(route.hosts, " "))
+    fn hosts(entry: Option<&TableEntry>, state_entry: Option<&StateEntry>) -> Option<String> {
+        Route::of(&host("us"), entry, state_entry, &[]).map(|route| join(route.hosts, " "))
     }
 
     #[test]
@@ -168,9 +172,9 @@ mod tests {
 
     #[test]
     fn the_host_that_has_it_comes_first() {
-        let away = StatusRow {
+        let away = StateEntry {
             host: host("b"),
-            ..row(MigrationState::Away)
+            ..state_entry(MigrationState::Away)
         };
         assert_eq!(
             hosts(Some(&entry(&["a", "b"])), Some(&away)).unwrap(),

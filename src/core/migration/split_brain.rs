@@ -14,7 +14,7 @@ use crate::core::message::Message;
 use crate::core::migration::by_hand::recover;
 use crate::core::migration::{Migration, promoted_early};
 use crate::core::names::{DomuName, HostName, ResourceName, unique};
-use crate::core::snapshot::{CopyName, DomuSnapshot, ReplicaSeen};
+use crate::core::snapshot::{CopyName, DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::shared::SharedSplit;
 use crate::msg;
 
@@ -35,14 +35,14 @@ fn on(host: &str, advice: Advice) -> Advice {
 }
 
 /// The replica's connections to that host.
-fn towards<'a>(seen: &'a ReplicaSeen, host: &HostName) -> Vec<&'a Peer> {
-    let links = seen.links_towards(host);
+fn towards<'a>(resource: &'a ResourceSnapshot, host: &HostName) -> Vec<&'a Peer> {
+    let links = resource.links_towards(host);
     links.iter().filter_map(|link| link.peer).collect()
 }
 
 /// StandAlone towards that host.
-pub(crate) fn is_standalone(seen: &ReplicaSeen, host: &HostName) -> bool {
-    towards(seen, host)
+pub(crate) fn is_standalone(resource: &ResourceSnapshot, host: &HostName) -> bool {
+    towards(resource, host)
         .iter()
         .any(|p| p.connection == Connection::StandAlone)
 }
@@ -55,14 +55,14 @@ pub(crate) fn is_either_standalone(
 ) -> bool {
     let mut ends = [(here, there), (there, here)].into_iter();
     ends.any(|(end, other)| {
-        let seen = end.replica(name);
-        seen.is_some_and(|seen| is_standalone(seen, &other.host))
+        let resource = end.replica(name);
+        resource.is_some_and(|resource| is_standalone(resource, &other.host))
     })
 }
 
 /// Connected to that host.
-pub(crate) fn is_connected(seen: &ReplicaSeen, host: &HostName) -> bool {
-    let peers = towards(seen, host);
+pub(crate) fn is_connected(resource: &ResourceSnapshot, host: &HostName) -> bool {
+    let peers = towards(resource, host);
     !peers.is_empty() && peers.iter().all(|p| p.connection == Connection::Connected)
 }
 
@@ -70,39 +70,39 @@ pub(crate) fn is_connected(seen: &ReplicaSeen, host: &HostName) -> bool {
 /// Earlier versions allow two Primaries towards every connected host. A host that is disconnected
 /// before the option is restored keeps it, and DRBD does not connect until `drbdadm adjust` has
 /// restored it there.
-pub(crate) fn third_apart(
+pub(crate) fn disconnected_third(
     name: &ResourceName,
     here: &DomuSnapshot,
     there: &DomuSnapshot,
 ) -> Option<Split> {
     let mut ends = [(here, there), (there, here)].into_iter();
     ends.find_map(|(end, other)| {
-        let seen = end.replica(name)?;
-        let thirds = seen.standalone_thirds(&other.host);
-        let split = apart_from(seen, &end.host, thirds.into_iter())?;
+        let resource = end.replica(name)?;
+        let thirds = resource.standalone_thirds(&other.host);
+        let split = disconnected_from(resource, &end.host, thirds.into_iter())?;
         Some(below_guests(name, &[here, there]).unwrap_or(split))
     })
 }
 
 /// The domU's resources that are StandAlone without an unfinished migration. They were disconnected
 /// by hand, or an earlier migration has left a split brain. Only connecting them tells which.
-pub(crate) fn apart(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Split> {
+pub(crate) fn disconnected(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Split> {
     let (mut found, mut destroyed) = (Vec::new(), Vec::new());
-    for seen in &here.replicas {
-        let name = &seen.replica.resource;
+    for resource in &here.replicas {
+        let name = &resource.replica.resource;
         let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(there).collect();
         if let Some(split) = below_guests(name, &ends) {
             found.push(split);
         } else if let Some(there) = there {
             if is_either_standalone(name, here, there) {
-                found.push(of_two(seen, here, Some(there), None, &mut destroyed));
+                found.push(of_two(resource, here, Some(there), None, &mut destroyed));
             }
-            found.extend(third_apart(name, here, there));
-        } else if seen.replica.peers.len() > 1 {
+            found.extend(disconnected_third(name, here, there));
+        } else if resource.replica.peers.len() > 1 {
             // It is unknown which of them the domU migrates to.
-            found.extend(stray(seen, &here.host));
-        } else if is_standalone(seen, &here.host) {
-            found.push(of_two(seen, here, None, None, &mut destroyed));
+            found.extend(stray(resource, &here.host));
+        } else if is_standalone(resource, &here.host) {
+            found.push(of_two(resource, here, None, None, &mut destroyed));
         }
     }
     // A resource can be the domU's own on a host whose volumes are not active, and shared on the other.
@@ -118,7 +118,7 @@ pub(crate) fn apart(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Sp
 pub(crate) fn of_shared(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Split> {
     let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(there).collect();
     let replicas = ends.iter().flat_map(|end| &end.shared_replicas);
-    unique(replicas.map(|seen| &seen.replica.resource))
+    unique(replicas.map(|resource| &resource.replica.resource))
         .into_iter()
         .filter_map(|name| SharedSplit::of(name, &ends))
         .map(Split::from)
@@ -138,50 +138,50 @@ impl From<SharedSplit> for Split {
 
 /// A replica with several peers that is StandAlone, as seen from its own host. It may still have
 /// the options of a migration between other hosts.
-pub(crate) fn stray(seen: &ReplicaSeen, host: &HostName) -> Option<Split> {
-    let peers = &seen.replica.peers;
+pub(crate) fn stray(resource: &ResourceSnapshot, host: &HostName) -> Option<Split> {
+    let peers = &resource.replica.peers;
     let lone = peers
         .iter()
         .filter(|p| p.connection == Connection::StandAlone);
-    apart_from(seen, host, lone.filter(|_| peers.len() > 1))
+    disconnected_from(resource, host, lone.filter(|_| peers.len() > 1))
 }
 
-fn apart_from<'a>(
-    seen: &ReplicaSeen,
+fn disconnected_from<'a>(
+    resource: &ResourceSnapshot,
     host: &HostName,
     peers: impl Iterator<Item = &'a Peer>,
 ) -> Option<Split> {
-    let name = &seen.replica.resource;
+    let name = &resource.replica.resource;
     let peers: Vec<&Peer> = peers.collect();
     let link = &peers.first()?.connection;
     let names: Vec<String> = peers
         .iter()
-        .map(|peer| DrbdLink::of(peer, Some(&seen.configured)).called())
+        .map(|peer| DrbdLink::of(peer, Some(&resource.configured)).called())
         .collect();
     let adjust = Advice::Fix(format!("drbdadm adjust {name}"));
     let mut commands: Vec<Advice> = names
         .iter()
         .map(|third| on(third, adjust.clone()))
         .collect();
-    if seen.is_changed() {
+    if resource.is_changed() {
         commands.push(adjust.on(host));
     } else {
         for peer in &peers {
-            commands.push(Advice::Fix(connect::command(&seen.configured, peer)).on(host));
+            commands.push(Advice::Fix(connect::command(&resource.configured, peer)).on(host));
         }
     }
     // On a third host, `adjust` connects to every other one, and none of them was looked at.
-    let anyone = LinkEnd::unseen(name, &names[0]).with_policies_of(seen);
+    let anyone = LinkEnd::unknown(name, &names[0]).with_policies_of(resource);
     let refusal = peers.iter().find_map(|peer| {
-        let ours = LinkEnd::seen(host, seen, Some(peer));
-        let third = LinkEnd::behind(name, &DrbdLink::of(peer, Some(&seen.configured)));
+        let ours = LinkEnd::from_snapshot(host, resource, Some(peer));
+        let third = LinkEnd::behind(name, &DrbdLink::of(peer, Some(&resource.configured)));
         may_connect(&anyone, &third, Intent::Join)
             .and(may_connect(&ours, &third, Intent::Join))
             .err()
     });
     commands = unless_refused(commands, refusal.as_ref());
     if may_connect(&anyone, &anyone, Intent::GiveUpChanges).is_ok() {
-        commands.extend(if_standalone_again(seen, host, &peers, &names, &anyone));
+        commands.extend(if_standalone_again(resource, host, &peers, &names, &anyone));
     }
     Some(Split {
         resource: name.clone(),
@@ -199,15 +199,15 @@ fn apart_from<'a>(
 /// Connecting does not help a third replica that has changes of its own. Only its own host shows
 /// them.
 fn if_standalone_again(
-    seen: &ReplicaSeen,
+    resource: &ResourceSnapshot,
     host: &HostName,
     peers: &[&Peer],
     names: &[String],
     anyone: &LinkEnd,
 ) -> Vec<Advice> {
-    let name = &seen.replica.resource;
-    let is_alone = !seen.links().iter().any(DrbdLink::is_connected);
-    let is_primary = seen.replica.role != Role::Secondary;
+    let name = &resource.replica.resource;
+    let is_alone = !resource.links().iter().any(DrbdLink::is_connected);
+    let is_primary = resource.replica.role != Role::Secondary;
     let mut commands = Vec::new();
     if !is_alone || is_primary {
         let recover = Advice::If(
@@ -218,8 +218,8 @@ fn if_standalone_again(
     }
     // DRBD compares two disks only when they connect. So this one may have other data than a host
     // that it is connected to, if that has resynced from both sides of a split brain.
-    if !is_primary && seen.replica.peer_is_primary() {
-        let all = connect::commands(name, Some(&seen.configured), &seen.links());
+    if !is_primary && resource.replica.peer_is_primary() {
+        let all = connect::commands(name, Some(&resource.configured), &resource.links());
         let again = format!("drbdadm disconnect {name}; {all}");
         let again = Advice::If(msg!("that does not help"), again);
         if may_connect(anyone, anyone, Intent::Join).is_ok() {
@@ -234,15 +234,15 @@ fn if_standalone_again(
         let can_go = msg!("the changes of {} can be discarded", host);
         on(
             host,
-            Advice::If(can_go, discarding_on_standby(seen, keeper)),
+            Advice::If(can_go, discarding_on_standby(resource, keeper)),
         )
     };
-    let connect_on = |host: &str, to: &str| on(host, Advice::Then(connecting(seen, to)));
+    let connect_on = |host: &str, to: &str| on(host, Advice::Then(connecting(resource, to)));
     commands.push(Advice::Do(msg!(
         "If it is StandAlone again, decide whose changes to discard for good."
     )));
     commands.push(spare_other_domus(name));
-    let mut with_disks = seen.links();
+    let mut with_disks = resource.links();
     with_disks.retain(|link| !link.is_diskless);
     if !is_primary && let Some(keeper) = with_disks.iter().find(|link| link.is_standalone()) {
         commands.push(discard_on(host.as_str(), &keeper.called()));
@@ -285,20 +285,20 @@ pub(crate) fn left_primary(
 /// A resource that is StandAlone on one of the two hosts. `migration`: from `here` to `there`, if it
 /// is being recovered.
 pub(crate) fn of_two(
-    seen: &ReplicaSeen,
+    resource: &ResourceSnapshot,
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
     migration: Option<&Migration>,
     destroyed: &mut Vec<HostName>,
 ) -> Split {
     let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(there).collect();
-    if let Some(split) = below_guests(&seen.replica.resource, &ends) {
+    if let Some(split) = below_guests(&resource.replica.resource, &ends) {
         return split;
     }
-    let (name, domu) = (&seen.replica.resource, &here.domu);
+    let (name, domu) = (&resource.replica.resource, &here.domu);
     // It was connected, and is StandAlone again.
     let is_certain = migration.is_some_and(|it| it.reconnected.contains(name));
-    let [ours, theirs] = link_ends(seen, here, there);
+    let [ours, theirs] = link_ends(resource, here, there);
     let refusal = may_connect(&ours, &theirs, Intent::Join).err();
     let mut what = match there {
         Some(_) if is_certain => msg!("{} is a split brain", name),
@@ -372,7 +372,7 @@ pub(crate) fn of_two(
         let copy = msg!("In doubt, first copy the volume below DRBD on both hosts.");
         commands.insert(0, Advice::Do(copy));
         // Nothing shows what lies on a volume group that is not active.
-        let file = &seen.configured;
+        let file = &resource.configured;
         if file.options.two_primaries || file.volumes.len() > 1 {
             commands.insert(0, spare_other_domus(name));
         }
@@ -381,7 +381,7 @@ pub(crate) fn of_two(
                 "If it is StandAlone again, decide whose changes to discard for good."
             )));
         }
-        commands.extend(there.and_then(|there| written_apart(name, here, there)));
+        commands.extend(there.and_then(|there| diverged_writes(name, here, there)));
         let discard = |end: &DomuSnapshot, command| {
             Advice::If(
                 msg!("the changes of {} can be discarded", end.host),
@@ -405,13 +405,13 @@ pub(crate) fn of_two(
             _ => commands.extend(discard_on(&ends, &ends, name, discard, destroyed)),
         }
     }
-    if has_third_disk(seen) {
+    if has_third_disk(resource) {
         let is_over = msg!("the resync is over");
         commands.push(Advice::recover(domu).when(is_over));
     }
     if there.is_none()
-        && let Some(peer) = seen.replica.peers.first()
-        && let Some(peer) = DrbdLink::of(peer, Some(&seen.configured)).host()
+        && let Some(peer) = resource.replica.peers.first()
+        && let Some(peer) = DrbdLink::of(peer, Some(&resource.configured)).host()
     {
         let keep = msg!("{} has the data to keep", here.host);
         commands.push(Advice::recover(domu).when(keep).on(peer));
@@ -430,25 +430,29 @@ pub(crate) fn of_two(
 }
 
 /// The two ends of the connection from `end`, which shows `seen`, to the other host.
-fn link_ends(seen: &ReplicaSeen, end: &DomuSnapshot, other: Option<&DomuSnapshot>) -> [LinkEnd; 2] {
-    let name = &seen.replica.resource;
+fn link_ends(
+    resource: &ResourceSnapshot,
+    end: &DomuSnapshot,
+    other: Option<&DomuSnapshot>,
+) -> [LinkEnd; 2] {
+    let name = &resource.replica.resource;
     match other {
         Some(other) => [
             LinkEnd::of(end, name, &other.host),
             LinkEnd::of(other, name, &end.host),
         ],
         None => [
-            LinkEnd::seen(&end.host, seen, seen.replica.peers.first()),
-            LinkEnd::unseen(name, name_of_other(seen, None)),
+            LinkEnd::from_snapshot(&end.host, resource, resource.replica.peers.first()),
+            LinkEnd::unknown(name, name_of_other(resource, None)),
         ],
     }
 }
 
 /// The name of the other host. One that could not be looked at is the only peer.
-fn name_of_other(seen: &ReplicaSeen, other: Option<&DomuSnapshot>) -> String {
+fn name_of_other(resource: &ResourceSnapshot, other: Option<&DomuSnapshot>) -> String {
     match other {
         Some(other) => other.host.to_string(),
-        None => seen
+        None => resource
             .links()
             .first()
             .map(DrbdLink::called)
@@ -460,20 +464,21 @@ fn name_of_other(seen: &ReplicaSeen, other: Option<&DomuSnapshot>) -> String {
 fn connect_both(name: &ResourceName, ends: &[&DomuSnapshot]) -> Vec<Advice> {
     let (mut adjusts, mut connects) = (Vec::new(), Vec::new());
     for end in ends {
-        let Some(seen) = end.replica(name) else {
+        let Some(resource) = end.replica(name) else {
             continue;
         };
         let other = ends.iter().copied().find(|other| other.host != end.host);
-        if seen.is_open() {
+        if resource.is_open() {
             // DRBD does not connect if only one of the hosts still has the options of a migration.
             let mut adjust = Advice::Fix(format!("drbdadm adjust {name}"));
-            if other.is_some_and(|other| !seen.standalone_thirds(&other.host).is_empty()) {
-                adjust = connect::checked(adjust, Some(&seen.configured), Some(&seen.replica));
+            if other.is_some_and(|other| !resource.standalone_thirds(&other.host).is_empty()) {
+                adjust =
+                    connect::checked(adjust, Some(&resource.configured), Some(&resource.replica));
             }
             adjusts.push(adjust.on(&end.host));
-        } else if other.is_none_or(|other| is_standalone(seen, &other.host)) {
+        } else if other.is_none_or(|other| is_standalone(resource, &other.host)) {
             // `drbdadm connect` fails on a host that is already Connecting.
-            let connect = connecting(seen, &name_of_other(seen, other));
+            let connect = connecting(resource, &name_of_other(resource, other));
             connects.push(Advice::Fix(connect).on(&end.host));
         }
     }
@@ -507,26 +512,31 @@ fn spare_other_domus(name: &ResourceName) -> Advice {
 /// The resource's split brain, if one of these hosts knows of domUs with volumes on it.
 fn below_guests(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<Split> {
     ends.iter()
-        .find(|end| end.guests_apart.contains_key(name))?;
+        .find(|end| end.guests_while_disconnected.contains_key(name))?;
     SharedSplit::of(name, ends).map(Split::from)
 }
 
 /// A third replica may have the data of the host whose changes are discarded. `seen`: on that host.
-fn discard_on_thirds(seen: &ReplicaSeen, keeper: &HostName, kept: &LinkEnd) -> Vec<Advice> {
-    let to_keeper = seen.links_towards(keeper);
+fn discard_on_thirds(
+    resource: &ResourceSnapshot,
+    keeper: &HostName,
+    kept: &LinkEnd,
+) -> Vec<Advice> {
+    let to_keeper = resource.links_towards(keeper);
     let mut commands = Vec::new();
-    for link in seen.links() {
+    for link in resource.links() {
         if link.is_named() && !link.is_diskless && !to_keeper.contains(&link) {
-            let loser = LinkEnd::behind(&seen.replica.resource, &link).with_policies_of(seen);
+            let loser =
+                LinkEnd::behind(&resource.replica.resource, &link).with_policies_of(resource);
             if let Err(refusal) = may_connect(&loser, kept, Intent::GiveUpChanges) {
                 return vec![refusal.remove_policies()];
             }
             let third = link.called();
             let condition = msg!("{} has the discarded changes, too", third);
-            let discard = discarding_on_standby(seen, keeper.as_str());
+            let discard = discarding_on_standby(resource, keeper.as_str());
             commands.push(on(&third, Advice::If(condition, discard)));
             // It has gone StandAlone when it met the third.
-            let connect = Advice::Then(connecting(seen, &third));
+            let connect = Advice::Then(connecting(resource, &third));
             commands.push(connect.on(keeper));
         }
     }
@@ -535,12 +545,16 @@ fn discard_on_thirds(seen: &ReplicaSeen, keeper: &HostName, kept: &LinkEnd) -> V
 
 /// `other` has all that `end` has.
 fn has_written_nothing(name: &ResourceName, end: &DomuSnapshot, other: &DomuSnapshot) -> bool {
-    let is_whole = |seen: &ReplicaSeen| seen.replica.is_up_to_date();
+    let is_whole = |resource: &ResourceSnapshot| resource.replica.is_up_to_date();
     other.replica(name).is_some_and(is_whole) && written_alone(end, name, &other.host) == Some(0)
 }
 
 /// How much each of the two hosts has written without the other, if DRBD on both tells it.
-fn written_apart(name: &ResourceName, here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Advice> {
+fn diverged_writes(
+    name: &ResourceName,
+    here: &DomuSnapshot,
+    there: &DomuSnapshot,
+) -> Option<Advice> {
     let written = |end: &DomuSnapshot, other: &DomuSnapshot| {
         let host = &end.host;
         Some(match written_alone(end, name, &other.host)? {
@@ -564,14 +578,14 @@ fn written_alone(end: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> Op
 /// The target of a migration had all writes of the source when it took the domU over. DRBD 8.3
 /// cannot be told for the time of a migration to refuse a promotion without a connection.
 fn took_everything(name: &ResourceName, here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
-    !promoted_early(here, there, name) && here.generation != Some(DrbdVersion::V83)
+    !promoted_early(here, there, name) && here.major_version != Some(DrbdVersion::V83)
 }
 
 /// What is left of the domU there has no writes of its own.
 fn has_never_run(end: &DomuSnapshot) -> bool {
-    let row = end.row.as_ref();
+    let entry = end.state_entry.as_ref();
     let mut copies = end.copies.iter();
-    copies.any(|copy| row.is_some_and(|row| is_left_over(&copy.domain, row)))
+    copies.any(|copy| entry.is_some_and(|entry| is_left_over(&copy.domain, entry)))
 }
 
 /// The other way out if `keeper` has the domU. `end` may have the newer data: a failover may have
@@ -615,22 +629,22 @@ fn discard_on(
     let harmless = msg!("An error of \"disconnect\" does not matter.");
     commands.push(Advice::Do(harmless));
     for (n, end) in ends.iter().enumerate() {
-        let Some(seen) = end.replica(name) else {
+        let Some(resource) = end.replica(name) else {
             continue;
         };
         if n > 0 {
             commands.push(Advice::Do(msg!("Or the other way round:")));
         }
         let other = both.iter().copied().find(|other| other.host != end.host);
-        let [loser, kept] = link_ends(seen, end, other);
+        let [loser, kept] = link_ends(resource, end, other);
         if let Err(refusal) = may_connect(&loser, &kept, Intent::GiveUpChanges) {
             return vec![refusal.remove_policies(), recover(&end.domu)];
         }
         let copies = end.copies.iter().filter(|_| !destroyed.contains(&end.host));
         let destroy = copies.map(|copy| format!("{} destroy {}", end.toolstack, copy.domain.name));
-        let keeper = name_of_other(seen, other);
-        let connect = connecting(seen, end.host.as_str());
-        let mut all = destroy.chain(discarding(end.generation, seen, &keeper));
+        let keeper = name_of_other(resource, other);
+        let connect = connecting(resource, end.host.as_str());
+        let mut all = destroy.chain(discarding(end.major_version, resource, &keeper));
         let first = all.next().map(|command| first(end, command));
         let all = first.into_iter().chain(all.map(Advice::Then));
         commands.extend(all.map(|advice| advice.on(&end.host)));
@@ -642,7 +656,7 @@ fn discard_on(
             None => Advice::Do(msg!("On the other host, if it is StandAlone: {}", connect)),
         });
         if let Some(keeper) = other {
-            commands.extend(discard_on_thirds(seen, &keeper.host, &kept));
+            commands.extend(discard_on_thirds(resource, &keeper.host, &kept));
         }
     }
     commands
@@ -655,16 +669,16 @@ fn discard_on(
 /// With a third disk, only the keeper is called. The third may have the discarded changes, and
 /// write them back if it connects first, or when it returns.
 pub(super) fn discarding(
-    generation: Option<DrbdVersion>,
-    seen: &ReplicaSeen,
+    version: Option<DrbdVersion>,
+    resource: &ResourceSnapshot,
     keeper: &str,
 ) -> Vec<String> {
-    let name = &seen.replica.resource;
-    let discard = match generation {
+    let name = &resource.replica.resource;
+    let discard = match version {
         Some(DrbdVersion::V83) => format!("drbdadm -- --discard-my-data connect {name}"),
         _ => format!(
             "drbdadm connect --discard-my-data {}",
-            operand(seen, keeper)
+            operand(resource, keeper)
         ),
     };
     let mut commands = vec![
@@ -672,35 +686,35 @@ pub(super) fn discarding(
         format!("drbdadm secondary {name}"),
         discard,
     ];
-    for tiebreaker in seen.links().iter().filter(|link| link.is_diskless) {
-        commands.push(connecting(seen, &tiebreaker.called()));
+    for tiebreaker in resource.links().iter().filter(|link| link.is_diskless) {
+        commands.push(connecting(resource, &tiebreaker.called()));
     }
     commands
 }
 
 /// The command that connects any host of this resource to `host`.
-pub(super) fn connecting(seen: &ReplicaSeen, host: &str) -> String {
-    format!("drbdadm connect {}", operand(seen, host))
+pub(super) fn connecting(resource: &ResourceSnapshot, host: &str) -> String {
+    format!("drbdadm connect {}", operand(resource, host))
 }
 
 /// What drbdadm calls the connection to `host`, on any other host of this resource.
-fn operand(seen: &ReplicaSeen, host: &str) -> String {
-    let name = &seen.replica.resource;
-    if seen.replica.peers.iter().any(Peer::is_named) && !seen.configured.is_floating() {
+fn operand(resource: &ResourceSnapshot, host: &str) -> String {
+    let name = &resource.replica.resource;
+    if resource.replica.peers.iter().any(Peer::is_named) && !resource.configured.is_floating() {
         format!("{name}:{host}")
     } else {
         name.to_string()
     }
 }
 
-fn has_third_disk(seen: &ReplicaSeen) -> bool {
-    let links = seen.links();
+fn has_third_disk(resource: &ResourceSnapshot) -> bool {
+    let links = resource.links();
     links.iter().filter(|link| !link.is_diskless).count() > 1
 }
 
 /// The command that discards the changes of a Secondary, if there are three replicas.
-fn discarding_on_standby(seen: &ReplicaSeen, keeper: &str) -> String {
-    let (name, keeper) = (&seen.replica.resource, operand(seen, keeper));
+fn discarding_on_standby(resource: &ResourceSnapshot, keeper: &str) -> String {
+    let (name, keeper) = (&resource.replica.resource, operand(resource, keeper));
     format!("drbdadm disconnect {name}; drbdadm connect --discard-my-data {keeper}")
 }
 

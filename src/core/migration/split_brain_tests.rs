@@ -22,16 +22,17 @@ fn discards_on(host: &str, split: &Split) -> bool {
 #[test]
 fn the_host_without_the_domu_discards_its_changes() {
     let (mut here, mut there) = two();
-    let said = |here: &DomuSnapshot, there: &DomuSnapshot| apart(here, Some(there)).pop().unwrap();
-    assert!(discards_on("dom0-b", &said(&here, &there)));
+    let printed =
+        |here: &DomuSnapshot, there: &DomuSnapshot| disconnected(here, Some(there)).pop().unwrap();
+    assert!(discards_on("dom0-b", &printed(&here, &there)));
     std::mem::swap(&mut here.copies, &mut there.copies);
     std::mem::swap(
         &mut here.replicas[0].replica.role,
         &mut there.replicas[0].replica.role,
     );
-    assert!(discards_on("dom0-a", &said(&here, &there)));
+    assert!(discards_on("dom0-a", &printed(&here, &there)));
     assert!(
-        discards_on("dom0-a", &said(&there, &here)),
+        discards_on("dom0-a", &printed(&there, &here)),
         "seen from the other host"
     );
 }
@@ -45,7 +46,7 @@ fn a_copy_with_two_disks_is_destroyed_once() {
         second.replica.resource = "r1".parse().unwrap();
         end.replicas.push(second);
     }
-    let said = apart(&here, Some(&there));
+    let text = disconnected(&here, Some(&there));
     let on_there = |split: &Split| -> Vec<String> {
         let told = split
             .commands
@@ -53,7 +54,7 @@ fn a_copy_with_two_disks_is_destroyed_once() {
             .map(|advice| advice.to_message().english());
         told.filter(|line| line.contains("(on dom0-b)")).collect()
     };
-    let [first, second] = [&said[0], &said[1]].map(on_there);
+    let [first, second] = [&text[0], &text[1]].map(on_there);
     let destroy = "If the changes of dom0-b can be discarded (on dom0-b): xl destroy web";
     assert!(first.iter().any(|line| line == destroy), "{first:#?}");
     let disconnect = "If the changes of dom0-b can be discarded (on dom0-b): drbdadm disconnect r1";
@@ -85,14 +86,17 @@ fn the_data_of_either_host_can_be_kept() {
     for spoil in cases {
         let (mut here, mut there) = two();
         spoil(&mut here, &mut there);
-        for said in [apart(&here, Some(&there)), apart(&there, Some(&here))] {
+        for text in [
+            disconnected(&here, Some(&there)),
+            disconnected(&there, Some(&here)),
+        ] {
             for host in ["dom0-a", "dom0-b"] {
-                assert!(keeps(host, &said[0]), "{host}: {:#?}", said[0]);
+                assert!(keeps(host, &text[0]), "{host}: {:#?}", text[0]);
             }
         }
     }
     let (here, there) = pair();
-    assert_eq!(apart(&here, Some(&there)), []);
+    assert_eq!(disconnected(&here, Some(&there)), []);
 }
 
 #[test]
@@ -104,7 +108,7 @@ fn what_an_unreachable_peer_has_is_discarded_there() {
         connected: true,
         ..ConfiguredPeer::default()
     }];
-    let split = apart(&here, None).pop().unwrap();
+    let split = disconnected(&here, None).pop().unwrap();
     assert!(discards_on("dom0-a", &split), "{split:#?}");
     let there = "If dom0-a has the data to keep (on dom0-b): xen-migrate recover web";
     let last = split.commands.last().unwrap().to_message().english();
@@ -120,68 +124,68 @@ fn what_was_suspended_all_the_time_has_no_changes() {
         was_suspended: true,
         ..migration()
     };
-    let said = |here: &DomuSnapshot, migration: &Migration| {
-        let seen = &here.replicas[0];
-        let split = of_two(seen, here, Some(&there), Some(migration), &mut vec![]);
+    let printed = |here: &DomuSnapshot, migration: &Migration| {
+        let observed = &here.replicas[0];
+        let split = of_two(observed, here, Some(&there), Some(migration), &mut vec![]);
         let lines = split.commands.iter().map(|c| c.to_message().english());
         lines.collect::<Vec<_>>()
     };
     let fix = "Fix (on dom0-a): drbdadm disconnect r0".to_string();
-    assert!(said(&here, &recovered).contains(&fix));
+    assert!(printed(&here, &recovered).contains(&fix));
     let unknown = Migration {
         was_suspended: false,
         ..recovered.clone()
     };
-    assert!(!said(&here, &unknown).contains(&fix));
+    assert!(!printed(&here, &unknown).contains(&fix));
     here.toolstack = Toolstack::Xm;
-    assert!(!said(&here, &recovered).contains(&fix), "promoted early");
+    assert!(!printed(&here, &recovered).contains(&fix), "promoted early");
 }
 
 #[test]
 fn a_host_that_has_written_nothing_can_take_the_data_of_the_other() {
-    let said = |written: u64, disk: Disk| {
+    let printed = |written: u64, disk: Disk| {
         let (mut here, mut there) = two();
         here.replicas[0].replica.peers[0].volumes[0].unsent = Some(200);
         there.replicas[0].replica.peers[0].volumes[0].unsent = Some(written);
         there.replicas[0].replica.volumes[0].disk = disk;
-        let split = apart(&here, Some(&there)).pop().unwrap();
+        let split = disconnected(&here, Some(&there)).pop().unwrap();
         let lines = split.commands.iter().map(|c| c.to_message().english());
         lines.collect::<Vec<_>>().join("\n")
     };
     let safe = "If it is StandAlone again (on dom0-b): drbdadm disconnect r0";
-    assert!(said(0, Disk::UpToDate).contains(safe));
+    assert!(printed(0, Disk::UpToDate).contains(safe));
     let both = "Written since the two were last equal, at most: dom0-a 200 KiB, dom0-b 2 MiB";
-    let unsafe_lines = said(2048, Disk::UpToDate);
+    let unsafe_lines = printed(2048, Disk::UpToDate);
     assert!(unsafe_lines.contains(both) && !unsafe_lines.contains(safe));
     // Without its disk DRBD has no bitmap.
-    assert!(!said(0, Disk::Diskless).contains(safe));
+    assert!(!printed(0, Disk::Diskless).contains(safe));
 }
 
 #[test]
 fn a_standalone_third_replica_is_no_split_brain_of_the_two() {
     let (mut here, mut there) = three_replicas();
-    assert_eq!(apart(&here, Some(&there)), []);
-    assert_eq!(apart(&here, None), []);
+    assert_eq!(disconnected(&here, Some(&there)), []);
+    assert_eq!(disconnected(&here, None), []);
     here.replicas[0].replica.peers[1].connection = Connection::StandAlone;
     for far in [Some(&there), None] {
-        let said = apart(&here, far);
-        assert_eq!(said.len(), 1, "{said:?}");
+        let text = disconnected(&here, far);
+        assert_eq!(text.len(), 1, "{text:?}");
         assert!(
-            said[0]
+            text[0]
                 .commands
                 .contains(&on("dom0-c", Advice::Fix("drbdadm adjust r0".to_string()))),
-            "{said:?}"
+            "{text:?}"
         );
         assert!(
-            said[0]
+            text[0]
                 .commands
                 .iter()
                 .all(|c| !c.to_message().english().contains("discard")),
-            "{said:?}"
+            "{text:?}"
         );
     }
     assert!(
-        apart(&there, Some(&here))[0]
+        disconnected(&there, Some(&here))[0]
             .what
             .english()
             .contains("dom0-c"),
@@ -192,9 +196,9 @@ fn a_standalone_third_replica_is_no_split_brain_of_the_two() {
             && !is_standalone(&here.replicas[0], &there.host)
     );
     there.replicas[0].replica.peers[0].connection = Connection::StandAlone;
-    let said = apart(&here, Some(&there));
-    assert!(discards_on("dom0-b", &said[0]), "{said:?}");
-    assert_eq!(said.len(), 2);
+    let text = disconnected(&here, Some(&there));
+    assert!(discards_on("dom0-b", &text[0]), "{text:?}");
+    assert_eq!(text.len(), 2);
 }
 
 #[test]

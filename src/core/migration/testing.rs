@@ -8,7 +8,7 @@ use crate::core::drbd::*;
 use crate::core::migration::Migration;
 use crate::core::names::join;
 use crate::core::snapshot::*;
-use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::xen::*;
 
 pub(crate) use crate::core::drbd::testing::volume;
@@ -36,7 +36,7 @@ pub(crate) fn state(letters: &str) -> DomainState {
     }
 }
 
-pub(crate) fn copy(called: CopyName, letters: &str) -> CopySeen {
+pub(crate) fn copy(called: CopyName, letters: &str) -> DomainSnapshot {
     let domain = Domain {
         name: called.of(&"web".parse().unwrap()),
         id: 7,
@@ -48,7 +48,7 @@ pub(crate) fn copy(called: CopyName, letters: &str) -> CopySeen {
         vdev: "51712".into(),
         state: 4,
     }]);
-    CopySeen {
+    DomainSnapshot {
         called,
         domain,
         blocks,
@@ -58,8 +58,8 @@ pub(crate) fn copy(called: CopyName, letters: &str) -> CopySeen {
     }
 }
 
-pub(crate) fn disk(resource: Option<&str>) -> DiskSeen {
-    DiskSeen {
+pub(crate) fn disk(resource: Option<&str>) -> DiskSnapshot {
+    DiskSnapshot {
         vdev: "xvda".into(),
         target: resource.unwrap_or("/dev/vg0/x").into(),
         resource: resource.map(|r| r.parse().unwrap()),
@@ -73,16 +73,16 @@ pub(crate) fn disk(resource: Option<&str>) -> DiskSeen {
 
 /// A row that names the other host: for `returning` and `arriving` it is from dom0-b's state file,
 /// else from dom0-a's.
-pub(crate) fn row(state: MigrationState) -> StatusRow {
+pub(crate) fn state_entry(state: MigrationState) -> StateEntry {
     let host = if state.comes() { "dom0-a" } else { "dom0-b" };
     let (domu, host) = ("web".parse().unwrap(), host.parse().unwrap());
-    StatusRow::new(&domu, state, &host, Moment(0))
+    StateEntry::new(&domu, state, &host, Moment(0))
 }
 
-pub(crate) fn replica(role: Role, peer_role: Role) -> ReplicaSeen {
+pub(crate) fn replica(role: Role, peer_role: Role) -> ResourceSnapshot {
     let mut replica = healthy("r0", UNNAMED);
     (replica.role, replica.peers[0].role) = (role, peer_role);
-    ReplicaSeen {
+    ResourceSnapshot {
         replica,
         options: Some(Options::default()),
         connections: Default::default(),
@@ -102,7 +102,7 @@ pub(crate) fn three_replicas() -> (DomuSnapshot, DomuSnapshot) {
         });
         replica.peers[0].name = other.into();
         replica.peers[1].name = "dom0-c".into();
-        end.generation = Some(DrbdVersion::V9);
+        end.major_version = Some(DrbdVersion::V9);
     }
     (here, there)
 }
@@ -123,12 +123,12 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         disks: Asked::default(),
         replicas: vec![],
         shared_replicas: vec![],
-        guests_apart: Default::default(),
+        guests_while_disconnected: Default::default(),
         disk_users: Vec::new(),
         has_unread_disks: false,
         differing_replicas: Vec::new(),
-        generation: Some(DrbdVersion::V84),
-        config: Asked::Yes(Some(ConfigSeen {
+        major_version: Some(DrbdVersion::V84),
+        config: Asked::Yes(Some(ConfigSnapshot {
             path: "/etc/xen/web.cfg".into(),
             digest: "d".into(),
             trouble: None,
@@ -142,11 +142,11 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         shutting_down: false,
         may_go_down: false,
         was_just_emptied: false,
-        row: None,
+        state_entry: None,
         listed: None,
         busy: None,
         receiving: None,
-        unseen: vec![],
+        read_errors: vec![],
         maintenance: None,
         has_no_key: false,
         dead_hosts: vec![],
@@ -177,12 +177,12 @@ pub(crate) fn pair() -> (DomuSnapshot, DomuSnapshot) {
 /// The steps in the words of the protocol and of the state file: `There: close=r0`.
 pub(crate) fn words(steps: &[Step]) -> Vec<String> {
     let word = |action: &Action| match action {
-        Action::WriteStatus(row) => {
-            let open = match join(&row.open, ",") {
+        Action::WriteStatus(entry) => {
+            let open = match join(&entry.open, ",") {
                 none if none.is_empty() => none,
                 open => format!(" open={open}"),
             };
-            format!("write {} {} {}{open}", row.domu, row.state, row.host)
+            format!("write {} {} {}{open}", entry.domu, entry.state, entry.host)
         }
         Action::ClearStatus => "clear".to_string(),
         Action::Send(_) => "send".to_string(),

@@ -13,9 +13,9 @@ use crate::core::contact::Ability;
 use crate::core::drbd::{Connection, Disk, Fencing, Peer, Replica};
 use crate::core::fleet::DrbdLink;
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ReplicaSeen, resources_of};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, resources_of};
 
-impl ReplicaSeen {
+impl ResourceSnapshot {
     /// The peers other than `partner`. None if it is unknown which connection leads to `partner`.
     pub(crate) fn thirds(&self, partner: &HostName) -> Vec<DrbdLink<'_>> {
         let towards = self.links_towards(partner);
@@ -45,7 +45,7 @@ impl ReplicaSeen {
     }
 
     /// The resource as it will be when the third hosts that are away are no longer called.
-    pub(crate) fn hold_off_thirds(&mut self, partner: &HostName) {
+    pub(crate) fn disconnect_absent_thirds(&mut self, partner: &HostName) {
         let lost = self.lost_thirds(partner).into_iter();
         let lost: Vec<String> = lost.map(|peer| peer.name.clone()).collect();
         for peer in &mut self.replica.peers {
@@ -76,10 +76,10 @@ impl ReplicaSeen {
 /// A resource on the source and on the target, without the third hosts that both have lost. One
 /// that only one of them has lost is not away: a link is broken.
 pub(crate) fn without_absent(
-    ours: &ReplicaSeen,
+    ours: &ResourceSnapshot,
     source: &HostName,
     target: &DomuSnapshot,
-) -> Option<(ReplicaSeen, ReplicaSeen)> {
+) -> Option<(ResourceSnapshot, ResourceSnapshot)> {
     let theirs = target.replica(&ours.replica.resource)?;
     if !target.contact().has(Ability::MigrationWithoutThirds) {
         return None;
@@ -100,21 +100,21 @@ pub(crate) fn without_absent(
 
 /// The resources for which a cold move has to hold off third hosts, and can. A third host with a disk
 /// that is connected could pass the data on to the absent one.
-pub(crate) fn to_hold_off(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<ResourceName> {
+pub(crate) fn to_disconnect(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<ResourceName> {
     if !source.contact().has(Ability::MigrationWithoutThirds) {
         return Vec::new();
     }
     let in_use = resources_of(&source.disks);
-    source.resources_where(|seen| {
-        in_use.contains(&&seen.replica.resource)
-            && !seen.thirds_with_disks(&target.host).is_empty()
-            && without_absent(seen, &source.host, target)
+    source.resources_where(|resource| {
+        in_use.contains(&&resource.replica.resource)
+            && !resource.thirds_with_disks(&target.host).is_empty()
+            && without_absent(resource, &source.host, target)
                 .is_some_and(|(ours, _)| ours.thirds_with_disks(&target.host).is_empty())
     })
 }
 
 /// Whether `partner` is connected, and DRBD does not call any other host that has a disk.
-pub(crate) fn are_held_off(links: &[DrbdLink<'_>], partner: &HostName) -> bool {
+pub(crate) fn are_thirds_disconnected(links: &[DrbdLink<'_>], partner: &HostName) -> bool {
     let (towards, thirds): (Vec<_>, Vec<_>) = links.iter().partition(|it| it.leads_to(partner));
     towards.iter().any(|link| link.is_connected())
         && thirds.iter().any(|link| link.is_standalone())
@@ -126,10 +126,10 @@ pub(crate) fn are_held_off(links: &[DrbdLink<'_>], partner: &HostName) -> bool {
 /// The snapshot as if the third hosts that it has lost did not exist.
 pub(crate) fn without_lost(end: &DomuSnapshot, partner: &HostName) -> DomuSnapshot {
     let mut end = end.clone();
-    for seen in &mut end.replicas {
-        let lost: Vec<Peer> = seen.lost_thirds(partner).into_iter().cloned().collect();
+    for resource in &mut end.replicas {
+        let lost: Vec<Peer> = resource.lost_thirds(partner).into_iter().cloned().collect();
         for peer in &lost {
-            seen.remove_peer(peer);
+            resource.remove_peer(peer);
         }
     }
     end
@@ -137,7 +137,7 @@ pub(crate) fn without_lost(end: &DomuSnapshot, partner: &HostName) -> DomuSnapsh
 
 /// Whether a migration that began in the state `before` has lost a peer that it needs: the target,
 /// or one without which the fencing of drbd.conf refuses the target's promotion.
-pub(crate) fn has_lost_its_way(before: &ReplicaSeen, now: &Replica, to: &HostName) -> bool {
+pub(crate) fn has_lost_its_way(before: &ResourceSnapshot, now: &Replica, to: &HostName) -> bool {
     let thirds = before.thirds(to);
     let is_needed = |peer: &Peer| {
         let is_this = |link: &&DrbdLink<'_>| link.peer.is_some_and(|it| it.name == peer.name);

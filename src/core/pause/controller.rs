@@ -5,7 +5,7 @@
 //! deadline.
 
 use super::outlook::Outlook;
-use super::rounds::{FULL_BATCH, LIVE_ROUNDS, Rounds, SeenRound};
+use super::rounds::{FULL_BATCH, LIVE_ROUNDS, MeasuredRound, Rounds};
 use super::{CopyEvent, CopyNote, Steering, millis};
 use std::time::Duration;
 
@@ -311,7 +311,7 @@ impl Controller {
     }
 
     fn wanted_for_next_round(&self, bytes: u64) -> Option<u32> {
-        let rounds = [&self.rounds.all[..], &[SeenRound::of(bytes)]].concat();
+        let rounds = [&self.rounds.all[..], &[MeasuredRound::of(bytes)]].concat();
         self.wanted(self.outlook(&rounds)?, AIM)
     }
 
@@ -363,7 +363,7 @@ impl Controller {
         (is_new_round && rounds.len() > 3).then(|| outlook.unslowed())
     }
 
-    fn outlook<'a>(&self, rounds: &'a [SeenRound]) -> Option<Outlook<'a>> {
+    fn outlook<'a>(&self, rounds: &'a [MeasuredRound]) -> Option<Outlook<'a>> {
         Outlook::of(rounds, self.rounds.speed()?)
     }
 

@@ -10,7 +10,7 @@
 //! Sizes are given here as the seconds that the link needs for them, rates as multiples of the
 //! link's, and work as seconds at full speed.
 
-use super::rounds::{FULL_BATCH, LIVE_ROUNDS, SeenRound};
+use super::rounds::{FULL_BATCH, LIVE_ROUNDS, MeasuredRound};
 
 const MIB: f64 = 1024.0 * 1024.0;
 
@@ -47,10 +47,10 @@ const SUSPENDING: f64 = MIB;
 /// The copy as it is in its third round or later.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Outlook<'a> {
-    rounds: &'a [SeenRound],
-    before: &'a SeenRound,
-    last: &'a SeenRound,
-    current: &'a SeenRound,
+    rounds: &'a [MeasuredRound],
+    before: &'a MeasuredRound,
+    last: &'a MeasuredRound,
+    current: &'a MeasuredRound,
     /// Of the link, in bytes a second.
     speed: f64,
 }
@@ -116,7 +116,7 @@ impl Curve {
 }
 
 impl<'a> Outlook<'a> {
-    pub(super) fn of(rounds: &'a [SeenRound], speed: f64) -> Option<Outlook<'a>> {
+    pub(super) fn of(rounds: &'a [MeasuredRound], speed: f64) -> Option<Outlook<'a>> {
         let [.., before, last, current] = rounds else {
             return None;
         };
@@ -261,7 +261,7 @@ impl<'a> Outlook<'a> {
     }
 
     fn samples(&self) -> Vec<Sample> {
-        let sample = |pair: &[SeenRound]| Sample {
+        let sample = |pair: &[MeasuredRound]| Sample {
             work: pair[0].work().max(0.001),
             size: self.time(pair[1].bytes),
         };
@@ -276,7 +276,7 @@ impl<'a> Outlook<'a> {
     /// A guest that writes the same pages again and again has rounds that do not shrink, or seems
     /// the faster, the shorter a round is.
     fn hides_its_rate(&self) -> bool {
-        let has_shrunk = |round: &SeenRound, before: &SeenRound| {
+        let has_shrunk = |round: &MeasuredRound, before: &MeasuredRound| {
             (round.bytes as f64) < NOT_SHRUNK * before.bytes as f64
         };
         let seems_faster =

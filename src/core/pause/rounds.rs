@@ -16,7 +16,7 @@ const FEW_PAGES: u64 = 50 * 4096;
 const SHORTEST_MEASUREMENT: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct SeenRound {
+pub(super) struct MeasuredRound {
     pub bytes: u64,
     /// The round's last batch has begun, so it gets no larger.
     pub is_whole: bool,
@@ -28,12 +28,12 @@ pub(super) struct SeenRound {
     capped: f64,
 }
 
-impl SeenRound {
+impl MeasuredRound {
     /// One that has just begun.
-    pub(super) fn of(bytes: u64) -> SeenRound {
-        SeenRound {
+    pub(super) fn of(bytes: u64) -> MeasuredRound {
+        MeasuredRound {
             bytes,
-            ..SeenRound::default()
+            ..MeasuredRound::default()
         }
     }
 
@@ -53,7 +53,7 @@ impl SeenRound {
 
     /// In bytes a second: the guest changes its memory at least so fast. It may be much faster,
     /// because a page counts once however often it was written.
-    pub(super) fn rate_during(&self, before: &SeenRound) -> f64 {
+    pub(super) fn rate_during(&self, before: &MeasuredRound) -> f64 {
         self.bytes as f64 / before.work().max(0.001)
     }
 }
@@ -67,7 +67,7 @@ pub(super) struct Receipt {
 #[derive(Debug, Default)]
 pub(super) struct Rounds {
     /// The last one is under way.
-    pub all: Vec<SeenRound>,
+    pub all: Vec<MeasuredRound>,
     /// Where the last batch ends.
     pub announced: u64,
     pub receipt: Receipt,
@@ -106,7 +106,7 @@ impl Rounds {
             self.measured_from.get_or_insert(self.announced);
         }
         // Rounds of a few pages can pass unseen.
-        self.all.resize(number, SeenRound::default());
+        self.all.resize(number, MeasuredRound::default());
         if let Some(round) = self.all.last_mut() {
             (round.bytes, round.is_whole) = (bytes, is_last);
         }
@@ -136,7 +136,7 @@ impl Rounds {
 
     /// Whether the guest is suspended after this round, which must have ended.
     pub(super) fn is_last_live(&self, number: usize) -> bool {
-        let is_small = |round: &SeenRound| round.bytes < FEW_PAGES;
+        let is_small = |round: &MeasuredRound| round.bytes < FEW_PAGES;
         number >= LIVE_ROUNDS || number >= 2 && self.all.get(number - 1).is_some_and(is_small)
     }
 }

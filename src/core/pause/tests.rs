@@ -101,9 +101,9 @@ impl Model {
         let copied = self.copy(number + 1, pages);
         self.outcome.last_copy = self.outcome.time - began;
         copied?;
-        self.tell(CopyEvent::Complete { sent: self.sent })?;
+        self.emit(CopyEvent::Complete { sent: self.sent })?;
         self.pass(5.0);
-        self.tell(CopyEvent::Tick).map(drop)
+        self.emit(CopyEvent::Tick).map(drop)
     }
 
     fn take_dirty_pages(&mut self) -> u64 {
@@ -121,7 +121,7 @@ impl Model {
             bytes += batch;
             let end = self.sent + batch;
             let is_last = batch < 1024 * PAGE;
-            self.tell(CopyEvent::Batch {
+            self.emit(CopyEvent::Batch {
                 round,
                 bytes,
                 end,
@@ -129,8 +129,8 @@ impl Model {
             })?;
             if is_last && self.case.limit.is_some() {
                 self.send(batch.saturating_sub(TAIL))?;
-                self.tell(CopyEvent::RoundEnds { sent: self.sent })?;
-                while self.tell(CopyEvent::Tick)? == Steering::Hold {
+                self.emit(CopyEvent::RoundEnds { sent: self.sent })?;
+                while self.emit(CopyEvent::Tick)? == Steering::Hold {
                     self.pass(0.01);
                 }
             }
@@ -150,9 +150,9 @@ impl Model {
             let step = ((self.case.link * MIB / 100.0) as u64).min(end - self.sent);
             self.pass(step as f64 / MIB / self.case.link);
             self.sent += step;
-            self.tell(CopyEvent::Tick)?;
+            self.emit(CopyEvent::Tick)?;
             if self.sent >= confirmed + PER_RECEIPT {
-                self.tell(CopyEvent::Confirmed(self.sent / PER_RECEIPT * PER_RECEIPT))?;
+                self.emit(CopyEvent::Confirmed(self.sent / PER_RECEIPT * PER_RECEIPT))?;
             }
         }
         Some(())
@@ -175,7 +175,7 @@ impl Model {
         Duration::from_secs_f64(self.outcome.time)
     }
 
-    fn tell(&mut self, event: CopyEvent) -> Option<Steering> {
+    fn emit(&mut self, event: CopyEvent) -> Option<Steering> {
         let position = self.sent / PER_RECEIPT * PER_RECEIPT;
         if matches!(
             event,

@@ -5,7 +5,7 @@ use crate::core::contact::Ability;
 use crate::core::fleet::{Domu, DomuOnHost, Location};
 use crate::core::lifecycle::notes::{self, StopMark, Takeover};
 use crate::core::names::{DomuName, HostName};
-use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::core::status_file::{MigrationState, Moment, StateEntry};
 
 /// Something that has happened to a domU.
 #[derive(Debug, Clone, Copy)]
@@ -19,7 +19,7 @@ pub(crate) enum PlacementEvent<'a> {
     /// An operator has started the domU by its name, with `start` or `failover`.
     Started(&'a Order),
     /// Another host has told this one of a `stop` or `start`.
-    Told(&'a StopMark),
+    Notified(&'a StopMark),
     /// The hosts were asked, and some may have missed a `stop` or `start`.
     Compared,
     /// The domU has come to run on a host that has answered. `lost`: the hosts that cannot run it.
@@ -50,7 +50,7 @@ pub(crate) enum PlacementWrite {
     EndTakeover,
     AcceptLocalDisks,
     /// Take this entry out of the state file. The domU is at home then.
-    EndVisit(StatusRow),
+    EndVisit(StateEntry),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,7 +79,7 @@ pub(crate) fn changes(domu: &Domu<'_>, event: PlacementEvent<'_>) -> PlacementCh
         PlacementEvent::Ended => ended(domu),
         PlacementEvent::Starting => starting(domu),
         PlacementEvent::Started(order) => started(domu, order),
-        PlacementEvent::Told(mark) => told(domu, mark),
+        PlacementEvent::Notified(mark) => notified(domu, mark),
         PlacementEvent::Compared => compared(domu),
         PlacementEvent::RunsOn { host, lost } => runs_on(domu, host, lost),
         PlacementEvent::RunsOnUnasked { host, has_entry } => runs_on_unasked(domu, host, has_entry),
@@ -116,7 +116,7 @@ fn ended(domu: &Domu<'_>) -> Vec<HostWrite> {
     };
     let mut writes = Vec::from_iter(end_of_visit_here(domu));
     for on in &domu.hosts[1..] {
-        if on.row.is_some() && on.release.has(Ability::Lifecycle) {
+        if on.state_entry.is_some() && on.release.has(Ability::Lifecycle) {
             writes.push(optional(domu, on, PlacementWrite::Mark(mark.clone())));
         }
     }
@@ -129,10 +129,10 @@ fn starting(domu: &Domu<'_>) -> Vec<HostWrite> {
     let here = domu.here();
     let is_down = domu.location == Location::Stopped && here.shows_no_trace();
     // While its home is dead, the host that has sent it stands in for that.
-    let mut other_rows = domu.hosts[1..].iter().filter_map(|on| on.row);
+    let mut other_entries = domu.hosts[1..].iter().filter_map(|on| on.state_entry);
     let was_forwarded = domu.is_taken_over()
-        && here.row_is(MigrationState::Passed)
-        && other_rows.all(|row| row.visits_from(here.host));
+        && here.has_state(MigrationState::Passed)
+        && other_entries.all(|entry| entry.visits_from(here.host));
     if !(here.is_home() || was_forwarded)
         || !(is_down || domu.has_ended_on_last_host())
         || domu.is_busy()
@@ -142,12 +142,16 @@ fn starting(domu: &Domu<'_>) -> Vec<HostWrite> {
     }
     let mut writes = Vec::new();
     for on in domu.hosts[1..].iter().filter(|on| !on.is_home()) {
-        if let Some(row) = on.row {
-            writes.push(optional(domu, on, PlacementWrite::EndVisit(row.clone())));
+        if let Some(entry) = on.state_entry {
+            writes.push(optional(domu, on, PlacementWrite::EndVisit(entry.clone())));
         }
     }
-    if let Some(row) = here.row.filter(|_| here.sent_to().is_some()) {
-        writes.push(required(domu, here, PlacementWrite::EndVisit(row.clone())));
+    if let Some(entry) = here.state_entry.filter(|_| here.sent_to().is_some()) {
+        writes.push(required(
+            domu,
+            here,
+            PlacementWrite::EndVisit(entry.clone()),
+        ));
     }
     writes
 }
@@ -169,7 +173,7 @@ fn started(domu: &Domu<'_>, order: &Order) -> Vec<HostWrite> {
     }
 }
 
-fn told(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
+fn notified(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
     let here = domu.here();
     let mut writes = vec![required(domu, here, PlacementWrite::Mark(mark.clone()))];
     let newest = notes::newest(here.mark.into_iter().chain([mark]));
@@ -256,8 +260,12 @@ fn mark_everywhere(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
 /// For a domU that is stopped: ends its visit if it runs nowhere.
 fn end_of_visit_here(domu: &Domu<'_>) -> Option<HostWrite> {
     let here = domu.here();
-    let row = here.row_of_ended_visit()?;
-    Some(required(domu, here, PlacementWrite::EndVisit(row.clone())))
+    let entry = here.entry_of_ended_visit()?;
+    Some(required(
+        domu,
+        here,
+        PlacementWrite::EndVisit(entry.clone()),
+    ))
 }
 
 fn optional(domu: &Domu<'_>, on: &DomuOnHost<'_>, write: PlacementWrite) -> HostWrite {

@@ -166,8 +166,8 @@ impl Placement {
 
 fn home_of(here: &HostRecords<'_>, hosts: &[HostRecords<'_>]) -> Home {
     let mut witnesses: Vec<_> = hosts.iter().filter(|it| it.has_own_entry()).collect();
-    if let Some(with_row) = hosts.iter().find(|records| records.row.is_some()) {
-        witnesses = vec![with_row];
+    if let Some(with_entry) = hosts.iter().find(|records| records.state_entry.is_some()) {
+        witnesses = vec![with_entry];
     }
     let homes: Vec<&HostName> = witnesses.iter().filter_map(|it| it.home()).collect();
     match homes[..] {
@@ -184,11 +184,13 @@ fn keeper_of(hosts: &[HostRecords<'_>]) -> Keeper {
     }
     let mut keeper = Keeper::Home;
     for records in hosts {
-        let Some(row) = records.row else { continue };
-        match row.state {
+        let Some(entry) = records.state_entry else {
+            continue;
+        };
+        match entry.state {
             // The domU may have been forwarded since, which a later host shows.
             MigrationState::Away | MigrationState::Passed | MigrationState::Returning => {
-                keeper = Keeper::Visited(row.host.clone());
+                keeper = Keeper::Visited(entry.host.clone());
             }
             _ if records.is_home() => {}
             _ => return Keeper::Visited(records.host.clone()),
@@ -213,9 +215,9 @@ fn wanted(newest: Option<&StopMark>, hosts: &[HostRecords<'_>]) -> Wanted {
 }
 
 fn stay_of(here: &HostRecords<'_>) -> Stay {
-    match here.row {
+    match here.state_entry {
         None => Stay::Unmoved,
-        Some(row) if row.state == MigrationState::Visiting => Stay::Visitor,
+        Some(entry) if entry.state == MigrationState::Visiting => Stay::Visitor,
         Some(_) if here.is_home() => Stay::Away,
         Some(_) => Stay::PassedOn,
     }

@@ -4,7 +4,7 @@ use crate::core::domu_config::{BOOT_FOLDER, COPIES};
 use crate::core::lifecycle::notes::{StopMark, Takeover};
 use crate::core::names::{HostName, has_host};
 use crate::core::standby::list::ListedDomu;
-use crate::core::status_file::StatusRow;
+use crate::core::status_file::StateEntry;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct HostRecords<'a> {
@@ -12,7 +12,7 @@ pub(crate) struct HostRecords<'a> {
     /// The hosts of the domU's entry in the table.
     pub entry: Option<&'a [HostName]>,
     /// The domU's entry in the state file.
-    pub row: Option<&'a StatusRow>,
+    pub state_entry: Option<&'a StateEntry>,
     /// The config that would boot on the host.
     pub config_path: Option<&'a str>,
     pub takeover: Option<&'a Takeover>,
@@ -32,7 +32,7 @@ impl<'a> HostRecords<'a> {
         HostRecords {
             host,
             entry: None,
-            row: None,
+            state_entry: None,
             config_path: None,
             takeover: None,
             has_accepted_local_disks: false,
@@ -51,8 +51,8 @@ impl<'a> HostRecords<'a> {
 
     /// The domU's home as far as this host knows: by the state file, else by the table.
     pub(crate) fn home(&self) -> Option<&'a HostName> {
-        match self.row {
-            Some(row) => Some(row.home_seen_from(self.host)),
+        match self.state_entry {
+            Some(entry) => Some(entry.home_for(self.host)),
             None => self.has_own_entry().then_some(self.host),
         }
     }

@@ -19,7 +19,7 @@ pub(super) fn by(domu: &Domu<'_>, runner: &DomuOnHost<'_>, lost: &[HostName]) ->
     let mut homes = claimants.map(|on| on.host);
     let home = if domu.is_taken_over() {
         homes.chain(noted_homes(domu)).find(is_other).cloned()
-    } else if runner.is_home() && !runner.row_is(MigrationState::Arriving) {
+    } else if runner.is_home() && !runner.has_state(MigrationState::Arriving) {
         // By the state file, the domU had left from here.
         return None;
     } else {

@@ -55,8 +55,8 @@ fn writes(fleet: &Fleet, event: PlacementEvent<'_>) -> Vec<String> {
 fn all_hosts_agree_on_the_home_and_the_keeper_of_a_forwarded_domu() {
     let hosts = trio()
         .away_on("beta")
-        .row("beta", MigrationState::Passed, "gamma")
-        .row("gamma", MigrationState::Visiting, "beta");
+        .state_entry("beta", MigrationState::Passed, "gamma")
+        .state_entry("gamma", MigrationState::Visiting, "beta");
     for here in ["alpha", "beta", "gamma"] {
         let fleet = hosts.asked(here, &[]);
         let domu = fleet.domu(&web());
@@ -162,11 +162,9 @@ fn a_takeover_ends_when_the_domu_runs_at_its_home() {
 fn a_start_at_home_ends_a_visit_only_if_the_domu_is_down() {
     let running = trio().away_on("beta");
     assert!(writes(&running.asked("alpha", &[]), PlacementEvent::Starting).is_empty());
-    let down = trio().row("alpha", MigrationState::Away, "beta").row(
-        "beta",
-        MigrationState::Visiting,
-        "alpha",
-    );
+    let down = trio()
+        .state_entry("alpha", MigrationState::Away, "beta")
+        .state_entry("beta", MigrationState::Visiting, "alpha");
     let expected = ["beta end visit", "alpha end visit!"];
     assert_eq!(
         writes(&down.asked("alpha", &[]), PlacementEvent::Starting),

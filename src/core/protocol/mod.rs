@@ -31,7 +31,7 @@ const TAGS: &str = "lines=tagged";
 pub enum RequestKind {
     Ping,
     /// Reply with the snapshot of a domU.
-    Look {
+    Snapshot {
         domu: DomuName,
         /// The domU's resources, as the peer knows them.
         resources: Vec<ResourceName>,
@@ -43,7 +43,7 @@ pub enum RequestKind {
         domu: DomuName,
     },
     /// `Look` for several domUs, so that a plan for all of them costs one request for each peer.
-    Looks {
+    Snapshots {
         /// At least one.
         domus: Vec<(DomuName, Vec<ResourceName>)>,
     },
@@ -149,7 +149,7 @@ pub(crate) fn without_place(line: &str) -> &str {
     let place = line.strip_prefix("packet.c:");
     place
         .and_then(|rest| rest.split_once("): "))
-        .map_or(line, |(_, said)| said)
+        .map_or(line, |(_, text)| text)
 }
 
 /// The beginning of the refusal of an unknown request. The peer can then send an older one.
@@ -185,10 +185,10 @@ impl fmt::Display for Request {
         }
         let request = match &self.kind {
             RequestKind::Ping => "ping".to_string(),
-            RequestKind::Look { domu, resources } => format!("look {domu}{}", all(resources)),
+            RequestKind::Snapshot { domu, resources } => format!("look {domu}{}", all(resources)),
             RequestKind::Glance { domu } => format!("glance {domu}"),
             RequestKind::Finish { domu, resources } => format!("finish {domu}{}", all(resources)),
-            RequestKind::Looks { domus } => {
+            RequestKind::Snapshots { domus } => {
                 let word = |(domu, names): &(DomuName, Vec<ResourceName>)| {
                     format!(" {domu}={}", join(names, ","))
                 };
@@ -355,7 +355,7 @@ fn kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
         ("ping", []) => Some(RequestKind::Ping),
         ("take-list", []) => Some(RequestKind::TakeList),
         ("return-list", []) => Some(RequestKind::ReturnList),
-        ("looks", [_, ..]) => meant(words).map(|domus| RequestKind::Looks { domus }),
+        ("looks", [_, ..]) => meant(words).map(|domus| RequestKind::Snapshots { domus }),
         // No domU can have this name.
         ("survey", ["@health", words @ ..]) => scope(words, true),
         ("survey", _) => scope(words, false),
@@ -383,7 +383,7 @@ fn of_domu(verb: &str, domu: DomuName, words: &[&str]) -> Option<RequestKind> {
         ("look" | "finish", _) => {
             let resources = parsed(words)?;
             match verb {
-                "look" => RequestKind::Look { domu, resources },
+                "look" => RequestKind::Snapshot { domu, resources },
                 _ => RequestKind::Finish { domu, resources },
             }
         }

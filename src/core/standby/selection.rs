@@ -131,7 +131,7 @@ impl SkipReason {
         )
     }
 
-    pub(crate) fn in_words(&self) -> Message {
+    pub(crate) fn describe(&self) -> Message {
         match self {
             SkipReason::NotRunning(host) => msg!("it was not running on {}", host),
             SkipReason::Removed(host) => msg!("it was removed from {}", host),

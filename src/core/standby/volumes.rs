@@ -3,7 +3,7 @@
 
 use super::list::ReceivedLists;
 use crate::core::names::DomuName;
-use crate::core::snapshot::DiskSeen;
+use crate::core::snapshot::DiskSnapshot;
 use crate::core::storage::DiskKind;
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ pub struct SharedVolume {
     pub identity: String,
 }
 
-pub(crate) fn of_disks(disks: &[DiskSeen]) -> Vec<SharedVolume> {
+pub(crate) fn of_disks(disks: &[DiskSnapshot]) -> Vec<SharedVolume> {
     let mut volumes = Vec::new();
     for disk in disks.iter().filter(|disk| disk.is_written()) {
         if let DiskKind::Shared(stack) = disk.kind() {

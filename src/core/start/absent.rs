@@ -11,8 +11,8 @@ use crate::core::start::claim::Proof;
 
 /// `None` if no peer is absent, or one of them may be using the resource.
 pub(super) fn proof(facts: &StartFacts<'_>, replica: &Replica, file: &Configured) -> Option<Proof> {
-    if is_held_off(facts, replica, file) {
-        return Some(Proof::HeldOff);
+    if is_disconnected_for_move(facts, replica, file) {
+        return Some(Proof::DisconnectedForMove);
     }
     let name = &replica.resource;
     let all = links(replica, Some(file));
@@ -67,13 +67,16 @@ pub(super) fn are_called_dead(
 
 /// [`thirds`] explains why the absent hosts cannot have started the domU. DRBD decides between the two
 /// ends of the move.
-fn is_held_off(facts: &StartFacts<'_>, replica: &Replica, file: &Configured) -> bool {
-    let Some(row) = facts.row.filter(|_| facts.cause.is_cold_move()) else {
+fn is_disconnected_for_move(facts: &StartFacts<'_>, replica: &Replica, file: &Configured) -> bool {
+    let Some(entry) = facts.state_entry.filter(|_| facts.cause.is_cold_move()) else {
         return false;
     };
     let links = links(replica, Some(file));
-    facts.answers.held_off.contains(&replica.resource)
-        && thirds::are_held_off(&links, &row.host)
+    facts
+        .answers
+        .disconnected_for_move
+        .contains(&replica.resource)
+        && thirds::are_thirds_disconnected(&links, &entry.host)
         && links
             .iter()
             .all(|link| link.is_secondary() || !link.is_connected())
@@ -81,13 +84,13 @@ fn is_held_off(facts: &StartFacts<'_>, replica: &Replica, file: &Configured) -> 
 }
 
 /// For a peer that does not count as dead: why not, if it was called so.
-pub(super) fn lapsed_word(
+pub(super) fn lapsed_declaration(
     facts: &StartFacts<'_>,
     name: &ResourceName,
     link: &DrbdLink<'_>,
 ) -> Option<Message> {
-    let mut said = facts.dead_peers.iter();
-    let dead = said.find(|it| it.resource == *name && link.leads_only_to(&it.host))?;
+    let mut declarations = facts.dead_peers.iter();
+    let dead = declarations.find(|it| it.resource == *name && link.leads_only_to(&it.host))?;
     dead.check().err()
 }
 
@@ -128,10 +131,11 @@ fn is_outdated_there(
     absent: &DrbdLink<'_>,
 ) -> bool {
     let there = answer_of(facts, witness);
-    let (Some(seen), Some(host)) = (there.and_then(|it| it.replica(name)), absent.host()) else {
+    let (Some(resource), Some(host)) = (there.and_then(|it| it.replica(name)), absent.host())
+    else {
         return false;
     };
-    let theirs = links(&seen.replica, Some(&seen.configured));
+    let theirs = links(&resource.replica, Some(&resource.configured));
     theirs
         .iter()
         .any(|link| link.leads_only_to(host) && is_awaited(link) && link.is_outdated())
@@ -154,6 +158,6 @@ pub(super) fn answer_of<'a>(
     facts: &StartFacts<'a>,
     link: &DrbdLink<'_>,
 ) -> Option<&'a DomuSnapshot> {
-    let mut answers = facts.answers.seen.iter();
+    let mut answers = facts.answers.snapshots.iter();
     answers.find(|there| link.leads_only_to(&there.host))
 }

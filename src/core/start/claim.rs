@@ -25,7 +25,7 @@ use crate::core::drbd::{
 use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::Message;
 use crate::core::names::join;
-use crate::core::snapshot::ReplicaSeen;
+use crate::core::snapshot::ResourceSnapshot;
 use crate::core::start::StartCause;
 use crate::core::xen::{BlockDevice, Domain, ShutdownReason};
 use crate::msg;
@@ -48,7 +48,7 @@ pub enum Proof {
     /// The missing peers have no disk, or every host with a disk shows them as Outdated.
     PeersWithoutData,
     /// Both ends of a cold move have disconnected the missing peers while the guest still ran.
-    HeldOff,
+    DisconnectedForMove,
 }
 
 impl Proof {
@@ -60,7 +60,7 @@ impl Proof {
     /// Whether the proof is about certain peers, so no further one may be lost: see
     /// [`lost_no_peer`].
     pub(crate) fn names_peers(self) -> bool {
-        self.allows_force() || matches!(self, Proof::PeersWithoutData | Proof::HeldOff)
+        self.allows_force() || matches!(self, Proof::PeersWithoutData | Proof::DisconnectedForMove)
     }
 }
 
@@ -129,7 +129,7 @@ pub(crate) fn with_data_of_peers(replica: &Replica) -> Replica {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ClaimStep {
     /// Writes the resources to the diary, so that their options are restored after a crash.
-    SaveDiary,
+    SaveBootState,
     /// Sets the options of [`fenced`] on this host.
     SetFencing,
     Promote,
@@ -146,7 +146,7 @@ pub enum ClaimStep {
 }
 
 impl ClaimStep {
-    pub const FIRST: ClaimStep = ClaimStep::SaveDiary;
+    pub const FIRST: ClaimStep = ClaimStep::SaveBootState;
 
     /// The next step; `None` at the end of the claim. A failed step starts the rollback, and the
     /// rollback does all its steps even if some of them fail.
@@ -156,7 +156,7 @@ impl ClaimStep {
             ClaimStep::Demote => Some(ClaimStep::RestoreOptions),
             ClaimStep::RestoreOptions => None,
             _ if !went_well => Some(ClaimStep::Destroy),
-            ClaimStep::SaveDiary => Some(ClaimStep::SetFencing),
+            ClaimStep::SaveBootState => Some(ClaimStep::SetFencing),
             ClaimStep::SetFencing => Some(ClaimStep::Promote),
             ClaimStep::Promote => Some(ClaimStep::CheckDrbd),
             ClaimStep::CheckDrbd => Some(ClaimStep::Create),
@@ -181,15 +181,18 @@ pub fn fenced(now: &Options, proof: Proof) -> Options {
 }
 
 /// How the options have to change for a claim; `None` if they could not be read.
-pub(crate) fn option_changes(seen: &ReplicaSeen, proof: Proof) -> Option<Vec<OptionChange>> {
-    let replica = &seen.replica;
-    let mut missing = links(replica, Some(&seen.configured));
+pub(crate) fn option_changes(
+    resource: &ResourceSnapshot,
+    proof: Proof,
+) -> Option<Vec<OptionChange>> {
+    let replica = &resource.replica;
+    let mut missing = links(replica, Some(&resource.configured));
     missing.retain(|link| !link.is_connected());
     let covers_missing = matches!(
         proof,
-        Proof::Quorum | Proof::CalledDead | Proof::PeersWithoutData | Proof::HeldOff
+        Proof::Quorum | Proof::CalledDead | Proof::PeersWithoutData | Proof::DisconnectedForMove
     );
-    seen.changes(|connection, now| {
+    resource.changes(|connection, now| {
         let link = missing.iter().find(|link| {
             connection.is_none_or(|name| link.peer.is_some_and(|peer| peer.name == name))
         });
@@ -212,8 +215,8 @@ fn towards_missing(now: &Options, replica: &Replica, link: &DrbdLink<'_>) -> Opt
 }
 
 /// Whether fencing can be set at run time. DRBD 8.3 cannot do that, so its drbd.conf must have it.
-pub fn has_runtime_options(generation: DrbdVersion) -> bool {
-    generation != DrbdVersion::V83
+pub fn has_runtime_options(version: DrbdVersion) -> bool {
+    version != DrbdVersion::V83
 }
 
 /// Checks after the promotion whether the domU may be created. The error is the reason for a
@@ -260,7 +263,7 @@ fn is_still_proved(replica: &Replica, file: &Configured, claimed_on: Proof) -> b
         Proof::PeersWithoutData => {
             others.all(|link| link.is_lost() && (link.is_diskless || link.is_outdated()))
         }
-        Proof::HeldOff => {
+        Proof::DisconnectedForMove => {
             others.all(|link| link.is_standalone() || link.is_lost() && link.is_diskless)
         }
         _ => proof(replica, file).is_some_and(|by| by == Proof::EveryPeer || by == claimed_on),
@@ -314,7 +317,7 @@ pub fn stands(domain: Option<&Domain>, disks: &[BlockDevice]) -> Stands {
     let dead: Vec<Message> = disks
         .iter()
         .filter(|disk| disk.is_closed())
-        .map(BlockDevice::in_words)
+        .map(BlockDevice::describe)
         .collect();
     if !dead.is_empty() {
         let dead = Message::join(dead, ", ");
@@ -359,7 +362,7 @@ mod tests {
         assert_eq!(
             path(None),
             [
-                SaveDiary,
+                SaveBootState,
                 SetFencing,
                 Promote,
                 CheckDrbd,
@@ -369,7 +372,7 @@ mod tests {
             ]
         );
         for (actions, fails) in [
-            (1, SaveDiary),
+            (1, SaveBootState),
             (2, SetFencing),
             (3, Promote),
             (4, CheckDrbd),

@@ -48,7 +48,7 @@ impl Decision {
     pub(crate) fn finds_no_domu(&self) -> bool {
         match self {
             Decision::Claim(_) | Decision::Wait(_) => true,
-            Decision::Migrated(seen) => !seen.well,
+            Decision::Migrated(evidence) => !evidence.well,
             Decision::Fault(_) | Decision::Exists(_) | Decision::Ignored(_) => false,
         }
     }
@@ -68,18 +68,18 @@ impl Decision {
     /// Whether the domU runs somewhere, as far as this host knows, and needs no admin.
     pub fn is_well(&self) -> bool {
         match self {
-            Decision::Exists(seen) | Decision::Migrated(seen) | Decision::Ignored(seen) => {
-                seen.well
-            }
+            Decision::Exists(evidence)
+            | Decision::Migrated(evidence)
+            | Decision::Ignored(evidence) => evidence.well,
             Decision::Fault(_) | Decision::Claim(_) | Decision::Wait(_) => false,
         }
     }
 
     pub fn evidence(&self) -> Note {
         match self {
-            Decision::Exists(seen) | Decision::Migrated(seen) | Decision::Ignored(seen) => {
-                seen.evidence.clone()
-            }
+            Decision::Exists(left_alone)
+            | Decision::Migrated(left_alone)
+            | Decision::Ignored(left_alone) => left_alone.evidence.clone(),
             Decision::Wait(evidence) => evidence.clone(),
             Decision::Fault(reason) | Decision::Claim(reason) => reason.clone().into(),
         }

@@ -23,21 +23,21 @@ pub enum DiskDoubt {
 
 impl DiskDoubt {
     pub(crate) fn warning(&self) -> Message {
-        msg!("WARNING: {}.", self.in_words())
+        msg!("WARNING: {}.", self.describe())
     }
 
     pub(crate) fn is_old_data(&self) -> bool {
         matches!(self, DiskDoubt::OldData(_))
     }
 
-    fn in_words(&self) -> Message {
+    fn describe(&self) -> Message {
         match self {
-            DiskDoubt::Mapping { path, fault } => fault.in_words(path),
+            DiskDoubt::Mapping { path, fault } => fault.describe(path),
             DiskDoubt::UnreadGeneration { why } => msg!(
                 "cannot tell whether its data is from before a failover: {}",
                 why
             ),
-            DiskDoubt::OldData(old) => old.in_words(),
+            DiskDoubt::OldData(old) => old.describe(),
             DiskDoubt::OtherVolume(path) => {
                 msg!("it last ran on {}, which its config here lacks", path)
             }
@@ -72,5 +72,5 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         }
         DiskDoubt::OldData(_) => failover.when(msg!("the newer data cannot be rescued")),
     };
-    Some(Note::new(doubt.in_words(), [advice]))
+    Some(Note::new(doubt.describe(), [advice]))
 }

@@ -21,7 +21,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     if facts.cause.is_cold_move() {
         return None;
     }
-    let others = &facts.answers.seen;
+    let others = &facts.answers.snapshots;
     // On a shared resource the answers have been heard before DRBD.
     let found = has_it(&resources_of(facts.disks), others).filter(|_| !facts.is_shared_only());
     found.or_else(|| shut_down_at_home(others).filter(|_| facts.cause == StartCause::Waited))
@@ -71,7 +71,7 @@ pub(super) fn kept_off(facts: &StartFacts<'_>) -> Option<Decision> {
     }
     match &facts.placement.wanted {
         Wanted::Stopped(mark) => Some(Decision::Ignored(LeftAlone {
-            evidence: if_it_should_run(mark.in_words(), facts.domu),
+            evidence: if_it_should_run(mark.describe(), facts.domu),
             well: true,
             stopped: true,
         })),

@@ -9,7 +9,7 @@ use crate::core::lock_holder::Holder;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::placement::Placement;
-use crate::core::snapshot::{DiskSeen, DomuSnapshot, Promoter, resources_of};
+use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, Promoter, resources_of};
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::start::outlived::OutlivedDisk;
@@ -18,7 +18,7 @@ use crate::core::start::{
     Decision, DiskDoubt, LeftAlone, StartCause, absent, doubts, elsewhere, local_disks, shared,
     visit,
 };
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::storage::{self, shared_resources_of};
 use crate::core::xen::Domain;
 use crate::msg;
@@ -29,11 +29,11 @@ pub struct StartFacts<'a> {
     pub cause: StartCause,
     pub domu: &'a DomuName,
     /// The disks of the config that will boot.
-    pub disks: &'a [DiskSeen],
+    pub disks: &'a [DiskSnapshot],
     pub placement: Placement,
     /// The domains on this host that have the domU's name, or one of its names during a migration.
     pub copies: Vec<&'a Domain>,
-    pub row: Option<&'a StatusRow>,
+    pub state_entry: Option<&'a StateEntry>,
     /// Why this host takes no domUs: it is in maintenance, or shuts down.
     pub closed: Option<Note>,
     /// All resources that the kernel shows, also those of other domUs.
@@ -56,7 +56,7 @@ pub struct StartFacts<'a> {
     /// Another process that holds the domU's lock or receives the domU.
     pub busy: Option<Holder>,
     /// What this host could not read, and why.
-    pub unseen: &'a [String],
+    pub read_errors: &'a [String],
     pub answers: &'a PeerAnswers,
 }
 
@@ -65,14 +65,14 @@ pub struct StartFacts<'a> {
 pub struct PeerAnswers {
     /// False in a first look, which only finds out whether it is worth asking.
     pub were_asked: bool,
-    pub seen: Vec<DomuSnapshot>,
+    pub snapshots: Vec<DomuSnapshot>,
     /// On a shared resource they are asked twice. These are their first answers.
     pub earlier: Vec<DomuSnapshot>,
     pub silent: Vec<HostName>,
     /// The hosts that count as dead on one of those that have answered, and do not respond here either.
     pub called_dead: Vec<DeadHost>,
     /// In a cold move: the resources whose absent hosts both ends have disconnected before the shutdown.
-    pub held_off: Vec<ResourceName>,
+    pub disconnected_for_move: Vec<ResourceName>,
 }
 
 /// The permission for one start. Only [`may_start`] makes one.
@@ -173,7 +173,7 @@ fn by_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     if !facts.copies.is_empty() {
         let mut copies = facts.copies.iter();
         return Err(Decision::Exists(LeftAlone {
-            evidence: Message::join(copies.clone().map(|d| d.in_words()), ", ").into(),
+            evidence: Message::join(copies.clone().map(|d| d.describe()), ", ").into(),
             well: copies.all(|d| d.name == facts.domu.as_str() && d.state.executes()),
             stopped: false,
         }));
@@ -186,8 +186,8 @@ fn by_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     check_state_file(facts, &own)?;
     // This comes before the checks for missing information: one Primary peer is enough to keep the
     // domU off this host.
-    if let Some(seen) = primary_elsewhere(facts, &own) {
-        return Err(Decision::Ignored(seen));
+    if let Some(left_alone) = primary_elsewhere(facts, &own) {
+        return Err(Decision::Ignored(left_alone));
     }
     if facts.is_shared_only()
         && let Some(decision) = shared::found_elsewhere(facts)
@@ -197,8 +197,8 @@ fn by_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     if let Some(who) = &facts.busy {
         return Err(Decision::wait(msg!("locked by {}", who)));
     }
-    if !facts.unseen.is_empty() {
-        return Err(Decision::wait(Message::plain(facts.unseen.join("; "))));
+    if !facts.read_errors.is_empty() {
+        return Err(Decision::wait(Message::plain(facts.read_errors.join("; "))));
     }
     if let Some(evidence) = shared::missing_disk(facts).or_else(|| shared::used_here(facts)) {
         return Err(Decision::Wait(evidence));
@@ -216,7 +216,7 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
         match replicas::proof(facts, name) {
             Ok(proof) => {
                 proofs.push((name.clone(), proof));
-                evidence.extend(facts.replica(name).map(|it| replicas::in_words(it, proof)));
+                evidence.extend(facts.replica(name).map(|it| replicas::describe(it, proof)));
             }
             Err(Note { what, advice }) => {
                 reasons.push(what);
@@ -229,7 +229,7 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
         match shared::proof(facts, name) {
             Ok(proof) => {
                 shared.push((name.clone(), proof));
-                evidence.extend(facts.replica(name).map(|it| shared::in_words(it, proof)));
+                evidence.extend(facts.replica(name).map(|it| shared::describe(it, proof)));
             }
             Err(Note { what, advice }) => {
                 reasons.push(what);
@@ -267,23 +267,23 @@ fn check_state_file(facts: &StartFacts<'_>, own: &Replicas<'_>) -> Result<(), De
     if facts.cause.is_cold_move() {
         return check_disks_in_use(facts);
     }
-    let Some(row) = facts.row else {
+    let Some(entry) = facts.state_entry else {
         return Ok(());
     };
-    if facts.cause.is_failover() || has_ended_elsewhere(facts, row, own) {
+    if facts.cause.is_failover() || has_ended_elsewhere(facts, entry, own) {
         return Ok(());
     }
-    if row.state.in_flight() {
+    if entry.state.in_flight() {
         return Err(Decision::Wait(match &facts.busy {
             Some(who) => msg!("locked by {}", who).into(),
-            None => interrupted(row),
+            None => interrupted(entry),
         }));
     }
-    if matches!(row.state, MigrationState::Away | MigrationState::Passed) {
+    if matches!(entry.state, MigrationState::Away | MigrationState::Passed) {
         return Err(Decision::Migrated(if facts.is_shared_only() {
-            shared::migrated(facts, row)
+            shared::migrated(facts, entry)
         } else {
-            migrated(facts, row, own)
+            migrated(facts, entry, own)
         }));
     }
     Ok(())
@@ -292,12 +292,12 @@ fn check_state_file(facts: &StartFacts<'_>, own: &Replicas<'_>) -> Result<(), De
 /// Only DRBD keeps the two ends of a cold move from both starting the domU, so each must claim every
 /// disk that the guest has used. The row of the move has them.
 fn check_disks_in_use(facts: &StartFacts<'_>) -> Result<(), Decision> {
-    let Some(row) = facts.row.filter(|row| row.state.in_flight()) else {
+    let Some(entry) = facts.state_entry.filter(|entry| entry.state.in_flight()) else {
         let why = msg!("the state file has no migration of {}", facts.domu);
         return Err(Decision::wait(why));
     };
     let resources = resources_of(facts.disks);
-    let mut missing = row.open.clone();
+    let mut missing = entry.open.clone();
     missing.retain(|name| !resources.contains(&name));
     if missing.is_empty() {
         return Ok(());
@@ -309,14 +309,14 @@ fn check_disks_in_use(facts: &StartFacts<'_>) -> Result<(), Decision> {
 /// For `xl create`, DRBD overrules the state file: the daemon leaves a domU alone that was stopped on
 /// another host or lost in a migration, but a person may start it. With two Primaries allowed, one
 /// that is away may be rebooting there, under a script that checks nothing.
-fn has_ended_elsewhere(facts: &StartFacts<'_>, row: &StatusRow, own: &Replicas<'_>) -> bool {
+fn has_ended_elsewhere(facts: &StartFacts<'_>, entry: &StateEntry, own: &Replicas<'_>) -> bool {
     facts.cause == StartCause::Hotplug
         && own.iter().all(|(name, replica)| {
             replica
                 .zip(facts.file(name))
                 .is_some_and(|(replica, file)| {
                     replica.role == Role::Secondary
-                        && (row.state.in_flight() || !file.options.two_primaries)
+                        && (entry.state.in_flight() || !file.options.two_primaries)
                         && claim::proof(replica, file) == Some(Proof::EveryPeer)
                 })
         })
@@ -324,18 +324,18 @@ fn has_ended_elsewhere(facts: &StartFacts<'_>, row: &StatusRow, own: &Replicas<'
 
 /// The daemon recovers an interrupted migration by itself. The advice is for an admin who does not
 /// want to wait.
-fn interrupted(row: &StatusRow) -> Note {
-    let what = match row.state {
-        MigrationState::Leaving => msg!("interrupted migration to {}", row.host),
-        _ => msg!("interrupted migration from {}", row.host),
+fn interrupted(entry: &StateEntry) -> Note {
+    let what = match entry.state {
+        MigrationState::Leaving => msg!("interrupted migration to {}", entry.host),
+        _ => msg!("interrupted migration from {}", entry.host),
     };
-    Note::new(what, [Advice::recover(&row.domu)])
+    Note::new(what, [Advice::recover(&entry.domu)])
 }
 
 /// The reason for [`Decision::Migrated`].
-fn migrated(facts: &StartFacts<'_>, row: &StatusRow, replicas: &Replicas<'_>) -> LeftAlone {
-    let (domu, host) = (facts.domu, &row.host);
-    let is_away = row.state == MigrationState::Away;
+fn migrated(facts: &StartFacts<'_>, entry: &StateEntry, replicas: &Replicas<'_>) -> LeftAlone {
+    let (domu, host) = (facts.domu, &entry.host);
+    let is_away = entry.state == MigrationState::Away;
     let is_unused = |replica: &Replica| {
         let file = facts.file(&replica.resource);
         let cannot_run_it = |link: &DrbdLink<'_>| {
@@ -347,12 +347,12 @@ fn migrated(facts: &StartFacts<'_>, row: &StatusRow, replicas: &Replicas<'_>) ->
             && file.is_some_and(|file| file.unshown(replica).is_none())
     };
     let is_stopped = replicas.iter().all(|(_, r)| r.is_some_and(is_unused));
-    let seen = || replicas.iter().filter_map(|(_, replica)| *replica);
-    let all_links: Vec<DrbdLink<'_>> = seen()
+    let from_snapshot = || replicas.iter().filter_map(|(_, replica)| *replica);
+    let all_links: Vec<DrbdLink<'_>> = from_snapshot()
         .flat_map(|replica| links(replica, facts.file(&replica.resource)))
         .collect();
     let primary = all_links.iter().find(|link| link.is_primary());
-    let is_cut_off = seen().count() < replicas.len()
+    let is_cut_off = from_snapshot().count() < replicas.len()
         || all_links
             .iter()
             .any(|link| !link.is_connected() && link.may_lead_to(host));
@@ -442,9 +442,9 @@ impl<'a> StartFacts<'a> {
 
     /// Whether it is known why the resource is Primary here without the domU.
     pub(super) fn may_be_primary(&self, name: &ResourceName) -> bool {
-        let is_in_row = self
-            .row
-            .is_some_and(|row| row.state.in_flight() && row.open.contains(name));
+        let is_in_entry = self
+            .state_entry
+            .is_some_and(|entry| entry.state.in_flight() && entry.open.contains(name));
         match self.cause {
             // `block-drbd` has found that nothing uses the device.
             StartCause::Hotplug => true,
@@ -453,7 +453,7 @@ impl<'a> StartFacts<'a> {
             | StartCause::Failover
             | StartCause::FailoverOfHost
             | StartCause::Fenced
-                if is_in_row =>
+                if is_in_entry =>
             {
                 true
             }

@@ -11,8 +11,8 @@ fn name(text: &str) -> ResourceName {
     text.parse().unwrap()
 }
 
-fn disk(resource: Option<&str>) -> DiskSeen {
-    DiskSeen {
+fn disk(resource: Option<&str>) -> DiskSnapshot {
+    DiskSnapshot {
         vdev: "xvda".into(),
         target: "x".into(),
         resource: resource.map(name),
@@ -49,8 +49,8 @@ fn domain(called: &str) -> Domain {
     }
 }
 
-fn row(state: MigrationState) -> StatusRow {
-    StatusRow {
+fn state_entry(state: MigrationState) -> StateEntry {
+    StateEntry {
         domu: "web".parse().unwrap(),
         state,
         host: "beta".parse().unwrap(),
@@ -64,9 +64,9 @@ fn row(state: MigrationState) -> StatusRow {
 
 /// The input of [`decide`]. Each test changes a part of it.
 struct Situation {
-    disks: Vec<DiskSeen>,
+    disks: Vec<DiskSnapshot>,
     copies: Vec<Domain>,
-    row: Option<StatusRow>,
+    state_entry: Option<StateEntry>,
     replicas: Vec<Replica>,
     ours: Vec<ResourceName>,
     configured: Vec<Configured>,
@@ -76,14 +76,14 @@ struct Situation {
     closed: Option<Note>,
     answers: PeerAnswers,
     busy: Option<Holder>,
-    unseen: Vec<String>,
+    read_errors: Vec<String>,
 }
 
 fn healthy_domu() -> Situation {
     Situation {
         disks: vec![disk(Some("r0")), disk(None), disk(Some("r1"))],
         copies: vec![],
-        row: None,
+        state_entry: None,
         replicas: vec![healthy("r0"), healthy("r1"), healthy("other")],
         ours: vec![],
         configured: vec![file("r0"), file("r1"), file("other")],
@@ -93,7 +93,7 @@ fn healthy_domu() -> Situation {
         closed: None,
         answers: PeerAnswers::default(),
         busy: None,
-        unseen: vec![],
+        read_errors: vec![],
     }
 }
 
@@ -103,7 +103,7 @@ fn decided(situation: &Situation) -> Decision {
         domu: &domu,
         disks: &situation.disks,
         copies: situation.copies.iter().collect(),
-        row: situation.row.as_ref(),
+        state_entry: situation.state_entry.as_ref(),
         replicas: &situation.replicas,
         ours: &situation.ours,
         configured: &situation.configured,
@@ -117,7 +117,7 @@ fn decided(situation: &Situation) -> Decision {
         outlived: &[],
         local_users: &[],
         busy: situation.busy.clone(),
-        unseen: &situation.unseen,
+        read_errors: &situation.read_errors,
     })
 }
 
@@ -141,11 +141,15 @@ fn expect(change: impl Fn(&mut Situation), word: &str, evidence: &str) {
 fn a_healthy_domu_is_claimed() {
     assert_eq!(decided(&healthy_domu()).word(), "claim");
     expect(
-        |s| s.row = Some(row(MigrationState::Visiting)),
+        |s| s.state_entry = Some(state_entry(MigrationState::Visiting)),
         "claim",
         "r1",
     );
-    expect(|s| s.row = Some(row(MigrationState::Here)), "claim", "r1");
+    expect(
+        |s| s.state_entry = Some(state_entry(MigrationState::Here)),
+        "claim",
+        "r1",
+    );
 }
 
 #[test]
@@ -173,15 +177,15 @@ fn a_domu_on_another_host_by_the_status_file_is_not_started() {
         (MigrationState::Returning, "wait"),
         (MigrationState::Arriving, "wait"),
     ] {
-        expect(|s| s.row = Some(row(state)), word, "beta");
+        expect(|s| s.state_entry = Some(state_entry(state)), word, "beta");
     }
     expect(
-        |s| s.row = Some(row(MigrationState::Away)),
+        |s| s.state_entry = Some(state_entry(MigrationState::Away)),
         "migrated",
         "stopped on beta",
     );
     let runs_there = |s: &mut Situation| {
-        s.row = Some(row(MigrationState::Away));
+        s.state_entry = Some(state_entry(MigrationState::Away));
         s.replicas[0].peers[0].role = Role::Primary;
     };
     expect(runs_there, "migrated", "on beta");
@@ -199,7 +203,7 @@ fn one_primary_peer_of_one_disk_prevents_a_start() {
         s.replicas[1].peers[0].role = Role::Primary;
         s.replicas.remove(0);
         s.busy = Some(Holder::awake("x"));
-        s.unseen = vec!["y".into()];
+        s.read_errors = vec!["y".into()];
     };
     expect(all_else_unknown, "ignored", "is Primary on beta");
     let third = |s: &mut Situation| {
@@ -216,7 +220,7 @@ fn one_primary_peer_of_one_disk_prevents_a_start() {
 #[test]
 fn an_unknown_state_prevents_a_start() {
     expect(
-        |s| s.unseen = vec!["drbdsetup: no answer".into()],
+        |s| s.read_errors = vec!["drbdsetup: no answer".into()],
         "wait",
         "no answer",
     );
@@ -333,7 +337,7 @@ fn a_peer_or_volume_that_only_drbd_conf_has_prevents_a_start() {
     // counts as stopped there.
     let away = |s: &mut Situation| {
         third(s);
-        s.row = Some(row(MigrationState::Away));
+        s.state_entry = Some(state_entry(MigrationState::Away));
     };
     expect(away, "migrated", "on beta");
     // A quorum does not count a peer that the kernel does not know.
@@ -395,11 +399,11 @@ fn peers_without_a_name_are_counted() {
         "does not know another host",
     );
     // drbd.conf does not connect beta, so the unnamed peer must be another host.
-    let apart = |s: &mut Situation| {
+    let disconnected = |s: &mut Situation| {
         nameless(s);
         s.configured[0].peers[0].connected = false;
     };
-    expect(apart, "wait", "to beta");
+    expect(disconnected, "wait", "to beta");
 }
 
 #[test]
@@ -546,7 +550,7 @@ fn is_well_unless_an_admin_is_needed() {
         paused.state.paused = true;
         s.copies = vec![paused];
     }));
-    let secondary = |s: &mut Situation| s.row = Some(row(MigrationState::Away));
+    let secondary = |s: &mut Situation| s.state_entry = Some(state_entry(MigrationState::Away));
     assert!(
         !is_well(&secondary),
         "DRBD shows that it does not run there"
@@ -566,7 +570,10 @@ fn is_well_unless_an_admin_is_needed() {
         MigrationState::Returning,
         MigrationState::Arriving,
     ] {
-        assert!(!is_well(&|s| s.row = Some(row(state))), "{state}");
+        assert!(
+            !is_well(&|s| s.state_entry = Some(state_entry(state))),
+            "{state}"
+        );
     }
     assert!(!is_well(&|s| s.disks = vec![disk(None)]), "a fault");
     assert!(!is_well(&|s| s.replicas[0].peers.clear()), "it waits");
@@ -634,9 +641,9 @@ fn both_ends_of_a_cold_move_need_every_disk_that_was_in_use() {
     for (cause, state) in ends {
         let using = |s: &mut Situation, resource: &str| {
             s.cause = cause;
-            s.row = Some(StatusRow {
+            s.state_entry = Some(StateEntry {
                 open: vec![name(resource)],
-                ..row(state)
+                ..state_entry(state)
             });
         };
         expect(|s| using(s, "r0"), "claim", "r0");

@@ -15,11 +15,11 @@ use crate::core::lock_holder::Holder;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::DomuName;
 use crate::core::placement::Placement;
-use crate::core::snapshot::{DiskSeen, Promoter};
+use crate::core::snapshot::{DiskSnapshot, Promoter};
 use crate::core::start::claim::Proof;
 use crate::core::start::{Decision, DiskDoubt, StartFacts};
 use crate::core::start::{PeerAnswers, StartCause, may_start};
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::ShutdownReason;
 use crate::msg;
 use std::slice;
@@ -47,7 +47,7 @@ pub struct AttachFacts<'a> {
     pub occasion: Occasion,
     pub replica: &'a Replica,
     pub file: &'a Configured,
-    pub row: Option<&'a StatusRow>,
+    pub state_entry: Option<&'a StateEntry>,
     /// Other guests may use this disk too, and another disk keeps this guest from running twice.
     pub is_shared: bool,
     pub trust_quorum: bool,
@@ -98,7 +98,7 @@ fn has_no_peers(facts: &AttachFacts<'_>) -> bool {
 
 fn start(facts: &AttachFacts<'_>) -> Attach {
     let name = &facts.file.resource;
-    let disk = DiskSeen {
+    let disk = DiskSnapshot {
         vdev: String::new(),
         target: name.to_string(),
         resource: Some(name.clone()),
@@ -114,7 +114,7 @@ fn start(facts: &AttachFacts<'_>) -> Attach {
         disks: &[disk],
         placement: Placement::UNKNOWN,
         copies: vec![],
-        row: facts.row,
+        state_entry: facts.state_entry,
         closed: None,
         replicas: slice::from_ref(facts.replica),
         ours: &[],
@@ -125,7 +125,7 @@ fn start(facts: &AttachFacts<'_>) -> Attach {
         outlived: &[],
         local_users: &[],
         busy: facts.busy.clone(),
-        unseen: facts.errors,
+        read_errors: facts.errors,
         answers: &PeerAnswers::default(),
     });
     match permit {
@@ -148,7 +148,9 @@ fn refusal(facts: &AttachFacts<'_>, decision: &Decision) -> Message {
     if !decision.is_well() {
         return text;
     }
-    let is_away = facts.row.is_some_and(|r| r.state == MigrationState::Away);
+    let is_away = facts
+        .state_entry
+        .is_some_and(|r| r.state == MigrationState::Away);
     if !is_away {
         text += advice::lines(&[OwnCommand::Where(domu).see()]);
     } else if facts.replica.is_connected() {
@@ -172,7 +174,7 @@ pub(crate) fn no_primary_peer(replica: &Replica) -> Message {
     msg!(
         "{} is not connected to a Primary: {}",
         replica.resource,
-        replica.in_words()
+        replica.describe()
     )
 }
 

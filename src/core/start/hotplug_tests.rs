@@ -3,16 +3,16 @@ use crate::core::migration::testing::replica;
 
 /// The decision for a resource with these roles. A peer with an unknown role is not connected.
 fn decided(occasion: Occasion, here: Role, there: Role) -> &'static str {
-    let mut seen = replica(here, there.clone());
+    let mut resource = replica(here, there.clone());
     if there == Role::Unknown {
-        seen.replica.peers[0].connection = Connection::Connecting;
+        resource.replica.peers[0].connection = Connection::Connecting;
     }
     let facts = AttachFacts {
         domu: &"web".parse().unwrap(),
         occasion,
-        replica: &seen.replica,
-        file: &seen.configured,
-        row: None,
+        replica: &resource.replica,
+        file: &resource.configured,
+        state_entry: None,
         is_shared: false,
         trust_quorum: false,
         dead_peers: &[],

@@ -8,7 +8,7 @@ use crate::core::migrate_tab;
 use crate::core::migration::precheck::{Check, ignored_checks};
 use crate::core::names::HostName;
 use crate::core::placement::Home;
-use crate::core::snapshot::DiskSeen;
+use crate::core::snapshot::DiskSnapshot;
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::all_resources_of;
 use crate::msg;
@@ -36,7 +36,12 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         | StartCause::ColdArrival
         | StartCause::ColdRollback => return None,
     }
-    if let Some(home) = facts.answers.seen.iter().find(|there| there.is_at_home()) {
+    if let Some(home) = facts
+        .answers
+        .snapshots
+        .iter()
+        .find(|there| there.is_at_home())
+    {
         // The operator has said that both hosts share the disk.
         if ignored_checks(home, None, &[]).contains(&Check::Disks) {
             return None;
@@ -59,7 +64,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
 }
 
 /// For a failover by name, which starts the domU all the same.
-pub(crate) fn warnings(disks: &[DiskSeen]) -> Vec<Message> {
+pub(crate) fn warnings(disks: &[DiskSnapshot]) -> Vec<Message> {
     let mut warnings = Vec::new();
     for disk in disks.iter().filter(|disk| disk.is_local()) {
         warnings.push(msg!(

@@ -81,11 +81,11 @@ fn check_no_writes_missed(
         return Ok(());
     }
     let ours = links(replica, Some(file));
-    for there in &facts.answers.seen {
-        let Some(seen) = there.replica(&replica.resource) else {
+    for there in &facts.answers.snapshots {
+        let Some(resource) = there.replica(&replica.resource) else {
             continue;
         };
-        let back = seen
+        let back = resource
             .links()
             .into_iter()
             .find(|link| shared::leads_back(link, &ours));
@@ -97,7 +97,7 @@ fn check_no_writes_missed(
             replica,
             file,
         };
-        if let Some(found) = ReplicaMismatch::between(here, HostReplica::of(&there.host, seen))
+        if let Some(found) = ReplicaMismatch::between(here, HostReplica::of(&there.host, resource))
             && found.has_missed_writes_on(host)
         {
             return Err(Note::new(
@@ -110,7 +110,7 @@ fn check_no_writes_missed(
 }
 
 /// The evidence for a start.
-pub(super) fn in_words(replica: &Replica, proof: Proof) -> Message {
+pub(super) fn describe(replica: &Replica, proof: Proof) -> Message {
     let name = &replica.resource;
     match proof {
         Proof::EveryPeer => msg!("DRBD {} is Secondary on all hosts and UpToDate", name),
@@ -125,7 +125,7 @@ pub(super) fn in_words(replica: &Replica, proof: Proof) -> Message {
             "the missing peers of DRBD {} were called dead, and have not been connected since",
             name
         ),
-        Proof::HeldOff => msg!(
+        Proof::DisconnectedForMove => msg!(
             "DRBD {} has been disconnected from {} since the guest ran",
             name,
             missing_peers(replica)
@@ -271,7 +271,7 @@ pub(super) fn objection_to_peer(facts: &StartFacts<'_>, file: &Configured, peer:
             if let Some(there) = absent::answer_of(facts, &link) {
                 return objection_to_answer(there, name);
             }
-            let what = absent::lapsed_word(facts, name, &link)
+            let what = absent::lapsed_declaration(facts, name, &link)
                 .unwrap_or_else(|| msg!("{} unreachable (DRBD {} {})", host, name, state));
             Note::new(what, Some(Advice::failover_if_dead(host, domu)))
         }
@@ -283,8 +283,8 @@ fn objection_to_answer(there: &DomuSnapshot, name: &ResourceName) -> Note {
     let host = &there.host;
     let what = msg!("{} is up, but DRBD {} is not connected to it", host, name);
     let advice = match there.any_replica(name) {
-        Some(seen) if seen.replica.is_standalone() => Advice::recover(&there.domu),
-        Some(seen) if seen.replica.is_up() => {
+        Some(resource) if resource.replica.is_standalone() => Advice::recover(&there.domu),
+        Some(resource) if resource.replica.is_up() => {
             Advice::Do(msg!("Restore the network link between the hosts."))
         }
         _ => Advice::Do(msg!(

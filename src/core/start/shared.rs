@@ -18,11 +18,11 @@ use crate::core::fleet::{DomuOnHost, DrbdLink, links};
 use crate::core::lifecycle::configs;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::{DiskSeen, DomuSnapshot};
+use crate::core::snapshot::{DiskSnapshot, DomuSnapshot};
 use crate::core::start::claim::Proof;
 use crate::core::start::replicas::{self};
 use crate::core::start::{Decision, LeftAlone, StartCause, StartFacts, absent, idle_peer};
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::storage::shared::{SharedSplit, how_to_prepare, how_to_promote, unnamed_hosts};
 use crate::core::storage::{DiskKind, DiskUse, DiskUser, Exclusive, only_in, shared_resources_of};
 use crate::msg;
@@ -83,7 +83,7 @@ fn proof_by_peers(
         .iter()
         .all(|it| it.is_connected() || is_rollback_from(facts, it))
     {
-        return Ok(Proof::HeldOff);
+        return Ok(Proof::DisconnectedForMove);
     }
     // A host without a disk writes only to other hosts: see `check_no_writes_missed`.
     let has_no_data = |link: &DrbdLink<'_>| link.is_connected() || link.is_diskless;
@@ -145,14 +145,14 @@ pub(super) fn check_below_one_host_disks(facts: &StartFacts<'_>) -> Result<(), N
 }
 
 /// The evidence for a start.
-pub(super) fn in_words(replica: &Replica, proof: Proof) -> Message {
+pub(super) fn describe(replica: &Replica, proof: Proof) -> Message {
     match proof {
         Proof::EveryPeer => msg!(
             "the shared resource {} is connected and UpToDate",
             replica.resource
         ),
-        Proof::HeldOff => msg!("it has just run here on {}", replica.resource),
-        _ => replicas::in_words(replica, proof),
+        Proof::DisconnectedForMove => msg!("it has just run here on {}", replica.resource),
+        _ => replicas::describe(replica, proof),
     }
 }
 
@@ -167,12 +167,12 @@ pub(crate) fn still_holds(before: &Replica, now: &Replica) -> Result<(), Message
     if now.role == Role::Primary && connected(now) == connected(before) {
         return Ok(());
     }
-    Err(msg!("DRBD has changed meanwhile: {}", now.in_words()))
+    Err(msg!("DRBD has changed meanwhile: {}", now.describe()))
 }
 
 /// Another host has said that it has the domU.
 pub(super) fn found_elsewhere(facts: &StartFacts<'_>) -> Option<Decision> {
-    for there in facts.answers.seen.iter().chain(&facts.answers.earlier) {
+    for there in facts.answers.snapshots.iter().chain(&facts.answers.earlier) {
         if there.running().is_some() || there.is_rebooting {
             return Some(Decision::Ignored(LeftAlone {
                 evidence: msg!("running on {}", there.host).into(),
@@ -189,16 +189,16 @@ pub(super) fn found_elsewhere(facts: &StartFacts<'_>) -> Option<Decision> {
 }
 
 /// The state file has the domU on another host. Only the answer of that host can contradict it.
-pub(super) fn migrated(facts: &StartFacts<'_>, row: &StatusRow) -> LeftAlone {
-    let (domu, host) = (facts.domu, &row.host);
-    let answers = &facts.answers.seen;
+pub(super) fn migrated(facts: &StartFacts<'_>, entry: &StateEntry) -> LeftAlone {
+    let (domu, host) = (facts.domu, &entry.host);
+    let answers = &facts.answers.snapshots;
     let is_stopped = found_elsewhere(facts).is_none()
         && answers.iter().any(|there| {
             there.host.same_host(host) && there.went_on_to().is_none() && there.holder().is_none()
         });
     let mut sharers = sharers(facts).into_iter();
     let is_cut_off = sharers.any(|link| !link.is_connected() && link.may_lead_to(host));
-    let is_away = row.state == MigrationState::Away;
+    let is_away = entry.state == MigrationState::Away;
     let evidence = if is_stopped && is_away {
         let advice = facts.how_to_start_after_end_on(host);
         Note::new(msg!("stopped on {}", host), [advice])
@@ -220,8 +220,8 @@ pub(super) fn migrated(facts: &StartFacts<'_>, row: &StatusRow) -> LeftAlone {
 /// dealt with the hosts that have a disk and are not connected.
 pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Note> {
     let answers = facts.answers;
-    for there in answers.seen.iter().chain(&answers.earlier) {
-        if is_at_work(there, facts.cause, facts.row) {
+    for there in answers.snapshots.iter().chain(&answers.earlier) {
+        if is_at_work(there, facts.cause, facts.state_entry) {
             return Err(msg!("{} may be starting it", there.host).into());
         }
         if there.in_flight() && !facts.cause.is_cold_move() {
@@ -250,7 +250,7 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Note> {
             let mut round = round.iter();
             round.any(|there| link.leads_only_to(&there.host))
         };
-        if !has_answered(&answers.seen) || !has_answered(&answers.earlier) {
+        if !has_answered(&answers.snapshots) || !has_answered(&answers.earlier) {
             return Err(no_answer(facts, &link));
         }
         // It does not tell of a guest that is between two domains of a reboot.
@@ -267,7 +267,9 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Note> {
 /// The link leads to the target of a cold move that has failed.
 fn is_rollback_from(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
     facts.cause == StartCause::ColdRollback
-        && facts.row.is_some_and(|row| link.leads_only_to(&row.host))
+        && facts
+            .state_entry
+            .is_some_and(|entry| link.leads_only_to(&entry.host))
 }
 
 fn must_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
@@ -288,8 +290,8 @@ fn must_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
 /// Refuses if another host has lost its link to this one. It may have written alone, before DRBD
 /// notices that here.
 fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note> {
-    for seen in &there.shared_replicas {
-        let name = &seen.replica.resource;
+    for resource in &there.shared_replicas {
+        let name = &resource.replica.resource;
         let Some(replica) = facts.replica(name) else {
             continue;
         };
@@ -297,7 +299,7 @@ fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note>
         let has_lost_us = |link: &DrbdLink<'_>| !link.is_connected() && leads_back(link, &ours);
         let seems_connected =
             |link: &DrbdLink<'_>| link.is_connected() && link.may_lead_to(&there.host);
-        if ours.iter().any(seems_connected) && seen.links().iter().any(has_lost_us) {
+        if ours.iter().any(seems_connected) && resource.links().iter().any(has_lost_us) {
             let what = msg!("DRBD {} is not connected on {}", name, there.host);
             let see = OwnCommand::StatusOfFleet.see();
             return Err(Note::new(what, [see]));
@@ -310,8 +312,8 @@ fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note>
 fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note> {
     let out_of_sync = |link: &DrbdLink<'_>| link.peer.map_or(0, Peer::differing_kib);
     let shared = shared_resources_of(facts.disks);
-    for seen in &there.differing_replicas {
-        let name = &seen.replica.resource;
+    for resource in &there.differing_replicas {
+        let name = &resource.replica.resource;
         let Some(replica) = facts.replica(name).filter(|_| shared.contains(&name)) else {
             continue;
         };
@@ -320,7 +322,7 @@ fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Resul
         if ours.len() < 2 {
             continue;
         }
-        let theirs = seen.links();
+        let theirs = resource.links();
         let to_there = ours.iter().find(|link| link.leads_only_to(&there.host));
         let to_here = theirs.iter().find(|link| leads_back(link, &ours));
         // An online verify marks the same blocks on both hosts.
@@ -390,7 +392,7 @@ pub(super) fn used_here(facts: &StartFacts<'_>) -> Option<Note> {
 
 /// Of two domUs that start together on one disk, at least one finds the other's lock. The guest of a cold
 /// move has held its lock since it last ran, so the other one is that which waits.
-fn taken_by<'a>(facts: &StartFacts<'a>, user: &DiskUser) -> Option<&'a DiskSeen> {
+fn taken_by<'a>(facts: &StartFacts<'a>, user: &DiskUser) -> Option<&'a DiskSnapshot> {
     let gives_way = user.how == DiskUse::Locked && facts.cause.is_cold_move();
     if user.domu == *facts.domu || gives_way {
         return None;
@@ -411,9 +413,9 @@ pub(super) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
         return None;
     }
     for ours in facts.disks.iter().filter(|disk| disk.is_written()) {
-        for there in &facts.answers.seen {
+        for there in &facts.answers.snapshots {
             let theirs = there.disks.iter().find(|it| it.target == ours.target);
-            let is_other = match (ours.kind(), theirs.map(DiskSeen::kind)) {
+            let is_other = match (ours.kind(), theirs.map(DiskSnapshot::kind)) {
                 (DiskKind::Shared(one), Some(DiskKind::Shared(other))) => {
                     one.identity != other.identity
                 }
@@ -448,7 +450,7 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
             || there.takeover().is_some()
             || !facts.placement.is_own_or_visitor() && there.is_at_home()
     };
-    let there = facts.answers.seen.iter().find(keeps_it)?;
+    let there = facts.answers.snapshots.iter().find(keeps_it)?;
     if there.copies.is_empty()
         && there.takeover().is_some()
         && !shared_resources_of(facts.disks).is_empty()
@@ -464,7 +466,7 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
     let theirs = there.disks.iter().as_slice();
     // Without such a disk, one has only been added here.
     only_in(theirs, facts.disks).next()?;
-    let is_shared = |disk: &&DiskSeen| matches!(disk.kind(), DiskKind::Shared(_));
+    let is_shared = |disk: &&DiskSnapshot| matches!(disk.kind(), DiskKind::Shared(_));
     let ours = only_in(facts.disks, theirs).find(is_shared)?;
     let what = msg!("its config on {} does not have {}", there.host, ours.target);
     Some(Note::new(what, [configs::compare_them()]))
@@ -506,7 +508,9 @@ fn no_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Note {
         return Note::new(what, [advice]);
     }
     // Only a host that has a key knows of silent hosts.
-    if facts.answers.were_asked && facts.answers.silent.is_empty() && facts.answers.seen.is_empty()
+    if facts.answers.were_asked
+        && facts.answers.silent.is_empty()
+        && facts.answers.snapshots.is_empty()
     {
         let what = msg!(
             "it is on a shared resource, and there is no migration key to ask {}",
@@ -537,8 +541,8 @@ fn sharers<'a>(facts: &StartFacts<'a>) -> Vec<DrbdLink<'a>> {
 
 /// Whether that host may be starting the domU. The command of a cold move holds the domU's lock all
 /// the time, so the starts at its two ends take the lock for receiving.
-fn is_at_work(there: &DomuSnapshot, cause: StartCause, row: Option<&StatusRow>) -> bool {
-    let is_partner = |host: &HostName| row.is_some_and(|row| row.host.same_host(host));
+fn is_at_work(there: &DomuSnapshot, cause: StartCause, entry: Option<&StateEntry>) -> bool {
+    let is_partner = |host: &HostName| entry.is_some_and(|entry| entry.host.same_host(host));
     if cause.is_cold_move() && (is_partner(&there.host) || there.in_flight()) {
         there.receiving.is_some()
     } else {
@@ -553,7 +557,9 @@ pub(crate) fn is_settled_by(
     cause: StartCause,
 ) -> bool {
     let mut others = others.iter();
-    others.any(|there| !there.copies.is_empty() || is_at_work(there, cause, here.row.as_ref()))
+    others.any(|there| {
+        !there.copies.is_empty() || is_at_work(there, cause, here.state_entry.as_ref())
+    })
 }
 
 /// Of hosts that start the domU together, one keeps its lock and asks again, and the others give up:
@@ -565,7 +571,7 @@ pub(crate) fn asks_again(here: &DomuSnapshot, others: &[DomuSnapshot], cause: St
     };
     let mut rivals = others
         .iter()
-        .filter(|there| is_at_work(there, cause, here.row.as_ref()))
+        .filter(|there| is_at_work(there, cause, here.state_entry.as_ref()))
         .peekable();
     if rivals.peek().is_none() || others.iter().any(|there| !there.copies.is_empty()) {
         return false;

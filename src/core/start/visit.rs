@@ -7,7 +7,7 @@ use crate::core::advice::Note;
 use crate::core::lifecycle::configs;
 use crate::core::names::join;
 use crate::core::placement::AtBoot;
-use crate::core::snapshot::{ConfigSeen, DomuSnapshot, resources_of};
+use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot, resources_of};
 use crate::core::start::{Decision, LeftAlone, StartFacts};
 use crate::core::status_file::MigrationState;
 use crate::core::storage::all_resources_of;
@@ -20,9 +20,9 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     {
         return None;
     }
-    let row = facts.row?;
-    let home = row.home.as_ref().unwrap_or(&row.host);
-    let mut answers = facts.answers.seen.iter();
+    let entry = facts.state_entry?;
+    let home = entry.home.as_ref().unwrap_or(&entry.host);
+    let mut answers = facts.answers.snapshots.iter();
     let Some(at_home) = answers.find(|there| there.host.same_host(home)) else {
         return Some(Decision::wait(msg!("its home {} does not answer", home)));
     };
@@ -57,9 +57,13 @@ fn other_disks(facts: &StartFacts<'_>, home: &DomuSnapshot) -> Option<Decision> 
 
 /// Whether the domU is away from its home, and no other host that has answered keeps it.
 fn is_away_here(facts: &StartFacts<'_>, home: &DomuSnapshot) -> bool {
-    let has_state =
-        |there: &DomuSnapshot, state| there.row.as_ref().is_some_and(|it| it.state == state);
-    let mut others = facts.answers.seen.iter();
+    let has_state = |there: &DomuSnapshot, state| {
+        there
+            .state_entry
+            .as_ref()
+            .is_some_and(|it| it.state == state)
+    };
+    let mut others = facts.answers.snapshots.iter();
     has_state(home, MigrationState::Away)
         && !others
             .any(|there| has_state(there, MigrationState::Visiting) || there.takeover().is_some())
@@ -67,6 +71,6 @@ fn is_away_here(facts: &StartFacts<'_>, home: &DomuSnapshot) -> bool {
 
 /// A new home has only a copy of the config, and its list has told the rest.
 fn may_start_at_boot(home: &DomuSnapshot) -> bool {
-    let is_for_boot = |config: &ConfigSeen| config.is_for_boot() || config.is_copy();
+    let is_for_boot = |config: &ConfigSnapshot| config.is_for_boot() || config.is_copy();
     home.config.found().is_some_and(is_for_boot)
 }

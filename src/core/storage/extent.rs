@@ -2,7 +2,7 @@
 
 use super::written_on_drbd;
 use crate::core::names::{DomuName, ResourceName};
-use crate::core::snapshot::DiskSeen;
+use crate::core::snapshot::DiskSnapshot;
 use serde::{Deserialize, Serialize};
 
 /// The part of a shared resource that a disk uses. Its names are the same on every host. A logical
@@ -63,7 +63,7 @@ pub enum DiskUse {
 
 impl DiskUser {
     /// The first of another guest's disks that it excludes.
-    pub(crate) fn takes_from<'d>(&self, disks: &'d [DiskSeen]) -> Option<&'d DiskSeen> {
+    pub(crate) fn takes_from<'d>(&self, disks: &'d [DiskSnapshot]) -> Option<&'d DiskSnapshot> {
         for (disk, is_first) in written_on_drbd(disks) {
             if let Some(stack) = &disk.stack
                 && self.excludes(&stack.extent, is_first)

@@ -80,7 +80,7 @@ impl MappingFault {
     }
 
     /// What is wrong with the disk at `path`.
-    pub(crate) fn in_words(&self, path: &str) -> Message {
+    pub(crate) fn describe(&self, path: &str) -> Message {
         match self {
             MappingFault::Changed { .. } | MappingFault::Unknown => {
                 msg!(

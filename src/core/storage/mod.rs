@@ -18,7 +18,7 @@ pub(crate) use mapping::{LogicalVolume, VolumeArea};
 use crate::core::advice::Advice;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, join, unique};
-use crate::core::snapshot::DiskSeen;
+use crate::core::snapshot::DiskSnapshot;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 
@@ -104,7 +104,7 @@ impl Stack {
     }
 }
 
-impl DiskSeen {
+impl DiskSnapshot {
     pub(crate) fn kind(&self) -> DiskKind<'_> {
         match (&self.resource, &self.stack) {
             (Some(name), _) => DiskKind::Own(name),
@@ -143,7 +143,7 @@ impl DiskSeen {
                 vdev,
                 target,
                 join(&stack.resources, ", "),
-                why.in_words()
+                why.describe()
             ),
             _ => msg!("disk {} ({}) is not on DRBD", vdev, target),
         }
@@ -155,7 +155,7 @@ impl DiskSeen {
             "on {}, {} is usable on one host at a time ({})",
             host,
             self.target,
-            why.in_words()
+            why.describe()
         );
         let wait = msg!("If it has a snapshot there, wait until that is gone.");
         (what, Advice::Do(wait))
@@ -193,7 +193,7 @@ impl DiskSeen {
 }
 
 impl Exclusive {
-    pub(crate) fn in_words(&self) -> Message {
+    pub(crate) fn describe(&self) -> Message {
         match self {
             Exclusive::FileSystem { name } | Exclusive::Device { name } => Message::plain(name),
             Exclusive::LvmPool => msg!("an LVM snapshot, thin pool, cache or mirror"),
@@ -206,7 +206,7 @@ impl Exclusive {
 
 /// The shared resources below these disks, each once.
 pub fn shared_resources_of<'a>(
-    disks: impl IntoIterator<Item = &'a DiskSeen>,
+    disks: impl IntoIterator<Item = &'a DiskSnapshot>,
 ) -> Vec<&'a ResourceName> {
     let mut names = Vec::new();
     for disk in disks {
@@ -219,7 +219,9 @@ pub fn shared_resources_of<'a>(
 
 /// The written disks on DRBD, each with whether it is the first. That one is taken for the guest's own;
 /// a further one may be common to several guests.
-pub(crate) fn written_on_drbd(disks: &[DiskSeen]) -> impl Iterator<Item = (&DiskSeen, bool)> {
+pub(crate) fn written_on_drbd(
+    disks: &[DiskSnapshot],
+) -> impl Iterator<Item = (&DiskSnapshot, bool)> {
     let written = disks
         .iter()
         .filter(|disk| disk.is_written() && disk.is_on_drbd());
@@ -229,10 +231,10 @@ pub(crate) fn written_on_drbd(disks: &[DiskSeen]) -> impl Iterator<Item = (&Disk
 /// The written disks among `disks` that `others` does not write to under any name. One that is not there
 /// may be on DRBD, and only its path is known.
 pub(crate) fn only_in<'a>(
-    disks: &'a [DiskSeen],
-    others: &[DiskSeen],
-) -> impl Iterator<Item = &'a DiskSeen> {
-    let is_same = |one: &DiskSeen, other: &DiskSeen| {
+    disks: &'a [DiskSnapshot],
+    others: &[DiskSnapshot],
+) -> impl Iterator<Item = &'a DiskSnapshot> {
+    let is_same = |one: &DiskSnapshot, other: &DiskSnapshot| {
         let stacks = one.stack.as_ref().zip(other.stack.as_ref());
         one.target == other.target
             || one.resource.is_some() && one.resource == other.resource
@@ -247,14 +249,14 @@ pub(crate) fn only_in<'a>(
 }
 
 /// The resources of their own and the shared ones.
-pub(crate) fn all_resources_of(disks: &[DiskSeen]) -> Vec<&ResourceName> {
+pub(crate) fn all_resources_of(disks: &[DiskSnapshot]) -> Vec<&ResourceName> {
     let own = disks.iter().filter_map(|disk| disk.resource.as_ref());
     unique(own.chain(shared_resources_of(disks)))
 }
 
 /// The domU is on a shared resource, or may be, and writes to no resource of its own. Then DRBD cannot
 /// tell where it is, nor keep it from starting twice.
-pub(crate) fn is_shared_only(disks: &[DiskSeen]) -> bool {
+pub(crate) fn is_shared_only(disks: &[DiskSnapshot]) -> bool {
     let mut has_shared = false;
     for disk in disks {
         match disk.kind() {
@@ -268,18 +270,18 @@ pub(crate) fn is_shared_only(disks: &[DiskSeen]) -> bool {
 
 /// Before the domU starts, every host of its shared resources has to say that it does not have it. A
 /// resource of its own does not replace that: it may run there from an older config without it.
-pub(crate) fn needs_answers(disks: &[DiskSeen]) -> bool {
+pub(crate) fn needs_answers(disks: &[DiskSnapshot]) -> bool {
     let written = disks.iter().filter(|disk| disk.is_written());
     is_shared_only(disks) || !shared_resources_of(written).is_empty()
 }
 
 /// Why this program does nothing for a domU with these disks; `None` if it does.
-pub(crate) fn why_left_out(disks: &[DiskSeen]) -> Option<Message> {
+pub(crate) fn why_left_out(disks: &[DiskSnapshot]) -> Option<Message> {
     if !all_resources_of(disks).is_empty() || is_shared_only(disks) {
         return None;
     }
     let stacked = disks.iter().find(|disk| disk.stack.is_some());
-    Some(stacked.map_or_else(|| msg!("no disk is on DRBD"), DiskSeen::why_local))
+    Some(stacked.map_or_else(|| msg!("no disk is on DRBD"), DiskSnapshot::why_local))
 }
 
 /// For a disk that only one host can use.

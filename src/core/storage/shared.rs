@@ -6,16 +6,16 @@ use crate::core::drbd::{Configured, ConfiguredPeer, Disk, Replica, Role};
 use crate::core::fleet::{DrbdLink, WriteReach, links};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
-use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::msg;
 
 /// Whether both this host and `other` have every write, and can go on writing.
 ///
 /// Each host notices a cut link by itself, up to ten seconds apart, and no promotion makes them agree.
 /// So both check this after the guest was suspended.
-pub(crate) fn check_handover(seen: &ReplicaSeen, other: &HostName) -> Result<(), Message> {
-    let replica = &seen.replica;
-    let links = seen.links_towards(other);
+pub(crate) fn check_handover(resource: &ResourceSnapshot, other: &HostName) -> Result<(), Message> {
+    let replica = &resource.replica;
+    let links = resource.links_towards(other);
     let is_ready = |link: &DrbdLink<'_>| link.is_primary() && link.is_up_to_date();
     if replica.role == Role::Primary
         && replica.is_up_to_date()
@@ -27,7 +27,7 @@ pub(crate) fn check_handover(seen: &ReplicaSeen, other: &HostName) -> Result<(),
     Err(msg!(
         "{} is not Primary, UpToDate and connected on both hosts: {}",
         replica.resource,
-        replica.in_words()
+        replica.describe()
     ))
 }
 
@@ -137,9 +137,14 @@ impl SharedSplit {
     pub(crate) fn of(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<SharedSplit> {
         let mut split = SharedSplit::new(name);
         for end in ends {
-            if let Some(seen) = end.shared_replica(name).or(end.replica(name)) {
-                let guests = end.guests_apart.get(name).map(Vec::as_slice);
-                split.add(&end.host, &seen.replica, Some(&seen.configured), guests);
+            if let Some(resource) = end.shared_replica(name).or(end.replica(name)) {
+                let guests = end.guests_while_disconnected.get(name).map(Vec::as_slice);
+                split.add(
+                    &end.host,
+                    &resource.replica,
+                    Some(&resource.configured),
+                    guests,
+                );
             }
         }
         split.finish()
@@ -170,10 +175,10 @@ impl SharedSplit {
             let by_hand = Advice::If(msg!("it was only disconnected by hand"), command);
             side.reconnect = Some(connect::checked(by_hand, file, Some(replica)).on(host));
         }
-        let apart = links
+        let disconnected = links
             .iter()
             .filter(|link| !link.is_connected() && !link.is_diskless);
-        for host in apart.filter_map(DrbdLink::host) {
+        for host in disconnected.filter_map(DrbdLink::host) {
             self.side(host);
         }
     }
@@ -195,7 +200,7 @@ impl SharedSplit {
     /// `None` if the sides may well join again.
     pub(crate) fn finish(mut self) -> Option<SharedSplit> {
         self.sides.sort_by(|a, b| a.host.cmp(&b.host));
-        (self.is_standalone() || self.is_written_apart()).then_some(self)
+        (self.is_standalone() || self.has_diverged()).then_some(self)
     }
 
     fn is_standalone(&self) -> bool {
@@ -203,20 +208,20 @@ impl SharedSplit {
     }
 
     /// DRBD finds such a split brain only when the link is back.
-    fn is_written_apart(&self) -> bool {
+    fn has_diverged(&self) -> bool {
         let writers: Vec<WriteReach> = self
             .sides
             .iter()
             .filter(|it| it.guests.as_ref().is_some_and(|guests| !guests.is_empty()))
             .filter_map(|it| it.reach.clone())
             .collect();
-        WriteReach::any_apart(&writers)
+        WriteReach::any_diverged(&writers)
     }
 
     /// What to tell the operator. This never advises to discard a side: guests that have ended
     /// since may have written there.
     pub(crate) fn note(&self) -> Note {
-        let sides = Message::join(self.sides.iter().map(SplitSide::in_words), "; ");
+        let sides = Message::join(self.sides.iter().map(SplitSide::describe), "; ");
         let what = if self.is_standalone() {
             msg!(
                 "the shared resource {} is StandAlone, probably a split brain ({})",
@@ -240,7 +245,7 @@ impl SharedSplit {
 }
 
 impl SplitSide {
-    fn in_words(&self) -> Message {
+    fn describe(&self) -> Message {
         match self.guests.as_deref() {
             None => msg!("{}: not known", self.host),
             Some([]) => msg!("{} runs no domU on it", self.host),

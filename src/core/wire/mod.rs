@@ -59,8 +59,8 @@ mod tests {
 
     #[test]
     fn a_peer_that_does_not_name_zstd_has_none() {
-        let said = r#"{"frames":true,"aes":true}"#;
-        assert!(!serde_json::from_str::<WireAbilities>(said).unwrap().zstd);
+        let text = r#"{"frames":true,"aes":true}"#;
+        assert!(!serde_json::from_str::<WireAbilities>(text).unwrap().zstd);
     }
 
     #[test]

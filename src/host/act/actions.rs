@@ -6,13 +6,13 @@ use crate::core::action::Action;
 use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::ReplicaSeen;
-use crate::core::status_file::{MigrationState, Moment, StatusFile, StatusRow};
+use crate::core::snapshot::ResourceSnapshot;
+use crate::core::status_file::{MigrationState, Moment, StateEntry, StatusFile};
 use crate::core::xen::{DomainState, Toolstack};
 use crate::drbd::{self, DrbdCommandError, Why};
 use crate::host::act::connections;
 use crate::host::observe::hostname;
-use crate::host::observe::inspect::{DrbdState, LookError, drbd_state};
+use crate::host::observe::inspect::{DrbdState, InspectError, drbd_state};
 use crate::host::store::domu_lock::receive_lock_name;
 use crate::host::store::status_file;
 use crate::host::store::{caps, migrate_tab};
@@ -39,31 +39,33 @@ pub(crate) struct Cause {
     pub drbd: Option<DrbdState>,
     /// The resources of the domU as they should be now: as they were read, with the changes that
     /// the peer has made since.
-    pub replicas: Vec<ReplicaSeen>,
+    pub replicas: Vec<ResourceSnapshot>,
 }
 
 /// Does an action, but not `Send`: which `migration/transfer.rs` does.
 pub(crate) fn act(system: &dyn System, cause: &Cause, action: &Action) -> Result<(), Message> {
     let domu = &cause.domu;
     match action {
-        Action::WriteStatus(row) => status_file::update(system, |rows| note(rows, row))?,
-        Action::ClearStatus => status_file::update(system, |rows| rows.forget(domu))?,
+        Action::WriteStatus(entry) => status_file::update(system, |entries| note(entries, entry))?,
+        Action::ClearStatus => status_file::update(system, |entries| entries.forget(domu))?,
         Action::ExpectIncoming { open, home } => expect(system, cause, open, home)?,
         Action::Arrived => arrived(system, cause)?,
         Action::CancelIncoming => cancel_incoming(system, domu)?,
         Action::AllowTwoPrimaries(resource) => {
             let wanted = WantedOptions::TwoPrimariesWith(&cause.peer);
             change_options(system, Some(cause), resource, wanted)?;
-            connections::hold_off_thirds(system, cause, resource)?;
+            connections::disconnect_absent_thirds(system, cause, resource)?;
         }
-        Action::HoldOff(resource) => connections::hold_off_all_thirds(system, cause, resource)?,
+        Action::DisconnectThirds(resource) => {
+            connections::disconnect_all_absent_thirds(system, cause, resource)?
+        }
         Action::RestoreOptions(resource) => {
             change_options(system, Some(cause), resource, WantedOptions::DrbdConf)?;
             connections::call_thirds(system, cause, resource)?;
-            status_file::update(system, |rows| {
-                if let Some(mut row) = rows.row(domu).cloned() {
-                    row.open.retain(|r| r != resource);
-                    put(rows, row);
+            status_file::update(system, |entries| {
+                if let Some(mut entry) = entries.state_entry(domu).cloned() {
+                    entry.open.retain(|r| r != resource);
+                    put(entries, entry);
                 }
             })?;
         }
@@ -123,7 +125,7 @@ pub(crate) fn destroy(
     match xen::destroy(system, toolstack, id, name)? {
         Some(domain) => failed(format!(
             "{name} (id {id}) was destroyed, but is still listed ({})",
-            domain.state.in_words()
+            domain.state.describe()
         )),
         None => Ok(()),
     }
@@ -153,23 +155,23 @@ fn unpause(system: &dyn System, cause: &Cause, id: u32) -> Result<(), Message> {
 }
 
 /// Writes a row. It keeps its time if state and host stay the same.
-fn note(status_file: &mut StatusFile, row: &StatusRow) {
-    let mut row = row.clone();
+fn note(status_file: &mut StatusFile, entry: &StateEntry) {
+    let mut entry = entry.clone();
     if let Some(now) = status_file
-        .row(&row.domu)
-        .filter(|now| now.state == row.state && now.host == row.host)
+        .state_entry(&entry.domu)
+        .filter(|now| now.state == entry.state && now.host == entry.host)
     {
-        row.since = now.since;
+        entry.since = now.since;
     }
-    status_file.put(row);
+    status_file.put(entry);
 }
 
 /// Writes a row, or removes it if the domU is at home and nothing is left to do.
-fn put(status_file: &mut StatusFile, row: StatusRow) {
-    if row.state == MigrationState::Here && row.open.is_empty() {
-        status_file.forget(&row.domu)
+fn put(status_file: &mut StatusFile, entry: StateEntry) {
+    if entry.state == MigrationState::Here && entry.open.is_empty() {
+        status_file.forget(&entry.domu)
     } else {
-        status_file.put(row)
+        status_file.put(entry)
     }
 }
 
@@ -178,10 +180,10 @@ fn expect(
     cause: &Cause,
     open: &[ResourceName],
     home: &Option<HostName>,
-) -> Result<(), LookError> {
+) -> Result<(), InspectError> {
     let now = Moment::from(system.now());
     status_file::update(system, |status_file| {
-        let before = status_file.row(&cause.domu);
+        let before = status_file.state_entry(&cause.domu);
         // A domU that has migrated from here comes back.
         let returns = before
             .is_some_and(|r| matches!(r.state, MigrationState::Away | MigrationState::Returning));
@@ -196,19 +198,19 @@ fn expect(
         } else {
             MigrationState::Arriving
         };
-        let row = StatusRow {
+        let entry = StateEntry {
             open: open.to_vec(),
             home: home.clone().filter(|_| !returns),
             from: forwarded_to,
-            ..StatusRow::new(&cause.domu, state, &cause.peer, now)
+            ..StateEntry::new(&cause.domu, state, &cause.peer, now)
         };
-        note(status_file, &row);
+        note(status_file, &entry);
     })
 }
 
 /// Notes that the domU runs here now. If a failover has started it here, the peer was dead, and has
 /// cleaned up its side now.
-fn arrived(system: &dyn System, cause: &Cause) -> Result<(), LookError> {
+fn arrived(system: &dyn System, cause: &Cause) -> Result<(), InspectError> {
     let us = &hostname::host(system)?;
     // Mostly there is none. One of an earlier departure does not describe this domain.
     let _ = caps::remove(system, &cause.domu);
@@ -217,24 +219,29 @@ fn arrived(system: &dyn System, cause: &Cause) -> Result<(), LookError> {
     let now = Moment::from(system.now());
     let listed = migrate_tab::read(system)?.entry(&cause.domu).is_some();
     status_file::update(system, |status_file| {
-        let row = status_file.row(&cause.domu);
+        let entry = status_file.state_entry(&cause.domu);
         let waits =
-            |r: &StatusRow| r.state == MigrationState::Here && r.host.same_host(&cause.peer);
-        let is_open = |r: &StatusRow| r.is_unfinished() || waits(r);
-        let Some(mut row) = row.filter(|row| is_open(row)).cloned() else {
+            |r: &StateEntry| r.state == MigrationState::Here && r.host.same_host(&cause.peer);
+        let is_open = |r: &StateEntry| r.is_unfinished() || waits(r);
+        let Some(mut entry) = entry.filter(|entry| is_open(entry)).cloned() else {
             return;
         };
-        row.open.retain(|name| still_changed(system, &drbd, name));
+        entry.open.retain(|name| still_changed(system, &drbd, name));
         // The source says where its home is. An older version does not, then the table here counts.
-        let home_is_here = matches!(row.state, MigrationState::Returning | MigrationState::Here)
-            || row.home.as_ref().map_or(listed, |home| home.same_host(us));
-        row.state = if home_is_here {
+        let home_is_here = matches!(
+            entry.state,
+            MigrationState::Returning | MigrationState::Here
+        ) || entry
+            .home
+            .as_ref()
+            .map_or(listed, |home| home.same_host(us));
+        entry.state = if home_is_here {
             MigrationState::Here
         } else {
             MigrationState::Visiting
         };
-        (row.since, row.from) = (now, None);
-        put(status_file, row);
+        (entry.since, entry.from) = (now, None);
+        put(status_file, entry);
     })?;
     Ok(())
 }
@@ -242,34 +249,36 @@ fn arrived(system: &dyn System, cause: &Cause) -> Result<(), LookError> {
 /// Whether the options differ from drbd.conf. Options that cannot be read count as different.
 fn still_changed(system: &dyn System, drbd: &DrbdState, resource: &ResourceName) -> bool {
     drbd.replica(system, resource)
-        .is_none_or(|seen| seen.replica.is_up() && seen.is_changed())
+        .is_none_or(|snapshot| snapshot.replica.is_up() && snapshot.is_changed())
 }
 
 /// Restores the row after a migration to this host was cancelled.
-fn cancel_incoming(system: &dyn System, domu: &DomuName) -> Result<(), LookError> {
+fn cancel_incoming(system: &dyn System, domu: &DomuName) -> Result<(), InspectError> {
     let drbd = drbd_state(system, &hostname::host(system)?);
     let now = Moment::from(system.now());
     status_file::update(system, |status_file| {
-        let Some(mut row) = status_file.row(domu).cloned() else {
+        let Some(mut entry) = status_file.state_entry(domu).cloned() else {
             return;
         };
-        row.open.retain(|name| still_changed(system, &drbd, name));
-        match (row.state, row.from.take()) {
+        entry.open.retain(|name| still_changed(system, &drbd, name));
+        match (entry.state, entry.from.take()) {
             (MigrationState::Returning, from) => {
-                (row.state, row.from, row.never) = (MigrationState::Away, from, false);
+                (entry.state, entry.from, entry.never) = (MigrationState::Away, from, false);
             }
             (MigrationState::Arriving, Some(host)) => {
-                (row.state, row.host) = (MigrationState::Passed, host);
-                (row.since, row.never) = (now, false);
+                (entry.state, entry.host) = (MigrationState::Passed, host);
+                (entry.since, entry.never) = (now, false);
             }
             // While its cleanup is pending, this host must not pass for the home.
-            (MigrationState::Passed, from) => (row.state, row.from) = (MigrationState::Here, from),
+            (MigrationState::Passed, from) => {
+                (entry.state, entry.from) = (MigrationState::Here, from)
+            }
             (MigrationState::Arriving | MigrationState::Visiting, from) => {
-                (row.state, row.home, row.from) = (MigrationState::Here, None, from);
+                (entry.state, entry.home, entry.from) = (MigrationState::Here, None, from);
             }
             _ => return,
         }
-        put(status_file, row);
+        put(status_file, entry);
     })?;
     Ok(())
 }
@@ -304,28 +313,28 @@ fn change_options(
         .find(|r| r.replica.resource == *resource && r.replica.is_up() && r.options.is_some())
         // What the peer has changed since is only known for the resource as a whole.
         .filter(|r| r.connections.is_empty());
-    let changes_for = |seen: &ReplicaSeen| match wanted {
-        WantedOptions::DrbdConf => seen.changes_to_restore(),
-        WantedOptions::TwoPrimariesWith(peer) => seen.changes_to_migrate(peer),
+    let changes_for = |snapshot: &ResourceSnapshot| match wanted {
+        WantedOptions::DrbdConf => snapshot.changes_to_restore(),
+        WantedOptions::TwoPrimariesWith(peer) => snapshot.changes_to_migrate(peer),
     };
     patiently(system, Duration::from_secs(20), || {
         let (drbd, read) = replica(system, drbd.take(), resource, assumed.is_none())?;
         let is_assumed = assumed.is_some();
-        let seen = assumed.take().cloned().unwrap_or(read);
-        let Some(generation) = drbd.generation else {
+        let snapshot = assumed.take().cloned().unwrap_or(read);
+        let Some(version) = drbd.major_version else {
             return not_yet("which DRBD this is could not be seen");
         };
         // DRBD 8.3 has no options that could be restored.
-        if wanted == WantedOptions::DrbdConf && generation == DrbdVersion::V83 {
+        if wanted == WantedOptions::DrbdConf && version == DrbdVersion::V83 {
             return Ok(());
         }
-        let Some(changes) = changes_for(&seen) else {
+        let Some(changes) = changes_for(&snapshot) else {
             return not_yet(format!("the options of {resource} could not be read"));
         };
         if changes.is_empty() && !is_assumed {
             return Ok(());
         }
-        drbd::change_options(system, generation, &seen.configured, &changes).map_err(refusal)?;
+        drbd::change_options(system, version, &snapshot.configured, &changes).map_err(refusal)?;
         let after = drbd.replica(system, resource);
         match after.as_ref().and_then(changes_for).as_deref() {
             Some([]) => Ok(()),
@@ -361,18 +370,17 @@ pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(),
     let mut asked = false;
     let mut held_open = None;
     let ended = patiently(system, Duration::from_secs(30), || {
-        let (_, seen) = replica(system, None, resource, false)?;
-        if seen.replica.role == Role::Secondary {
+        let (_, snapshot) = replica(system, None, resource, false)?;
+        if snapshot.replica.role == Role::Secondary {
             return Ok(());
         }
         if std::mem::replace(&mut asked, true) {
             let demoted = drbd::demote(system, resource);
             let is_open = |error: &&DrbdCommandError| error.why == Why::HeldOpen;
-            held_open = demoted
-                .as_ref()
-                .err()
-                .filter(is_open)
-                .map(|error| format!("{error}\n  See: fuser -v {}", seen.configured.devices()));
+            held_open =
+                demoted.as_ref().err().filter(is_open).map(|error| {
+                    format!("{error}\n  See: fuser -v {}", snapshot.configured.devices())
+                });
             demoted.map_err(refusal)?;
             // `drbdadm secondary` exits 0 even if the kernel module is not loaded.
             let (_, after) = replica(system, None, resource, false)?;
@@ -380,7 +388,7 @@ pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(),
                 return Ok(());
             }
         }
-        not_yet(format!("{resource} is still {}", seen.replica.role))
+        not_yet(format!("{resource} is still {}", snapshot.replica.role))
     });
     match held_open {
         Some(why) if ended.is_err() => failed(why),
@@ -394,7 +402,7 @@ pub(super) fn replica(
     drbd: Option<DrbdState>,
     resource: &ResourceName,
     with_options: bool,
-) -> Result<(DrbdState, ReplicaSeen), Refusal> {
+) -> Result<(DrbdState, ResourceSnapshot), Refusal> {
     let drbd = match drbd {
         Some(drbd) => drbd,
         None => {
@@ -402,14 +410,14 @@ pub(super) fn replica(
             drbd_state(system, &us)
         }
     };
-    let seen = if with_options {
+    let snapshot = if with_options {
         drbd.replica(system, resource)
     } else {
         drbd.replica_without_options(resource)
     };
-    match seen {
-        _ if !drbd.unseen.is_empty() => not_yet(drbd.unseen.join("; ")),
-        Some(seen) if seen.replica.is_up() => Ok((drbd, seen)),
+    match snapshot {
+        _ if !drbd.read_errors.is_empty() => not_yet(drbd.read_errors.join("; ")),
+        Some(snapshot) if snapshot.replica.is_up() => Ok((drbd, snapshot)),
         Some(_) => not_yet(format!("{resource} is not up here")),
         None => not_yet(format!("no resource {resource} in drbd.conf here")),
     }

@@ -6,7 +6,7 @@ use crate::core::fleet::DrbdLink;
 use crate::core::message::Message;
 use crate::core::migration::thirds;
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::drbd::PeerConnection;
 use crate::host::act::actions::{self, Cause};
 use crate::host::observe::hostname;
@@ -19,7 +19,7 @@ use std::time::Duration;
 const CONNECT_ATTEMPTS: u32 = 5;
 
 /// Stops calling the third hosts that are away, for the time of a migration.
-pub(super) fn hold_off_thirds(
+pub(super) fn disconnect_absent_thirds(
     system: &dyn System,
     cause: &Cause,
     resource: &ResourceName,
@@ -27,23 +27,23 @@ pub(super) fn hold_off_thirds(
     if has_one_peer(cause, resource) {
         return Ok(());
     }
-    let (_, seen) = look(system, resource)?;
-    for peer in seen.lost_thirds(&cause.peer) {
-        connection(&seen, peer).disconnect(system)?;
+    let (_, snapshot) = inspect(system, resource)?;
+    for peer in snapshot.lost_thirds(&cause.peer) {
+        connection(&snapshot, peer).disconnect(system)?;
     }
     Ok(())
 }
 
-/// Like `hold_off_thirds`, for a cold move, which has planned without them. It fails if one has
+/// Like `disconnect_absent_thirds`, for a cold move, which has planned without them. It fails if one has
 /// come back.
-pub(super) fn hold_off_all_thirds(
+pub(super) fn disconnect_all_absent_thirds(
     system: &dyn System,
     cause: &Cause,
     resource: &ResourceName,
 ) -> Result<(), Message> {
-    hold_off_thirds(system, cause, resource)?;
-    let (_, seen) = look(system, resource)?;
-    if thirds::are_held_off(&seen.links(), &cause.peer) {
+    disconnect_absent_thirds(system, cause, resource)?;
+    let (_, snapshot) = inspect(system, resource)?;
+    if thirds::are_thirds_disconnected(&snapshot.links(), &cause.peer) {
         return Ok(());
     }
     Err(msg!(
@@ -64,9 +64,9 @@ pub(super) fn call_thirds(
     let Some(partner) = partner_in_migration(system, cause, resource)? else {
         return Ok(());
     };
-    let (_, seen) = look(system, resource)?;
-    for peer in seen.standalone_thirds(&partner) {
-        connect(system, cause, &seen, peer)?;
+    let (_, snapshot) = inspect(system, resource)?;
+    for peer in snapshot.standalone_thirds(&partner) {
+        connect(system, cause, &snapshot, peer)?;
     }
     Ok(())
 }
@@ -78,10 +78,10 @@ fn partner_in_migration(
     resource: &ResourceName,
 ) -> Result<Option<HostName>, Message> {
     let file = status_file::read(system, &hostname::host(system)?)?;
-    let row = file
-        .row(&cause.domu)
-        .filter(|row| row.open.contains(resource));
-    Ok(row.map(|row| row.host.clone()))
+    let entry = file
+        .state_entry(&cause.domu)
+        .filter(|entry| entry.open.contains(resource));
+    Ok(entry.map(|entry| entry.host.clone()))
 }
 
 /// Connects each peer that is StandAlone. One that fails does not keep the others apart.
@@ -90,10 +90,10 @@ pub(super) fn connect_all(
     cause: &Cause,
     resource: &ResourceName,
 ) -> Result<(), Message> {
-    let (_, seen) = look(system, resource)?;
+    let (_, snapshot) = inspect(system, resource)?;
     let mut ended = Ok(());
-    for peer in &seen.replica.peers {
-        ended = ended.and(connect(system, cause, &seen, peer));
+    for peer in &snapshot.replica.peers {
+        ended = ended.and(connect(system, cause, &snapshot, peer));
     }
     ended
 }
@@ -104,25 +104,25 @@ pub(super) fn connect_to(
     resource: &ResourceName,
     host: &HostName,
 ) -> Result<(), Message> {
-    let (_, seen) = look(system, resource)?;
-    connect(system, cause, &seen, peer_on(&seen, host)?)
+    let (_, observed) = inspect(system, resource)?;
+    connect(system, cause, &observed, peer_on(&observed, host)?)
 }
 
 fn connect(
     system: &dyn System,
     cause: &Cause,
-    seen: &ReplicaSeen,
+    resource: &ResourceSnapshot,
     peer: &Peer,
 ) -> Result<(), Message> {
     if peer.connection != Connection::StandAlone {
         return Ok(());
     }
-    let intent = match partner_in_migration(system, cause, &seen.replica.resource)? {
-        Some(partner) if seen.standalone_thirds(&partner).contains(&peer) => Intent::CallAgain,
+    let intent = match partner_in_migration(system, cause, &resource.replica.resource)? {
+        Some(partner) if resource.standalone_thirds(&partner).contains(&peer) => Intent::CallAgain,
         _ => Intent::Join,
     };
-    let permit = permit(system, cause, seen, peer, intent)?;
-    Ok(connection(seen, peer).connect(system, permit)?)
+    let permit = permit(system, cause, resource, peer, intent)?;
+    Ok(connection(resource, peer).connect(system, permit)?)
 }
 
 /// Looks once more that nothing was written here. A promotion after that takes the option back.
@@ -132,17 +132,17 @@ pub(super) fn take_data_of(
     resource: &ResourceName,
     host: &HostName,
 ) -> Result<(), Message> {
-    let (generation, seen) = look(system, resource)?;
-    let peer = peer_on(&seen, host)?;
+    let (version, observed) = inspect(system, resource)?;
+    let peer = peer_on(&observed, host)?;
     if peer.connection == Connection::Connected {
         return Ok(());
     }
-    let permit = permit(system, cause, &seen, peer, Intent::TakeData)?;
-    let connection = connection(&seen, peer);
+    let permit = permit(system, cause, &observed, peer, Intent::TakeData)?;
+    let connection = connection(&observed, peer);
     if peer.connection != Connection::StandAlone {
         connection.disconnect(system)?;
     }
-    Ok(connection.connect_and_discard(system, generation, permit)?)
+    Ok(connection.connect_and_discard(system, version, permit)?)
 }
 
 /// Decides a connect at the last moment, whoever has asked for it: an older peer checks nothing.
@@ -150,12 +150,12 @@ pub(super) fn take_data_of(
 pub(super) fn permit(
     system: &dyn System,
     cause: &Cause,
-    seen: &ReplicaSeen,
+    resource: &ResourceSnapshot,
     peer: &Peer,
     intent: Intent,
 ) -> Result<ConnectPermit, Message> {
-    let (us, name) = (hostname::host(system)?, &seen.replica.resource);
-    let mut ours = LinkEnd::seen(&us, seen, Some(peer));
+    let (us, name) = (hostname::host(system)?, &resource.replica.resource);
+    let mut ours = LinkEnd::from_snapshot(&us, resource, Some(peer));
     // DRBD 9 keeps its policies while it is StandAlone, whatever drbd.conf says by now.
     if peer.is_named() {
         let (drbd, mut in_force) =
@@ -163,20 +163,20 @@ pub(super) fn permit(
         if in_force.options.is_none() {
             return Err(msg!("cannot read the DRBD options of {}", name));
         }
-        in_force.replica = seen.replica.clone();
-        if seen.configured.quorum {
+        in_force.replica = resource.replica.clone();
+        if resource.configured.quorum {
             drbd.add_generations(system, [&mut in_force.replica]);
         }
-        ours = LinkEnd::seen(&us, &in_force, Some(peer)).with_policies_of(seen);
+        ours = LinkEnd::from_snapshot(&us, &in_force, Some(peer)).with_policies_of(resource);
     }
-    let link = DrbdLink::of(peer, Some(&seen.configured));
+    let link = DrbdLink::of(peer, Some(&resource.configured));
     let mut theirs = LinkEnd::behind(name, &link);
     let may_lack_quorum =
-        seen.configured.quorum && !link.is_diskless && intent != Intent::CallAgain;
+        resource.configured.quorum && !link.is_diskless && intent != Intent::CallAgain;
     if may_lack_quorum
         || may_connect(&ours, &theirs, Intent::Join).is_err_and(|refusal| refusal.is_by_policy())
     {
-        let only_peer = (seen.replica.peers.len() == 1).then_some(&cause.peer);
+        let only_peer = (resource.replica.peers.len() == 1).then_some(&cause.peer);
         if let Some(host) = link.host().or(only_peer)
             && let Some(there) = ask(system, cause, &us, host, name)
         {
@@ -205,15 +205,15 @@ pub(crate) fn reconnect(
     resource: &ResourceName,
     name: &str,
 ) -> Result<(), Message> {
-    let (_, seen) = actions::replica(system, None, resource, true).map_err(|(why, _)| why)?;
-    let mut peers = seen.replica.peers.iter();
+    let (_, snapshot) = actions::replica(system, None, resource, true).map_err(|(why, _)| why)?;
+    let mut peers = snapshot.replica.peers.iter();
     let peer = peers
         .find(|peer| peer.name == name && peer.role == Role::Secondary)
         .ok_or_else(|| msg!("DRBD has changed meanwhile"))?;
-    let ours = LinkEnd::seen(&hostname::host(system)?, &seen, Some(peer));
+    let ours = LinkEnd::from_snapshot(&hostname::host(system)?, &snapshot, Some(peer));
     let theirs = LinkEnd::connected_secondary(resource, peer);
     let permit = may_connect(&ours, &theirs, Intent::Join).map_err(|refusal| refusal.what())?;
-    let connection = connection(&seen, peer);
+    let connection = connection(&snapshot, peer);
     connection.disconnect(system)?;
     // Nothing else would end this disconnect, so a passing error must not leave it.
     for _ in 1..CONNECT_ATTEMPTS {
@@ -231,16 +231,16 @@ pub(super) fn resync(
     resource: &ResourceName,
     host: &HostName,
 ) -> Result<(), Message> {
-    let (_, seen) = look(system, resource)?;
-    let peer = peer_on(&seen, host)?;
-    if !seen.replica.may_be_newest() || !peer.is_in_step() || peer.role != Role::Secondary {
+    let (_, snapshot) = inspect(system, resource)?;
+    let peer = peer_on(&snapshot, host)?;
+    if !snapshot.replica.may_be_newest() || !peer.is_in_step() || peer.role != Role::Secondary {
         return Err(msg!("DRBD has changed meanwhile"));
     }
-    Ok(connection(&seen, peer).resync(system)?)
+    Ok(connection(&snapshot, peer).resync(system)?)
 }
 
-fn connection<'a>(seen: &'a ReplicaSeen, peer: &'a Peer) -> PeerConnection<'a> {
-    let file = &seen.configured;
+fn connection<'a>(resource: &'a ResourceSnapshot, peer: &'a Peer) -> PeerConnection<'a> {
+    let file = &resource.configured;
     PeerConnection { file, peer }
 }
 
@@ -250,18 +250,20 @@ fn has_one_peer(cause: &Cause, resource: &ResourceName) -> bool {
     file.is_some_and(|file| file.peers.len() < 2)
 }
 
-fn look(
+fn inspect(
     system: &dyn System,
     resource: &ResourceName,
-) -> Result<(DrbdVersion, ReplicaSeen), Message> {
-    let (drbd, seen) = actions::replica(system, None, resource, false).map_err(|(why, _)| why)?;
-    let generation = drbd.generation;
-    let generation = generation.ok_or_else(|| msg!("cannot read the version of DRBD"))?;
-    Ok((generation, seen))
+) -> Result<(DrbdVersion, ResourceSnapshot), Message> {
+    let (drbd, snapshot) =
+        actions::replica(system, None, resource, false).map_err(|(why, _)| why)?;
+    let version = drbd.major_version;
+    let version = version.ok_or_else(|| msg!("cannot read the version of DRBD"))?;
+    Ok((version, snapshot))
 }
 
-fn peer_on<'a>(seen: &'a ReplicaSeen, host: &HostName) -> Result<&'a Peer, Message> {
-    let name = &seen.replica.resource;
-    seen.peer_towards(host)
+fn peer_on<'a>(resource: &'a ResourceSnapshot, host: &HostName) -> Result<&'a Peer, Message> {
+    let name = &resource.replica.resource;
+    resource
+        .peer_towards(host)
         .ok_or_else(|| msg!("drbd.conf does not connect {} to {}", name, host))
 }

@@ -23,20 +23,20 @@ pub(crate) fn outdate(
     let us = hostname::host(system)?;
     let until = system.clock() + PATIENCE;
     loop {
-        let seen = drbd_state(system, &us);
-        let file = seen.file(resource);
+        let snapshot = drbd_state(system, &us);
+        let file = snapshot.file(resource);
         let file = file.ok_or_else(|| msg!("no resource {} in drbd.conf here", resource))?;
         if !file.peers.iter().any(|peer| peer.hosts.is_empty()) && !file.has_host(asker) {
             return Err(msg!("{} has no disk of DRBD {}", asker, resource));
         }
-        let replica = seen.shown(resource);
+        let replica = snapshot.shown(resource);
         let replica = replica.ok_or_else(|| msg!("DRBD {} is down", resource))?;
         let state = data_state(replica, Some(file), asker);
         if state != DataState::Good {
             return Ok(state);
         }
         if !is_connected_to_partner(replica, file, asker) {
-            drbd::outdate(system, seen.generation, file)?;
+            drbd::outdate(system, snapshot.major_version, file)?;
             system.log(&format!("{resource}: outdated, {asker} goes on alone"));
         }
         let pause = Duration::from_secs(1);

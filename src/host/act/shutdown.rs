@@ -30,12 +30,12 @@ pub(crate) fn shut_down(
     on_signal: OnSignal,
 ) -> Result<(), Message> {
     if end_guest(context, here, timeout, on_signal)? {
-        for seen in &here.replicas {
+        for resource in &here.replicas {
             outlived_disks::note(
                 context.system,
-                here.generation,
-                &seen.configured,
-                &seen.replica,
+                here.major_version,
+                &resource.configured,
+                &resource.replica,
             );
         }
         release_disks(context, here)?;
@@ -92,10 +92,10 @@ pub(crate) fn end_guest(
 
 /// Demotes the resources that no other domU here uses.
 pub(crate) fn release_disks(context: Context<'_>, here: &DomuSnapshot) -> Result<(), Message> {
-    for seen in &here.replicas {
-        let name = &seen.replica.resource;
+    for resource in &here.replicas {
+        let name = &resource.replica.resource;
         let is_shared = here.shared.iter().any(|(shared, _)| shared == name);
-        if seen.replica.role == Role::Primary && !is_shared {
+        if resource.replica.role == Role::Primary && !is_shared {
             actions::demote(context.system, name)?;
         }
     }

@@ -6,7 +6,7 @@ use crate::core::dead_host::{BitmapUuids, DeadHost, DeadPeer};
 use crate::core::drbd::{Disk, DrbdVersion, Role};
 use crate::core::fleet::{DrbdLink, connected_to, links};
 use crate::core::names::{HostName, ResourceName};
-use crate::core::status_file::StatusRow;
+use crate::core::status_file::StateEntry;
 use crate::drbd::get_gi;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
@@ -45,7 +45,8 @@ impl DrbdState {
                 && self.absent_disks(name).iter().any(is_parted)
         })?;
         let file = hostname::host(system).and_then(|us| status_file::read(system, &us));
-        let is_migrating = file.is_ok_and(|file| file.rows.iter().any(StatusRow::is_unfinished));
+        let is_migrating =
+            file.is_ok_and(|file| file.state_entries.iter().any(StateEntry::is_unfinished));
         (!is_migrating).then_some(name)
     }
 
@@ -75,11 +76,11 @@ impl DrbdState {
     pub(crate) fn dead_peers(
         &self,
         system: &dyn System,
-        said: &[DeadHost],
+        declarations: &[DeadHost],
         resources: &[&ResourceName],
     ) -> Vec<DeadPeer> {
         let mut peers = Vec::new();
-        for dead in said {
+        for dead in declarations {
             for &name in resources {
                 if let Some(then) = dead.disks.get(name) {
                     peers.push(DeadPeer {
@@ -128,7 +129,7 @@ impl DrbdState {
         name: &ResourceName,
         host: &HostName,
     ) -> Option<AbsentPeer> {
-        if !matches!(self.generation, Some(DrbdVersion::V84 | DrbdVersion::V9)) {
+        if !matches!(self.major_version, Some(DrbdVersion::V84 | DrbdVersion::V9)) {
             return None;
         }
         // For a disk that is detached, drbdadm prints what it last had.

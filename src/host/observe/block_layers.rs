@@ -347,7 +347,7 @@ mod tests {
         root
     }
 
-    fn in_words(layer: &Layer) -> String {
+    fn describe(layer: &Layer) -> String {
         let own = match &layer.kind {
             LayerKind::Drbd { minor } => format!("drbd {minor}"),
             LayerKind::Mapped { uuid, .. } => uuid.clone(),
@@ -356,7 +356,7 @@ mod tests {
             LayerKind::File { file_system, path } => format!("{file_system} {path}"),
             LayerKind::Other(name) => name.clone(),
         };
-        let lower = layer.lower.iter().map(|it| format!(" < {}", in_words(it)));
+        let lower = layer.lower.iter().map(|it| format!(" < {}", describe(it)));
         own + &lower.collect::<String>()
     }
 
@@ -377,7 +377,7 @@ mod tests {
                 "partition 2 < loop < ocfs2 /guests/web.img < drbd 0",
             ),
         ] {
-            assert_eq!(in_words(&below(&system, path).unwrap()), layers);
+            assert_eq!(describe(&below(&system, path).unwrap()), layers);
         }
         let missing = below(&system, "/dev/guests/mail").unwrap_err();
         assert_eq!(missing.kind(), io::ErrorKind::NotFound);

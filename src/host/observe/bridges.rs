@@ -13,7 +13,7 @@ const DEEPEST: usize = 8;
 const NO_ARP: u32 = 0x80;
 
 /// The bridges among these interfaces.
-pub(super) fn look(system: &dyn System, interfaces: &[String]) -> Bridges {
+pub(super) fn inspect(system: &dyn System, interfaces: &[String]) -> Bridges {
     let mut bridges = Bridges::new();
     for name in interfaces {
         if is_named_by_xen(name) || !has_entry(&entries(system, name), "bridge") {

@@ -6,7 +6,7 @@ use crate::core::message::Message;
 use crate::core::migration::precheck::{Check, ignored_checks};
 use crate::core::names::DomuName;
 use crate::core::settings::SettingsFile;
-use crate::core::snapshot::{ConfigSeen, DiskSeen, Promoter};
+use crate::core::snapshot::{ConfigSnapshot, DiskSnapshot, Promoter};
 use crate::core::standby::volumes;
 use crate::core::storage::why_left_out;
 use crate::host::observe::inspect::HostState;
@@ -62,7 +62,7 @@ impl HostState {
         &self,
         system: &dyn System,
         domu: &DomuName,
-        config: &ConfigSeen,
+        config: &ConfigSnapshot,
     ) -> BootOutlook {
         let Some(boot) = &config.boot else {
             return BootOutlook {
@@ -90,7 +90,7 @@ impl HostState {
             obstacle,
             local_disk: local_disk
                 .filter(|_| !has_local_data())
-                .map(DiskSeen::why_local),
+                .map(DiskSnapshot::why_local),
             ignores_disks: false,
             is_left_out: why_left_out(&boot.disks).is_some(),
         }

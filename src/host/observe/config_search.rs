@@ -5,7 +5,7 @@ use crate::core::inventory::Config;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::plain_text;
-use crate::core::snapshot::{ConfigSeen, DiskSeen, resources_of};
+use crate::core::snapshot::{ConfigSnapshot, DiskSnapshot, resources_of};
 use crate::core::storage::shared_resources_of;
 use crate::core::xen::Toolstack;
 use crate::host::observe::domu_configs::{ConfigText, FOLDERS};
@@ -16,7 +16,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 /// The config file of a domU, and the disks in it.
-type FoundConfig = (ConfigSeen, Vec<DiskSeen>);
+type FoundConfig = (ConfigSnapshot, Vec<DiskSnapshot>);
 
 const ENDINGS: [&str; 3] = ["", ".cfg", ".conf"];
 
@@ -33,17 +33,17 @@ impl HostState {
         &self,
         system: &dyn System,
         domu: &DomuName,
-    ) -> (Option<ConfigSeen>, Vec<DiskSeen>) {
+    ) -> (Option<ConfigSnapshot>, Vec<DiskSnapshot>) {
         if let Some((config, disks)) = self.config_read_before(system, domu) {
             return (Some(config), disks);
         }
-        let mut broken: Option<ConfigSeen> = None;
+        let mut broken: Option<ConfigSnapshot> = None;
         for path in self.paths_to_search(system, domu) {
             let is_for_boot = path.starts_with(BOOT_FOLDER);
             match self.config_in(system, &path, domu) {
                 Ok(Some((config, disks))) => return (Some(config), disks),
                 Err(why) if broken.is_none() && is_named_after(&path, domu) => {
-                    broken = Some(ConfigSeen {
+                    broken = Some(ConfigSnapshot {
                         path,
                         digest: String::new(),
                         trouble: Some(why),
@@ -144,14 +144,14 @@ impl HostState {
         if config.name != domu.as_str() {
             return Ok(None);
         }
-        let seen = ConfigSeen {
+        let observed = ConfigSnapshot {
             path: file.path.clone(),
             digest: file.digest(),
             trouble: None,
-            boot: Some(self.boot_seen(system, &config)),
+            boot: Some(self.boot_snapshot(system, &config)),
             settings: Some(config.settings),
         };
-        Ok(Some((seen, self.standby_disks(system, &config.disks))))
+        Ok(Some((observed, self.standby_disks(system, &config.disks))))
     }
 
     /// Every domU that a config file defines, without the files that the toolstack does not accept.
@@ -163,7 +163,11 @@ impl HostState {
     /// The files that the toolstack accepts, in the order in which they count.
     pub(super) fn parsed_configs(&self, system: &dyn System) -> Vec<(ConfigText, DomuConfig)> {
         let listed = self.table.entries.iter().map(|entry| &entry.domu);
-        let recorded = self.status_file.rows.iter().map(|row| &row.domu);
+        let recorded = self
+            .status_file
+            .state_entries
+            .iter()
+            .map(|state_entry| &state_entry.domu);
         let known: Vec<&DomuName> = listed.chain(recorded).collect();
         let files = config_paths(system, &known)
             .iter()

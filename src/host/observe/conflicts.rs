@@ -35,9 +35,9 @@ pub(crate) struct Foreign {
 }
 
 impl Foreign {
-    pub(crate) fn look(system: &dyn System) -> Foreign {
+    pub(crate) fn inspect(system: &dyn System) -> Foreign {
         let mut foreign = Foreign {
-            xendomains: Xendomains::look(system),
+            xendomains: Xendomains::inspect(system),
             ..Foreign::default()
         };
         for path in &foreign.xendomains.configs {

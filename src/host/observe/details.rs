@@ -111,7 +111,7 @@ pub(crate) fn answer(system: &dyn System, inquiry: &Inquiry, asker: &HostName) -
 fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
     let drbd = LazyCell::new(|| {
         let us = hostname::host(system).ok()?;
-        Some(inspect::drbd_state(system, &us)).filter(|drbd| drbd.unseen.is_empty())
+        Some(inspect::drbd_state(system, &us)).filter(|drbd| drbd.read_errors.is_empty())
     });
     let mut mappings = MappingCheck::new(system);
     for path in &inquiry.disks {

@@ -3,7 +3,7 @@
 use crate::core::drbd::{Replica, Role};
 use crate::core::inventory::domu_of;
 use crate::core::names::{DomuName, ResourceName};
-use crate::core::snapshot::{DiskSeen, DomuSnapshot};
+use crate::core::snapshot::{DiskSnapshot, DomuSnapshot};
 use crate::core::storage::{DiskExtent, DiskKind, DiskUse, DiskUser, written_on_drbd};
 use crate::core::xen::is_stub_domain;
 use crate::host::observe::block_layers;
@@ -19,8 +19,8 @@ const XENSTORE: &str = "Xenstore";
 
 impl HostState {
     /// Fills in what a start on a shared resource asks for. The users only matter to a host that is Primary too, or may be.
-    pub(crate) fn add_facts_for_start(&self, system: &dyn System, seen: &mut DomuSnapshot) {
-        seen.differing_replicas = self.differing_replicas();
+    pub(crate) fn add_facts_for_start(&self, system: &dyn System, snapshot: &mut DomuSnapshot) {
+        snapshot.differing_replicas = self.differing_replicas();
         let is_dual = |it: &Replica| {
             let is_apart = !it.is_connected() && self.allows_two_primaries(&it.resource);
             it.role == Role::Primary && (it.peer_is_primary() || is_apart)
@@ -28,28 +28,28 @@ impl HostState {
         if !self.may_share_a_resource() || !self.drbd.replicas.iter().any(is_dual) {
             return;
         }
-        seen.disk_users = self.present_and_coming_users(system);
+        snapshot.disk_users = self.present_and_coming_users(system);
         let read = self.domains_with_disks(system);
         let read: Vec<u32> = read.map(|(domain, _)| domain.id).collect();
         let mut guests = self.domains.iter().filter(|it| it.is_guest(&self.domains));
-        seen.has_unread_disks = guests.any(|domain| {
+        snapshot.has_unread_disks = guests.any(|domain| {
             writer(domain).is_some() && domain.name != XENSTORE && !read.contains(&domain.id)
         });
     }
 
     /// The other domUs here that would keep this one from starting, which a cold move must know beforehand.
-    pub(super) fn rivals(&self, system: &dyn System, seen: &DomuSnapshot) -> Vec<DiskUser> {
-        let disks = seen
+    pub(super) fn rivals(&self, system: &dyn System, snapshots: &DomuSnapshot) -> Vec<DiskUser> {
+        let disks = snapshots
             .boot()
-            .map_or(seen.disks.iter().as_slice(), |it| &it.disks);
+            .map_or(snapshots.disks.iter().as_slice(), |it| &it.disks);
         // Without a config, any volume may be one of its disks.
         let is_unknown = disks.is_empty() && self.has_shared_guests(system);
-        if seen.shared_replicas.is_empty() && !is_unknown {
+        if snapshots.shared_replicas.is_empty() && !is_unknown {
             return Vec::new();
         }
         let mut users = self.disk_users(system).to_vec();
         users.retain(|user| {
-            user.domu != seen.domu && (is_unknown || user.takes_from(disks).is_some())
+            user.domu != snapshots.domu && (is_unknown || user.takes_from(disks).is_some())
         });
         users
     }
@@ -110,7 +110,7 @@ impl HostState {
         &self,
         system: &dyn System,
         domu: &DomuName,
-        disks: &[DiskSeen],
+        disks: &[DiskSnapshot],
         how: DiskUse,
     ) -> Vec<DiskUser> {
         let mut users = Vec::new();
@@ -149,7 +149,7 @@ impl HostState {
     }
 
     /// What this disk takes up of the resources that another host may be using.
-    fn shareable_extents(&self, system: &dyn System, disk: &DiskSeen) -> Vec<DiskExtent> {
+    fn shareable_extents(&self, system: &dyn System, disk: &DiskSnapshot) -> Vec<DiskExtent> {
         if let Some(stack) = &disk.stack {
             return vec![stack.extent.clone()];
         }

@@ -125,7 +125,7 @@ impl ConfigReader {
         file: &ConfigText,
         answer: Result<Output, CallError>,
     ) {
-        let config = xen::config_told(toolstack, &file.path, answer);
+        let config = xen::parse_config_output(toolstack, &file.path, answer);
         let config = config.map_err(|error| error.explained(&file.path, &file.bytes));
         self.0.borrow_mut().insert(file.digest(), config);
     }

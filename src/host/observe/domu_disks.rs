@@ -5,8 +5,8 @@ use crate::core::domu_config::{self, DrbdUse};
 use crate::core::drbd::DrbdVersion;
 use crate::core::inventory::Config;
 use crate::core::names::ResourceName;
-use crate::core::snapshot::BootSeen;
-use crate::core::snapshot::{DiskSeen, Promoter};
+use crate::core::snapshot::BootSnapshot;
+use crate::core::snapshot::{DiskSnapshot, Promoter};
 use crate::core::storage::{DiskKind, Layer};
 use crate::core::xen::DomainDisk;
 use crate::host::observe::block_layers;
@@ -22,55 +22,63 @@ impl HostState {
         &self,
         system: &dyn System,
         disks: &[DomainDisk],
-        unseen: &mut Vec<String>,
-    ) -> Vec<DiskSeen> {
+        read_errors: &mut Vec<String>,
+    ) -> Vec<DiskSnapshot> {
         let mut not_seen = |disk: &DomainDisk, why: String| {
-            unseen.push(format!("disk {} ({}): {why}", disk.vdev, disk.target));
+            read_errors.push(format!("disk {} ({}): {why}", disk.vdev, disk.target));
         };
-        let seen = |disk: &DomainDisk| {
+        let observed = |disk: &DomainDisk| {
             let used = disk.drbd_use().unwrap_or_else(|why| {
                 not_seen(disk, why);
                 DrbdUse::Plain(disk.target.clone())
             });
             let resource = self.resource(&used).unwrap_or_else(|why| {
                 // If drbd.conf could not be read, `unseen` says that already.
-                if self.drbd.unseen.is_empty() {
+                if self.drbd.read_errors.is_empty() {
                     not_seen(disk, why);
                 }
                 None
             });
-            let seen = self.disk(system, disk, resource);
-            if seen.kind() == DiskKind::Outside
+            let observed = self.disk(system, disk, resource);
+            if observed.kind() == DiskKind::Outside
                 && let Some(why) = self.why_not_outside(system, disk)
             {
                 not_seen(disk, why);
             }
-            seen
+            observed
         };
-        disks.iter().map(seen).collect()
+        disks.iter().map(observed).collect()
     }
 
     /// The disks in the config of a domU that does not run. Errors in them matter only when it is
     /// started: see [`HostState::planned_disk`].
-    pub(crate) fn standby_disks(&self, system: &dyn System, disks: &[DomainDisk]) -> Vec<DiskSeen> {
+    pub(crate) fn standby_disks(
+        &self,
+        system: &dyn System,
+        disks: &[DomainDisk],
+    ) -> Vec<DiskSnapshot> {
         let mut disks = self.present_disks(system, disks);
         self.mark_missing(system, &mut disks);
         disks
     }
 
     /// Like `standby_disks`, where a disk that is not there counts as one outside DRBD.
-    pub(crate) fn present_disks(&self, system: &dyn System, disks: &[DomainDisk]) -> Vec<DiskSeen> {
-        let seen = |disk: &DomainDisk| {
+    pub(crate) fn present_disks(
+        &self,
+        system: &dyn System,
+        disks: &[DomainDisk],
+    ) -> Vec<DiskSnapshot> {
+        let observed = |disk: &DomainDisk| {
             let used = disk.drbd_use().ok()?;
             let resource = domu_config::resolve(&used, &self.drbd.files.resources);
             Some(self.disk(system, disk, resource.unwrap_or_default()))
         };
-        disks.iter().filter_map(seen).collect()
+        disks.iter().filter_map(observed).collect()
     }
 
     /// A volume that is not active does not show what it lies on. That may be a shared resource, and then
     /// the domU has to wait for it.
-    pub(crate) fn mark_missing(&self, system: &dyn System, disks: &mut [DiskSeen]) {
+    pub(crate) fn mark_missing(&self, system: &dyn System, disks: &mut [DiskSnapshot]) {
         for disk in disks {
             if self.is_absent(system, disk) {
                 disk.may_be_on = self.places_for(system, disk, self.all_configs(system));
@@ -79,7 +87,7 @@ impl HostState {
     }
 
     /// Whether the disk is not there, on a host that may have a shared resource.
-    pub(super) fn is_absent(&self, system: &dyn System, disk: &DiskSeen) -> bool {
+    pub(super) fn is_absent(&self, system: &dyn System, disk: &DiskSnapshot) -> bool {
         self.may_share_a_resource()
             && disk.is_written()
             && disk.kind() == DiskKind::Outside
@@ -93,7 +101,7 @@ impl HostState {
     pub(super) fn places_for(
         &self,
         system: &dyn System,
-        disk: &DiskSeen,
+        disk: &DiskSnapshot,
         configs: &[Config],
     ) -> Vec<ResourceName> {
         if !disk.target.starts_with("/dev/") && !block_layers::has_cluster_tools(system) {
@@ -110,7 +118,7 @@ impl HostState {
     }
 
     /// What a start from this config would use here, without the state of its resources.
-    pub(super) fn boot_seen(&self, system: &dyn System, config: &DomuConfig) -> BootSeen {
+    pub(super) fn boot_snapshot(&self, system: &dyn System, config: &DomuConfig) -> BootSnapshot {
         let mut obstacles = Vec::new();
         for disk in &config.disks {
             if let Err(why) = self.planned_disk(system, disk) {
@@ -125,7 +133,7 @@ impl HostState {
                 obstacles.push(format!("there is no {path}"));
             }
         }
-        BootSeen {
+        BootSnapshot {
             disks: self.standby_disks(system, &config.disks),
             other_replicas: Vec::new(),
             bridges: config.bridges.clone(),
@@ -139,7 +147,7 @@ impl HostState {
         &self,
         system: &dyn System,
         disk: &DomainDisk,
-    ) -> Result<DiskSeen, String> {
+    ) -> Result<DiskSnapshot, String> {
         let used = disk.drbd_use()?;
         let resource = self.resource(&used)?;
         // `/dev/drbd/by-res/RESOURCE` is a directory of volumes; since drbd-utils 9.28 also for a
@@ -154,7 +162,7 @@ impl HostState {
         {
             return Err(domu_config::is_directory(resource));
         }
-        let objection = self.drbd.generation.and_then(|g| used.objection(g));
+        let objection = self.drbd.major_version.and_then(|g| used.objection(g));
         if let Some(why) = objection
             && hotplug_script::is_ours(system) != Some(true)
         {
@@ -210,7 +218,7 @@ impl HostState {
     /// For a disk below which no resource was found: why it may have one all the same.
     fn why_not_outside(&self, system: &dyn System, disk: &DomainDisk) -> Option<String> {
         match self.layers(system, disk)? {
-            Ok(top) if top.has_drbd() && self.drbd.unseen.is_empty() => {
+            Ok(top) if top.has_drbd() && self.drbd.read_errors.is_empty() => {
                 Some("its DRBD device is not in drbd.conf".to_string())
             }
             Err(why) if why.kind() != ErrorKind::NotFound && self.may_share_a_resource() => {
@@ -226,7 +234,7 @@ impl HostState {
         system: &dyn System,
         disk: &DomainDisk,
         mut resource: Option<ResourceName>,
-    ) -> DiskSeen {
+    ) -> DiskSnapshot {
         let configured = &self.drbd.files.resources;
         let mut stack = None;
         if resource.is_none()
@@ -245,7 +253,7 @@ impl HostState {
             false if self.promotes_itself(resource.as_ref()) => Promoter::Opening,
             false => Promoter::Nobody,
         };
-        DiskSeen {
+        DiskSnapshot {
             vdev: disk.vdev.clone(),
             target: disk.target.clone(),
             resource,
@@ -260,6 +268,7 @@ impl HostState {
     /// DRBD 9 promotes a resource when its device is opened, unless drbd.conf forbids it.
     fn promotes_itself(&self, resource: Option<&ResourceName>) -> bool {
         let file = resource.and_then(|name| self.drbd.file(name));
-        self.drbd.generation == Some(DrbdVersion::V9) && file.is_some_and(|file| file.auto_promote)
+        self.drbd.major_version == Some(DrbdVersion::V9)
+            && file.is_some_and(|file| file.auto_promote)
     }
 }

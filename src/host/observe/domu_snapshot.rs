@@ -5,15 +5,15 @@ use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::migrate_options::{self, Checked};
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::needs::Needs;
-use crate::core::snapshot::DiskSeen;
+use crate::core::snapshot::DiskSnapshot;
 use crate::core::snapshot::resources_of;
 use crate::core::snapshot::{
-    CopyName, CopySeen, Crash, DomuSnapshot, PROTOCOL, ReplicaSeen, copy_name,
+    CopyName, Crash, DomainSnapshot, DomuSnapshot, PROTOCOL, ResourceSnapshot, copy_name,
 };
 use crate::core::wire::WireAbilities;
 use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
-use crate::host::observe::inspect::{DisksOfDomain, HostState, LookError};
+use crate::host::observe::inspect::{DisksOfDomain, HostState, InspectError};
 use crate::host::observe::shared_resources::resources_below;
 use crate::host::observe::{details, generations, hostname, inventory};
 use crate::host::store::caps;
@@ -37,8 +37,8 @@ pub(crate) enum Purpose {
     Arrival,
 }
 
-fn has_third_host(seen: &ReplicaSeen) -> bool {
-    seen.configured.peers.len() > 1
+fn has_third_host(resource: &ResourceSnapshot) -> bool {
+    resource.configured.peers.len() > 1
 }
 
 impl HostState {
@@ -49,97 +49,107 @@ impl HostState {
         domu: &DomuName,
         known: &[ResourceName],
         purpose: Purpose,
-    ) -> Result<DomuSnapshot, LookError> {
-        let mut seen = self.snapshot_to_permit(system, domu, known);
-        let is_there = !seen.copies.is_empty();
+    ) -> Result<DomuSnapshot, InspectError> {
+        let mut snapshot = self.snapshot_to_permit(system, domu, known);
+        let is_there = !snapshot.copies.is_empty();
         self.read_together(system, domu, is_there, purpose)?;
         if purpose == Purpose::Sending {
-            seen.busy = None;
+            snapshot.busy = None;
         }
         if purpose != Purpose::Arrival {
             let info = self.info.get().map(|info| info.xen.clone());
             let version = info.or_else(|| xen::version(system));
-            seen.xen = version.unwrap_or_default();
+            snapshot.xen = version.unwrap_or_default();
         }
-        self.look_at_copies(system, purpose, &mut seen);
-        let mut copies = seen.copies.iter();
+        self.inspect_domain_details(system, purpose, &mut snapshot);
+        let mut copies = snapshot.copies.iter();
         if purpose == Purpose::Sending && copies.any(|copy| copy.kind.as_deref() == Some("pv")) {
             // Only `xl info` says whether it can be migrated live.
             self.info(system)?;
         }
         if purpose != Purpose::Arrival {
             let (config, disks) = self.config(system, domu);
-            seen.config = Asked::Yes(config);
+            snapshot.config = Asked::Yes(config);
             if !is_there {
-                seen.disks = Asked::Yes(disks);
+                snapshot.disks = Asked::Yes(disks);
             }
         }
-        let open = seen.row.iter().flat_map(|row| &row.open);
-        let of_disks = seen.disks.iter().filter_map(|disk| disk.resource.as_ref());
+        let open = snapshot.state_entry.iter().flat_map(|entry| &entry.open);
+        let of_disks = snapshot
+            .disks
+            .iter()
+            .filter_map(|disk| disk.resource.as_ref());
         let names = unique(of_disks.chain(open).chain(known)).into_iter();
         let replicas =
             names.filter_map(|name| self.drbd.replica_by(system, name, self.options.get()));
-        seen.replicas = replicas.collect();
-        if let Asked::Yes(Some(config)) = &mut seen.config
+        snapshot.replicas = replicas.collect();
+        if let Asked::Yes(Some(config)) = &mut snapshot.config
             && let Some(boot) = &mut config.boot
         {
             for name in resources_of(&boot.disks) {
-                if !seen.replicas.iter().any(|it| it.replica.resource == *name) {
+                if !snapshot
+                    .replicas
+                    .iter()
+                    .any(|it| it.replica.resource == *name)
+                {
                     boot.other_replicas
                         .extend(self.drbd.replica_without_options(name));
                 }
             }
         }
-        let of_config = seen.boot().into_iter().flat_map(|boot| &boot.disks);
-        seen.shared_replicas = self.shared_replicas(seen.disks.iter().chain(of_config));
+        let of_config = snapshot.boot().into_iter().flat_map(|boot| &boot.disks);
+        snapshot.shared_replicas = self.shared_replicas(snapshot.disks.iter().chain(of_config));
         if purpose != Purpose::Arrival {
-            seen.disk_users = self.rivals(system, &seen);
+            snapshot.disk_users = self.rivals(system, &snapshot);
         }
-        seen.guests_apart = self.guests_apart(system, |name| {
-            seen.shared_replica(name).is_some()
-                || seen.replica(name).is_some() && self.is_below_a_guest(system, name)
+        snapshot.guests_while_disconnected = self.guests_while_disconnected(system, |name| {
+            snapshot.shared_replica(name).is_some()
+                || snapshot.replica(name).is_some() && self.is_below_a_guest(system, name)
         });
-        let with_thirds = seen.all_replicas().filter(|it| has_third_host(it));
+        let with_thirds = snapshot.all_replicas().filter(|it| has_third_host(it));
         let with_thirds: Vec<_> = with_thirds.map(|it| it.replica.resource.clone()).collect();
         if purpose != Purpose::Arrival && !with_thirds.is_empty() {
-            seen.dead_hosts = self.drbd.still_dead(system, |it| with_thirds.contains(it));
+            snapshot.dead_hosts = self.drbd.still_dead(system, |it| with_thirds.contains(it));
             for name in &with_thirds {
                 let hosts = self.drbd.hosts_behind(system, name).into_iter();
-                seen.ahead_of.extend(hosts.map(|host| (name.clone(), host)));
+                snapshot
+                    .ahead_of
+                    .extend(hosts.map(|host| (name.clone(), host)));
             }
         }
         // For many domUs they are read together, by a caller that needs them.
         if purpose != Purpose::Arrival && !self.is_for_many {
             self.drbd
-                .add_generations(system, generations::replicas_of(&mut seen));
+                .add_generations(system, generations::replicas_of(&mut snapshot));
         }
-        if seen.shows_no_trace() && seen.busy.is_none() {
-            seen.old_data = generations::old_data_of_domu(system, &seen);
+        if snapshot.shows_no_trace() && snapshot.busy.is_none() {
+            snapshot.old_data = generations::old_data_of_domu(system, &snapshot);
         }
-        seen.is_rebooting = self.toolstack == Toolstack::Xl
-            && seen.running().is_none()
-            && (xen::is_restarting(system, domu.as_str()) || self.is_back(system, &seen));
-        if seen.row.is_none() && seen.is_at_home() && seen.shows_no_trace() {
-            let diary = autostart_files::try_diary(system);
-            seen.was_shut_down = diary.is_ok_and(|diary| diary.has_run_here(domu));
+        snapshot.is_rebooting = self.toolstack == Toolstack::Xl
+            && snapshot.running().is_none()
+            && (xen::is_restarting(system, domu.as_str()) || self.is_back(system, &snapshot));
+        if snapshot.state_entry.is_none() && snapshot.is_at_home() && snapshot.shows_no_trace() {
+            let boot_state = autostart_files::try_boot_state(system);
+            snapshot.was_shut_down =
+                boot_state.is_ok_and(|boot_state| boot_state.has_run_here(domu));
         }
         // If the domU migrated, another domU here would lose these resources. Without a copy here
         // there is nothing to migrate.
         if is_there && purpose != Purpose::Arrival || self.is_for_many {
-            seen.shared = Asked::Yes(self.shared(system, domu, &seen.replicas));
+            snapshot.shared = Asked::Yes(self.shared(system, domu, &snapshot.replicas));
         }
         let mut offers = self.offers.get_or_init(|| details::offers(system)).clone();
         offers.bridges.clone_from(self.bridges(system));
         if let Some(info) = self.info.get() {
             let caps = info.virt_caps.as_ref();
-            seen.pv_live = caps.map(|caps| caps.iter().any(|c| c == "shadow"));
-            seen.free_memory = info.free_memory_mib.unwrap_or(0);
+            snapshot.pv_live = caps.map(|caps| caps.iter().any(|c| c == "shadow"));
+            snapshot.free_memory = info.free_memory_mib.unwrap_or(0);
             offers.balloon = self.balloon(system, info);
             offers.highest_cpu = info.highest_cpu;
         }
-        seen.offers = Some(offers);
-        seen.crash = self.last_crash(system, domu);
-        Ok(seen)
+        snapshot.offers = Some(offers);
+        snapshot.crash = self.last_crash(system, domu);
+        Ok(snapshot)
     }
 
     /// Only the domains of the domU, its row, and whether it has crashed. No program is run for it.
@@ -164,16 +174,16 @@ impl HostState {
         domu: &DomuName,
         is_there: bool,
         purpose: Purpose,
-    ) -> Result<(), LookError> {
+    ) -> Result<(), InspectError> {
         let ts = self.toolstack;
         let has_arrived = purpose == Purpose::Arrival;
         let wants_info = !has_arrived
             && self.info.get().is_none()
             && (purpose == Purpose::General || xen::version(system).is_none());
         let wants_longs = is_there && !has_arrived && self.longs.get().is_none();
-        let generation = self.drbd.generation;
+        let version = self.drbd.major_version;
         let wants_options = self.options.get().is_none()
-            && matches!(generation, Some(DrbdVersion::V84 | DrbdVersion::V9));
+            && matches!(version, Some(DrbdVersion::V84 | DrbdVersion::V9));
         let config = if has_arrived {
             None
         } else {
@@ -189,7 +199,7 @@ impl HostState {
         let mut answers = system.run_all(&calls, calls.len()).into_iter();
         let mut next = |is_wanted: bool| answers.by_ref().take(usize::from(is_wanted)).next();
         if let Some(info) = next(wants_info) {
-            let _ = self.info.set(xen::info_told(ts, info)?);
+            let _ = self.info.set(xen::parse_info(ts, info)?);
         }
         if let Some(longs) = next(wants_longs) {
             let longs = xen::long_all(ts, longs);
@@ -212,9 +222,9 @@ impl HostState {
         domu: &DomuName,
         known: &[ResourceName],
     ) -> DomuSnapshot {
-        let row = self.status_file.row(domu).cloned();
+        let state_entry = self.status_file.state_entry(domu).cloned();
         let copy = |domain: &Domain| {
-            Some(CopySeen {
+            Some(DomainSnapshot {
                 called: copy_name(domu, &domain.name)?,
                 domain: domain.clone(),
                 blocks: None,
@@ -223,7 +233,7 @@ impl HostState {
                 slowed: false,
             })
         };
-        let open = row.iter().flat_map(|row| &row.open);
+        let open = state_entry.iter().flat_map(|state_entry| &state_entry.open);
         let names: BTreeSet<&ResourceName> = open.chain(known).collect();
         let replicas = names
             .into_iter()
@@ -248,11 +258,11 @@ impl HostState {
             disks: Asked::No,
             replicas: replicas.collect(),
             shared_replicas: Vec::new(),
-            guests_apart: BTreeMap::new(),
+            guests_while_disconnected: BTreeMap::new(),
             disk_users: Vec::new(),
             has_unread_disks: false,
             differing_replicas: Vec::new(),
-            generation: self.drbd.generation,
+            major_version: self.drbd.major_version,
             config: Asked::No,
             shared: Asked::No,
             bridges_used: Asked::No,
@@ -264,7 +274,7 @@ impl HostState {
             listed: self.table.entry(domu).map(|e| e.hosts.clone()),
             busy: system.lock_holder(&lock_name(domu)),
             receiving: system.lock_holder(&receive_lock_name(domu)),
-            unseen: self.drbd.unseen.clone(),
+            read_errors: self.drbd.read_errors.clone(),
             maintenance: maintenance::mark(system),
             notes: Some(domu_notes::read(system, domu).unwrap_or_default()),
             old_data: Vec::new(),
@@ -287,7 +297,7 @@ impl HostState {
                 .map(str::to_string),
             crash: None,
             is_rebooting: false,
-            row,
+            state_entry,
         }
     }
 
@@ -296,7 +306,7 @@ impl HostState {
         &self,
         system: &dyn System,
         domu: &DomuName,
-        disks: &[DiskSeen],
+        disks: &[DiskSnapshot],
     ) -> DomuSnapshot {
         let own: Vec<_> = resources_of(disks).into_iter().cloned().collect();
         DomuSnapshot {
@@ -311,12 +321,17 @@ impl HostState {
     }
 
     /// Adds what the toolstack has stored of each copy.
-    fn look_at_copies(&self, system: &dyn System, purpose: Purpose, seen: &mut DomuSnapshot) {
-        let is_primary = seen
+    fn inspect_domain_details(
+        &self,
+        system: &dyn System,
+        purpose: Purpose,
+        snapshot: &mut DomuSnapshot,
+    ) {
+        let is_primary = snapshot
             .replicas
             .iter()
             .all(|r| r.replica.role == Role::Primary);
-        for copy in &mut seen.copies {
+        for copy in &mut snapshot.copies {
             let (ts, id) = (self.toolstack, copy.domain.id);
             let is_plain = copy.called == CopyName::Plain;
             if purpose != Purpose::Sending && !self.is_for_many {
@@ -325,12 +340,12 @@ impl HostState {
                     && is_plain
                     && !matches!(error, XenError::UnknownDomain(_))
                 {
-                    seen.unseen.push(error.to_string());
+                    snapshot.read_errors.push(error.to_string());
                 }
                 copy.blocks = blocks.ok();
             }
             copy.unwatched = ts == Toolstack::Xl && xen::is_unwatched(system, &copy.domain);
-            copy.slowed = caps::is_set(system, &seen.domu, copy.domain.id);
+            copy.slowed = caps::is_set(system, &snapshot.domu, copy.domain.id);
             // It is only to tell an HVM guest, which need not connect its block devices, and a
             // resource that the domU does not use.
             let mut blocks = copy.blocks.iter().flatten();
@@ -339,20 +354,21 @@ impl HostState {
             }
             match self.long(system, id) {
                 Ok(long) => {
-                    copy.domain.uuid = xen::uuid(system, ts, &seen.xen, &long);
+                    copy.domain.uuid = xen::uuid(system, ts, &snapshot.xen, &long);
                     copy.kind = long.kind;
-                    if seen.disks.known().is_none_or(Vec::is_empty) {
-                        let disks = self.running_disks(system, &long.disks, &mut seen.unseen);
-                        seen.disks = Asked::Yes(disks);
+                    if snapshot.disks.known().is_none_or(Vec::is_empty) {
+                        let disks =
+                            self.running_disks(system, &long.disks, &mut snapshot.read_errors);
+                        snapshot.disks = Asked::Yes(disks);
                     }
-                    seen.bridges_used = Asked::Yes(long.bridges);
-                    seen.needs = long.needs;
+                    snapshot.bridges_used = Asked::Yes(long.bridges);
+                    snapshot.needs = long.needs;
                     // If its kernel was removed here, too, another host is no worse.
                     let exists = |path: &String| system.access(Path::new(path)).is_ok();
-                    seen.needs.boot_files.retain(exists);
+                    snapshot.needs.boot_files.retain(exists);
                 }
                 Err(error) if is_plain && copy.domain.state.executes() => {
-                    seen.unseen.push(error.to_string());
+                    snapshot.read_errors.push(error.to_string());
                 }
                 Err(_) => {}
             }
@@ -364,7 +380,7 @@ impl HostState {
         &self,
         system: &dyn System,
         domu: &DomuName,
-        replicas: &[ReplicaSeen],
+        replicas: &[ResourceSnapshot],
     ) -> Vec<(ResourceName, DomuName)> {
         let mut shared = Vec::new();
         for (domain, disks) in self.domains_with_disks(system) {
@@ -385,7 +401,7 @@ impl HostState {
     pub(crate) fn domains_with_disks(
         &self,
         system: &dyn System,
-    ) -> impl Iterator<Item = (&Domain, &[DiskSeen])> {
+    ) -> impl Iterator<Item = (&Domain, &[DiskSnapshot])> {
         let all = self.domain_disks.get_or_init(|| {
             let read = |long: &xen::Long| {
                 Some(DisksOfDomain {

@@ -2,7 +2,7 @@
 
 use crate::core::drbd::{Configured, DrbdVersion, Replica};
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::ReplicaSeen;
+use crate::core::snapshot::ResourceSnapshot;
 use crate::drbd::{self, Configuration, DrbdError, Shown};
 use crate::host::store::arrival::Prepared;
 use crate::system::{CallError, Output, System};
@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DrbdState {
     /// `None` if the kernel module is not loaded.
-    pub generation: Option<DrbdVersion>,
+    pub major_version: Option<DrbdVersion>,
     /// drbd.conf.
     pub files: Configuration,
     /// The resources in the kernel.
     pub replicas: Vec<Replica>,
     /// What could not be read, and why.
-    pub unseen: Vec<String>,
+    pub read_errors: Vec<String>,
 }
 
 /// Reads drbd.conf and asks the kernel.
@@ -27,25 +27,25 @@ pub(crate) fn drbd_state(system: &dyn System, host: &HostName) -> DrbdState {
 
 /// Reads drbd.conf alone; [`DrbdState::replicas_now`] asks the kernel.
 pub(crate) fn drbd_files(system: &dyn System, host: &HostName) -> DrbdState {
-    drbd_files_told(system, host, system.run(&drbd::argv::dump_xml()))
+    parse_drbd_files(system, host, system.run(&drbd::argv::dump_xml()))
 }
 
 /// Reads drbd.conf from the output of [`drbd::argv::dump_xml`].
-pub(super) fn drbd_files_told(
+pub(super) fn parse_drbd_files(
     system: &dyn System,
     host: &HostName,
     dump: Result<Output, CallError>,
 ) -> DrbdState {
-    let mut unseen = Vec::new();
-    let generation = drbd::generation(system).unwrap_or_else(|error| {
-        unseen.push(format!("DRBD's version: {error}"));
+    let mut read_errors = Vec::new();
+    let major_version = drbd::major_version(system).unwrap_or_else(|error| {
+        read_errors.push(format!("DRBD's version: {error}"));
         None
     });
     let mut files = drbd::configuration(dump, host.as_str()).unwrap_or_else(|error| {
-        unseen.push(format!("drbd.conf: {error}"));
+        read_errors.push(format!("drbd.conf: {error}"));
         Configuration::default()
     });
-    if generation == Some(DrbdVersion::V9) {
+    if major_version == Some(DrbdVersion::V9) {
         let not_promoted = drbd::minors_in_84_mode(system);
         for resource in &mut files.resources {
             let mut volumes = resource.volumes.iter();
@@ -53,10 +53,10 @@ pub(super) fn drbd_files_told(
         }
     }
     DrbdState {
-        generation,
+        major_version,
         files,
         replicas: vec![],
-        unseen,
+        read_errors,
     }
 }
 
@@ -64,7 +64,7 @@ impl DrbdState {
     /// For a caller that does not need DRBD. It counts as unseen, not as a host without resources.
     pub(super) fn unread() -> DrbdState {
         DrbdState {
-            unseen: vec!["drbd.conf was not read".to_string()],
+            read_errors: vec!["drbd.conf was not read".to_string()],
             ..DrbdState::default()
         }
     }
@@ -72,7 +72,7 @@ impl DrbdState {
     /// Takes drbd.conf as `migrate2` has read it, and asks the kernel.
     pub(crate) fn from_prepared(system: &dyn System, prepared: Prepared) -> DrbdState {
         let files = DrbdState {
-            generation: Some(prepared.generation),
+            major_version: Some(prepared.major_version),
             files: Configuration {
                 resources: prepared.resources,
                 ..Configuration::default()
@@ -87,7 +87,7 @@ impl DrbdState {
             Ok(replicas) => self.replicas = replicas,
             Err(why) => {
                 self.replicas.clear();
-                self.unseen.push(format!("DRBD's roles: {why}"));
+                self.read_errors.push(format!("DRBD's roles: {why}"));
             }
         }
         self
@@ -95,14 +95,18 @@ impl DrbdState {
 
     /// Asks the kernel again. drbd.conf is not read again.
     pub(crate) fn replicas_now(&self, system: &dyn System) -> Result<Vec<Replica>, DrbdError> {
-        match self.generation {
-            Some(generation) => drbd::replicas(system, generation, &self.files.resources),
+        match self.major_version {
+            Some(version) => drbd::replicas(system, version, &self.files.resources),
             None => Ok(vec![]),
         }
     }
 
     /// A resource with the options in force; `None` if drbd.conf does not have it.
-    pub(crate) fn replica(&self, system: &dyn System, name: &ResourceName) -> Option<ReplicaSeen> {
+    pub(crate) fn replica(
+        &self,
+        system: &dyn System,
+        name: &ResourceName,
+    ) -> Option<ResourceSnapshot> {
         self.replica_by(system, name, None)
     }
 
@@ -112,29 +116,29 @@ impl DrbdState {
         system: &dyn System,
         name: &ResourceName,
         shown: Option<&Shown>,
-    ) -> Option<ReplicaSeen> {
-        let seen = self.replica_without_options(name)?;
-        let generation = self.generation.filter(|_| seen.replica.is_up());
-        let running = generation.and_then(|generation| {
-            drbd::running_options(system, generation, &seen.configured, shown)
+    ) -> Option<ResourceSnapshot> {
+        let resource = self.replica_without_options(name)?;
+        let version = self.major_version.filter(|_| resource.replica.is_up());
+        let running = version.and_then(|version| {
+            drbd::running_options(system, version, &resource.configured, shown)
         });
         let Some(running) = running else {
-            return Some(seen);
+            return Some(resource);
         };
-        Some(ReplicaSeen {
+        Some(ResourceSnapshot {
             options: Some(running.options),
             connections: running.connections,
             policies: running.policies,
-            ..seen
+            ..resource
         })
     }
 
     /// A resource as it was seen, without the options in force: that takes no program.
-    pub(crate) fn replica_without_options(&self, name: &ResourceName) -> Option<ReplicaSeen> {
+    pub(crate) fn replica_without_options(&self, name: &ResourceName) -> Option<ResourceSnapshot> {
         let shown = self.shown(name).cloned();
-        Some(ReplicaSeen {
+        Some(ResourceSnapshot {
             configured: self.file(name)?.clone(),
-            replica: shown.unwrap_or_else(|| Replica::unseen(name)),
+            replica: shown.unwrap_or_else(|| Replica::unknown(name)),
             options: None,
             connections: BTreeMap::new(),
             policies: Vec::new(),
@@ -143,9 +147,9 @@ impl DrbdState {
 
     /// Why drbd.conf could not be read, if that may be so. Then the resource behind a disk is
     /// unknown.
-    pub(crate) fn files_unseen(&self) -> Option<String> {
-        let is_unseen = self.files.resources.is_empty() && !self.unseen.is_empty();
-        is_unseen.then(|| self.unseen.join("; "))
+    pub(crate) fn files_read_error(&self) -> Option<String> {
+        let is_unseen = self.files.resources.is_empty() && !self.read_errors.is_empty();
+        is_unseen.then(|| self.read_errors.join("; "))
     }
 
     /// The names of the other hosts that have disks in drbd.conf. A tiebreaker need not be a Dom0.

@@ -55,10 +55,13 @@ pub(crate) fn old_data<'a>(
 
 /// The old data for all disks of a domU that has no domain here, by the notes of this host. A start
 /// reports what cannot be read.
-pub(super) fn old_data_of_domu(system: &dyn System, seen: &DomuSnapshot) -> Vec<AbandonedData> {
-    let noted = seen.abandoned_data();
+pub(super) fn old_data_of_domu(
+    system: &dyn System,
+    snapshots: &DomuSnapshot,
+) -> Vec<AbandonedData> {
+    let noted = snapshots.abandoned_data();
     let mut found = Vec::new();
-    for it in seen.all_replicas() {
+    for it in snapshots.all_replicas() {
         let old = old_data(system, &it.replica, &it.configured, noted);
         found.extend(old.unwrap_or_default().cloned());
     }
@@ -69,5 +72,5 @@ pub(super) fn old_data_of_domu(system: &dyn System, seen: &DomuSnapshot) -> Vec<
 pub(crate) fn replicas_of(snapshot: &mut DomuSnapshot) -> impl Iterator<Item = &mut Replica> {
     let own = snapshot.replicas.iter_mut();
     own.chain(&mut snapshot.shared_replicas)
-        .map(|seen| &mut seen.replica)
+        .map(|resource| &mut resource.replica)
 }

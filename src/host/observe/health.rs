@@ -8,7 +8,7 @@ use crate::core::xen::Toolstack;
 use crate::drbd;
 use crate::host::context::Context;
 use crate::host::observe::details;
-use crate::host::observe::inspect::{HostState, LookError, Purpose};
+use crate::host::observe::inspect::{HostState, InspectError, Purpose};
 use crate::host::observe::xendomains::Xendomains;
 use crate::host::observe::{conflicts, hotplug_script, login_sessions};
 use crate::host::store::autostart_files;
@@ -23,13 +23,13 @@ const SENDPAGE: &str = "/sys/module/drbd/parameters/disable_sendpage";
 const HELPER: &str = "/sys/module/drbd/parameters/usermode_helper";
 
 /// `scope`: the domUs that are checked.
-pub(super) fn look(
+pub(super) fn inspect(
     context: Context<'_>,
     host_state: &HostState,
     scope: &Scope,
     configs: &[Config],
     asker: Option<&HostName>,
-) -> Result<Health, LookError> {
+) -> Result<Health, InspectError> {
     let system = context.system;
     let drbd = &host_state.drbd;
     let mut ends = Vec::new();
@@ -45,9 +45,9 @@ pub(super) fn look(
         .iter()
         .filter_map(|name| of_an_end(name).or_else(|| drbd.replica(system, name)))
         .collect();
-    let diary = autostart_files::try_diary(system).unwrap_or_default();
+    let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     // If no `on` section of drbd.conf names this host, it was perhaps renamed.
-    let other_names = if drbd.files.resources.is_empty() && drbd.unseen.is_empty() {
+    let other_names = if drbd.files.resources.is_empty() && drbd.read_errors.is_empty() {
         drbd.files.hosts.clone()
     } else {
         vec![]
@@ -60,11 +60,11 @@ pub(super) fn look(
         drbd_disabled: conflicts::starts_at_boot(system, &conflicts::BRINGS_UP_DRBD) == Some(false),
         waits_at_boot: conflicts::starts_at_boot(system, &["drbd.service"]) == Some(true)
             && drbd.files.waits_at_boot,
-        xendomains: Some(Xendomains::look(system).seen(system, configs)),
+        xendomains: Some(Xendomains::inspect(system).snapshot(system, configs)),
         idle_bridges: idle_bridges(host_state.bridges(system)),
         other_names,
         xen: host_state.info(system)?.xen.clone(),
-        generation: drbd.generation,
+        major_version: drbd.major_version,
         module: drbd::module_version(system),
         block_drbd: block_drbd_is_ours.is_some(),
         block_drbd_is_ours,
@@ -80,8 +80,8 @@ pub(super) fn look(
         damaged_files: host_state.damaged_files(system),
         in_login_session: login_sessions::domus(system, host_state, |domu| scope.has(domu)),
         with_several_keys: peers_with_several_keys(system),
-        daemon_died: diary.version > 0
-            && diary.wants_a_daemon()
+        daemon_died: boot_state.version > 0
+            && boot_state.wants_a_daemon()
             && system.lock_holder(autostart_files::DAEMON).is_none(),
         way_back: way_back.as_ref().map(PeerError::reason),
         way_back_is_silent: way_back.is_some_and(|error| error.may_pass()),

@@ -1,24 +1,24 @@
 //! The names of this host.
 
 use crate::core::names::{BadName, HostName};
-use crate::host::observe::inspect::LookError;
+use crate::host::observe::inspect::InspectError;
 use crate::system::{Call, System};
 use std::path::Path;
 
 /// `uname -n`: the name by which DRBD finds the `on` section of this host in drbd.conf.
-pub(crate) fn host(system: &dyn System) -> Result<HostName, LookError> {
+pub(crate) fn host(system: &dyn System) -> Result<HostName, InspectError> {
     let name = match system.read(Path::new("/proc/sys/kernel/hostname")) {
         Ok(name) => String::from_utf8_lossy(&name).into_owned(),
         // With `--root` there may be no `/proc`.
         Err(_) => {
             let output = system.run(&Call::new("hostname", [] as [&str; 0]));
             output
-                .map_err(|why| LookError::Here(why.to_string()))?
+                .map_err(|why| InspectError::Here(why.to_string()))?
                 .stdout
         }
     };
     let name = name.trim().parse();
-    name.map_err(|bad: BadName| LookError::Here(bad.to_string()))
+    name.map_err(|bad: BadName| InspectError::Here(bad.to_string()))
 }
 
 /// `hostname -f`, or the short name if the resolver knows no longer one.

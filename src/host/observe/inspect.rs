@@ -13,7 +13,7 @@ use crate::core::migrate_tab::Table;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::needs::Offers;
 use crate::core::network::Bridges;
-use crate::core::snapshot::{DiskSeen, copy_name};
+use crate::core::snapshot::{DiskSnapshot, copy_name};
 use crate::core::standby::list::{DomuList, ReceivedLists};
 use crate::core::status_file::{PATH, StatusFile};
 use crate::core::storage::DiskUser;
@@ -21,7 +21,7 @@ use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
 use crate::host::observe::bridges;
 use crate::host::observe::domu_configs::ConfigReader;
-use crate::host::observe::drbd_state::drbd_files_told;
+use crate::host::observe::drbd_state::parse_drbd_files;
 use crate::host::observe::hostname;
 use crate::host::store::migrate_tab;
 use crate::host::store::status_file;
@@ -41,7 +41,7 @@ pub(crate) use crate::host::observe::drbd_state::{DrbdState, drbd_files};
 
 /// Why this host could not be looked at, or its state file not be changed.
 #[derive(Debug, Error)]
-pub enum LookError {
+pub enum InspectError {
     #[error("the name of this host: {0}")]
     Here(String),
     #[error(transparent)]
@@ -55,9 +55,9 @@ pub enum LookError {
     Unwritable(String),
 }
 
-impl LookError {
-    pub(crate) fn unreadable(path: &str, why: &io::Error) -> LookError {
-        LookError::Faulty {
+impl InspectError {
+    pub(crate) fn unreadable(path: &str, why: &io::Error) -> InspectError {
+        InspectError::Faulty {
             why: format!("{path}: {why}"),
             advice: format!("See: ls -l {path}"),
         }
@@ -66,18 +66,18 @@ impl LookError {
     /// The text without "No changes made".
     pub(crate) fn after_a_change(&self) -> String {
         match self {
-            LookError::Faulty { why, advice } => format!("{why}\n  {advice}"),
+            InspectError::Faulty { why, advice } => format!("{why}\n  {advice}"),
             error => error.to_string(),
         }
     }
 }
 
 /// The failure of a command that has changed nothing.
-impl From<LookError> for Failure {
-    fn from(error: LookError) -> Failure {
+impl From<InspectError> for Failure {
+    fn from(error: InspectError) -> Failure {
         match error {
-            LookError::Faulty { .. } => Failure::new(Exit::Usage, error.to_string()),
-            LookError::Xen(why) => {
+            InspectError::Faulty { .. } => Failure::new(Exit::Usage, error.to_string()),
+            InspectError::Xen(why) => {
                 let failure = failed(msg!("{}\nNo changes made.", why));
                 match why {
                     XenError::NoToolstack(_) => failure.advise(Advice::See("xl info".to_string())),
@@ -130,7 +130,7 @@ pub(crate) struct HostState {
 #[derive(Debug)]
 pub(super) struct DisksOfDomain {
     pub id: u32,
-    pub disks: Vec<DiskSeen>,
+    pub disks: Vec<DiskSnapshot>,
 }
 
 /// What hardly ever changes of a [`HostState`], so that the next look need not ask for it again.
@@ -148,11 +148,11 @@ pub(crate) struct KnownHost {
 pub(crate) fn host_state(
     system: &dyn System,
     wanted: Option<Toolstack>,
-) -> Result<HostState, LookError> {
+) -> Result<HostState, InspectError> {
     let host = hostname::host(system)?;
     let known = |toolstack| KnownHost::new(&host, toolstack);
-    let look = |toolstack| known(toolstack).domains_and_drbd(system);
-    let (toolstack, (domains, drbd)) = xen::first_answer(wanted, look)?;
+    let inspect = |toolstack| known(toolstack).domains_and_drbd(system);
+    let (toolstack, (domains, drbd)) = xen::first_answer(wanted, inspect)?;
     known(toolstack).with(system, domains, drbd)
 }
 
@@ -161,7 +161,7 @@ pub(crate) fn host_state(
 pub(crate) fn host_state_without_drbd(
     system: &dyn System,
     wanted: Option<Toolstack>,
-) -> Result<HostState, LookError> {
+) -> Result<HostState, InspectError> {
     let host = hostname::host(system)?;
     let (toolstack, domains) = xen::first_answer(wanted, |it| xen::domains(system, it))?;
     KnownHost::new(&host, toolstack).with(system, domains, DrbdState::unread())
@@ -180,7 +180,7 @@ impl KnownHost {
 
     /// Looks at everything else. Fails if the toolstack has been replaced meanwhile: it lists no
     /// domains then.
-    pub(crate) fn look(self, system: &dyn System) -> Result<HostState, LookError> {
+    pub(crate) fn inspect(self, system: &dyn System) -> Result<HostState, InspectError> {
         let ts = self.toolstack;
         let Some(drbd) = self.drbd.clone() else {
             let (domains, drbd) = self.domains_and_drbd(system)?;
@@ -190,7 +190,7 @@ impl KnownHost {
         let calls = [xen::argv::list(ts), drbd::argv::show_all()];
         let mut answers = system.run_all(&calls, calls.len());
         let options = drbd::shown(answers.remove(1));
-        let domains = xen::domains_told(ts, answers.remove(0))?;
+        let domains = xen::parse_domains(ts, answers.remove(0))?;
         Ok(HostState {
             options: options.into(),
             ..self.with(system, domains, drbd)?
@@ -198,9 +198,9 @@ impl KnownHost {
     }
 
     /// Like `look`, for a caller that needs no options of DRBD. They are read if it asks for them.
-    pub(crate) fn look_at_domains(self, system: &dyn System) -> Result<HostState, LookError> {
+    pub(crate) fn inspect_domains(self, system: &dyn System) -> Result<HostState, InspectError> {
         let Some(drbd) = self.drbd.clone() else {
-            return self.look(system);
+            return self.inspect(system);
         };
         let domains = xen::domains(system, self.toolstack)?;
         self.with(system, domains, drbd)
@@ -217,8 +217,8 @@ impl KnownHost {
         let calls = [xen::argv::list(ts), drbd::argv::dump_xml()];
         let mut answers = system.run_all(&calls, calls.len());
         let dump = answers.remove(1);
-        let domains = xen::domains_told(ts, answers.remove(0))?;
-        Ok((domains, drbd_files_told(system, &self.host, dump)))
+        let domains = xen::parse_domains(ts, answers.remove(0))?;
+        Ok((domains, parse_drbd_files(system, &self.host, dump)))
     }
 
     fn with(
@@ -226,7 +226,7 @@ impl KnownHost {
         system: &dyn System,
         domains: Vec<Domain>,
         drbd: DrbdState,
-    ) -> Result<HostState, LookError> {
+    ) -> Result<HostState, InspectError> {
         Ok(HostState {
             table: migrate_tab::read(system)?,
             status_file: status_file::read(system, &self.host)?,
@@ -259,7 +259,7 @@ impl KnownHost {
 impl HostState {
     pub(crate) fn bridges(&self, system: &dyn System) -> &Bridges {
         self.bridges
-            .get_or_init(|| bridges::look(system, &self.interfaces))
+            .get_or_init(|| bridges::inspect(system, &self.interfaces))
     }
 
     pub(crate) fn known(&self) -> KnownHost {
@@ -276,13 +276,13 @@ impl HostState {
     /// begun.
     pub(crate) fn known_with_drbd(&self) -> KnownHost {
         KnownHost {
-            drbd: Some(self.drbd.clone()).filter(|drbd| drbd.unseen.is_empty()),
+            drbd: Some(self.drbd.clone()).filter(|drbd| drbd.read_errors.is_empty()),
             ..self.known()
         }
     }
 
     /// `xl info`.
-    pub(crate) fn info(&self, system: &dyn System) -> Result<&xen::Info, LookError> {
+    pub(crate) fn info(&self, system: &dyn System) -> Result<&xen::Info, InspectError> {
         if let Some(info) = self.info.get() {
             return Ok(info);
         }
@@ -291,7 +291,7 @@ impl HostState {
     }
 
     /// The memory that this host can give domUs, in MiB.
-    pub(crate) fn memory_available(&self, system: &dyn System) -> Result<u64, LookError> {
+    pub(crate) fn memory_available(&self, system: &dyn System) -> Result<u64, InspectError> {
         let info = self.info(system)?;
         Ok(info.free_memory_mib.unwrap_or(0) + self.balloon(system, info))
     }
@@ -305,7 +305,10 @@ impl HostState {
 
     /// Reads the state file again, after an action that has changed only that or DRBD's options. An
     /// action that changes a domain or a role needs a new [`host_state`].
-    pub(crate) fn after_light_action(&self, system: &dyn System) -> Result<HostState, LookError> {
+    pub(crate) fn after_light_action(
+        &self,
+        system: &dyn System,
+    ) -> Result<HostState, InspectError> {
         Ok(HostState {
             status_file: status_file::read(system, &self.host)?,
             options: OnceCell::new(),
@@ -318,7 +321,7 @@ impl HostState {
     /// ended needs.
     pub(crate) fn for_many(self, system: &dyn System) -> HostState {
         self.all_configs(system);
-        self.options.get_or_init(|| match self.drbd.generation {
+        self.options.get_or_init(|| match self.drbd.major_version {
             Some(DrbdVersion::V84 | DrbdVersion::V9) => {
                 drbd::shown(system.run(&drbd::argv::show_all()))
             }
@@ -340,7 +343,7 @@ impl HostState {
         let mut domains = self.domains.iter();
         self.table.entry(domu).is_some()
             || self.table.faulty_line(domu).is_some()
-            || self.status_file.row(domu).is_some()
+            || self.status_file.state_entry(domu).is_some()
             || domains.any(|domain| copy_name(domu, &domain.name).is_some())
             || self.config(system, domu).0.is_some()
     }

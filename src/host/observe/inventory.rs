@@ -8,7 +8,7 @@ use crate::core::snapshot::PROTOCOL;
 use crate::core::status_file::{Moment, StatusFile};
 use crate::host::context::Context;
 use crate::host::observe::health;
-use crate::host::observe::inspect::{HostState, LookError};
+use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::store::domu_lock;
 use crate::host::store::domu_notes;
 use crate::host::store::{autostart_files, maintenance, resyncs, shutdown_mark};
@@ -26,7 +26,7 @@ pub(crate) fn survey(
     scope: &Scope,
     asker: Option<&HostName>,
     is_wanted: impl Fn(&ResourceName) -> bool,
-) -> Result<Inventory, LookError> {
+) -> Result<Inventory, InspectError> {
     let system = context.system;
     let mut configs = host_state.all_configs(system).to_vec();
     let users = users_of_disks(&host_state, &configs, scope);
@@ -34,7 +34,13 @@ pub(crate) fn survey(
     let is_ours = |name: &str| name == "(null)" || domu_of(name).is_some_and(|domu| asked(&domu));
     configs.retain(|c| asked(&c.domu));
     let health = if scope.health {
-        Some(health::look(context, &host_state, scope, &configs, asker)?)
+        Some(health::inspect(
+            context,
+            &host_state,
+            scope,
+            &configs,
+            asker,
+        )?)
     } else {
         None
     };
@@ -58,7 +64,7 @@ pub(crate) fn survey(
         .cloned()
         .collect();
     let is_shared = |name: &ResourceName| configs.iter().any(|it| it.shared.contains(name));
-    let guests_apart = host_state.guests_apart(system, is_shared);
+    let guests_while_disconnected = host_state.guests_while_disconnected(system, is_shared);
     let bridges = host_state.bridges(system).clone();
     let mut lists = host_state.received_lists(system).clone();
     for list in lists.values_mut() {
@@ -79,10 +85,12 @@ pub(crate) fn survey(
     domains.retain(|d| d.id != 0 && is_ours(&d.name));
     drbd.replicas.retain(|r| mine(&r.resource));
     drbd.files.resources.retain(|file| mine(&file.resource));
-    status_file.rows.retain(|row| asked(&row.domu));
+    status_file
+        .state_entries
+        .retain(|state_entry| asked(&state_entry.domu));
     table.entries.retain(|entry| asked(&entry.domu));
-    let diary = autostart_files::try_diary(system).unwrap_or_default();
-    let awaited: HashSet<&str> = diary
+    let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
+    let awaited: HashSet<&str> = boot_state
         .waiting()
         .filter_map(|(_, waits)| waits.domu.as_deref())
         .collect();
@@ -104,7 +112,7 @@ pub(crate) fn survey(
         dead_hosts,
         taken_over,
         ahead,
-        guests_apart,
+        guests_while_disconnected,
         failover_refusals: BTreeMap::new(),
         left_out: vec![],
         disk_users: vec![],
@@ -125,9 +133,9 @@ pub(crate) fn survey(
         now: Moment::from(system.now()),
         domains,
         replicas: drbd.replicas,
-        rows: status_file.rows,
+        state_entries: status_file.state_entries,
         listed: table.entries.into_iter().map(listed).collect(),
-        unseen: drbd.unseen,
+        read_errors: drbd.read_errors,
         maintenance: maintenance::mark(system),
         may_go_down: shutdown_mark::may_go_down(system),
         configs,
@@ -160,7 +168,7 @@ fn locked_domus(
     status_file: &StatusFile,
     configs: &[Config],
 ) -> (Vec<DomuName>, Vec<DomuName>) {
-    let recorded = status_file.rows.iter().map(|row| &row.domu);
+    let recorded = status_file.state_entries.iter().map(|entry| &entry.domu);
     let domus: BTreeSet<&DomuName> = recorded.chain(configs.iter().map(|it| &it.domu)).collect();
     let (mut working, mut receiving) = (vec![], vec![]);
     let is_held = |lock: String| system.lock_holder(&lock).is_some();
@@ -181,8 +189,12 @@ pub(crate) fn peers(host_state: &HostState) -> Vec<HostName> {
     for host in host_state.table.entries.iter().flat_map(|it| &it.hosts) {
         add_host(&mut hosts, host);
     }
-    for row in &host_state.status_file.rows {
-        for host in [&row.host].into_iter().chain(&row.home).chain(&row.from) {
+    for entry in &host_state.status_file.state_entries {
+        for host in [&entry.host]
+            .into_iter()
+            .chain(&entry.home)
+            .chain(&entry.from)
+        {
             add_host(&mut hosts, host);
         }
     }

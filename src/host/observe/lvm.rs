@@ -96,8 +96,8 @@ fn output(system: &dyn System, call: &Call) -> Result<String, String> {
     if output.ok() {
         return Ok(output.stdout);
     }
-    let said = output.stderr.lines().last().unwrap_or_default().trim();
-    Err(format!("{}: {}: {said}", call.program, output.ended))
+    let text = output.stderr.lines().last().unwrap_or_default().trim();
+    Err(format!("{}: {}: {text}", call.program, output.ended))
 }
 
 /// Reads `dmsetup table NAME`. A plain volume has only linear and striped segments, so any other is

@@ -6,7 +6,7 @@ use crate::core::names::{DomuName, HostName, add_host};
 use crate::core::placement::{HostRecords, Placement};
 use crate::core::snapshot::resources_of;
 use crate::core::standby::list::{DomuList, ReceivedLists};
-use crate::core::status_file::StatusRow;
+use crate::core::status_file::StateEntry;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::{domu_lists, domu_lock, domu_notes};
 use crate::system::System;
@@ -29,7 +29,7 @@ impl HostState {
         Placement::resolve(&[HostRecords {
             host: &self.host,
             entry: self.table.entry(domu).map(|entry| entry.hosts.as_slice()),
-            row: self.status_file.row(domu),
+            state_entry: self.status_file.state_entry(domu),
             config_path,
             takeover: notes.takeover.as_ref().filter(is_still_kept),
             has_accepted_local_disks: notes.has_accepted_local_disks,
@@ -98,8 +98,8 @@ impl HostState {
     /// The move may fail, and otherwise passes the note on.
     pub(crate) fn is_moving(&self, system: &dyn System, domu: &DomuName) -> bool {
         self.status_file
-            .row(domu)
-            .is_some_and(StatusRow::is_unfinished)
+            .state_entry(domu)
+            .is_some_and(StateEntry::is_unfinished)
             || system.lock_holder(&domu_lock::lock_name(domu)).is_some()
     }
 

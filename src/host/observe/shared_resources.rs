@@ -4,7 +4,7 @@ use crate::core::advice::Advice;
 use crate::core::drbd::{Replica, Role};
 use crate::core::inventory::{Config, domu_of};
 use crate::core::names::{DomuName, ResourceName, unique};
-use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
+use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::shared::how_to_prepare;
 use crate::core::storage::{DiskKind, Stack};
 use crate::core::xen::Domain;
@@ -59,7 +59,7 @@ impl HostState {
     }
 
     /// One host at a time can use it, and the other Primary of its resource may be that host.
-    pub(super) fn is_pinned(&self, disk: &DiskSeen) -> bool {
+    pub(super) fn is_pinned(&self, disk: &DiskSnapshot) -> bool {
         let DiskKind::OneHost(stack, _) = disk.kind() else {
             return false;
         };
@@ -107,16 +107,16 @@ impl HostState {
     /// Also for a disk that only one host can use: it must not cross a split brain either.
     pub(super) fn shared_replicas<'d>(
         &self,
-        disks: impl IntoIterator<Item = &'d DiskSeen>,
-    ) -> Vec<ReplicaSeen> {
+        disks: impl IntoIterator<Item = &'d DiskSnapshot>,
+    ) -> Vec<ResourceSnapshot> {
         resources_below(disks)
             .into_iter()
             .filter_map(|name| self.drbd.replica_without_options(name))
-            .filter(|seen| seen.configured.options.two_primaries)
+            .filter(|resource| resource.configured.options.two_primaries)
             .collect()
     }
 
-    pub(super) fn differing_replicas(&self) -> Vec<ReplicaSeen> {
+    pub(super) fn differing_replicas(&self) -> Vec<ResourceSnapshot> {
         let mut found = Vec::new();
         for replica in &self.drbd.replicas {
             if replica.differs_from_a_peer() && self.allows_two_primaries(&replica.resource) {
@@ -127,7 +127,7 @@ impl HostState {
     }
 
     /// For each wanted resource that is not connected: the domUs that run on top of it here.
-    pub(crate) fn guests_apart(
+    pub(crate) fn guests_while_disconnected(
         &self,
         system: &dyn System,
         is_wanted: impl Fn(&ResourceName) -> bool,
@@ -144,15 +144,15 @@ impl HostState {
 
     /// The domU had no domain when they were listed, and has ended its reboot since. On a shared
     /// resource, nothing else would keep another host from starting it.
-    pub(super) fn is_back(&self, system: &dyn System, seen: &DomuSnapshot) -> bool {
-        seen.copies.is_empty()
+    pub(super) fn is_back(&self, system: &dyn System, snapshot: &DomuSnapshot) -> bool {
+        snapshot.copies.is_empty()
             && self.may_share_a_resource()
-            && xen::is_watched(system, seen.domu.as_str())
+            && xen::is_watched(system, snapshot.domu.as_str())
     }
 
     /// The domUs here that write to a disk on top of this resource, sorted by name.
     fn guests_on(&self, system: &dyn System, name: &ResourceName) -> Vec<DomuName> {
-        let is_on_it = |disk: &DiskSeen| {
+        let is_on_it = |disk: &DiskSnapshot| {
             let mut below = disk.stack.iter().flat_map(|stack| &stack.resources);
             disk.resource.is_none() && disk.writable && below.any(|it| it == name)
         };
@@ -172,7 +172,7 @@ pub(super) fn writer(domain: &Domain) -> Option<DomuName> {
 }
 
 pub(super) fn resources_below<'d>(
-    disks: impl IntoIterator<Item = &'d DiskSeen>,
+    disks: impl IntoIterator<Item = &'d DiskSnapshot>,
 ) -> Vec<&'d ResourceName> {
     let mut names = Vec::new();
     for disk in disks.into_iter().filter(|disk| disk.resource.is_none()) {

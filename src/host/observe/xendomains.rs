@@ -3,7 +3,7 @@
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::inventory::Config;
 use crate::core::settings::shell_value;
-use crate::core::xendomains::{AUTO, AutoFix, SAVE, USUAL_AUTO_FOLDER, XendomainsSeen};
+use crate::core::xendomains::{AUTO, AutoFix, SAVE, USUAL_AUTO_FOLDER, XendomainsSnapshot};
 use crate::host::observe::config_search::is_named_after;
 use crate::host::observe::guest_shutdown;
 use crate::system::{System, quoted};
@@ -31,7 +31,7 @@ struct Setting {
 }
 
 impl Xendomains {
-    pub(super) fn look(system: &dyn System) -> Xendomains {
+    pub(super) fn inspect(system: &dyn System) -> Xendomains {
         let (save, auto) = (setting(system, SAVE), setting(system, AUTO));
         // Debian's script restores with any value that is not empty, even with `false`.
         let restores = setting(system, "XENDOMAINS_RESTORE").is_none_or(|it| !it.value.is_empty());
@@ -49,12 +49,12 @@ impl Xendomains {
     }
 
     /// What `check` needs to know about the domUs of these configs.
-    pub(super) fn seen(&self, system: &dyn System, configs: &[Config]) -> XendomainsSeen {
+    pub(super) fn snapshot(&self, system: &dyn System, configs: &[Config]) -> XendomainsSnapshot {
         let save = self.save.as_ref().filter(|it| !it.value.is_empty());
-        let mut seen = XendomainsSeen {
+        let mut observed = XendomainsSnapshot {
             saving_set_in: save.map(|it| it.file.to_string()),
             no_shutdown: guest_shutdown::why_none(system),
-            ..XendomainsSeen::default()
+            ..XendomainsSnapshot::default()
         };
         for path in &self.configs {
             let target = resolved(system, Path::new(path));
@@ -63,10 +63,10 @@ impl Xendomains {
             if let Some(config) = configs.iter().find(is_in).or_else(by_name) {
                 let boot = config.is_for_boot().then_some(config.path.as_str());
                 let fix = self.fix(system, path, boot);
-                seen.starts.insert(config.domu.clone(), fix);
+                observed.starts.insert(config.domu.clone(), fix);
             }
         }
-        seen
+        observed
     }
 
     /// How to keep xendomains from starting the config `path`. `boot` is the domU's config in

@@ -152,7 +152,7 @@ impl Peers {
         let remotes = self.remotes(system, questions.iter().map(|(host, _)| host));
         let (mut calls, mut parts) = (Vec::new(), Vec::new());
         for (index, (remote, (_, domus))) in remotes.iter().zip(questions).enumerate() {
-            for (call, part) in remote.looks_calls(domus) {
+            for (call, part) in remote.snapshot_calls(domus) {
                 calls.push(call);
                 parts.push((index, part));
             }
@@ -165,7 +165,7 @@ impl Peers {
             let Ok(snapshots) = &mut answers[index] else {
                 continue;
             };
-            match remotes[index].looked(part, output) {
+            match remotes[index].parse_snapshots(part, output) {
                 Ok(more) => snapshots.extend(more),
                 Err(error) => answers[index] = Err(error),
             }
@@ -219,8 +219,8 @@ impl Peers {
     ) {
         let mut results = reachability(system, &self.us, hosts);
         let witnesses = Vec::from_iter(witnesses);
-        for testimony in ask_witnesses(system, &self.us, &witnesses, hosts) {
-            results.push((testimony.host, testimony.reachability));
+        for probe_results in ask_witnesses(system, &self.us, &witnesses, hosts) {
+            results.push((probe_results.host, probe_results.reachability));
         }
         for host in hosts {
             let mut about_it = results.iter().filter(|(about, _)| about == host);

@@ -2,7 +2,7 @@
 //! peer from both sides; a third host can tell the difference.
 
 use super::{AT_ONCE, signs_of_life};
-use crate::core::fleet::{Testimony, connected_to};
+use crate::core::fleet::{ProbeResult, connected_to};
 use crate::core::inventory::Reachability;
 use crate::core::names::HostName;
 use crate::host::observe::inspect;
@@ -31,23 +31,23 @@ pub(crate) fn reachability(
     };
     let knocks: Vec<_> = hosts.iter().map(knock).collect();
     let answers = system.run_all(&calls, AT_ONCE);
-    let mut heard = Vec::new();
+    let mut probed = Vec::new();
     for ((peer, answer), knocks) in peers.iter().zip(answers).zip(knocks) {
         let hearing = match connection(&peer.host) {
             Some(name) => Reachability::Alive(format!("{name} is connected to it")),
             None => by_ssh(system, &peer.host, peer.pinged(answer), knocks),
         };
-        let hearing = if hearing == Reachability::Silent && !drbd.unseen.is_empty() {
-            Reachability::Unknown(drbd.unseen.join("; "))
+        let hearing = if hearing == Reachability::Silent && !drbd.read_errors.is_empty() {
+            Reachability::Unknown(drbd.read_errors.join("; "))
         } else {
             hearing
         };
         if matches!(hearing, Reachability::Alive(_)) {
             signs_of_life::note(system, &peer.host, "it responds");
         }
-        heard.push((peer.host.clone(), hearing));
+        probed.push((peer.host.clone(), hearing));
     }
-    heard
+    probed
 }
 
 /// Asks each witness whether it can reach the `silent` hosts.
@@ -56,30 +56,30 @@ pub(crate) fn ask_witnesses(
     us: &HostName,
     witnesses: &[&HostName],
     silent: &[HostName],
-) -> Vec<Testimony> {
+) -> Vec<ProbeResult> {
     let remote = |host: &&HostName| RemoteHost::new(system, us, host);
     let witnesses: Vec<RemoteHost<'_>> = witnesses.iter().map(remote).collect();
     let calls: Vec<_> = witnesses.iter().map(|it| it.hear_call(silent)).collect();
     let outputs = retry::run_all(system, &calls, AT_ONCE);
-    let mut testimony = Vec::new();
+    let mut probe_results = Vec::new();
     for (witness, output) in witnesses.iter().zip(outputs) {
-        let heard = witness.heard(output);
+        let probed = witness.parse_probe_results(output);
         for host in silent {
-            let reachability = match &heard {
-                Ok(heard) => match heard.iter().find(|(about, _)| about.same_host(host)) {
+            let reachability = match &probed {
+                Ok(probed) => match probed.iter().find(|(about, _)| about.same_host(host)) {
                     Some((_, reachability)) => reachability.clone(),
                     None => Reachability::Unknown(format!("{} does not say", witness.host)),
                 },
                 Err(error) => Reachability::Unknown(printable(&error.reason())),
             };
-            testimony.push(Testimony {
+            probe_results.push(ProbeResult {
                 witness: witness.host.clone(),
                 host: host.clone(),
                 reachability,
             });
         }
     }
-    testimony
+    probe_results
 }
 
 fn by_ssh(
@@ -97,7 +97,7 @@ fn by_ssh(
         Ok(pong) if pong.host.same_host(host) => Reachability::Alive("it answers".to_string()),
         Ok(pong) => Reachability::Unknown(format!("it answers that it is {}", pong.host)),
         Err(error) => match error.fault {
-            PeerFault::Unreachable(Trouble::NoSuchHost) => Reachability::Stranger,
+            PeerFault::Unreachable(Trouble::NoSuchHost) => Reachability::Unresolvable,
             PeerFault::Unreachable(Trouble::Unreachable) => Reachability::Silent,
             PeerFault::Unreachable(Trouble::NoNetwork | Trouble::NoClient) => {
                 Reachability::Unknown(error.reason())

@@ -34,7 +34,8 @@ pub(crate) fn pass_on(
     holder: &HostName,
     alive: &HostName,
 ) -> bool {
-    let told = RemoteHost::new(system, us, holder).end_word(alive);
-    told.inspect_err(|error| system.log(&error.reason()))
+    let notified = RemoteHost::new(system, us, holder).end_declaration(alive);
+    notified
+        .inspect_err(|error| system.log(&error.reason()))
         .is_ok()
 }

@@ -24,8 +24,8 @@ pub(crate) fn follow_taken_over(context: Context<'_>, before: &HostState, starte
         return;
     };
     let host_state = host_state.for_many(system);
-    let look = |domu| host_state.snapshot(system, domu, &[], Purpose::General);
-    let ours: Vec<DomuSnapshot> = domus.iter().flat_map(look).collect();
+    let inspect = |domu| host_state.snapshot(system, domu, &[], Purpose::General);
+    let ours: Vec<DomuSnapshot> = domus.iter().flat_map(inspect).collect();
     let wanted: Vec<_> = ours.iter().map(|it| (it.domu.clone(), vec![])).collect();
     let mut peers = Peers::new(system, &host_state.host);
     let theirs = peers.ask_all(system, &connected_hosts(&host_state, &ours), &wanted);
@@ -54,7 +54,9 @@ pub(crate) fn follow_taken_over(context: Context<'_>, before: &HostState, starte
 fn connected_hosts(host_state: &HostState, ours: &[DomuSnapshot]) -> Vec<HostName> {
     let mut hosts = Vec::new();
     for here in ours {
-        let names = here.all_replicas().map(|seen| &seen.replica.resource);
+        let names = here
+            .all_replicas()
+            .map(|resource| &resource.replica.resource);
         let absent = names.flat_map(|name| host_state.drbd.absent_disks(name));
         let absent: Vec<HostName> = absent.flat_map(|link| link.hosts).collect();
         for host in &here.hosts_with_all_disks() {

@@ -16,7 +16,7 @@ use crate::core::placement::events::{
     HostWrite, Order, PlacementChange, PlacementEvent, PlacementWrite, changes,
 };
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::{Moment, StatusRow};
+use crate::core::status_file::{Moment, StateEntry};
 use crate::host::context::Context;
 use crate::host::store::{domu_notes, history, status_file};
 use crate::msg;
@@ -128,15 +128,15 @@ pub(crate) fn save_here(
         PlacementWrite::TakeOver(takeover) => domu_notes::take_over(system, domu, takeover),
         PlacementWrite::EndTakeover => domu_notes::end_takeover(system, domu),
         PlacementWrite::AcceptLocalDisks => domu_notes::accept_local_disks(system, domu),
-        PlacementWrite::EndVisit(row) => end_visit(system, row),
+        PlacementWrite::EndVisit(entry) => end_visit(system, entry),
     }
 }
 
-fn end_visit(system: &dyn System, row: &StatusRow) -> Result<(), Message> {
+fn end_visit(system: &dyn System, entry: &StateEntry) -> Result<(), Message> {
     Ok(status_file::update(system, |file| {
         // A migration may have begun since the decision.
-        if file.row(&row.domu) == Some(row) {
-            file.forget(&row.domu);
+        if file.state_entry(&entry.domu) == Some(entry) {
+            file.forget(&entry.domu);
         }
     })?)
 }

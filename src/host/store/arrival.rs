@@ -13,7 +13,8 @@ use std::path::Path;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Prepared {
-    pub generation: DrbdVersion,
+    #[serde(rename = "generation")]
+    pub major_version: DrbdVersion,
     pub resources: Vec<Configured>,
 }
 
@@ -76,7 +77,7 @@ mod tests {
         let system = RealSystem::new(Some(root.path().to_path_buf()));
         let web: DomuName = "web".parse().unwrap();
         let prepared = Prepared {
-            generation: DrbdVersion::V84,
+            major_version: DrbdVersion::V84,
             resources: vec![],
         };
         let lock = system.lock(&receive_lock_name(&web), "one").unwrap();

@@ -1,6 +1,6 @@
 //! The configs in `/etc/xen/drbd-auto`, and the files of `xen-drbd-auto` in `/run`.
 
-use crate::core::autostart::diary::Diary;
+use crate::core::autostart::boot_state::BootState;
 use crate::core::command::OwnCommand;
 use crate::core::damage::OwnFile;
 use crate::core::domu_config;
@@ -9,7 +9,7 @@ use crate::core::file_error::{printable, quoted};
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::placement::AtBoot;
-use crate::core::snapshot::DiskSeen;
+use crate::core::snapshot::DiskSnapshot;
 use crate::core::standby::selection::start_order;
 use crate::core::xen::Toolstack;
 use crate::host::observe::domu_configs::ConfigText;
@@ -25,7 +25,7 @@ use std::path::Path;
 pub(crate) const FOLDER: &str = domu_config::BOOT_FOLDER;
 
 /// The decisions since boot.
-pub(crate) const DIARY_FILE: &str = "/run/xen-drbd-auto/diary.json";
+pub(crate) const BOOT_STATE_FILE: &str = "/run/xen-drbd-auto/diary.json";
 
 /// The lock for a round, in which domUs are checked and started.
 pub(crate) const ROUND: &str = "xen-drbd-auto";
@@ -37,7 +37,7 @@ pub(crate) use crate::system::lock::DAEMON_LOCK as DAEMON;
 pub(crate) struct PlannedStart {
     pub path: String,
     pub domu: DomuName,
-    pub disks: Vec<DiskSeen>,
+    pub disks: Vec<DiskSnapshot>,
     /// The parsed config.
     pub config: DomuConfig,
     /// The content of the file.
@@ -123,7 +123,9 @@ fn other_boot_configs(
     let lists = host_state.received_lists(system);
     let mut domus: BTreeSet<&DomuName> = host_state.taken_over(system).keys().collect();
     for domu in lists.values().flat_map(|list| list.domus.keys()) {
-        if host_state.status_file.row(domu).is_some() || host_state.table.entry(domu).is_some() {
+        if host_state.status_file.state_entry(domu).is_some()
+            || host_state.table.entry(domu).is_some()
+        {
             domus.insert(domu);
         }
     }
@@ -208,9 +210,9 @@ fn all_planned(
         let file = file?;
         let config = configs
             .next()
-            .unwrap_or_else(|| Err(unseen("it was not read")));
+            .unwrap_or_else(|| Err(unknown("it was not read")));
         match config {
-            Err(ConfigError::Unseen(why)) => Err(unseen(format!("{}: {why}", file.path))),
+            Err(ConfigError::ReadError(why)) => Err(unknown(format!("{}: {why}", file.path))),
             config => plan(system, host_state, file, config?),
         }
     };
@@ -218,8 +220,8 @@ fn all_planned(
 }
 
 /// The config may be right.
-fn unseen(why: impl Into<String>) -> ConfigError {
-    ConfigError::Unseen(XenError::Unclear(why.into()))
+fn unknown(why: impl Into<String>) -> ConfigError {
+    ConfigError::ReadError(XenError::Unclear(why.into()))
 }
 
 /// Checks that the domU can be started with this name and these disks.
@@ -237,14 +239,14 @@ fn plan(
         );
         ConfigError::Refused(vec![why])
     })?;
-    if let Some(why) = host_state.drbd.files_unseen() {
-        return Err(unseen(why));
+    if let Some(why) = host_state.drbd.files_read_error() {
+        return Err(unknown(why));
     }
     let mut disks = Vec::new();
     let mut faults = Vec::new();
     for disk in &config.disks {
         match host_state.planned_disk(system, disk) {
-            Ok(seen) => disks.push(seen),
+            Ok(observed) => disks.push(observed),
             Err(why) => faults.push(format!(
                 "{path}: disk {} ({}): {why}",
                 disk.vdev, disk.target
@@ -266,20 +268,20 @@ fn plan(
 
 /// Reads the diary. If the file is damaged, this reports it and returns an empty diary, because
 /// new checks give the same decisions again.
-pub(crate) fn diary(system: &dyn System, console: &dyn Console) -> Diary {
-    try_diary(system).unwrap_or_else(|damage| {
+pub(crate) fn boot_state(system: &dyn System, console: &dyn Console) -> BootState {
+    try_boot_state(system).unwrap_or_else(|damage| {
         console.say(To::Err, &damage);
-        Diary::default()
+        BootState::default()
     })
 }
 
 /// Like [`diary`], for callers that write the file again. A damaged file is copied first, because
 /// it may show which DRBD options must be restored.
-pub(crate) fn diary_to_continue(system: &dyn System, console: &dyn Console) -> Diary {
-    try_diary(system).unwrap_or_else(|damage| {
-        let aside = format!("{DIARY_FILE}.damaged");
+pub(crate) fn boot_state_to_continue(system: &dyn System, console: &dyn Console) -> BootState {
+    try_boot_state(system).unwrap_or_else(|damage| {
+        let aside = format!("{BOOT_STATE_FILE}.damaged");
         let kept = system
-            .read(Path::new(DIARY_FILE))
+            .read(Path::new(BOOT_STATE_FILE))
             .and_then(|text| system.replace(Path::new(&aside), &text));
         let kept = match kept {
             Ok(()) => format!("kept as {aside}"),
@@ -291,49 +293,53 @@ pub(crate) fn diary_to_continue(system: &dyn System, console: &dyn Console) -> D
         );
         console.say(To::Err, &text);
         system.log(&text);
-        Diary::default()
+        BootState::default()
     })
 }
 
 /// Like [`diary`], but returns the error. Some callers must not take an unreadable diary for an
 /// empty one.
-pub(crate) fn try_diary(system: &dyn System) -> Result<Diary, String> {
-    let bytes = match system.read(Path::new(DIARY_FILE)) {
+pub(crate) fn try_boot_state(system: &dyn System) -> Result<BootState, String> {
+    let bytes = match system.read(Path::new(BOOT_STATE_FILE)) {
         Ok(bytes) => bytes,
-        Err(why) if why.kind() == ErrorKind::NotFound => return Ok(Diary::default()),
-        Err(why) => return Err(format!("{DIARY_FILE}: {why}")),
+        Err(why) if why.kind() == ErrorKind::NotFound => return Ok(BootState::default()),
+        Err(why) => return Err(format!("{BOOT_STATE_FILE}: {why}")),
     };
     // `from_str` is used everywhere for JSON: `from_slice` would add a second copy of each parser
     // to the executable.
     serde_json::from_str(&String::from_utf8_lossy(&bytes))
-        .map_err(|why| format!("{DIARY_FILE} is damaged ({why}); earlier decisions are lost"))
+        .map_err(|why| format!("{BOOT_STATE_FILE} is damaged ({why}); earlier decisions are lost"))
 }
 
-pub(crate) fn save(system: &dyn System, diary: &Diary) -> Result<(), Message> {
-    let text = serde_json::to_string(diary)?;
+pub(crate) fn save(system: &dyn System, boot_state: &BootState) -> Result<(), Message> {
+    let text = serde_json::to_string(boot_state)?;
     system
-        .replace(Path::new(DIARY_FILE), text.as_bytes())
-        .map_err(|why| msg!("{}: {}", DIARY_FILE, why))
+        .replace(Path::new(BOOT_STATE_FILE), text.as_bytes())
+        .map_err(|why| msg!("{}: {}", BOOT_STATE_FILE, why))
 }
 
 /// Removes a decision that no longer holds. A round that is running writes the diary itself.
 pub(crate) fn forget_if(
     system: &dyn System,
     domu: &DomuName,
-    is_outdated: fn(&Diary, &DomuName) -> bool,
+    is_outdated: fn(&BootState, &DomuName) -> bool,
 ) {
-    let outdated = || try_diary(system).ok().filter(|it| is_outdated(it, domu));
+    let outdated = || {
+        try_boot_state(system)
+            .ok()
+            .filter(|it| is_outdated(it, domu))
+    };
     if outdated().is_some()
         && let Ok(_round) = system.lock(ROUND, "xen-migrate")
-        && let Some(mut diary) = outdated()
+        && let Some(mut boot_state) = outdated()
     {
-        diary.forget(domu);
-        if let Err(why) = save(system, &diary) {
+        boot_state.forget(domu);
+        if let Err(why) = save(system, &boot_state) {
             system.log(&why.english());
         }
     }
 }
 
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.json::<Diary>(OwnFile::Diary, DIARY_FILE);
+    audit.json::<BootState>(OwnFile::BootState, BOOT_STATE_FILE);
 }

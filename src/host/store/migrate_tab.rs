@@ -4,7 +4,7 @@ use crate::core::advice::Advice;
 use crate::core::migrate_tab::{self, MOST_ENTRIES, Table};
 use crate::core::names::HostName;
 use crate::core::plain_text;
-use crate::host::observe::inspect::LookError;
+use crate::host::observe::inspect::InspectError;
 use crate::system::System;
 use std::io;
 use std::path::Path;
@@ -15,7 +15,7 @@ pub(crate) fn meant_host(system: &dyn System, typed: &HostName) -> Option<Advice
 }
 
 /// A missing table is empty. Entries with errors are left out, and listed in `faults`.
-pub(crate) fn read(system: &dyn System) -> Result<Table, LookError> {
+pub(crate) fn read(system: &dyn System) -> Result<Table, InspectError> {
     match system.read(Path::new(migrate_tab::PATH)) {
         Ok(bytes) => {
             let text = plain_text::read(&bytes);
@@ -26,14 +26,14 @@ pub(crate) fn read(system: &dyn System) -> Result<Table, LookError> {
             missing: true,
             ..Table::default()
         }),
-        Err(why) => Err(LookError::unreadable(migrate_tab::PATH, &why)),
+        Err(why) => Err(InspectError::unreadable(migrate_tab::PATH, &why)),
     }
 }
 
 /// Refuses a table, or a state file, with too many entries.
-pub(crate) fn check_length(path: &str, text: &str) -> Result<(), LookError> {
+pub(crate) fn check_length(path: &str, text: &str) -> Result<(), InspectError> {
     if migrate_tab::is_too_long(text) {
-        return Err(LookError::Faulty {
+        return Err(InspectError::Faulty {
             why: format!("{path}: too many entries, the limit is {MOST_ENTRIES}"),
             advice: format!("See: wc -l {path}"),
         });

@@ -13,7 +13,7 @@ use crate::core::command::OwnCommand;
 use crate::core::damage::OwnFile;
 use crate::core::exit::{Exit, Failure};
 use crate::core::names::DomuName;
-use crate::core::status_file::{MigrationState, Moment, StatusFile, StatusRow};
+use crate::core::status_file::{MigrationState, Moment, StateEntry, StatusFile};
 use crate::host::context::Context;
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
@@ -53,11 +53,11 @@ impl Sent {
     pub(crate) fn begin(
         &mut self,
         system: &dyn System,
-        rows: &[StatusRow],
+        entries: &[StateEntry],
         domus: impl Iterator<Item = DomuName>,
     ) -> Result<(), Failure> {
-        let before = rows.iter().filter(|row| self.has(row));
-        let before = before.map(|row| (row.domu.clone(), Some(row.since)));
+        let before = entries.iter().filter(|entry| self.has(entry));
+        let before = before.map(|entry| (entry.domu.clone(), Some(entry.since)));
         *self = Sent {
             domus: before.chain(domus.map(|domu| (domu, None))).collect(),
             begun: Some(Moment::from(system.now())),
@@ -106,11 +106,11 @@ impl Sent {
         status_file: &StatusFile,
     ) -> Result<(), Failure> {
         self.domus.retain_mut(|(domu, since)| {
-            let row = status_file.row(domu);
+            let entry = status_file.state_entry(domu);
             let is_away =
-                |row: &&StatusRow| row.state == MigrationState::Away && row.open.is_empty();
-            *since = since.or(row.filter(is_away).map(|row| row.since));
-            since.is_some() || row.is_some()
+                |entry: &&StateEntry| entry.state == MigrationState::Away && entry.open.is_empty();
+            *since = since.or(entry.filter(is_away).map(|entry| entry.since));
+            since.is_some() || entry.is_some()
         });
         let is_over = self.domus.iter().all(|(_, since)| since.is_some());
         self.ended = is_over.then(|| Moment::from(system.now()));
@@ -118,25 +118,27 @@ impl Sent {
     }
 
     /// Why a domU that is on the list does not come back, if a person would expect it to.
-    pub(crate) fn doubt(&self, row: &StatusRow) -> Option<String> {
-        let is_listed = self.domus.contains(&(row.domu.clone(), None));
-        let begun = self.begun.filter(|begun| row.since < *begun && is_listed)?;
-        (row.state == MigrationState::Away && !self.has(row)).then(|| {
+    pub(crate) fn doubt(&self, entry: &StateEntry) -> Option<String> {
+        let is_listed = self.domus.contains(&(entry.domu.clone(), None));
+        let begun = self
+            .begun
+            .filter(|begun| entry.since < *begun && is_listed)?;
+        (entry.state == MigrationState::Away && !self.has(entry)).then(|| {
             format!(
                 "{} was migrated at {}, not by the shutdown that began at {begun}, and stays there; to bring it back: {}",
-                row.domu, row.since, OwnCommand::Reverse(&row.domu)
+                entry.domu, entry.since, OwnCommand::Reverse(&entry.domu)
             )
         })
     }
 
     /// Whether a domU is away because of a shutdown.
-    pub(crate) fn has(&self, row: &StatusRow) -> bool {
-        let went_now = self.begun.is_some_and(|begun| begun <= row.since)
-            && self.ended.is_none_or(|ended| row.since <= ended);
-        let went = |since: &Option<Moment>| since.map_or(went_now, |since| since == row.since);
+    pub(crate) fn has(&self, entry: &StateEntry) -> bool {
+        let went_now = self.begun.is_some_and(|begun| begun <= entry.since)
+            && self.ended.is_none_or(|ended| entry.since <= ended);
+        let went = |since: &Option<Moment>| since.map_or(went_now, |since| since == entry.since);
         let mut domus = self.domus.iter();
-        row.state == MigrationState::Away
-            && domus.any(|(domu, since)| *domu == row.domu && went(since))
+        entry.state == MigrationState::Away
+            && domus.any(|(domu, since)| *domu == entry.domu && went(since))
     }
 
     fn parse(text: &str) -> Sent {
@@ -209,7 +211,9 @@ pub(crate) fn went_for_another_reason(context: Context<'_>, domu: &DomuName) {
     if goes_down(system).is_none()
         && let Err(stop) = keep(system, |other| other != domu)
     {
-        context.console.tell(To::Err, &msg!("note: {}", stop.text));
+        context
+            .console
+            .print_message(To::Err, &msg!("note: {}", stop.text));
     }
 }
 
@@ -223,8 +227,8 @@ pub(super) fn audit(audit: &mut FileAudit<'_>) {
 mod tests {
     use super::*;
 
-    fn row(domu: &str, since: u64) -> StatusRow {
-        StatusRow {
+    fn state_entry(domu: &str, since: u64) -> StateEntry {
+        StateEntry {
             domu: domu.parse().unwrap(),
             state: MigrationState::Away,
             host: "beta".parse().unwrap(),
@@ -248,31 +252,31 @@ mod tests {
             ended,
         };
         assert_eq!(Sent::parse(&sent.text()), sent);
-        assert!(sent.has(&row("web", 100)) && sent.has(&row("web", 200)));
+        assert!(sent.has(&state_entry("web", 100)) && sent.has(&state_entry("web", 200)));
         assert!(
-            !sent.has(&row("web", 99))
-                && !sent.has(&row("web", 201))
-                && !sent.has(&row("mail", 150))
+            !sent.has(&state_entry("web", 99))
+                && !sent.has(&state_entry("web", 201))
+                && !sent.has(&state_entry("mail", 150))
         );
         assert!(
-            sent.has(&row("db", 50)) && !sent.has(&row("db", 150)),
+            sent.has(&state_entry("db", 50)) && !sent.has(&state_entry("db", 150)),
             "an earlier shutdown sent it, and not the later migration"
         );
         sent.ended = None;
         assert_eq!(Sent::parse(&sent.text()), sent);
         assert!(
-            sent.has(&row("web", 201)),
+            sent.has(&state_entry("web", 201)),
             "that run was killed, and the migration was recovered later"
         );
-        assert!(!Sent::default().has(&row("web", 150)));
+        assert!(!Sent::default().has(&state_entry("web", 150)));
         assert!(
-            sent.doubt(&row("web", 99))
+            sent.doubt(&state_entry("web", 99))
                 .is_some_and(|text| text.contains("not by the shutdown"))
         );
         assert!(
-            sent.doubt(&row("web", 150)).is_none()
-                && sent.doubt(&row("mail", 99)).is_none()
-                && sent.doubt(&row("db", 50)).is_none()
+            sent.doubt(&state_entry("web", 150)).is_none()
+                && sent.doubt(&state_entry("mail", 99)).is_none()
+                && sent.doubt(&state_entry("db", 50)).is_none()
         );
     }
 }

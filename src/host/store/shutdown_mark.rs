@@ -9,7 +9,7 @@
 use crate::core::command::OwnCommand;
 use crate::core::message::Message;
 use crate::core::names::{HostName, join};
-use crate::core::status_file::{Moment, StatusRow};
+use crate::core::status_file::{Moment, StateEntry};
 use crate::host::context::Context;
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
 use crate::host::store::status_file;
@@ -90,7 +90,7 @@ pub(crate) fn mark(system: &dyn System, console: &dyn Console) {
         Path::new(MARK),
         format!("{}\n", Moment::from(system.now())).as_bytes(),
     ) {
-        console.tell(
+        console.print_message(
             To::Err,
             &msg!(
                 "Warning: cannot write {} ({}): later migrations to this host are not refused",
@@ -112,7 +112,7 @@ pub(crate) fn stays_up(system: &dyn System, console: &dyn Console) {
         .is_ok_and(|text| !text.is_empty())
         && let Err(why) = system.replace(Path::new(MARK), b"")
     {
-        console.tell(To::Err, &msg!("Warning: cannot remove {}: {}", MARK, why));
+        console.print_message(To::Err, &msg!("Warning: cannot remove {}: {}", MARK, why));
     }
 }
 
@@ -123,24 +123,30 @@ pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Opti
     let until = until.unwrap_or_else(|| system.clock() + PATIENCE);
     // When a process worked on one of them last.
     let mut busy = system.clock();
-    let mut told = false;
+    let mut reported = false;
     loop {
         let Ok(status_file) = status_file::read(system, us) else {
             return;
         };
-        let rows = status_file.rows.iter().filter(|row| row.state.comes());
-        let rows: Vec<&StatusRow> = rows.collect();
+        let entries = status_file
+            .state_entries
+            .iter()
+            .filter(|entry| entry.state.comes());
+        let entries: Vec<&StateEntry> = entries.collect();
         let now = system.clock();
-        if rows.iter().any(|row| at_work(context, row).is_some()) {
+        if entries
+            .iter()
+            .any(|entry| at_work(context, entry).is_some())
+        {
             busy = now;
         }
-        if rows.is_empty() || now - busy >= CONFIRMATION || now >= until {
+        if entries.is_empty() || now - busy >= CONFIRMATION || now >= until {
             return;
         }
-        if !std::mem::replace(&mut told, true) {
-            let names = rows.iter().map(|r| format!("{} ({})", r.domu, r.host));
+        if !std::mem::replace(&mut reported, true) {
+            let names = entries.iter().map(|r| format!("{} ({})", r.domu, r.host));
             let text = msg!("Waiting for incoming migrations: {}", join(names, ", "));
-            context.console.tell(To::Err, &text);
+            context.console.print_message(To::Err, &text);
         }
         if context.sleep(Duration::from_secs(1)) == SleepEnd::Stopped {
             return;
@@ -149,9 +155,12 @@ pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Opti
 }
 
 /// The process that works on a domU of this host, and the source if it is being received.
-pub(crate) fn at_work(context: Context<'_>, row: &StatusRow) -> Option<(Holder, Option<HostName>)> {
+pub(crate) fn at_work(
+    context: Context<'_>,
+    entry: &StateEntry,
+) -> Option<(Holder, Option<HostName>)> {
     let system = context.system;
-    let receives = system.lock_holder(&receive_lock_name(&row.domu));
-    let receives = receives.map(|who| (who, Some(row.host.clone())));
-    receives.or_else(|| Some((system.lock_holder(&lock_name(&row.domu))?, None)))
+    let receives = system.lock_holder(&receive_lock_name(&entry.domu));
+    let receives = receives.map(|who| (who, Some(entry.host.clone())));
+    receives.or_else(|| Some((system.lock_holder(&lock_name(&entry.domu))?, None)))
 }

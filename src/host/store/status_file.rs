@@ -9,7 +9,7 @@ use crate::core::rename::HostRename;
 use crate::core::status_file::{self, COPY, PATH, StatusFile};
 use crate::core::{file_error, plain_text};
 use crate::host::observe::hostname;
-use crate::host::observe::inspect::LookError;
+use crate::host::observe::inspect::InspectError;
 use crate::host::store::audit::{FileAudit, at_line};
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::{migrate_tab, shutdown_mark};
@@ -31,24 +31,24 @@ pub(crate) fn is_only_in_memory(system: &dyn System) -> bool {
 
 /// Reads the state file. If the file in `/etc/xen` is missing, or was copied from another host, its
 /// copy in `/var` counts. If both are missing, the state file is empty.
-pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, LookError> {
+pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, InspectError> {
     let mut strange = Vec::new();
     for path in paths(system) {
         let Some(status_file) = read_file(system, path)? else {
             continue;
         };
-        if status_file.stranger(us).is_some() {
+        if status_file.other_writer(us).is_some() {
             strange.push((path, status_file));
             continue;
         }
         // A person has written such a row, and following it would never end.
-        let mut rows = status_file.rows.iter();
-        return match rows.find(|row| row.host.same_host(us)) {
+        let mut entries = status_file.state_entries.iter();
+        return match entries.find(|entry| entry.host.same_host(us)) {
             None => Ok(status_file),
-            Some(row) => Err(LookError::Faulty {
+            Some(entry) => Err(InspectError::Faulty {
                 why: format!(
                     "{path}: the entry of {} names this host as the other one",
-                    row.domu
+                    entry.domu
                 ),
                 advice: "Correct that entry; `xl list` on each host shows where the domU is."
                     .to_string(),
@@ -61,11 +61,11 @@ pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, Loo
     // The host was renamed or cloned while no domU was migrated. Without an entry it does not
     // matter which: these files say no more than missing ones. A foreign file in `/etc/xen` alone
     // may have overwritten entries of this host.
-    let is_empty = last.rows.is_empty() && strange.iter().all(|(_, file)| file == last);
+    let is_empty = last.state_entries.is_empty() && strange.iter().all(|(_, file)| file == last);
     let Some(of) = last.of.as_ref().filter(|_| !is_empty || *path != COPY) else {
         return Ok(StatusFile::default());
     };
-    Err(LookError::Faulty {
+    Err(InspectError::Faulty {
         why: format!("{path} belongs to {of}, but this host is {us}"),
         advice: format!(
             "If it was copied from {of}: delete it, and run {}\n  \
@@ -86,7 +86,10 @@ fn paths(system: &dyn System) -> [&'static str; 2] {
 }
 
 /// Writes the new name of a host, which may be this one. Returns whether the file has changed.
-pub(crate) fn rename_host(system: &dyn System, rename: HostRename<'_>) -> Result<bool, LookError> {
+pub(crate) fn rename_host(
+    system: &dyn System,
+    rename: HostRename<'_>,
+) -> Result<bool, InspectError> {
     let mut is_changed = false;
     locked(system, |us| {
         let before = match under_old_name(system, rename, us)? {
@@ -95,7 +98,7 @@ pub(crate) fn rename_host(system: &dyn System, rename: HostRename<'_>) -> Result
         };
         let mut now = before.clone();
         rename.in_entries(&mut now);
-        is_changed = now != before || before.stranger(us).is_some();
+        is_changed = now != before || before.other_writer(us).is_some();
         Ok(is_changed.then_some(now))
     })?;
     Ok(is_changed)
@@ -106,12 +109,12 @@ fn under_old_name(
     system: &dyn System,
     rename: HostRename<'_>,
     us: &HostName,
-) -> Result<Option<StatusFile>, LookError> {
+) -> Result<Option<StatusFile>, InspectError> {
     let mut files = Vec::new();
     for path in paths(system) {
         files.extend(read_file(system, path)?);
     }
-    if !rename.new.same_host(us) || files.iter().any(|file| file.stranger(us).is_none()) {
+    if !rename.new.same_host(us) || files.iter().any(|file| file.other_writer(us).is_none()) {
         return Ok(None);
     }
     Ok(files.into_iter().find(|file| rename.is_own(file)))
@@ -120,21 +123,21 @@ fn under_old_name(
 /// Whether the copy in `/var` is the same. It differs if it could not be written, or if a person
 /// has edited one of the files.
 pub(crate) fn is_copied(system: &dyn System) -> bool {
-    let rows = |path| {
+    let state_entries = |path| {
         let file = read_file(system, path).ok();
-        file.map(|file| file.map(|file| file.rows))
+        file.map(|file| file.map(|file| file.state_entries))
     };
-    match rows(PATH) {
+    match state_entries(PATH) {
         Some(None) => true,
-        first => first == rows(COPY),
+        first => first == state_entries(COPY),
     }
 }
 
-fn read_file(system: &dyn System, path: &str) -> Result<Option<StatusFile>, LookError> {
+fn read_file(system: &dyn System, path: &str) -> Result<Option<StatusFile>, InspectError> {
     let bytes = match system.read(Path::new(path)) {
         Ok(bytes) => bytes,
         Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(why) => return Err(LookError::unreadable(path, &why)),
+        Err(why) => return Err(InspectError::unreadable(path, &why)),
     };
     let text = plain_text::read(&bytes);
     migrate_tab::check_length(path, &text)?;
@@ -144,7 +147,7 @@ fn read_file(system: &dyn System, path: &str) -> Result<Option<StatusFile>, Look
             "Correct the file, or move it away and run {}",
             OwnCommand::StatusOfFleet
         );
-        LookError::Faulty {
+        InspectError::Faulty {
             why: Message::join(faults, "\n").english(),
             advice,
         }
@@ -155,7 +158,7 @@ fn read_file(system: &dyn System, path: &str) -> Result<Option<StatusFile>, Look
 pub(crate) fn update(
     system: &dyn System,
     change: impl FnOnce(&mut StatusFile),
-) -> Result<(), LookError> {
+) -> Result<(), InspectError> {
     locked(system, |us| {
         let before = read(system, us)?;
         let mut now = before.clone();
@@ -166,7 +169,7 @@ pub(crate) fn update(
 
 /// Writes the copy in `/var` if there is none. It names this host, so that a state file which is
 /// copied to `/etc/xen` from another host is recognised.
-pub(crate) fn begin(system: &dyn System) -> Result<(), LookError> {
+pub(crate) fn begin(system: &dyn System) -> Result<(), InspectError> {
     locked(system, |us| match read_file(system, COPY)? {
         Some(_) => Ok(None),
         None => read(system, us).map(Some),
@@ -176,22 +179,22 @@ pub(crate) fn begin(system: &dyn System) -> Result<(), LookError> {
 /// Writes what `change` returns, under the lock.
 fn locked(
     system: &dyn System,
-    change: impl FnOnce(&HostName) -> Result<Option<StatusFile>, LookError>,
-) -> Result<(), LookError> {
+    change: impl FnOnce(&HostName) -> Result<Option<StatusFile>, InspectError>,
+) -> Result<(), InspectError> {
     let us = hostname::host(system)?;
     let limit = Duration::from_secs(10);
     let _held = brief_lock(system, "record", "writing the record", limit)
-        .map_err(|why| LookError::Unwritable(why.to_string()))?;
+        .map_err(|why| InspectError::Unwritable(why.to_string()))?;
     let Some(mut status_file) = change(&us)? else {
         return Ok(());
     };
     // A longer file could not be read again.
-    if status_file.rows.len() > MOST_ENTRIES {
+    if status_file.state_entries.len() > MOST_ENTRIES {
         let why = format!("too many entries, the limit is {MOST_ENTRIES}");
-        return Err(LookError::Unwritable(why));
+        return Err(InspectError::Unwritable(why));
     }
     status_file.of = Some(us);
-    write(system, &status_file.to_text()).map_err(|why| LookError::Unwritable(why.to_string()))
+    write(system, &status_file.to_text()).map_err(|why| InspectError::Unwritable(why.to_string()))
 }
 
 fn write(system: &dyn System, text: &str) -> io::Result<()> {

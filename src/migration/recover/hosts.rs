@@ -7,7 +7,7 @@ use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::fleet::{EntryCorrection, Problem};
 use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::StatusRow;
+use crate::core::status_file::StateEntry;
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
 use crate::migration::replicas;
@@ -16,47 +16,51 @@ use crate::msg;
 
 /// The snapshots of the hosts that have its disks and answer. None is asked if it is clear which
 /// one matters: there is only one, or a migration is unfinished.
-pub(super) fn look_at_others(context: Context<'_>, here: &DomuSnapshot) -> Vec<DomuSnapshot> {
-    if here.row.as_ref().is_some_and(StatusRow::is_unfinished) {
+pub(super) fn inspect_others(context: Context<'_>, here: &DomuSnapshot) -> Vec<DomuSnapshot> {
+    if here
+        .state_entry
+        .as_ref()
+        .is_some_and(StateEntry::is_unfinished)
+    {
         return Vec::new();
     }
-    look_at_replicas(context, here)
+    inspect_replicas(context, here)
 }
 
-/// Like `look_at_others`, but also during a migration.
-pub(super) fn look_at_replicas(context: Context<'_>, here: &DomuSnapshot) -> Vec<DomuSnapshot> {
+/// Like `inspect_others`, but also during a migration.
+pub(super) fn inspect_replicas(context: Context<'_>, here: &DomuSnapshot) -> Vec<DomuSnapshot> {
     let hosts = here.hosts_with_all_disks();
     if hosts.len() < 2 {
         return Vec::new();
     }
-    replicas::look_at(context.system, here, &hosts)
+    replicas::inspect_at(context.system, here, &hosts)
 }
 
 /// Looks at the domU on the hosts with its disks, other than the peer.
-pub(super) fn look_at_thirds(
+pub(super) fn inspect_third_hosts(
     context: Context<'_>,
     here: &DomuSnapshot,
     peer: &HostName,
 ) -> Vec<DomuSnapshot> {
     let mut hosts = here.hosts_with_all_disks();
     hosts.retain(|host| !host.same_host(peer));
-    replicas::look_at(context.system, here, &hosts)
+    replicas::inspect_at(context.system, here, &hosts)
 }
 
 pub(super) fn correct(session: &mut Session<'_>, correction: &EntryCorrection) -> CommandResult {
-    let (context, row) = (session.context, &correction.row);
-    let write = Step::here(Action::WriteStatus(row.clone()));
-    session.execute(&row.host, &[write]).map_err(failed)?;
+    let (context, entry) = (session.context, &correction.state_entry);
+    let write = Step::here(Action::WriteStatus(entry.clone()));
+    session.execute(&entry.host, &[write]).map_err(failed)?;
     context.out(msg!(
         "{} is running on {}; state file corrected.",
-        row.domu,
-        row.host
+        entry.domu,
+        entry.host
     ));
     let mut exit = Exit::Done;
     for host in &correction.former_hosts {
         session.connect_peer(host);
         if let Err(why) = session.execute(host, &[Step::there(Action::CancelIncoming)]) {
-            let recover = Advice::recover(&row.domu).on(host);
+            let recover = Advice::recover(&entry.domu).on(host);
             context.err(msg!("Cleanup pending: {}\n  {}", why, recover));
             exit = Exit::Failed;
         }
@@ -72,7 +76,7 @@ pub(super) fn refuse_if_disks_are_taken(
     let has_primary = here
         .replicas
         .iter()
-        .any(|seen| seen.replica.role == Role::Primary);
+        .any(|snapshot| snapshot.replica.role == Role::Primary);
     if !here.copies.is_empty() || !has_primary {
         return Ok(());
     }

@@ -31,22 +31,22 @@ pub(super) fn end_migration(
 ) -> CommandResult<Option<Loss>> {
     let (context, system) = (session.context, session.context.system);
     let on = DomuOnHost::of(here);
-    let Some(row) = on.row_to_end_alone() else {
+    let Some(entry) = on.entry_to_end_alone() else {
         return Ok(None);
     };
-    let peer = &row.host;
+    let peer = &entry.host;
     let loss = if extent == Extent::Everything && on.is_retired(peer) {
         Loss::Retired
-    } else if row.is_unfinished() && counts_as_dead(context, here, peer) {
+    } else if entry.is_unfinished() && counts_as_dead(context, here, peer) {
         Loss::Dead
     } else {
         return Ok(None);
     };
     session.connect_peer(peer);
-    if matches!(session.look_there(), Some(Ok(_))) {
+    if matches!(session.inspect_peer(), Some(Ok(_))) {
         return Ok(None);
     }
-    let steps = cleanup::without_peer(here, row, Moment::from(system.now()));
+    let steps = cleanup::without_peer(here, entry, Moment::from(system.now()));
     session.execute(peer, &steps).map_err(failed)?;
     context.out(match loss {
         Loss::Dead => msg!(
@@ -71,7 +71,7 @@ fn counts_as_dead(context: Context<'_>, here: &DomuSnapshot, peer: &HostName) ->
     }
     let mut words = signs_of_life::note_from_drbd(system, &inspect::drbd_state(system, &here.host));
     if !on.is_called_dead(peer, &words) {
-        for third in hosts::look_at_thirds(context, here, peer) {
+        for third in hosts::inspect_third_hosts(context, here, peer) {
             words.extend(third.dead_hosts);
         }
     }

@@ -6,7 +6,7 @@
 mod hosts;
 mod lost_peer;
 pub(crate) mod on_neither_host;
-mod reunion;
+mod reconnect;
 mod third_replicas;
 
 use crate::cli::common::Verbosity;
@@ -21,8 +21,8 @@ use crate::core::migration::outcome::Outcome;
 use crate::core::migration::split_brain::{self, Split};
 use crate::core::migration::{Migration, unfinished};
 use crate::core::names::{DomuName, HostName};
-use crate::core::snapshot::{CopyName, CopySeen, DomuSnapshot};
-use crate::core::status_file::{MigrationState, Moment, StatusRow};
+use crate::core::snapshot::{CopyName, DomainSnapshot, DomuSnapshot};
+use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::fleet::{self, LocalStatus};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
@@ -78,9 +78,9 @@ pub(crate) fn known(context: Context<'_>, domu: &DomuName) -> CommandResult {
 fn all(context: Context<'_>, host_state: &HostState) -> CommandResult {
     let unfinished = host_state
         .status_file
-        .rows
+        .state_entries
         .iter()
-        .filter(|row| row.is_unfinished());
+        .filter(|entry| entry.is_unfinished());
     let mut domus: Vec<DomuName> = unfinished.map(|r| r.domu.clone()).collect();
     let status = LocalStatus::of(context, host_state.clone(), &[])?;
     for domu in status.domus() {
@@ -206,7 +206,7 @@ fn recover(context: Context<'_>, domu: &DomuName, extent: Extent) -> CommandResu
     let mut session = Session::start(context, &us, domu, &purpose)?;
     let mut lifted = pause::lift_left_cap(context, domu);
     let recovered = session
-        .look_here()
+        .inspect_here()
         .and_then(|here| with_replicas(session, here, extent));
     // A guest that reboots takes its cap along, and may have had no domain a moment ago.
     if lifted.is_ok()
@@ -236,23 +236,23 @@ fn with_replicas(session: Session<'_>, here: DomuSnapshot, extent: Extent) -> Co
 fn in_session(mut session: Session<'_>, here: DomuSnapshot, extent: Extent) -> CommandResult {
     let (context, domu) = (session.context, &here.domu);
     let now = Moment::from(context.system.now());
-    let row = here.row.as_ref();
+    let entry = here.state_entry.as_ref();
     hosts::refuse_if_disks_are_taken(context, &here)?;
-    let others = hosts::look_at_others(context, &here);
+    let others = hosts::inspect_others(context, &here);
     let whole = Domu::of_several(&here, &others);
     if let Some(correction) = whole.correction() {
         return hosts::correct(&mut session, &correction);
     }
     let Some(peer) = whole.recovery_peer() else {
         if is_in_order(&here, None) {
-            let is_apart = !split_brain::apart(&here, None).is_empty();
-            if is_apart && extent == Extent::Everything && reunion::attempt(&mut session)? {
-                let here = session.look_here()?;
+            let is_apart = !split_brain::disconnected(&here, None).is_empty();
+            if is_apart && extent == Extent::Everything && reconnect::attempt(&mut session)? {
+                let here = session.inspect_here()?;
                 return nothing_to_recover(&session, &here, None);
             }
             return nothing_to_recover(&session, &here, None);
         }
-        let copies = here.copies_in_words();
+        let copies = here.describe_domains();
         let text = msg!("{}: {}, and its peer is unknown.", here.host, copies);
         let add = msg!("Add a line to {}: {} PEER --live", migrate_tab::PATH, domu);
         return Err(Failure::new(Exit::Undecided, text)
@@ -264,12 +264,12 @@ fn in_session(mut session: Session<'_>, here: DomuSnapshot, extent: Extent) -> C
         Some(Loss::Retired) => return after_retirement(session, extent),
         None => session.connect_peer(&peer),
     }
-    let is_source = row.is_some_and(|row| row.state == MigrationState::Leaving);
+    let is_source = entry.is_some_and(|entry| entry.state == MigrationState::Leaving);
     if !is_source && let Some(exit) = ask_peer(&mut session, &here, &peer, extent)? {
         return Ok(exit);
     }
-    let migration = match row {
-        Some(row) => Migration::of_row(row, now),
+    let migration = match entry {
+        Some(entry) => Migration::of_entry(entry, now),
         None => Migration::to(&peer, now),
     };
     Recording::begin(context, Operation::Recover, domu)
@@ -278,8 +278,8 @@ fn in_session(mut session: Session<'_>, here: DomuSnapshot, extent: Extent) -> C
 
 /// A visitor still names its retired home, which only `reverse` ends.
 fn after_retirement(mut session: Session<'_>, extent: Extent) -> CommandResult {
-    let here = session.look_here()?;
-    if here.row.is_some() {
+    let here = session.inspect_here()?;
+    if here.state_entry.is_some() {
         return Ok(Exit::Done);
     }
     in_session(session, here, extent)
@@ -293,7 +293,7 @@ fn ask_peer(
     extent: Extent,
 ) -> CommandResult<Option<Exit>> {
     let (context, domu, us) = (session.context, &here.domu, &here.host);
-    let there = match session.look_there().transpose() {
+    let there = match session.inspect_peer().transpose() {
         Ok(there) => there,
         Err(error) if is_in_order(here, None) && here.running().is_some() => {
             let again = Advice::recover(domu).when(msg!("{} is reachable again", peer));
@@ -304,8 +304,12 @@ fn ask_peer(
                 PeerFault::Unreachable(_) => Exit::Unreachable,
                 _ => Exit::Undecided,
             };
-            let apart = split_brain::apart(here, None);
-            return Ok(Some(exit.max(report_disconnected(context, us, &apart))));
+            let disconnected = split_brain::disconnected(here, None);
+            return Ok(Some(exit.max(report_disconnected(
+                context,
+                us,
+                &disconnected,
+            ))));
         }
         Err(_) => return Ok(None),
     };
@@ -314,29 +318,35 @@ fn ask_peer(
             return Err(session::locked(domu, holder));
         }
         // Only the host of a copy can lift its cap, and only a host in its state file may ask for that.
-        let has_come_from_here = there.row.as_ref().is_some_and(|row| row.host.same_host(us));
+        let has_come_from_here = there
+            .state_entry
+            .as_ref()
+            .is_some_and(|entry| entry.host.same_host(us));
         if is_source(there, here) || there.is_slowed() && has_come_from_here {
             return ask_source(session, peer).map(Some);
         }
-        if DomuOnHost::of(here).has_forwarded_for_retired_home() && there.row.is_none() {
+        if DomuOnHost::of(here).has_forwarded_for_retired_home() && there.state_entry.is_none() {
             let clear = Step::here(Action::ClearStatus);
             session.execute(peer, &[clear]).map_err(failed)?;
-            let here = session.look_here()?;
+            let here = session.inspect_here()?;
             return ask_peer(session, &here, peer, extent);
         }
         // After an unfinished migration, the options have to be restored first.
         if extent == Extent::Everything
-            && !here.row.as_ref().is_some_and(StatusRow::is_unfinished)
+            && !here
+                .state_entry
+                .as_ref()
+                .is_some_and(StateEntry::is_unfinished)
             && !session.changed.get()
-            && !split_brain::apart(here, Some(there)).is_empty()
-            && reunion::attempt(session)?
+            && !split_brain::disconnected(here, Some(there)).is_empty()
+            && reconnect::attempt(session)?
         {
-            let here = session.look_here()?;
+            let here = session.inspect_here()?;
             return ask_peer(session, &here, peer, extent);
         }
         if reverse::has_ended_away(here, there) {
             context.err(reverse::not_running(here, there).text);
-            report_disconnected(context, us, &split_brain::apart(here, Some(there)));
+            report_disconnected(context, us, &split_brain::disconnected(here, Some(there)));
             // It may have been paused on purpose.
             let is_paused = there.copies.iter().any(|c| c.domain.state.paused);
             return Ok(Some(if is_paused {
@@ -356,41 +366,45 @@ fn ask_peer(
 /// The peer has the unfinished migration of the domU to this host, or its options, or it waits for
 /// this host since a failover.
 fn is_source(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
-    let row = here.row.as_ref();
-    let comes = row.is_some_and(|row| row.state.comes());
+    let entry = here.state_entry.as_ref();
+    let comes = entry.is_some_and(|entry| entry.state.comes());
     // If both wait for each other, neither asks.
-    let waits = row.is_some_and(|row| row.state == MigrationState::Here);
+    let waits = entry.is_some_and(|entry| entry.state == MigrationState::Here);
     waits_for(there, &here.host) && !waits
-        || there.row.as_ref().is_some_and(|row| {
-            let is_leaving = row.state == MigrationState::Leaving;
-            row.host.same_host(&here.host) && (is_leaving || comes && !row.open.is_empty())
+        || there.state_entry.as_ref().is_some_and(|entry| {
+            let is_leaving = entry.state == MigrationState::Leaving;
+            entry.host.same_host(&here.host) && (is_leaving || comes && !entry.open.is_empty())
         })
 }
 
 /// The domU was started there while `host` was dead, and the state file there still has that.
 fn waits_for(there: &DomuSnapshot, host: &HostName) -> bool {
-    let waits = |row: &StatusRow| row.state == MigrationState::Here && row.host.same_host(host);
-    there.row.as_ref().is_some_and(waits)
+    let waits =
+        |entry: &StateEntry| entry.state == MigrationState::Here && entry.host.same_host(host);
+    there.state_entry.as_ref().is_some_and(waits)
 }
 
 /// The domU is where the state file here says, and nothing is left of a migration.
 fn is_in_order(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> bool {
-    let is_true = here.row.as_ref().is_none_or(|row| match row.state {
-        _ if !row.open.is_empty() => false,
-        MigrationState::Away | MigrationState::Passed => {
-            here.copies.is_empty() && there.is_none_or(|there| there.running().is_some())
-        }
-        MigrationState::Visiting => here.running().is_some(),
-        _ => false,
-    });
-    let is_plain = |copy: &CopySeen| copy.called == CopyName::Plain;
-    let expects = |row: &StatusRow| row.state.in_flight() && row.host.same_host(&here.host);
+    let is_true = here
+        .state_entry
+        .as_ref()
+        .is_none_or(|entry| match entry.state {
+            _ if !entry.open.is_empty() => false,
+            MigrationState::Away | MigrationState::Passed => {
+                here.copies.is_empty() && there.is_none_or(|there| there.running().is_some())
+            }
+            MigrationState::Visiting => here.running().is_some(),
+            _ => false,
+        });
+    let is_plain = |copy: &DomainSnapshot| copy.called == CopyName::Plain;
+    let expects = |entry: &StateEntry| entry.state.in_flight() && entry.host.same_host(&here.host);
     // With a copy on each host, one of them may be paused. Unpausing it would make the domU run
     // twice.
     let is_alone = |there: &DomuSnapshot| {
         let is_on_both = here.copies.iter().any(is_plain) && there.copies.iter().any(is_plain);
         let has_left_copy = here.running().is_some() && !there.copies.iter().all(is_plain);
-        !is_on_both && !has_left_copy && !there.row.as_ref().is_some_and(expects)
+        !is_on_both && !has_left_copy && !there.state_entry.as_ref().is_some_and(expects)
     };
     is_true && here.copies.iter().all(is_plain) && there.is_none_or(is_alone)
 }
@@ -420,7 +434,8 @@ fn nothing_to_recover(
     there: Option<&DomuSnapshot>,
 ) -> CommandResult {
     let context = session.context;
-    let mut exit = report_disconnected(context, &here.host, &split_brain::apart(here, there));
+    let mut exit =
+        report_disconnected(context, &here.host, &split_brain::disconnected(here, there));
     if let Some(there) = there.filter(|there| there.is_slowed()) {
         let text = msg!("{} is still slowed on {}.", here.domu, there.host);
         let advice = Advice::recover(&here.domu).on(&there.host);
@@ -442,7 +457,7 @@ fn nothing_to_recover(
             None if session.changed.get() => msg!("{}: nothing else to recover.", here.domu),
             None => msg!("{}: nothing to recover.", here.domu),
         });
-        session::tell_unwatched(context, here);
+        session::warn_if_unwatched(context, here);
     }
     Ok(exit)
 }
@@ -452,7 +467,7 @@ fn nothing_to_recover(
 fn only_paused<'a>(
     here: &'a DomuSnapshot,
     there: Option<&'a DomuSnapshot>,
-) -> Option<(&'a DomuSnapshot, &'a CopySeen)> {
+) -> Option<(&'a DomuSnapshot, &'a DomainSnapshot)> {
     let snapshots = [here, there?];
     let copies = snapshots.map(|snapshot| snapshot.copies.iter().map(move |copy| (snapshot, copy)));
     let copies: Vec<_> = copies.into_iter().flatten().collect();
@@ -460,7 +475,9 @@ fn only_paused<'a>(
         return None;
     };
     let state = &copy.domain.state;
-    let is_connected = here.all_replicas().all(|seen| seen.replica.is_connected());
+    let is_connected = here
+        .all_replicas()
+        .all(|resource| resource.replica.is_connected());
     (is_connected && state.paused && state.shutdown.is_none()).then_some((snapshot, copy))
 }
 
@@ -472,8 +489,8 @@ fn settle(
     extent: Extent,
 ) -> CommandResult {
     let (context, domu, us) = (session.context, &here.domu, &here.host);
-    if let Some(row) = &here.row {
-        context.step(msg!("{}: {}", domu, unfinished(row)));
+    if let Some(entry) = &here.state_entry {
+        context.step(msg!("{}: {}", domu, unfinished(entry)));
     }
     let mut outcome = session.settle(&migration, false)?;
     if matches!(outcome.0.ending, Outcome::Undecided(_))
@@ -497,10 +514,10 @@ fn settle(
     // A replacement of the peer knows nothing of the migration, so nothing is pending for it.
     let is_apart = extent == Extent::Everything
         && session.last_there.as_ref().is_some_and(|there| {
-            there.row.is_none() && !split_brain::apart(here, Some(there)).is_empty()
+            there.state_entry.is_none() && !split_brain::disconnected(here, Some(there)).is_empty()
         });
     let is_left = is_apart || !outcome.0.pending.is_empty();
-    if is_left && is_cleaned_up(&outcome) && reunion::attempt(&mut session)? {
+    if is_left && is_cleaned_up(&outcome) && reconnect::attempt(&mut session)? {
         outcome = session.settle(&migration, false)?;
     }
     if let Some(exit) = on_neither_host::close(&mut session, &migration, &mut outcome)? {
@@ -512,18 +529,18 @@ fn settle(
         outcome.0.ending = Outcome::Stayed(Some(text));
     }
     let mut exit = session.report(&migration, &outcome, None);
-    let is_source = |row: &StatusRow| row.state == MigrationState::Leaving;
-    if here.row.as_ref().is_some_and(is_source)
+    let is_source = |entry: &StateEntry| entry.state == MigrationState::Leaving;
+    if here.state_entry.as_ref().is_some_and(is_source)
         && matches!(outcome.0.ending, Outcome::Arrived(_))
         && !outcome.0.waits
-        && let Some(Ok(there)) = session.look_there()
+        && let Some(Ok(there)) = session.inspect_peer()
         && waits_for(&there, us)
     {
         let arrived = Step::there(Action::Arrived);
         session.execute(&migration.to, &[arrived]).map_err(failed)?;
     }
     if has_stayed {
-        session::tell_unwatched(context, &session.look_here()?);
+        session::warn_if_unwatched(context, &session.inspect_here()?);
     }
     // Replicas that are StandAlone for another reason are reported, too. A failed look does not
     // matter here.
@@ -532,18 +549,18 @@ fn settle(
     let has_left_nothing = is_empty(here) && session.last_there.as_ref().is_some_and(is_empty);
     if outcome.0.pending.is_empty()
         && (!is_undecided || has_left_nothing)
-        && let Ok(here) = session.look_here()
+        && let Ok(here) = session.inspect_here()
         && here
             .replicas
             .iter()
-            .any(|seen| !seen.replica.is_connected())
+            .any(|resource| !resource.replica.is_connected())
     {
-        let there = session.look_there().and_then(Result::ok);
-        let apart = split_brain::apart(&here, there.as_ref());
-        exit = exit.max(report_disconnected(context, us, &apart));
+        let there = session.inspect_peer().and_then(Result::ok);
+        let disconnected = split_brain::disconnected(&here, there.as_ref());
+        exit = exit.max(report_disconnected(context, us, &disconnected));
     }
     // Only the peer's part is left, or only the peer knows, and it could not be reached.
-    let is_elsewhere = here.copies.is_empty() && !here.row.as_ref().is_some_and(is_source);
+    let is_elsewhere = here.copies.is_empty() && !here.state_entry.as_ref().is_some_and(is_source);
     let is_blind = session.is_unreachable_and_unchanged();
     Ok(match exit {
         Exit::Failed if is_blind => Exit::Unreachable,
@@ -564,14 +581,18 @@ fn is_cleaned_up((settlement, _): &Settled) -> bool {
 /// Ends the migration on a target that still waits for a domU which runs on a third host. If that
 /// fails, its own `recover` does it.
 fn release_target(session: &Session<'_>, target: &HostName) {
-    let Some(Ok(there)) = session.look_there() else {
+    let Some(Ok(there)) = session.inspect_peer() else {
         return;
     };
-    let Some(row) = there.row.as_ref().filter(|_| there.copies.is_empty()) else {
+    let Some(entry) = there
+        .state_entry
+        .as_ref()
+        .filter(|_| there.copies.is_empty())
+    else {
         return;
     };
-    if row.state.comes() && row.host.same_host(&session.us) {
-        let restore = row.open.iter().cloned().map(Action::RestoreOptions);
+    if entry.state.comes() && entry.host.same_host(&session.us) {
+        let restore = entry.open.iter().cloned().map(Action::RestoreOptions);
         let actions = restore.chain([Action::CancelIncoming]);
         let steps: Vec<Step> = actions.map(Step::there).collect();
         let _ = session.execute(target, &steps);
@@ -595,8 +616,8 @@ fn ask_source(session: &mut Session<'_>, source: &HostName) -> CommandResult {
             return Err(failure.advise(Advice::recover(&domu).when(when)));
         }
     };
-    let after = session.look_here()?;
-    context.step(msg!("  {}: {}", session.us, after.copies_in_words()));
+    let after = session.inspect_here()?;
+    context.step(msg!("  {}: {}", session.us, after.describe_domains()));
     if has_ended_at_home(session, &after) {
         let clear = Step::here(Action::ClearStatus);
         session.execute(source, &[clear]).map_err(failed)?;
@@ -607,25 +628,26 @@ fn ask_source(session: &mut Session<'_>, source: &HostName) -> CommandResult {
 /// The domU had come home before this host lost its power. The source has closed the migration, and
 /// does not have the domU as a visitor any more.
 fn has_ended_at_home(session: &Session<'_>, here: &DomuSnapshot) -> bool {
-    let is_away = |row: &StatusRow| row.state == MigrationState::Away && !row.is_unfinished();
-    here.row.as_ref().is_some_and(is_away)
+    let is_away =
+        |entry: &StateEntry| entry.state == MigrationState::Away && !entry.is_unfinished();
+    here.state_entry.as_ref().is_some_and(is_away)
         && here.shows_no_trace()
         && matches!(
-            session.look_there(),
-            Some(Ok(there)) if there.row.is_none() && there.shows_no_trace()
+            session.inspect_peer(),
+            Some(Ok(there)) if there.state_entry.is_none() && there.shows_no_trace()
         )
 }
 
 /// Prints the replicas that are StandAlone, and the commands for them. `recover` does not run these
 /// itself, because they may discard changes.
-fn report_disconnected(context: Context<'_>, us: &HostName, apart: &[Split]) -> Exit {
-    for split in apart {
+fn report_disconnected(context: Context<'_>, us: &HostName, disconnected: &[Split]) -> Exit {
+    for split in disconnected {
         context.err(msg!("{}.", split.what));
         for advice in &split.commands {
             context.err(msg!("  {}", context.advice(advice, us)));
         }
     }
-    if apart.is_empty() {
+    if disconnected.is_empty() {
         Exit::Done
     } else {
         Exit::Failed

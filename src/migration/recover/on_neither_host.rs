@@ -1,14 +1,14 @@
 //! A migration whose domU has ended: both hosts lost their power, or the guest was shut down.
 
 use crate::core::action::{Action, Step};
-use crate::core::autostart::diary::{Diary, REBOOTS_WITHIN};
+use crate::core::autostart::boot_state::{BootState, REBOOTS_WITHIN};
 use crate::core::drbd::Replica;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::migration::authorize::nobody_else_is_at_work;
 use crate::core::migration::outcome::Outcome;
 use crate::core::migration::{Migration, thirds};
-use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
-use crate::core::status_file::StatusRow;
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::status_file::StateEntry;
 use crate::host::store::autostart_files;
 use crate::migration::session::{Session, Settled};
 use crate::msg;
@@ -18,21 +18,21 @@ use std::time::Duration;
 /// Snapshots of both hosts, if neither has a copy of the domU and DRBD shows that no connected host uses
 /// its disks. A third host that is away does not keep the migration open: the next start asks about it.
 fn both_without_it(session: &mut Session<'_>) -> CommandResult<Option<[DomuSnapshot; 2]>> {
-    let here = session.look_here()?;
-    let Some(Ok(there)) = session.look_there() else {
+    let here = session.inspect_here()?;
+    let Some(Ok(there)) = session.inspect_peer() else {
         return Ok(None);
     };
     let here = thirds::without_lost(&here, &there.host);
     let there = thirds::without_lost(&there, &here.host);
     let without = |snapshot: &DomuSnapshot, other: &DomuSnapshot| {
         // While two Primaries are allowed, the domU could be started on two hosts.
-        let is_changed = snapshot.replicas.iter().any(ReplicaSeen::is_changed);
+        let is_changed = snapshot.replicas.iter().any(ResourceSnapshot::is_changed);
         snapshot.shows_no_trace()
             && !is_changed
             && snapshot.nameless == 0
             && snapshot.receiving.is_none()
             && nobody_else_is_at_work(snapshot).is_ok()
-            && snapshot.unseen.is_empty()
+            && snapshot.read_errors.is_empty()
             && snapshot
                 .went_on_to()
                 .is_none_or(|to| to.same_host(&other.host))
@@ -71,27 +71,33 @@ pub(crate) fn close(
         snapshots = after;
     }
     let [here, there] = snapshots;
-    let comes = here.row.as_ref().is_some_and(|row| row.state.comes());
+    let comes = here
+        .state_entry
+        .as_ref()
+        .is_some_and(|entry| entry.state.comes());
     // A home that asks may be booting, and then starts it. No daemon need be running on this host.
     let homes = migration.home.as_ref().zip(context.asked_by);
     let is_left_to_home = homes.is_some_and(|(home, asker)| home.same_host(asker));
     let stayed = migration
-        .row_when_stayed(&domu)
+        .entry_when_stayed(&domu)
         .filter(|_| !comes && !is_left_to_home);
-    let row = stayed.map_or(Action::ClearStatus, Action::WriteStatus);
-    let visits = |row: &StatusRow| row.state.in_flight() || row.visits_from(&here.host);
-    let is_told = there.row.as_ref().is_some_and(visits);
+    let entry = stayed.map_or(Action::ClearStatus, Action::WriteStatus);
+    let visits = |entry: &StateEntry| entry.state.in_flight() || entry.visits_from(&here.host);
+    let is_told = there.state_entry.as_ref().is_some_and(visits);
     let cancel = is_told.then(|| Step::there(Action::CancelIncoming));
-    let steps: Vec<Step> = cancel.into_iter().chain([Step::here(row)]).collect();
+    let steps: Vec<Step> = cancel.into_iter().chain([Step::here(entry)]).collect();
     session.execute(&migration.to, &steps).map_err(failed)?;
     // The target may have lost its power while it had the domU, and be booting now. It starts no
     // domU that seems to have been shut down here.
     let was_interrupted = here.in_flight() || there.in_flight();
     if was_interrupted && context.asked_by.is_some_and(|it| it.same_host(&there.host)) {
-        autostart_files::forget_if(context.system, &domu, Diary::has_run_here);
+        autostart_files::forget_if(context.system, &domu, BootState::has_run_here);
     }
     let is_whole = |r: &Replica| r.is_up_to_date() && r.peers_are_up_to_date();
-    let disks = if here.all_replicas().all(|seen| is_whole(&seen.replica)) {
+    let disks = if here
+        .all_replicas()
+        .all(|resource| is_whole(&resource.replica))
+    {
         msg!("Its disks are UpToDate on both hosts.")
     } else {
         msg!("Its disks are not UpToDate on both hosts.")

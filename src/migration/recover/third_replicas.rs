@@ -22,21 +22,21 @@ pub(super) const HANDSHAKE: Duration = Duration::from_secs(5);
 /// Call this when both hosts of the migration have their options back. Returns whether a host has
 /// connected. One that refuses or does not answer is reported with the outcome.
 pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> CommandResult<bool> {
-    let here = session.look_here()?;
+    let here = session.inspect_here()?;
     if here
         .replicas
         .iter()
-        .all(|seen| seen.replica.peers.len() < 2)
+        .all(|snapshot| snapshot.replica.peers.len() < 2)
     {
         return Ok(false);
     }
-    let Some(Ok(there)) = session.look_there() else {
+    let Some(Ok(there)) = session.inspect_peer() else {
         return Ok(false);
     };
     let mut waited_for = BTreeSet::new();
-    for seen in here.replicas.iter().chain(&there.replicas) {
-        let resource = &seen.replica.resource;
-        for link in seen.links() {
+    for snapshot in here.replicas.iter().chain(&there.replicas) {
+        let resource = &snapshot.replica.resource;
+        for link in snapshot.links() {
             if migration.opened.contains(resource)
                 && link.is_named()
                 && !link.is_connected()
@@ -57,12 +57,12 @@ pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> Comma
         ];
         let third = RemoteHost::new(context.system, &session.us, &host);
         // It may have an older release, which connects whatever comes of it.
-        let seen = third.look(&session.domu, std::slice::from_ref(resource));
+        let snapshot = third.inspect(&session.domu, std::slice::from_ref(resource));
         let ends = [&here, &there];
-        let is_wanted = |seen: &DomuSnapshot| {
-            !may_be_backup(seen, resource, ends) && may_join(seen, resource, ends)
+        let is_wanted = |snapshot: &DomuSnapshot| {
+            !may_be_backup(snapshot, resource, ends) && may_join(snapshot, resource, ends)
         };
-        if seen.as_ref().is_ok_and(is_wanted) && third.act(&session.domu, &actions).is_ok() {
+        if snapshot.as_ref().is_ok_and(is_wanted) && third.act(&session.domu, &actions).is_ok() {
             context.step(msg!("  {}: {}", host, actions[1].message()));
             has_connected = true;
             // The hosts of the migration may be StandAlone towards it. A failure shows in the outcome.
@@ -80,14 +80,16 @@ pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> Comma
 /// Whether a third replica has left both hosts, and not because it has the options of the
 /// migration. Then the operator has disconnected it, and it takes a `recover` of its own.
 fn may_be_backup(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot; 2]) -> bool {
-    let Some(seen) = third.replica(name) else {
+    let Some(resource) = third.replica(name) else {
         return false;
     };
-    let is_apart_from = |end: &&DomuSnapshot| {
-        let links = seen.links_towards(&end.host);
+    let has_diverged_from = |end: &&DomuSnapshot| {
+        let links = resource.links_towards(&end.host);
         links.iter().all(DrbdLink::is_standalone)
     };
-    !seen.is_open() && !seen.configured.has_no_disk_at_all() && ends.iter().all(is_apart_from)
+    !resource.is_open()
+        && !resource.configured.has_no_disk_at_all()
+        && ends.iter().all(has_diverged_from)
 }
 
 fn may_join(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot; 2]) -> bool {

@@ -68,8 +68,8 @@ fn several_run_side_by_side_and_answer_in_their_order() {
         ],
         8,
     );
-    let said = |n: usize| answers[n].as_ref().unwrap().stdout.as_str();
-    assert_eq!((said(0), said(1)), ("pong\n", "ping\n"));
+    let printed = |n: usize| answers[n].as_ref().unwrap().stdout.as_str();
+    assert_eq!((printed(0), printed(1)), ("pong\n", "ping\n"));
     assert_eq!(answers[2].as_ref().unwrap().ended, ExitStatus::Exit(3));
     assert!(matches!(answers[3], Err(CallError::NotFound(_))));
     // More calls than may run at once. One of them hangs, and the others are run all the same.
@@ -190,10 +190,10 @@ fn a_program_that_takes_too_long_is_ended_even_if_it_ignores_sigterm() {
         loop {
             let call = sh(&format!("{stubborn}echo $$; while :; do sleep 0.01; done")).within(time);
             match real.run(&call).unwrap_err() {
-                CallError::TimedOut { said, limit, .. } => {
+                CallError::TimedOut { detail, limit, .. } => {
                     assert_eq!(limit, time);
-                    if !said.is_empty() {
-                        assert!(!alive(&said), "{said} still lives");
+                    if !detail.is_empty() {
+                        assert!(!alive(&detail), "{detail} still lives");
                         break;
                     }
                 }

@@ -31,10 +31,10 @@ impl Sender {
 fn pipes() -> (File, File, Sender) {
     let (from, to) = std::io::pipe().unwrap();
     let (mut heard, back) = std::io::pipe().unwrap();
-    let (tell, told) = channel();
+    let (print, told) = channel();
     thread::spawn(move || {
         let mut byte = [0];
-        while matches!(heard.read(&mut byte), Ok(1)) && tell.send(byte[0]).is_ok() {}
+        while matches!(heard.read(&mut byte), Ok(1)) && print.send(byte[0]).is_ok() {}
     });
     let file = |fd: std::os::fd::OwnedFd| File::from(fd);
     (

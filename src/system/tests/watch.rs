@@ -17,9 +17,9 @@ fn lines_come_while_the_program_runs() {
         );
         call.args.push(go.display().to_string());
         call.log = log.clone();
-        let mut seen = WatchLog::default();
+        let mut observed = WatchLog::default();
         let output = real.watch(&call, &mut |sign| {
-            seen.add(sign);
+            observed.add(sign);
             if sign == ProgramEvent::Line("first") {
                 fs::write(&go, "").unwrap();
             }
@@ -28,15 +28,15 @@ fn lines_come_while_the_program_runs() {
         let output = output.unwrap();
         assert_eq!(output.ended, ExitStatus::Exit(3));
         if log.is_some() {
-            assert_eq!(seen.lines, ["first", "out", "a", "last"]);
+            assert_eq!(observed.lines, ["first", "out", "a", "last"]);
             assert_eq!(
                 (output.stdout.as_str(), output.stderr.as_str()),
                 ("", "first\nout\na\rlast")
             );
         } else {
-            seen.lines.sort();
+            observed.lines.sort();
             assert_eq!(
-                seen.lines,
+                observed.lines,
                 ["a", "first", "last", "out"],
                 "between the two outputs there is no order"
             );
@@ -240,13 +240,13 @@ fn limits_end_as_a_stop_does() {
     let mut call =
         sh("while :; do echo on >&2; sleep 0.01; done").within(Duration::from_millis(300));
     call.quiet_limit = Some(Duration::from_secs(600));
-    let mut seen = WatchLog::default();
+    let mut observed = WatchLog::default();
     real.watch(&call, &mut |sign| {
-        seen.add(sign);
+        observed.add(sign);
         Flow::On
     })
     .unwrap();
-    assert!(!seen.lines.is_empty());
+    assert!(!observed.lines.is_empty());
 }
 
 #[test]
@@ -387,10 +387,10 @@ fn it_waits_for_events_without_polling() {
 #[test]
 fn the_lines_of_a_program_beside_are_counted_and_it_ends_with_the_watch() {
     let (root, real) = system();
-    let (seen, pid) = (root.path().join("seen"), root.path().join("pid"));
+    let (observed, pid) = (root.path().join("seen"), root.path().join("pid"));
     let mut call = sh(&format!(
         "until [ -e '{}' ]; do sleep 0.01; done",
-        seen.display()
+        observed.display()
     ));
     let beside = format!(
         "echo $$ >'{}'; echo a; echo b; exec sleep 600",
@@ -399,7 +399,7 @@ fn the_lines_of_a_program_beside_are_counted_and_it_ends_with_the_watch() {
     call.beside = Some(Box::new(sh(&beside)));
     let output = real.watch(&call, &mut |event| {
         if event == ProgramEvent::LinesBeside(2) {
-            fs::write(&seen, "").unwrap();
+            fs::write(&observed, "").unwrap();
         }
         Flow::On
     });

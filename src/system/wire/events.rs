@@ -32,7 +32,7 @@ pub(super) fn connect(
         holds: follower.steers,
         holds_end: follower.guards_end,
         round: Stream::default().round(),
-        is_end_told: false,
+        is_end_emitted: false,
         own_receipts: (!has_receipts).then_some(0),
     };
     let listener = Listener {
@@ -55,7 +55,7 @@ pub(super) struct Reporter {
     pub holds: bool,
     holds_end: bool,
     round: CopyRound,
-    is_end_told: bool,
+    is_end_emitted: bool,
     /// If the target sends no receipts: the position up to which ssh counts as one.
     own_receipts: Option<u64>,
 }
@@ -77,8 +77,8 @@ impl Reporter {
         if stream.round() != self.round
             && let CopyRound::Pages { number, bytes } = stream.round()
         {
-            (self.round, self.is_end_told) = (stream.round(), false);
-            self.tell(CopyEvent::Batch {
+            (self.round, self.is_end_emitted) = (stream.round(), false);
+            self.emit(CopyEvent::Batch {
                 round: number,
                 bytes,
                 end: sent.saturating_add(stream.body()),
@@ -86,10 +86,10 @@ impl Reporter {
             });
         }
         if mark == Some(Mark::Unknown) {
-            self.tell(CopyEvent::UnknownFormat);
+            self.emit(CopyEvent::UnknownFormat);
         }
         if mark == Some(Mark::Complete) {
-            self.tell(CopyEvent::Complete { sent });
+            self.emit(CopyEvent::Complete { sent });
             if self.holds_end && self.released.recv().is_err() {
                 return Flow::Stop;
             }
@@ -101,12 +101,12 @@ impl Reporter {
     pub(super) fn has_sent(&mut self, stream: &Stream, sent: u64) -> Flow {
         if self.own_receipts.is_some_and(|at| sent >= at + PER_RECEIPT) {
             self.own_receipts = Some(sent);
-            self.tell(CopyEvent::Confirmed(sent));
+            self.emit(CopyEvent::Confirmed(sent));
         }
         let is_ending = stream.rest_of_round().is_some_and(|rest| rest <= TAIL);
-        if self.holds && is_ending && !self.is_end_told {
-            self.is_end_told = true;
-            self.tell(CopyEvent::RoundEnds { sent });
+        if self.holds && is_ending && !self.is_end_emitted {
+            self.is_end_emitted = true;
+            self.emit(CopyEvent::RoundEnds { sent });
             if self.released.recv().is_err() {
                 return Flow::Stop;
             }
@@ -114,7 +114,7 @@ impl Reporter {
         Flow::On
     }
 
-    fn tell(&mut self, event: CopyEvent) {
+    fn emit(&mut self, event: CopyEvent) {
         if self.events.send(event).is_ok() {
             let _ = self.ring.write_all(&[0]);
         }

@@ -207,12 +207,12 @@ fn nothing_panics_on_a_log_cut_at_any_byte_or_shaken() {
 
 #[test]
 fn what_our_other_end_says_comes_first() {
-    let said = "migration target: Transfer complete, requesting permission to start domain.\n\
+    let text = "migration target: Transfer complete, requesting permission to start domain.\n\
                 xen-migrate migrate2: refused: web is not let in: r0 did not become Primary here\n\
                 libxl: error: libxl_utils.c:505:libxl_read_exactly: file/stream truncated reading ready message from migration receiver stream\n\
                 Migration failed, resuming at sender.\n";
     assert_eq!(
-        why(said).as_deref(),
+        why(text).as_deref(),
         Some("the target refused: web is not let in: r0 did not become Primary here")
     );
 }

@@ -63,7 +63,7 @@ fn add_bridge(bridges: &mut Vec<String>, bridge: &str, script: &str, backend: &s
         _ if script.is_empty() || script.starts_with("vif-bridge") => bridge,
         _ => return,
     };
-    if !bridge.is_empty() && !bridges.iter().any(|seen| seen == bridge) {
+    if !bridge.is_empty() && !bridges.iter().any(|observed| observed == bridge) {
         bridges.push(bridge.to_string());
     }
 }

@@ -257,7 +257,7 @@ fn timed_out(call: &Call, limit: Duration, said: &str) -> CallError {
     CallError::TimedOut {
         call: call.to_string(),
         limit,
-        said: said.to_string(),
+        detail: said.to_string(),
     }
 }
 
@@ -661,7 +661,7 @@ impl Console for SimSystem<'_> {
         if !self.is_attended() {
             return None;
         }
-        self.tell(To::Err, question);
+        self.print_message(To::Err, question);
         if let Some(answer) = self.lab.take_answer() {
             return Some(answer);
         }

@@ -88,7 +88,7 @@ fn again(lab: &Lab, verb: &str, power: bool) -> Result<(), String> {
             break;
         }
     }
-    let said = last
+    let text = last
         .as_ref()
         .map(|r| format!("exit {}: {}{}", r.code, r.out, r.err))
         .unwrap_or_default();
@@ -107,7 +107,7 @@ fn again(lab: &Lab, verb: &str, power: bool) -> Result<(), String> {
         .as_ref()
         .is_some_and(|r| r.code != 0 && (power || r.code == 5));
     if !undecided && last.as_ref().is_none_or(|r| r.code != 0) {
-        return Err(format!("run again it does not complete: {said}"));
+        return Err(format!("run again it does not complete: {text}"));
     }
     for (domu, peer) in DOMUS {
         let wanted = if verb == "migrate" { peer } else { A };
@@ -116,13 +116,13 @@ fn again(lab: &Lab, verb: &str, power: bool) -> Result<(), String> {
             return Err(format!("{domu} runs on {on:?}"));
         }
         if undecided {
-            if on.is_empty() && !said.contains(domu) {
-                return Err(format!("{domu} runs nowhere, and nobody says so: {said}"));
+            if on.is_empty() && !text.contains(domu) {
+                return Err(format!("{domu} runs nowhere, and nobody says so: {text}"));
             }
             continue;
         }
         if on != [wanted] {
-            return Err(format!("{domu} runs on {on:?}; {said}"));
+            return Err(format!("{domu} runs on {on:?}; {text}"));
         }
         // Without power, alpha did not learn what the peer had done. The peer's state file knows
         // it, and `recover` there completes it.

@@ -44,8 +44,8 @@ const FAULTS: [Fault; 8] = [
     Fault::Reboot,
 ];
 
-fn pair(generation: DrbdVersion, toolstack: Toolstack, form: DiskForm, always_two: bool) -> Lab {
-    let lab = Lab::pair(generation, toolstack, form);
+fn pair(version: DrbdVersion, toolstack: Toolstack, form: DiskForm, always_two: bool) -> Lab {
+    let lab = Lab::pair(version, toolstack, form);
     if always_two {
         lab.configure("web", |c| c.two_primaries = true);
         for host in [A, B] {
@@ -210,7 +210,7 @@ fn recover_and_check(lab: &Lab, always_two: bool, start: &[&str]) -> Result<(), 
         .into_iter()
         .filter(|name| lab.file(A, &format!("/etc/xen/{name}.cfg")).is_some())
         .collect();
-    let said = || {
+    let printed = || {
         [A, B]
             .map(|h| lab.run(h, &["xen-drbd-auto", "status"]))
             .map(|ran| ran.out + &ran.err)
@@ -221,10 +221,10 @@ fn recover_and_check(lab: &Lab, always_two: bool, start: &[&str]) -> Result<(), 
             .iter()
             .any(|h| lab.connection(h, "web") == "StandAlone")
     {
-        if lab.runs_on("web").is_empty() && !said().contains("drbdadm adjust web") {
+        if lab.runs_on("web").is_empty() && !printed().contains("drbdadm adjust web") {
             return Err(format!(
                 "it stands alone, and status does not say what to type: {}",
-                said()
+                printed()
             ));
         }
         for host in [A, B] {
@@ -245,7 +245,7 @@ fn recover_and_check(lab: &Lab, always_two: bool, start: &[&str]) -> Result<(), 
     for name in &domus {
         let runs_on = lab.runs_on(name);
         if runs_on.len() != 1 {
-            return Err(format!("{name} runs on {runs_on:?}: {}", said()));
+            return Err(format!("{name} runs on {runs_on:?}: {}", printed()));
         }
     }
     for host in [A, B] {
@@ -254,7 +254,7 @@ fn recover_and_check(lab: &Lab, always_two: bool, start: &[&str]) -> Result<(), 
             if two != always_two || fencing != "dont-care" {
                 return Err(format!(
                     "the options of {name} on {host}: two_primaries={two} fencing={fencing}: {}",
-                    said()
+                    printed()
                 ));
             }
         }

@@ -221,16 +221,16 @@ fn with_leftovers(here: Left, there: Left, flight: bool) -> Lab {
         });
     }
     if flight {
-        let row = |text: &str| format!("# version 1\n{text}\n# EOF rows=1\n");
+        let state_entry = |text: &str| format!("# version 1\n{text}\n# EOF rows=1\n");
         lab.put(
             A,
             "/etc/xen/migrate-status.txt",
-            &row("web leaving dom0-beta 2026-01-01T00:00:00Z open=web"),
+            &state_entry("web leaving dom0-beta 2026-01-01T00:00:00Z open=web"),
         );
         lab.put(
             B,
             "/etc/xen/migrate-status.txt",
-            &row("web arriving dom0-alpha 2026-01-01T00:00:00Z open=web home=dom0-alpha"),
+            &state_entry("web arriving dom0-alpha 2026-01-01T00:00:00Z open=web home=dom0-alpha"),
         );
     }
     lab
@@ -275,17 +275,17 @@ fn check_recovery(
 
     let second = if first == A { B } else { A };
     let mut last = [1, 1];
-    let mut said = String::new();
+    let mut text = String::new();
     for _round in 0..3 {
         for (n, host) in [first, second].into_iter().enumerate() {
             let ran = lab.run(host, &["xen-migrate", "recover", "web"]);
             last[n] = ran.code;
-            said = format!("{said}[{host}] exit {}\n{}{}", ran.code, ran.err, ran.out);
+            text = format!("{text}[{host}] exit {}\n{}{}", ran.code, ran.err, ran.out);
             let advice = ["xl ", "xen-migrate ", "xen-drbd-auto ", "drbdadm "]
                 .iter()
                 .any(|w| ran.err.contains(w));
             if ran.code != 0 && !advice {
-                return Err(format!("no advice: {said}"));
+                return Err(format!("no advice: {text}"));
             }
         }
     }
@@ -298,29 +298,29 @@ fn check_recovery(
         .iter()
         .find(|c| !runs.iter().any(|r| r.0 == c.0 && r.1 == c.1))
     {
-        return Err(format!("{gone:?} executed, and does no longer: {said}"));
+        return Err(format!("{gone:?} executed, and does no longer: {text}"));
     }
     if runs.len() > ran.len().max(1) {
-        return Err(format!("now {runs:?} execute: {said}"));
+        return Err(format!("now {runs:?} execute: {text}"));
     }
     let two = lab.findings().iter().any(|f| f.kind == Kind::TwoRun);
     if two && ran.len() < 2 {
-        return Err(format!("two executed at once: {said}"));
+        return Err(format!("two executed at once: {text}"));
     }
     // It has never run, and without the source's copy it never may: its memory can be older than
     // the disk.
     let is_half_copy = flight && here.is_none() && there == Some(("web--incoming", Is::Paused));
     if !before.is_empty() && after.is_empty() && !is_half_copy {
-        return Err(format!("nothing is left of {before:?}: {said}"));
+        return Err(format!("nothing is left of {before:?}: {text}"));
     }
     let well = last == [0, 0];
     // Two domUs with the same name and no migration in the state file are different domUs.
     let strangers = !flight && after.iter().all(|c| c.2 == "web");
     if well && after.len() > 1 && !strangers {
-        return Err(format!("all is well, with {after:?}: {said}"));
+        return Err(format!("all is well, with {after:?}: {text}"));
     }
     if well && after.iter().any(|c| c.2 != "web") {
-        return Err(format!("all is well, and it is called {after:?}: {said}"));
+        return Err(format!("all is well, and it is called {after:?}: {text}"));
     }
     Ok(well)
 }

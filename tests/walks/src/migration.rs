@@ -68,8 +68,8 @@ impl Verb {
 }
 
 /// The hosts as they are when the command begins.
-fn prepared(generation: DrbdVersion, toolstack: Toolstack, form: DiskForm, verb: Verb) -> Lab {
-    let lab = Lab::pair(generation, toolstack, form);
+fn prepared(version: DrbdVersion, toolstack: Toolstack, form: DiskForm, verb: Verb) -> Lab {
+    let lab = Lab::pair(version, toolstack, form);
     if verb.slows() {
         lab.run(
             A,
@@ -93,8 +93,8 @@ fn prepared(generation: DrbdVersion, toolstack: Toolstack, form: DiskForm, verb:
     lab
 }
 
-fn break_at_every_step(generation: DrbdVersion, toolstack: Toolstack, form: DiskForm, verb: Verb) {
-    let whole = prepared(generation, toolstack, form, verb).run(A, verb.argv());
+fn break_at_every_step(version: DrbdVersion, toolstack: Toolstack, form: DiskForm, verb: Verb) {
+    let whole = prepared(version, toolstack, form, verb).run(A, verb.argv());
     assert_eq!(whole.code, 0, "{}{}", whole.out, whole.err);
     assert_eq!(
         whole.err.contains("Slowing web"),
@@ -114,7 +114,7 @@ fn break_at_every_step(generation: DrbdVersion, toolstack: Toolstack, form: Disk
         &FAULTS,
         200,
         |event, fault| {
-            let lab = prepared(generation, toolstack, form, verb);
+            let lab = prepared(version, toolstack, form, verb);
             let action = match fault {
                 Fault::Kill => Action::KillCaller,
                 Fault::PowerHere => Action::PowerOff(A.into()),
@@ -178,14 +178,14 @@ fn recover_and_check(lab: &Lab, ran: Ran, power: bool, own_cap: u32) -> Result<(
     // resolves it because one side has no changes, and then all the checks below must hold.
     let split = lab.findings().iter().any(|f| f.kind == Kind::SplitBrain);
     if split {
-        let said = answers.iter().any(|r| {
+        let text = answers.iter().any(|r| {
             r.code != 0 && r.err.contains("split brain") && r.err.contains("--discard-my-data")
         });
         let discard = "run drbdadm connect --discard-my-data web";
         let resolved = last == [0, 0] && lab.journal().contains(discard);
         match lab.runs_on("web").len() {
             1 if resolved => {}
-            1 if said => return Ok(()),
+            1 if text => return Ok(()),
             1 => return Err("a split brain, and nobody says what to do about it".to_string()),
             n => return Err(format!("a split brain, and it runs on {n} hosts")),
         }
@@ -216,12 +216,12 @@ fn recover_and_check(lab: &Lab, ran: Ran, power: bool, own_cap: u32) -> Result<(
     }
     let runs_on = lab.runs_on("web");
     if last != [0, 0] && !last.contains(&5) {
-        let said = answers
+        let text = answers
             .last()
             .map(|r| format!("{}{}", r.out, r.err))
             .unwrap_or_default();
         return Err(format!(
-            "recover ends with {last:?} although everything works again; last: {said}"
+            "recover ends with {last:?} although everything works again; last: {text}"
         ));
     }
     if runs_on.is_empty() {

@@ -14,9 +14,9 @@ use crate::core::migration::precheck::{self, Check, Checks, Objection, fix_that}
 use crate::core::migration::{Migration, Transfer, thirds};
 use crate::core::names::ResourceName;
 use crate::core::placement::Placement;
-use crate::core::snapshot::{BootSeen, DiskSeen, DomuSnapshot, resources_of};
+use crate::core::snapshot::{BootSnapshot, DiskSnapshot, DomuSnapshot, resources_of};
 use crate::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::storage::{self, DiskKind};
 use crate::core::xen::Toolstack;
 use crate::msg;
@@ -35,21 +35,21 @@ pub(super) fn objections(
     migration: &Migration,
 ) -> Vec<Objection> {
     if source.running().is_some()
-        && source.unseen.is_empty()
+        && source.read_errors.is_empty()
         && storage::all_resources_of(source.disks.iter().as_slice()).is_empty()
     {
         if let Some(disk) = source.disks.iter().find(|disk| disk.stack.is_some()) {
             let advice = storage::own_resource_advice();
             return vec![Objection::new(Check::Disks, disk.why_local(), advice).certain()];
         }
-        let seen = msg!(
+        let what = msg!(
             "{} has no disk on DRBD, so nothing would keep it from starting twice",
             source.domu
         );
         let advice = Advice::Do(msg!(
             "If both hosts share its disks, migrate it live with --ignore disks."
         ));
-        return vec![Objection::new(Check::Disks, seen, advice).certain()];
+        return vec![Objection::new(Check::Disks, what, advice).certain()];
     }
     let booted = as_it_will_boot(source, target, migration);
     let mut checks = Checks::of_every_migration(&booted, Some(target), migration);
@@ -138,7 +138,7 @@ pub(super) fn as_it_will_boot(
             booted.needs = boot.needs.clone();
             booted.bridges_used = Asked::Yes(boot.bridges.clone());
         }
-        let is_new = |disk: &&DiskSeen| source.disks.iter().all(|it| it.target != disk.target);
+        let is_new = |disk: &&DiskSnapshot| source.disks.iter().all(|it| it.target != disk.target);
         let local = boot.disks.iter().filter(|disk| disk.is_local());
         booted.disks.to_mut().extend(local.filter(is_new).cloned());
     }
@@ -153,7 +153,7 @@ pub(super) fn as_it_will_boot(
         let in_use = resources_of(&source.disks);
         booted
             .replicas
-            .retain(|seen| in_use.contains(&&seen.replica.resource));
+            .retain(|resource| in_use.contains(&&resource.replica.resource));
     }
     // These matter only for a memory stream.
     booted.needs.vnuma = false;
@@ -165,7 +165,7 @@ pub(super) fn as_it_will_boot(
 }
 
 /// What a disk on a shared resource is on every host.
-fn shared_identity(disk: &DiskSeen) -> Option<&str> {
+fn shared_identity(disk: &DiskSnapshot) -> Option<&str> {
     match disk.kind() {
         DiskKind::Shared(stack) => Some(&stack.identity),
         _ => None,
@@ -191,15 +191,15 @@ impl Checks<'_> {
         let domu = &source.domu;
         for host in [source, target] {
             if !host.contact().has(Ability::ColdMove) {
-                let seen = msg!("xen-migrate on {} is too old for --cold", host.host);
+                let what = msg!("xen-migrate on {} is too old for --cold", host.host);
                 let advice = Advice::Do(msg!("Install the same version on both hosts."));
-                self.object(Check::Protocol, seen, advice);
+                self.object(Check::Protocol, what, advice);
             }
         }
         if source.is_kept_off() || target.is_kept_off() {
-            let seen = msg!("{} is marked as stopped", domu);
+            let what = msg!("{} is marked as stopped", domu);
             let start = OwnCommand::Start(domu).fix().on(&source.host);
-            self.object(Check::Domu, seen, start);
+            self.object(Check::Domu, what, start);
         }
     }
 
@@ -208,7 +208,7 @@ impl Checks<'_> {
     fn no_shared_disk_is_new(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         let written = || source.disks.iter().filter(|disk| disk.is_written());
         let in_use: Vec<&str> = written().filter_map(shared_identity).collect();
-        let is_new = |disk: &&DiskSeen| {
+        let is_new = |disk: &&DiskSnapshot| {
             disk.is_written()
                 && written().all(|it| it.target != disk.target)
                 && shared_identity(disk).is_some_and(|it| !in_use.contains(&it))
@@ -216,7 +216,7 @@ impl Checks<'_> {
         for host in [source, config_owner(source, target, self.migration)] {
             if let Some(disk) = config_disks(host).unwrap_or_default().iter().find(is_new) {
                 let (path, domu) = (&disk.target, &source.domu);
-                let seen = msg!(
+                let what = msg!(
                     "the config on {} has the shared disk {}, which {} does not write to yet",
                     host.host,
                     path,
@@ -226,7 +226,7 @@ impl Checks<'_> {
                     "Remove it there, or first stop and start the domU with it."
                 ));
                 self.found
-                    .push(Objection::new(Check::Config, seen, advice).certain());
+                    .push(Objection::new(Check::Config, what, advice).certain());
                 return;
             }
         }
@@ -236,11 +236,11 @@ impl Checks<'_> {
     /// use. Without one it would also boot on old data. That cannot be ignored.
     fn configs_can_boot(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         if source.config.is_missing() {
-            let seen = msg!("{} has no config file for {}", source.host, source.domu);
+            let what = msg!("{} has no config file for {}", source.host, source.domu);
             let advice = Advice::Do(msg!(
                 "It is needed to start the domU again after a failure."
             ));
-            return self.object(Check::Domu, seen, advice);
+            return self.object(Check::Domu, what, advice);
         }
         let mut hosts = vec![source];
         if !self.migration.copies_config(source, target) {
@@ -261,37 +261,37 @@ impl Checks<'_> {
             }
             let missing = disks_missing_in_config(source, target, host);
             let obstacle = host.boot().and_then(|boot| boot.obstacle.as_ref());
-            let (seen, advice) = if !missing.is_empty() {
+            let (what, advice) = if !missing.is_empty() {
                 configs::lacks_disks(host, config, &missing)
             } else if let Some(why) = obstacle {
-                let seen = msg!(
+                let what = msg!(
                     "{} cannot be started on {}: {}",
                     config.path,
                     host.host,
                     why
                 );
-                (seen, Advice::Do(msg!("Correct it on {}.", host.host)))
+                (what, Advice::Do(msg!("Correct it on {}.", host.host)))
             } else {
                 continue;
             };
             self.found
-                .push(Objection::new(Check::Config, seen, advice).certain());
+                .push(Objection::new(Check::Config, what, advice).certain());
         }
     }
 
     /// Any other start without a host that has a disk depends on answers over ssh, which may fail or
     /// change once the guest is down.
     fn absent_disks_can_be_held_off(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
-        let held = thirds::to_hold_off(source, target);
-        for seen in &source.replicas {
-            let links = seen.links();
+        let held = thirds::to_disconnect(source, target);
+        for resource in &source.replicas {
+            let links = resource.links();
             let absent = links
                 .iter()
                 .find(|it| !it.is_connected() && !it.is_diskless);
-            if let Some(link) = absent.filter(|_| !held.contains(&seen.replica.resource)) {
+            if let Some(link) = absent.filter(|_| !held.contains(&resource.replica.resource)) {
                 let what = msg!(
                     "{} is not connected to {}, which a cold move needs",
-                    seen.replica.resource,
+                    resource.replica.resource,
                     link.called()
                 );
                 let advice = Advice::Do(msg!("Migrate it live, or wait until that host is back."));
@@ -304,19 +304,19 @@ impl Checks<'_> {
     fn starts_are_permitted(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         let leaving = self
             .migration
-            .row_when_leaving(&source.domu, &self.migration.opened);
-        let arriving = StatusRow {
+            .entry_when_leaving(&source.domu, &self.migration.opened);
+        let arriving = StateEntry {
             state: MigrationState::Arriving,
             host: source.host.clone(),
             home: Some(leaving.home.clone().unwrap_or_else(|| source.host.clone())),
             ..leaving.clone()
         };
         let mut released = target.clone();
-        for seen in &mut released.replicas {
-            for peer in &mut seen.replica.peers {
+        for resource in &mut released.replicas {
+            for peer in &mut resource.replica.peers {
                 let is_source =
-                    DrbdLink::of(peer, Some(&seen.configured)).is_to_partner(&source.host);
-                if is_source && leaving.open.contains(&seen.replica.resource) {
+                    DrbdLink::of(peer, Some(&resource.configured)).is_to_partner(&source.host);
+                if is_source && leaving.open.contains(&resource.replica.resource) {
                     peer.role = Role::Secondary;
                 }
             }
@@ -328,7 +328,7 @@ impl Checks<'_> {
         });
         let in_use = source.disks.iter().as_slice();
         let disks = config_disks(config_owner(source, target, self.migration)).unwrap_or(in_use);
-        let held = thirds::to_hold_off(source, target);
+        let held = thirds::to_disconnect(source, target);
         let arrival = StartCause::ColdArrival;
         if self.is_permitted(&released, source, disks, &arriving, arrival, &held) {
             let disks = config_disks(source).unwrap_or(in_use);
@@ -347,27 +347,27 @@ impl Checks<'_> {
         &mut self,
         host: &DomuSnapshot,
         partner: &DomuSnapshot,
-        disks: &[DiskSeen],
-        row: &StatusRow,
+        disks: &[DiskSnapshot],
+        entry: &StateEntry,
         cause: StartCause,
         held: &[ResourceName],
     ) -> bool {
         let mut own = host.replicas.clone();
-        for seen in &mut own {
-            if held.contains(&seen.replica.resource) {
-                seen.hold_off_thirds(&row.host);
+        for resource in &mut own {
+            if held.contains(&resource.replica.resource) {
+                resource.disconnect_absent_thirds(&entry.host);
             }
         }
         let others = host
             .boot()
             .into_iter()
-            .flat_map(|boot: &BootSeen| &boot.other_replicas);
+            .flat_map(|boot: &BootSnapshot| &boot.other_replicas);
         let (replicas, configured): (Vec<_>, Vec<_>) = own
             .iter()
             .chain(others)
             .chain(&host.shared_replicas)
             .chain(host.details().into_iter().flat_map(|it| &it.replicas))
-            .map(|seen| (seen.replica.clone(), seen.configured.clone()))
+            .map(|resource| (resource.replica.clone(), resource.configured.clone()))
             .unzip();
         let without_it = vec![DomuSnapshot {
             copies: Vec::new(),
@@ -379,7 +379,7 @@ impl Checks<'_> {
             disks,
             placement: Placement::UNKNOWN,
             copies: vec![],
-            row: Some(row),
+            state_entry: Some(entry),
             closed: None,
             replicas: &replicas,
             ours: &[],
@@ -390,12 +390,12 @@ impl Checks<'_> {
             outlived: &[],
             local_users: &host.disk_users,
             busy: None,
-            unseen: &host.unseen,
+            read_errors: &host.read_errors,
             answers: &PeerAnswers {
                 were_asked: true,
-                seen: without_it.clone(),
+                snapshots: without_it.clone(),
                 earlier: without_it,
-                held_off: held.to_vec(),
+                disconnected_for_move: held.to_vec(),
                 ..PeerAnswers::default()
             },
         });
@@ -403,7 +403,7 @@ impl Checks<'_> {
             return true;
         };
         let evidence = decision.evidence();
-        let seen = msg!(
+        let resource = msg!(
             "{} could not start on {}: {}",
             host.domu,
             host.host,
@@ -417,7 +417,7 @@ impl Checks<'_> {
             Some(advice) => advice.on(&host.host),
             None => fix_that(),
         };
-        self.object(Check::Drbd, seen, advice);
+        self.object(Check::Drbd, resource, advice);
         false
     }
 }
@@ -438,7 +438,7 @@ fn disks_missing_in_config(
         let resource = match used.kind() {
             DiskKind::Own(resource) => resource,
             DiskKind::Shared(_) => {
-                let is_same = |disk: &DiskSeen| {
+                let is_same = |disk: &DiskSnapshot| {
                     (disk.writable || !used.writable)
                         && (disk.target == used.target || disk.stack == used.stack)
                 };
@@ -483,9 +483,9 @@ mod tests {
             connected: true,
             ..ConfiguredPeer::default()
         }];
-        here.config.to_mut().as_mut().unwrap().boot = Some(BootSeen {
+        here.config.to_mut().as_mut().unwrap().boot = Some(BootSnapshot {
             disks: here.disks.iter().cloned().collect(),
-            ..BootSeen::default()
+            ..BootSnapshot::default()
         });
         (here, there)
     }
@@ -496,7 +496,7 @@ mod tests {
         found.iter().map(|objection| objection.check).collect()
     }
 
-    fn boot(host: &mut DomuSnapshot) -> &mut BootSeen {
+    fn boot(host: &mut DomuSnapshot) -> &mut BootSnapshot {
         host.config
             .to_mut()
             .as_mut()

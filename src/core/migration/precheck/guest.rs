@@ -20,32 +20,32 @@ impl Checks<'_> {
     pub(super) fn can_migrate(&mut self) {
         let (here, domu) = (self.here, &self.here.domu);
         if here.offers.as_ref().is_some_and(|offers| offers.is_arm) {
-            let seen = msg!("Xen on ARM cannot migrate a running domU");
+            let what = msg!("Xen on ARM cannot migrate a running domU");
             let cold = Advice::Do(msg!("Move it with --cold."));
             self.found
-                .push(Objection::new(Check::Versions, seen, cold).certain());
+                .push(Objection::new(Check::Versions, what, cold).certain());
         }
         if kind(here) == Some("pv") && here.pv_live == Some(false) {
-            let seen = msg!("this Xen cannot migrate PV domUs (no shadow paging)");
+            let what = msg!("this Xen cannot migrate PV domUs (no shadow paging)");
             let set = msg!(
                 "Set type=\"pvh\" in the config of {}, and restart it.",
                 domu
             );
-            let objection = Objection::new(Check::Versions, seen, Advice::Do(set));
+            let objection = Objection::new(Check::Versions, what, Advice::Do(set));
             self.found.push(objection.certain());
         }
         if !here.needs.pci.is_empty() {
             let devices = join(&here.needs.pci, ", ");
-            let seen = msg!("{} owns a PCI device of {} ({})", domu, here.host, devices);
+            let what = msg!("{} owns a PCI device of {} ({})", domu, here.host, devices);
             let tool = here.toolstack;
             let detach = format!("{tool} pci-detach {domu} {}", here.needs.pci[0]);
             let advice = Advice::If(msg!("it can do without"), detach).on(&here.host);
-            self.object(Check::Devices, seen, advice);
+            self.object(Check::Devices, what, advice);
         }
         if here.needs.vnuma {
-            let seen = msg!("Xen cannot migrate a domU with vNUMA");
+            let what = msg!("Xen cannot migrate a domU with vNUMA");
             let remove = msg!("Remove vnuma from the config of {}, and restart it.", domu);
-            self.object(Check::Devices, seen, Advice::Do(remove));
+            self.object(Check::Devices, what, Advice::Do(remove));
         }
         self.cached_disks();
     }
@@ -60,12 +60,12 @@ impl Checks<'_> {
         let of_config = || self.there?.boot()?.needs.cached_disks.as_ref();
         let cached = here.needs.cached_disks.as_ref().or_else(of_config);
         for path in cached.into_iter().flatten() {
-            let seen = msg!(
+            let what = msg!(
                 "qemu caches {}, so a live migration of a PV or PVH domU can corrupt it",
                 path
             );
             let advice = msg!("For live migrations, give it a raw disk without backendtype=qdisk.");
-            let objection = Objection::new(Check::Disks, seen, Advice::Do(advice));
+            let objection = Objection::new(Check::Disks, what, Advice::Do(advice));
             self.found.push(objection.certain());
         }
     }
@@ -84,7 +84,7 @@ impl Checks<'_> {
         let (here, to) = (self.here, &there.host);
         let (needed, free) = (here.memory_needed(), there.memory_available());
         if here.copy(CopyName::Plain).is_some() && free < needed {
-            let seen = msg!(
+            let what = msg!(
                 "{} has {} MiB free, {} needs {} MiB",
                 to,
                 free,
@@ -92,16 +92,16 @@ impl Checks<'_> {
                 needed
             );
             let advice = Advice::Do(msg!("Free memory on {}.", to));
-            self.object(Check::Memory, seen, advice);
+            self.object(Check::Memory, what, advice);
         }
     }
 
     fn xen(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &there.host);
         if is_older_xen(&there.xen, &here.xen) {
-            let seen = msg!("{} has an older Xen ({}, here {})", to, there.xen, here.xen);
+            let what = msg!("{} has an older Xen ({}, here {})", to, there.xen, here.xen);
             let upgrade = Advice::Do(msg!("Upgrade Xen on {}.", to));
-            self.object(Check::Versions, seen, upgrade);
+            self.object(Check::Versions, what, upgrade);
         }
     }
 
@@ -121,7 +121,7 @@ impl Checks<'_> {
                 to
             ),
         };
-        let seen = match mismatch {
+        let what = match mismatch {
             Mismatch::Vendor { domu: ours, host } => {
                 msg!("{} booted on a CPU of {}, {} has {}", domu, ours, to, host)
             }
@@ -142,7 +142,7 @@ impl Checks<'_> {
                 )
             }
         };
-        self.object(Check::Cpu, seen, Advice::Do(advice));
+        self.object(Check::Cpu, what, Advice::Do(advice));
     }
 
     fn pool(&mut self, there: &DomuSnapshot) {
@@ -151,9 +151,9 @@ impl Checks<'_> {
         if let (Some(pool), Some(pools)) = (&here.needs.pool, &offers.details.pools)
             && !pools.contains(pool)
         {
-            let seen = msg!("{} has no CPU pool {}", to, pool);
+            let what = msg!("{} has no CPU pool {}", to, pool);
             let create = Advice::Do(msg!("Create {} on {}.", pool, to));
-            self.object(Check::Devices, seen, create);
+            self.object(Check::Devices, what, create);
         }
     }
 
@@ -163,9 +163,9 @@ impl Checks<'_> {
         let first = self.here.needs.pinned_from;
         let highest = there.offers.as_ref().and_then(|offers| offers.highest_cpu);
         if highest.is_some_and(|highest| highest < first) {
-            let seen = msg!("{} is pinned to CPU {}, which {} lacks", domu, first, to);
+            let what = msg!("{} is pinned to CPU {}, which {} lacks", domu, first, to);
             let change = msg!("Change cpus= in the config of {}, and restart it.", domu);
-            self.object(Check::Devices, seen, Advice::Do(change));
+            self.object(Check::Devices, what, Advice::Do(change));
         }
     }
 
@@ -175,15 +175,15 @@ impl Checks<'_> {
             // A card without `bridge=` runs here without the default bridge, so it has another.
             let is_unused = bridge == DEFAULT_BRIDGE && !here.interfaces.contains(bridge);
             if !is_unused && !there.interfaces.contains(bridge) {
-                let seen = msg!("{} has no bridge {}", to, bridge);
+                let what = msg!("{} has no bridge {}", to, bridge);
                 let create = Advice::Do(msg!("Create {} on {}.", bridge, to));
-                self.object(Check::Bridges, seen, create);
+                self.object(Check::Bridges, what, create);
             }
         }
         for lost in network::lost_by_move(here, there) {
             self.found.push(Objection {
                 is_for_uplink: true,
-                ..Objection::new(Check::Bridges, lost.in_words(to), lost.advice().on(to))
+                ..Objection::new(Check::Bridges, lost.describe(to), lost.advice().on(to))
             });
         }
     }
@@ -204,21 +204,21 @@ impl Checks<'_> {
             .filter(is_missing)
             .filter(is_no_disk)
         {
-            let seen = msg!("{} has no {}", to, path);
-            self.object(Check::Files, seen, how_to_provide(here, there, path));
+            let what = msg!("{} has no {}", to, path);
+            self.object(Check::Files, what, how_to_provide(here, there, path));
         }
         // These belong to `config`, which a shutdown overlooks: it is better than being stopped.
         for path in here.needs.boot_files.iter().filter(is_missing) {
-            let seen = msg!("{} could not reboot on {}, which has no {}", domu, to, path);
+            let what = msg!("{} could not reboot on {}, which has no {}", domu, to, path);
             let copy = Advice::Do(msg!("Copy {} to {}.", path, to));
-            self.object(Check::Config, seen, copy);
+            self.object(Check::Config, what, copy);
         }
         // If it is not found here either, it is in a place that we do not know.
         let has_qemu_here = here.offers.as_ref().is_some_and(|offers| offers.qemu);
         if here.needs.qemu && has_qemu_here && !offers.qemu {
-            let seen = msg!("{} has no qemu, which an HVM domU needs", to);
+            let what = msg!("{} has no qemu, which an HVM domU needs", to);
             let install = msg!("Install it on {} (Debian: qemu-system-xen).", to);
-            self.object(Check::Config, seen, Advice::Do(install));
+            self.object(Check::Config, what, Advice::Do(install));
         }
     }
 }

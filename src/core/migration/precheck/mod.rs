@@ -19,7 +19,7 @@ use crate::core::migrate_tab;
 use crate::core::migration::Migration;
 use crate::core::migration::Transfer;
 use crate::core::names::{DomuName, HostName, join, unique};
-use crate::core::snapshot::{ConfigSeen, DomuSnapshot, Promoter};
+use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot, Promoter};
 use crate::msg;
 use std::fmt;
 use std::str::FromStr;
@@ -146,7 +146,7 @@ impl FromStr for Check {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Objection {
     pub check: Check,
-    pub seen: Message,
+    pub what: Message,
     pub advice: Advice,
     /// The target could not be looked at.
     pub unreachable: bool,
@@ -159,10 +159,10 @@ pub struct Objection {
 }
 
 impl Objection {
-    pub fn new(check: Check, seen: impl ToMessage, advice: Advice) -> Objection {
+    pub fn new(check: Check, what: impl ToMessage, advice: Advice) -> Objection {
         Objection {
             check,
-            seen: seen.to_message(),
+            what: what.to_message(),
             advice,
             unreachable: false,
             can_move_cold: false,
@@ -171,10 +171,10 @@ impl Objection {
         }
     }
 
-    pub fn unreachable(seen: impl ToMessage, advice: Advice) -> Objection {
+    pub fn unreachable(what: impl ToMessage, advice: Advice) -> Objection {
         Objection {
             unreachable: true,
-            ..Objection::new(Check::Host, seen, advice)
+            ..Objection::new(Check::Host, what, advice)
         }
     }
 
@@ -283,8 +283,8 @@ impl<'a> Checks<'a> {
         checks
     }
 
-    fn object(&mut self, check: Check, seen: Message, advice: Advice) {
-        self.found.push(Objection::new(check, seen, advice));
+    fn object(&mut self, check: Check, what: Message, advice: Advice) {
+        self.found.push(Objection::new(check, what, advice));
     }
 }
 
@@ -343,7 +343,7 @@ pub(crate) fn memory_needed(
     }
 }
 
-pub(crate) fn no_config(here: &DomuSnapshot, ours: &ConfigSeen, to: &HostName) -> Objection {
+pub(crate) fn no_config(here: &DomuSnapshot, ours: &ConfigSnapshot, to: &HostName) -> Objection {
     Objection::new(
         Check::Config,
         msg!("{} has no config file for {}", to, here.domu),
@@ -363,8 +363,8 @@ pub(crate) fn would_not_send(there: &DomuSnapshot, us: &HostName) -> Option<Obje
         Some(_) => Advice::Do(msg!("Add {} to its entry on {}.", us, host)),
         None => Advice::Fix(add).on(host),
     };
-    let seen = msg!("{} has no entry for {} with {}", host, domu, us);
-    Some(Objection::new(Check::Host, seen, advice))
+    let what = msg!("{} has no entry for {} with {}", host, domu, us);
+    Some(Objection::new(Check::Host, what, advice))
 }
 
 /// Whether `there` could not send the domU back. Without a migration key a host can still do that

@@ -14,7 +14,7 @@ use crate::core::message::Message;
 use crate::core::migration::precheck::{Check, Checks, Objection};
 use crate::core::migration::{Transfer, thirds};
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::{DiskSeen, DomuSnapshot, Promoter, ReplicaSeen};
+use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, Promoter, ResourceSnapshot};
 use crate::core::start::claim::with_data_of_peers;
 use crate::msg;
 
@@ -26,27 +26,28 @@ impl Checks<'_> {
         let here = self.here;
         // The check of the source reports that the look was incomplete. The disks may be unknown
         // then.
-        if !here.unseen.is_empty() {
+        if !here.read_errors.is_empty() {
             return;
         }
         self.stacked_disks();
         for (name, domu) in &here.shared {
-            let seen = msg!("DRBD resource {} is also used by {}", name, domu);
+            let resource = msg!("DRBD resource {} is also used by {}", name, domu);
             let advice = Advice::Do(msg!("Give each domU its own DRBD resources."));
-            self.object(Check::Drbd, seen, advice);
+            self.object(Check::Drbd, resource, advice);
         }
         // A host without a key cannot see that the target has lost a third host, too.
         let is_blind = self.migration.transfer == Transfer::Live && here.contact().is_keyless();
-        for seen in &here.replicas {
+        for resource in &here.replicas {
             let (mut ours, mut theirs) = match self.there {
-                Some(there) if is_blind => {
-                    (seen.clone(), there.replica(&seen.replica.resource).cloned())
-                }
-                Some(there) => as_pair(seen, &here.host, there),
-                None => (seen.clone(), None),
+                Some(there) if is_blind => (
+                    resource.clone(),
+                    there.replica(&resource.replica.resource).cloned(),
+                ),
+                Some(there) => as_pair(resource, &here.host, there),
+                None => (resource.clone(), None),
             };
             ours.replica = with_data_of_peers(&ours.replica);
-            for third in seen.thirds(&self.migration.to) {
+            for third in resource.thirds(&self.migration.to) {
                 let peers = ours.replica.peers.iter_mut();
                 peers
                     .filter(|peer| third.peer.is_some_and(|it| it.name == peer.name))
@@ -63,35 +64,35 @@ impl Checks<'_> {
         }
     }
 
-    fn replica(&mut self, seen: &ReplicaSeen, seen_there: Option<&ReplicaSeen>) {
-        let (here, r, to) = (self.here, &seen.replica, &self.migration.to);
+    fn replica(&mut self, resource: &ResourceSnapshot, seen_there: Option<&ResourceSnapshot>) {
+        let (here, r, to) = (self.here, &resource.replica, &self.migration.to);
         let name = &r.resource;
-        let partner = seen.configured.peer_towards(to);
+        let partner = resource.configured.peer_towards(to);
         if partner.is_some_and(|partner| partner.diskless)
-            || seen_there.is_some_and(|seen| seen.configured.is_diskless())
+            || seen_there.is_some_and(|resource| resource.configured.is_diskless())
         {
             return self.problem(Check::Drbd, Some(no_disk(name, to)));
         }
-        if let Some(problem) = failed_disk(seen, to) {
+        if let Some(problem) = failed_disk(resource, to) {
             return self.problem(Check::Drbd, Some(problem));
         }
-        let mut ends = [Some(seen), seen_there].into_iter().flatten();
+        let mut ends = [Some(resource), seen_there].into_iter().flatten();
         let link = if ends.any(|end| end.replica.is_standalone()) {
             Advice::recover(&here.domu)
         } else {
             restore_link()
         };
         let role = (!here.copies.is_empty()).then_some(Role::Primary);
-        self.problem(Check::Drbd, condition(here, seen, role, Some(&link)));
-        self.problem(Check::Drbd, self.mismatch(seen));
-        let dual_primary = protocol(seen, to).or_else(|| two_primaries(here, seen));
+        self.problem(Check::Drbd, condition(here, resource, role, Some(&link)));
+        self.problem(Check::Drbd, self.mismatch(resource));
+        let dual_primary = protocol(resource, to).or_else(|| two_primaries(here, resource));
         self.problem(Check::DualPrimary, dual_primary);
-        let Some(there) = self.there.filter(|there| there.unseen.is_empty()) else {
+        let Some(there) = self.there.filter(|there| there.read_errors.is_empty()) else {
             return;
         };
         let Some(seen_there) = seen_there else {
             let what = msg!("drbd.conf on {} has no resource {} for that host", to, name);
-            let file = &seen.configured;
+            let file = &resource.configured;
             let advice = if file.hosts().next().is_some() && !file.has_host(to) {
                 only_with_disks()
             } else {
@@ -110,39 +111,39 @@ impl Checks<'_> {
         let theirs = condition(there, seen_there, Some(Role::Secondary), link.as_ref());
         self.problem(Check::Drbd, theirs);
         self.problem(Check::Drbd, device(here, &there.host, seen_there));
-        if always_allows_two(seen, to) != always_allows_two(seen_there, &here.host) {
+        if always_allows_two(resource, to) != always_allows_two(seen_there, &here.host) {
             let what = msg!("allow-two-primaries of {} differs in drbd.conf", name);
             let advice = Advice::Do(msg!(
                 "Define {} the same way on both hosts, then run drbdadm adjust {}.",
                 name,
                 name
             ));
-            self.object(Check::DualPrimary, what, adjust_both(seen, advice));
+            self.object(Check::DualPrimary, what, adjust_both(resource, advice));
         }
     }
 
     /// Why the disk of the target may not be the same as that of the source.
-    fn mismatch(&self, seen: &ReplicaSeen) -> Option<DiskProblem> {
+    fn mismatch(&self, resource: &ResourceSnapshot) -> Option<DiskProblem> {
         let here = self.here;
         match self
             .there
-            .and_then(|there| mismatch_of(&seen.replica.resource, here, there))
+            .and_then(|there| mismatch_of(&resource.replica.resource, here, there))
         {
             Some(found) if found.is_harmless() => None,
             Some(found) => Some((found.message(), found.advice(&here.domu))),
-            None => differences(here, seen, &self.migration.to),
+            None => differences(here, resource, &self.migration.to),
         }
     }
 
     pub(super) fn problem(&mut self, check: Check, problem: Option<DiskProblem>) {
-        if let Some((seen, advice)) = problem {
-            self.object(check, seen, advice);
+        if let Some((what, advice)) = problem {
+            self.object(check, what, advice);
         }
     }
 
     /// Without a migration key, migrate2 cannot promote `phy:` disks on the target.
     pub(super) fn without_the_key(&mut self) {
-        let is_phy = |d: &&DiskSeen| d.promoter == Promoter::Nobody && d.resource.is_some();
+        let is_phy = |d: &&DiskSnapshot| d.promoter == Promoter::Nobody && d.resource.is_some();
         if let Some(phy) = self.here.disks.iter().find(is_phy) {
             let what = msg!("disk {} is phy:, which needs the migration key", phy.vdev);
             let setup = OwnCommand::Setup(self.migration.to.as_str()).fix();
@@ -157,13 +158,13 @@ pub(crate) fn thirds_to_ask<'a>(
     to: &HostName,
 ) -> Vec<(&'a ResourceName, HostName)> {
     let mut found = Vec::new();
-    for seen in &source.replicas {
-        if !seen.replica.volumes.iter().any(|v| v.disk.is_lost()) {
+    for resource in &source.replicas {
+        if !resource.replica.volumes.iter().any(|v| v.disk.is_lost()) {
             continue;
         }
-        for link in seen.thirds(to) {
+        for link in resource.thirds(to) {
             if let Some(host) = link.host().filter(|_| link.is_up_to_date()) {
-                found.push((&seen.replica.resource, host.clone()));
+                found.push((&resource.replica.resource, host.clone()));
             }
         }
     }
@@ -216,10 +217,10 @@ fn mismatch_of<'a>(
 
 /// A resource on the source and on the target, without the third hosts that are away.
 fn as_pair(
-    ours: &ReplicaSeen,
+    ours: &ResourceSnapshot,
     source: &HostName,
     target: &DomuSnapshot,
-) -> (ReplicaSeen, Option<ReplicaSeen>) {
+) -> (ResourceSnapshot, Option<ResourceSnapshot>) {
     match thirds::without_absent(ours, source, target) {
         Some((ours, theirs)) => (ours, Some(theirs)),
         None => (
@@ -237,9 +238,9 @@ fn overlook_lost_disks(peer: &mut Peer) {
 }
 
 /// DRBD would let the target work on the disk of the source, and so depend on that host.
-pub(super) fn failed_disk(seen: &ReplicaSeen, to: &HostName) -> Option<DiskProblem> {
-    let name = &seen.replica.resource;
-    let mut volumes = seen.peer_towards(to)?.volumes.iter();
+pub(super) fn failed_disk(resource: &ResourceSnapshot, to: &HostName) -> Option<DiskProblem> {
+    let name = &resource.replica.resource;
+    let mut volumes = resource.peer_towards(to)?.volumes.iter();
     let lost = volumes.find(|volume| !volume.client && volume.disk.is_lost())?;
     let what = msg!(
         "the disk of {} on {} has failed or is detached ({})",
@@ -264,8 +265,8 @@ fn no_disk(name: &ResourceName, host: &HostName) -> DiskProblem {
 }
 
 /// drbd.conf has `allow-two-primaries` for the connection to this host.
-fn always_allows_two(seen: &ReplicaSeen, host: &HostName) -> bool {
-    let file = &seen.configured;
+fn always_allows_two(resource: &ResourceSnapshot, host: &HostName) -> bool {
+    let file = &resource.configured;
     file.peer_on(host)
         .and_then(|peer| peer.options.as_ref())
         .unwrap_or(&file.options)
@@ -274,9 +275,9 @@ fn always_allows_two(seen: &ReplicaSeen, host: &HostName) -> bool {
 
 /// DRBD allows two Primaries only with protocol C, and `on-congestion` only with protocol A
 /// (`drbd_nl.c`, `_check_net_options`).
-fn protocol(seen: &ReplicaSeen, to: &HostName) -> Option<DiskProblem> {
-    let protocol = seen.configured.peer_towards(to)?.protocol.as_ref()?;
-    let name = &seen.replica.resource;
+fn protocol(resource: &ResourceSnapshot, to: &HostName) -> Option<DiskProblem> {
+    let protocol = resource.configured.peer_towards(to)?.protocol.as_ref()?;
+    let name = &resource.replica.resource;
     let what = msg!(
         "{} uses protocol {}, but a live migration needs protocol C",
         name,
@@ -286,32 +287,37 @@ fn protocol(seen: &ReplicaSeen, to: &HostName) -> Option<DiskProblem> {
         "Change it to protocol C in drbd.conf on both hosts, remove on-congestion if it is set, then run drbdadm adjust {}.",
         name
     );
-    Some((what, adjust_both(seen, Advice::Do(advice))))
+    Some((what, adjust_both(resource, Advice::Do(advice))))
 }
 
 /// Checks advice to adjust a resource on both hosts. Without a connection, either may be StandAlone.
-fn adjust_both(seen: &ReplicaSeen, advice: Advice) -> Advice {
-    let connected = Some(&seen.replica).filter(|replica| replica.is_connected());
-    connect::checked(advice, Some(&seen.configured), connected)
+fn adjust_both(resource: &ResourceSnapshot, advice: Advice) -> Advice {
+    let connected = Some(&resource.replica).filter(|replica| replica.is_connected());
+    connect::checked(advice, Some(&resource.configured), connected)
 }
 
 /// On the target the guest would read other data than it does here.
 pub(super) fn differences(
     end: &DomuSnapshot,
-    seen: &ReplicaSeen,
+    resource: &ResourceSnapshot,
     to: &HostName,
 ) -> Option<DiskProblem> {
-    let partner = seen.configured.peer_on(to);
-    seen.replica
+    let partner = resource.configured.peer_on(to);
+    resource
+        .replica
         .peers
         .iter()
         .filter(|peer| partner.is_none_or(|partner| partner.is(peer)))
-        .find_map(|peer| verify::differences(end, seen, peer))
+        .find_map(|peer| verify::differences(end, resource, peer))
 }
 
 /// If the config names a disk as `/dev/drbd7`, that must be the same resource on the target:
 /// drbd.conf can set another `device` for each host.
-fn device(here: &DomuSnapshot, to: &HostName, seen_there: &ReplicaSeen) -> Option<DiskProblem> {
+fn device(
+    here: &DomuSnapshot,
+    to: &HostName,
+    seen_there: &ResourceSnapshot,
+) -> Option<DiskProblem> {
     let name = &seen_there.replica.resource;
     let disks = here.disks.iter();
     let disks = disks.filter(|disk| disk.resource.as_ref() == Some(name));
@@ -331,22 +337,22 @@ fn device(here: &DomuSnapshot, to: &HostName, seen_there: &ReplicaSeen) -> Optio
 /// connections are not checked.
 pub(super) fn condition(
     end: &DomuSnapshot,
-    seen: &ReplicaSeen,
+    resource: &ResourceSnapshot,
     role: Option<Role>,
     link: Option<&Advice>,
 ) -> Option<DiskProblem> {
-    let r = &seen.replica;
+    let r = &resource.replica;
     let (name, host) = (&r.resource, &end.host);
     let fix = |command: &str| {
         let fix = Advice::Fix(format!("drbdadm {command} {name}"));
-        connect::checked(fix, Some(&seen.configured), Some(r)).on(host)
+        connect::checked(fix, Some(&resource.configured), Some(r)).on(host)
     };
     if !r.is_up() {
         return Some((msg!("{} is down on {}", name, host), fix("up")));
     }
     if let Some(role) = role.filter(|role| &r.role != role) {
         let what = msg!("{} is {} on {}, not {}", name, r.role, host, role);
-        let user = format!("fuser -v {}", seen.configured.devices());
+        let user = format!("fuser -v {}", resource.configured.devices());
         let advice = match r.role {
             Role::Primary => Advice::See(user).on(host),
             _ => fix("adjust"),
@@ -360,8 +366,9 @@ pub(super) fn condition(
         ));
     }
     // DRBD 8 has only one peer, even if drbd.conf names several.
-    let mut unknown = seen.configured.unshown_peers(r).into_iter();
-    if let Some(peer) = unknown.find(|p| p.connected && end.generation == Some(DrbdVersion::V9)) {
+    let mut unknown = resource.configured.unshown_peers(r).into_iter();
+    if let Some(peer) = unknown.find(|p| p.connected && end.major_version == Some(DrbdVersion::V9))
+    {
         let peer = peer.called();
         let what = msg!(
             "{} on {} does not use its peer {} of drbd.conf",
@@ -374,7 +381,7 @@ pub(super) fn condition(
     let is_empty = |p: &Peer| p.connection == Connection::Connected && p.volumes.is_empty();
     if r.peers.is_empty()
         || r.volumes.is_empty()
-        || !seen.configured.unshown_volumes(r).is_empty()
+        || !resource.configured.unshown_volumes(r).is_empty()
         || r.peers.iter().any(is_empty)
     {
         let what = msg!("{} on {} lacks a peer or a volume of drbd.conf", name, host);
@@ -398,7 +405,7 @@ pub(super) fn condition(
     };
     let v = r.volumes.iter().find(|v| !is_well(&v.disk))?;
     let advice = match v.disk {
-        Disk::Diskless if seen.configured.is_diskless() => Advice::Do(msg!(
+        Disk::Diskless if resource.configured.is_diskless() => Advice::Do(msg!(
             "{} has no disk on purpose. While DRBD is connected to all hosts, stop the domU and start it on the other host.",
             host
         )),
@@ -458,9 +465,9 @@ fn connection(name: &ResourceName, peer: &Peer, link: &Advice) -> Option<DiskPro
     Some((what, Advice::Do(msg!("Restore that disk."))))
 }
 
-fn two_primaries(end: &DomuSnapshot, seen: &ReplicaSeen) -> Option<DiskProblem> {
-    let name = &seen.replica.resource;
-    Some(match (&seen.options, end.generation) {
+fn two_primaries(end: &DomuSnapshot, resource: &ResourceSnapshot) -> Option<DiskProblem> {
+    let name = &resource.replica.resource;
+    Some(match (&resource.options, end.major_version) {
         (_, None) => (
             msg!("the version of DRBD is unknown"),
             Advice::See("cat /proc/drbd; drbdadm --version".to_string()).on(&end.host),

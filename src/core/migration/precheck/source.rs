@@ -16,28 +16,32 @@ impl Checks<'_> {
         if to.same_host(&here.host) {
             self.found.push(this_very_host(to));
         }
-        if let Some(row) = here.row.as_ref().filter(|row| row.is_unfinished()) {
-            self.object(Check::Interrupted, unfinished(row), Advice::recover(domu));
+        if let Some(entry) = here
+            .state_entry
+            .as_ref()
+            .filter(|entry| entry.is_unfinished())
+        {
+            self.object(Check::Interrupted, unfinished(entry), Advice::recover(domu));
         }
         if let Some(holder) = &here.busy {
-            let seen = msg!("{} is locked by {}", domu, holder);
-            self.object(Check::Busy, seen, try_later());
+            let found = msg!("{} is locked by {}", domu, holder);
+            self.object(Check::Busy, found, try_later());
         }
         if here.receiving.is_some() {
-            let seen = msg!("{} is being migrated to {}", domu, here.host);
-            self.object(Check::Busy, seen, does_not_end(domu));
+            let found = msg!("{} is being migrated to {}", domu, here.host);
+            self.object(Check::Busy, found, does_not_end(domu));
         }
         let stale = here.copies.iter().find(|c| c.called != CopyName::Plain);
         if let Some(copy) = stale {
             let (name, state) = (&copy.domain.name, copy.domain.state.to_message());
-            let seen = msg!("stale copy {} ({})", name, state);
-            self.object(Check::Domu, seen, Advice::recover(domu));
+            let found = msg!("stale copy {} ({})", name, state);
+            self.object(Check::Domu, found, Advice::recover(domu));
         }
         match here.copy(CopyName::Plain) {
             None if stale.is_some() => {}
             None => {
-                let seen = msg!("{} is not running on {}", domu, here.host);
-                self.object(Check::Domu, seen, how_to_start(here));
+                let found = msg!("{} is not running on {}", domu, here.host);
+                self.object(Check::Domu, found, how_to_start(here));
             }
             Some(copy) if copy.domain.state.executes() => {}
             Some(copy) => {
@@ -46,30 +50,30 @@ impl Checks<'_> {
                 // If there is a copy on the target, unpausing this one could make the domU run
                 // twice. Then the check of the target reports it.
                 if !(paused && self.there.is_some_and(|there| !there.copies.is_empty())) {
-                    let seen = msg!("{} is {}", domu, state.to_message());
-                    self.object(Check::Domu, seen, go_on(here, copy));
+                    let found = msg!("{} is {}", domu, state.to_message());
+                    self.object(Check::Domu, found, go_on(here, copy));
                 }
             }
         }
         // Checks that find nothing in a short snapshot have not passed.
         for end in [here].into_iter().chain(self.there) {
-            if self.found.is_empty() && end.unseen.is_empty() && !end.is_complete() {
-                let seen = msg!(
+            if self.found.is_empty() && end.read_errors.is_empty() && !end.is_complete() {
+                let found = msg!(
                     "{} has not shown the disks and the config of {}",
                     end.host,
                     domu
                 );
-                self.object(Check::Domu, seen, try_later());
+                self.object(Check::Domu, found, try_later());
             }
         }
-        for what in &here.unseen {
+        for what in &here.read_errors {
             self.object(Check::Domu, msg!("{}: {}", here.host, what), fix_that());
         }
     }
 }
 
 fn how_to_start(here: &DomuSnapshot) -> Advice {
-    if here.config.found().is_some() && here.row.is_none() && here.is_stopped_everywhere() {
+    if here.config.found().is_some() && here.state_entry.is_none() && here.is_stopped_everywhere() {
         here.how_to_start()
     } else {
         OwnCommand::Where(&here.domu).see()

@@ -9,7 +9,7 @@ use crate::core::message::Message;
 use crate::core::migration::precheck::replicas::{self, restore_link};
 use crate::core::migration::precheck::{Check, Checks, Objection};
 use crate::core::migration::{Transfer, is_older_xen};
-use crate::core::snapshot::{DiskSeen, DomuSnapshot, ReplicaSeen};
+use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::shared::{SharedSplit, check_handover};
 use crate::core::storage::{
     DiskAtPath, DiskKind, Exclusive, Stack, needs_answers, own_resource_advice,
@@ -21,8 +21,8 @@ impl<'a> Checks<'a> {
     pub(super) fn stacked_disks(&mut self) {
         let here = self.here;
         let before = self.found.len();
-        for seen in &here.shared_replicas {
-            self.shared_resource(seen);
+        for resource in &here.shared_replicas {
+            self.shared_resource(resource);
         }
         self.resources_of_target();
         // Without its resource the target has no volume either.
@@ -42,7 +42,7 @@ impl<'a> Checks<'a> {
                 (DiskKind::Outside, _) => self.outside_disk(disk),
             }
         }
-        if here.running().is_some() && !here.disks.iter().any(DiskSeen::is_on_drbd) {
+        if here.running().is_some() && !here.disks.iter().any(DiskSnapshot::is_on_drbd) {
             let what = msg!("{} has no disk on DRBD", here.domu);
             self.object(Check::Disks, what, put_it_on_drbd());
         }
@@ -58,8 +58,10 @@ impl<'a> Checks<'a> {
             return;
         };
         for name in there.shared_resources() {
-            let seen = there.shared_replica(name);
-            if let Some(Err(what)) = seen.map(|seen| check_handover(seen, &self.here.host)) {
+            let resource = there.shared_replica(name);
+            if let Some(Err(what)) =
+                resource.map(|resource| check_handover(resource, &self.here.host))
+            {
                 let see = OwnCommand::Status.see();
                 self.object(Check::Drbd, what, see.on(&there.host));
             }
@@ -67,20 +69,23 @@ impl<'a> Checks<'a> {
     }
 
     /// Nothing of this can be ignored.
-    fn shared_resource(&mut self, seen: &ReplicaSeen) {
+    fn shared_resource(&mut self, resource: &ResourceSnapshot) {
         let (here, to) = (self.here, &self.migration.to);
-        let name = &seen.replica.resource;
+        let name = &resource.replica.resource;
         let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(self.there).collect();
         if let Some(split) = SharedSplit::of(name, &ends) {
             let note = split.note();
             let advice = note.advice.into_iter().next().unwrap_or_else(restore_link);
             return self.object(Check::Drbd, note.what, advice);
         }
-        let Some(peer) = seen.peer_towards(to).filter(|_| !is_stranger(seen, self)) else {
+        let Some(peer) = resource
+            .peer_towards(to)
+            .filter(|_| !lacks_target(resource, self))
+        else {
             let what = msg!("by drbd.conf, {} does not share {}", to, name);
             return self.object(Check::Drbd, what, replicas::only_with_disks());
         };
-        let mut pair = seen.clone();
+        let mut pair = resource.clone();
         pair.replica.peers.retain(|it| it.name == peer.name);
         pair.configured.peers.retain(|it| it.is(peer));
         let problem = replicas::failed_disk(&pair, to)
@@ -93,19 +98,19 @@ impl<'a> Checks<'a> {
         if !here.shared_resources().contains(&name) {
             return;
         }
-        for (host, role) in [(&here.host, &seen.replica.role), (to, &peer.role)] {
+        for (host, role) in [(&here.host, &resource.replica.role), (to, &peer.role)] {
             if *role != Role::Primary {
                 let what = msg!("the shared resource {} is {} on {}", name, role, host);
                 let promote = Advice::Fix(format!("drbdadm primary {name}")).on(host);
                 return self.object(Check::Drbd, what, promote);
             }
         }
-        if let Err(what) = check_handover(seen, to) {
+        if let Err(what) = check_handover(resource, to) {
             self.object(Check::Drbd, what, replicas::only_with_disks());
         }
     }
 
-    fn same_disk(&mut self, disk: &DiskSeen, ours: &Stack) {
+    fn same_disk(&mut self, disk: &DiskSnapshot, ours: &Stack) {
         let (path, to) = (&disk.target, &self.migration.to);
         // The target is asked only about a domU that could migrate now.
         if self.here.running().is_none() {
@@ -115,7 +120,7 @@ impl<'a> Checks<'a> {
             return self.cannot_compare(disk);
         };
         if let Some(fault) = &found.mapping_fault {
-            let what = msg!("{}: {}", to, fault.in_words(path));
+            let what = msg!("{}: {}", to, fault.describe(path));
             let check = if fault.is_certain() {
                 Check::Files
             } else {
@@ -160,7 +165,7 @@ impl<'a> Checks<'a> {
         self.object(Check::Files, what, advice);
     }
 
-    fn cannot_compare(&mut self, disk: &DiskSeen) {
+    fn cannot_compare(&mut self, disk: &DiskSnapshot) {
         let to = &self.migration.to;
         let what = msg!("{} has not shown what {} is there", to, disk.target);
         let advice = match self.there {
@@ -182,7 +187,7 @@ impl<'a> Checks<'a> {
     }
 
     /// `--ignore disks` is for a target that gets the same disk from this host, over NFS or iSCSI.
-    fn one_host_disk(&mut self, disk: &DiskSeen, stack: &Stack, why: &Exclusive) {
+    fn one_host_disk(&mut self, disk: &DiskSnapshot, stack: &Stack, why: &Exclusive) {
         let objection = Objection::new(Check::Disks, disk.why_local(), own_resource_advice());
         let may_be_exported = match self.disk_there(disk) {
             _ if *why == Exclusive::LvmPool => false,
@@ -198,7 +203,7 @@ impl<'a> Checks<'a> {
         });
     }
 
-    fn outside_disk(&mut self, disk: &DiskSeen) {
+    fn outside_disk(&mut self, disk: &DiskSnapshot) {
         let (path, to) = (&disk.target, &self.migration.to);
         let is_swap = disk_at(self.here, disk).is_some_and(|it| it.is_swap);
         let is_swap_there = self.disk_there(disk).is_some_and(|it| it.is_swap);
@@ -222,7 +227,7 @@ impl<'a> Checks<'a> {
         }
     }
 
-    fn disk_there(&self, disk: &DiskSeen) -> Option<&'a DiskAtPath> {
+    fn disk_there(&self, disk: &DiskSnapshot) -> Option<&'a DiskAtPath> {
         disk_at(self.there?, disk)
     }
 
@@ -265,13 +270,13 @@ fn unguarded() -> Message {
 }
 
 /// drbd.conf names its hosts, and the target is not among them.
-fn is_stranger(seen: &ReplicaSeen, checks: &Checks<'_>) -> bool {
-    let file = &seen.configured;
+fn lacks_target(resource: &ResourceSnapshot, checks: &Checks<'_>) -> bool {
+    let file = &resource.configured;
     let is_other = |there: &DomuSnapshot| !file.has_host(&there.host);
     file.hosts().next().is_some() && checks.there.is_some_and(is_other)
 }
 
-fn disk_at<'a>(end: &'a DomuSnapshot, disk: &DiskSeen) -> Option<&'a DiskAtPath> {
+fn disk_at<'a>(end: &'a DomuSnapshot, disk: &DiskSnapshot) -> Option<&'a DiskAtPath> {
     end.details()?.disks.get(&disk.target)
 }
 

@@ -8,9 +8,9 @@ use crate::core::migration::Transfer;
 use crate::core::migration::precheck::{
     Check, Checks, does_not_end, fix_that, no_config, try_later,
 };
-use crate::core::snapshot::ConfigSeen;
+use crate::core::snapshot::ConfigSnapshot;
 use crate::core::snapshot::{CopyName, DomuSnapshot, PROTOCOL, Promoter};
-use crate::core::status_file::{MigrationState, StatusRow};
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::Toolstack;
 use crate::msg;
 
@@ -32,20 +32,20 @@ impl Checks<'_> {
             && self.migration.own_transport
         {
             let vdev = &disk.vdev;
-            let seen = msg!("disk {} is phy:, which option -s does not support", vdev);
+            let what = msg!("disk {} is phy:, which option -s does not support", vdev);
             let remove = msg!("Remove -s from its entry in {}.", migrate_tab::PATH);
-            self.object(Check::Drbd, seen, Advice::Do(remove));
+            self.object(Check::Drbd, what, Advice::Do(remove));
         }
         // Disks with `drbd:` need the hotplug script on both hosts. On the source it demotes the
         // disk when the domU has gone.
         let without = [here, there].into_iter().find(|end| end.no_block_drbd);
         if let (Some(disk), Some(end)) = (disk(Promoter::Script), without) {
             let (vdev, host) = (&disk.vdev, &end.host);
-            let seen = msg!("block-drbd for disk {} is missing on {}", vdev, host);
+            let what = msg!("block-drbd for disk {} is missing on {}", vdev, host);
             let advice = Advice::Do(msg!(
                 "Install the xen-drbd package there, or name the disk phy:/dev/drbd..."
             ));
-            self.object(Check::Config, seen, advice);
+            self.object(Check::Config, what, advice);
         }
     }
 
@@ -53,9 +53,9 @@ impl Checks<'_> {
         let (here, to) = (self.here, &self.migration.to);
         if there.protocol != PROTOCOL {
             let (theirs, ours) = (&there.version, &here.version);
-            let seen = msg!("xen-migrate is {} on {} and {} here", theirs, to, ours);
+            let found = msg!("xen-migrate is {} on {} and {} here", theirs, to, ours);
             let install = msg!("Install the same version on both hosts.");
-            self.object(Check::Protocol, seen, Advice::Do(install));
+            self.object(Check::Protocol, found, Advice::Do(install));
         }
         let is_other = !there.host.same_host(to) && !to.is_address() && there.fqdn != to.as_str();
         if is_other || there.host == here.host {
@@ -64,13 +64,13 @@ impl Checks<'_> {
         }
         let root_ssh = here.details().and_then(|details| details.root_ssh);
         if root_ssh == Some(false) && !self.migration.own_transport {
-            let seen = msg!(
+            let found = msg!(
                 "{} has neither a migration key nor root's ssh to {}",
                 here.host,
                 to
             );
             let setup = OwnCommand::Setup(to.as_str()).fix().on(&here.host);
-            self.object(Check::Host, seen, setup);
+            self.object(Check::Host, found, setup);
         }
         let evacuated = OwnCommand::ReverseEvacuated.to_string();
         let stay_up = Advice::If(msg!("{} stays up", there.host), evacuated).on(&there.host);
@@ -81,8 +81,8 @@ impl Checks<'_> {
                 stay_up,
             );
         } else if there.was_just_emptied && self.migration.empties_source {
-            let seen = msg!("{} has just been emptied, and may reboot", there.host);
-            self.object(Check::Host, seen, stay_up);
+            let found = msg!("{} has just been emptied, and may reboot", there.host);
+            self.object(Check::Host, found, stay_up);
         }
         if let Some(mark) = &there.maintenance {
             let end = OwnCommand::EndMaintenance.to_string();
@@ -91,11 +91,11 @@ impl Checks<'_> {
         }
         if there.toolstack != here.toolstack {
             let (theirs, ours) = (there.toolstack, here.toolstack);
-            let seen = msg!("{} uses {}, this host {}", to, theirs, ours);
+            let found = msg!("{} uses {}, this host {}", to, theirs, ours);
             let advice = Advice::Do(msg!("Use the same toolstack on both hosts."));
-            self.object(Check::Toolstack, seen, advice);
+            self.object(Check::Toolstack, found, advice);
         }
-        for what in &there.unseen {
+        for what in &there.read_errors {
             self.object(Check::Host, msg!("{}: {}", there.host, what), fix_that());
         }
     }
@@ -107,7 +107,7 @@ impl Checks<'_> {
         for copy in &there.copies {
             let is_plain = copy.called == CopyName::Plain;
             let runs_twice = is_twice && is_plain && here.running().and(there.running()).is_some();
-            let seen = if runs_twice {
+            let what = if runs_twice {
                 msg!("{} is RUNNING TWICE, on {} and {}", domu, here.host, to)
             } else {
                 let state = copy.domain.state.to_message();
@@ -122,33 +122,37 @@ impl Checks<'_> {
                 true => Advice::Do(msg!("Rename or stop the one that is not wanted.")),
                 false => Advice::recover(domu),
             };
-            self.object(Check::Name, seen, advice);
+            self.object(Check::Name, what, advice);
         }
         if there.receiving.is_some() {
-            let seen = msg!("{} is being migrated to {}", domu, to);
-            self.object(Check::Busy, seen, does_not_end(domu));
+            let what = msg!("{} is being migrated to {}", domu, to);
+            self.object(Check::Busy, what, does_not_end(domu));
         }
         // `reverse` on the target has asked for this migration, and holds the lock there while it
         // waits.
-        let asks = |row: &StatusRow| {
-            row.state == MigrationState::Returning && row.host.same_host(&here.host)
+        let asks = |entry: &StateEntry| {
+            entry.state == MigrationState::Returning && entry.host.same_host(&here.host)
         };
-        if there.row.as_ref().is_some_and(asks) {
+        if there.state_entry.as_ref().is_some_and(asks) {
             return;
         }
-        if let Some(row) = there.row.as_ref().filter(|row| row.state.in_flight()) {
-            let seen = msg!("interrupted migration on {} ({})", to, row.in_words());
+        if let Some(entry) = there
+            .state_entry
+            .as_ref()
+            .filter(|entry| entry.state.in_flight())
+        {
+            let what = msg!("interrupted migration on {} ({})", to, entry.describe());
             // This host knows nothing of a migration between two others.
-            let advice = if row.host.same_host(&here.host) {
+            let advice = if entry.host.same_host(&here.host) {
                 Advice::recover(domu)
             } else {
                 Advice::recover(domu).on(to)
             };
-            self.object(Check::Interrupted, seen, advice);
+            self.object(Check::Interrupted, what, advice);
         }
         if let Some(holder) = &there.busy {
-            let seen = msg!("{} is locked on {} by {}", domu, to, holder);
-            self.object(Check::Busy, seen, try_later());
+            let what = msg!("{} is locked on {} by {}", domu, to, holder);
+            self.object(Check::Busy, what, try_later());
         }
     }
 
@@ -157,9 +161,9 @@ impl Checks<'_> {
         for end in [here, there] {
             let config = end.config.found();
             if let Some((path, why)) = config.and_then(|c| Some((&c.path, c.trouble.as_ref()?))) {
-                let seen = msg!("{} on {} is not readable: {}", path, end.host, why);
+                let what = msg!("{} on {} is not readable: {}", path, end.host, why);
                 let advice = Advice::Do(msg!("Correct it on {}.", end.host));
-                self.object(Check::Config, seen, advice);
+                self.object(Check::Config, what, advice);
             }
         }
         let Some(ours) = here.config.found().filter(|c| c.trouble.is_none()) else {
@@ -186,7 +190,7 @@ impl Checks<'_> {
         let home = self.migration.home.as_ref();
         let comes_home =
             home.is_some_and(|home| home.same_host(to)) && (!is_home_unknown || there.is_at_home());
-        let has_copy = |end: &DomuSnapshot| end.config.found().is_some_and(ConfigSeen::is_copy);
+        let has_copy = |end: &DomuSnapshot| end.config.found().is_some_and(ConfigSnapshot::is_copy);
         let is_harmless = match self.migration.transfer {
             // A copy that xen-migrate has made may be old, and is only for an emergency. But a domU that
             // was started from one may have other disks than its home knows of.
@@ -198,12 +202,12 @@ impl Checks<'_> {
         }
         let missing = configs::missing_disks(here, there);
         if !comes_home {
-            let seen = msg!("config of {} differs ({})", here.domu, how);
+            let what = msg!("config of {} differs ({})", here.domu, how);
             let advice = configs::advice_for_difference(here, there);
-            self.object(Check::Config, seen, advice);
+            self.object(Check::Config, what, advice);
         } else if let Some(config) = there.config.found().filter(|_| !missing.is_empty()) {
-            let (seen, advice) = configs::lacks_disks(there, config, &missing);
-            self.object(Check::Config, seen, advice);
+            let (what, advice) = configs::lacks_disks(there, config, &missing);
+            self.object(Check::Config, what, advice);
         }
     }
 }

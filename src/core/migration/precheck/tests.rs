@@ -4,7 +4,7 @@ use crate::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Options, Replica
 use crate::core::lock_holder::Holder;
 use crate::core::migration::is_older_xen;
 use crate::core::migration::testing::*;
-use crate::core::snapshot::{CopyName, Promoter, ReplicaSeen};
+use crate::core::snapshot::{CopyName, Promoter, ResourceSnapshot};
 use crate::core::status_file::MigrationState;
 
 fn checks(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Check> {
@@ -42,10 +42,10 @@ fn each_problem_fails_its_check() {
             h.copies.push(copy(CopyName::MigratedAway, "---ss-"))
         }),
         ("in flight", Check::Interrupted, |h, _| {
-            h.row = Some(row(MigrationState::Leaving))
+            h.state_entry = Some(state_entry(MigrationState::Leaving))
         }),
         ("in flight there", Check::Interrupted, |_, t| {
-            t.row = Some(row(MigrationState::Leaving))
+            t.state_entry = Some(state_entry(MigrationState::Leaving))
         }),
         ("busy", Check::Busy, |h, _| {
             h.busy = Some(Holder::awake("pid 1"))
@@ -84,7 +84,7 @@ fn each_problem_fails_its_check() {
             h.disks.to_mut().push(disk(None))
         }),
         ("something unseen there", Check::Host, |_, t| {
-            t.unseen.push("xl list: exit 1".into())
+            t.read_errors.push("xl list: exit 1".into())
         }),
         ("drbd.conf differs", Check::DualPrimary, |_, t| {
             t.replicas[0].configured.options.two_primaries = true
@@ -150,17 +150,19 @@ fn no_command_is_printed_that_starts_a_second_copy() {
 #[test]
 fn drbd_must_be_healthy_on_both_hosts() {
     for spoil in [
-        |r: &mut ReplicaSeen| r.replica.peers[0].connection = Connection::Connecting,
-        |r: &mut ReplicaSeen| {
+        |r: &mut ResourceSnapshot| r.replica.peers[0].connection = Connection::Connecting,
+        |r: &mut ResourceSnapshot| {
             r.replica.peers[0].connection = Connection::Other("Levitating".into())
         },
-        |r: &mut ReplicaSeen| r.replica.peers[0].volumes[0].replication = Replication::SyncSource,
-        |r: &mut ReplicaSeen| r.replica.peers[0].volumes[0].disk = Disk::Inconsistent,
-        |r: &mut ReplicaSeen| r.replica.volumes[0].disk = Disk::Inconsistent,
-        |r: &mut ReplicaSeen| r.replica.volumes.clear(),
-        |r: &mut ReplicaSeen| r.replica.peers.clear(),
-        |r: &mut ReplicaSeen| r.replica.role = Role::Other("Tertiary".into()),
-        |r: &mut ReplicaSeen| r.configured.volumes.push(volume(1)),
+        |r: &mut ResourceSnapshot| {
+            r.replica.peers[0].volumes[0].replication = Replication::SyncSource
+        },
+        |r: &mut ResourceSnapshot| r.replica.peers[0].volumes[0].disk = Disk::Inconsistent,
+        |r: &mut ResourceSnapshot| r.replica.volumes[0].disk = Disk::Inconsistent,
+        |r: &mut ResourceSnapshot| r.replica.volumes.clear(),
+        |r: &mut ResourceSnapshot| r.replica.peers.clear(),
+        |r: &mut ResourceSnapshot| r.replica.role = Role::Other("Tertiary".into()),
+        |r: &mut ResourceSnapshot| r.configured.volumes.push(volume(1)),
     ] {
         let (mut here, there) = pair();
         spoil(&mut here.replicas[0]);
@@ -179,7 +181,7 @@ fn drbd_must_be_healthy_on_both_hosts() {
 #[test]
 fn drbd_8_3_needs_the_file_to_allow_two_primaries() {
     let (mut here, mut there) = pair();
-    here.generation = Some(DrbdVersion::V83);
+    here.major_version = Some(DrbdVersion::V83);
     assert_eq!(checks(&here, Some(&there)), [Check::DualPrimary]);
     for end in [&mut here, &mut there] {
         end.replicas[0].options = Some(Options {
@@ -214,7 +216,7 @@ fn checks_that_protect_data_cannot_be_ignored() {
 #[test]
 fn a_reverse_that_waits_on_the_target_is_no_problem() {
     let (here, mut there) = pair();
-    there.row = Some(row(MigrationState::Returning));
+    there.state_entry = Some(state_entry(MigrationState::Returning));
     there.busy = Some(Holder::awake("pid 1"));
     assert_eq!(checks(&here, Some(&there)), []);
 }
@@ -265,12 +267,12 @@ fn a_config_with_an_error_is_not_reported_as_missing() {
     if let Some(config) = there.config.to_mut() {
         config.trouble = Some("line 1:1: x".into());
     }
-    let said = objections(&here, Some(&there), &migration(), &[]);
+    let text = objections(&here, Some(&there), &migration(), &[]);
     assert!(
-        said.len() == 1
-            && said[0].check == Check::Config
-            && said[0].seen.english().contains("is not readable: line 1"),
-        "{said:?}"
+        text.len() == 1
+            && text[0].check == Check::Config
+            && text[0].what.english().contains("is not readable: line 1"),
+        "{text:?}"
     );
 }
 

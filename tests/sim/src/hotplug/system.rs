@@ -196,8 +196,12 @@ impl System for ScriptSystem<'_> {
             _ => {
                 let limit = call.limit.map_or(left, |limit| limit.min(left));
                 self.sleep(limit);
-                let (call, said) = (call.to_string(), String::new());
-                return Err(CallError::TimedOut { call, limit, said });
+                let (call, detail) = (call.to_string(), String::new());
+                return Err(CallError::TimedOut {
+                    call,
+                    limit,
+                    detail,
+                });
             }
         };
         let printed = printed.ok_or_else(|| CallError::NotFound(call.program.clone()))?;

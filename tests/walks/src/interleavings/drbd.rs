@@ -15,7 +15,7 @@ use xen_drbd::core::names::ResourceName;
 /// The version of DRBD, and the config file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rules {
-    pub generation: DrbdVersion,
+    pub major_version: DrbdVersion,
     /// The options in the config file, the same on both hosts.
     pub file: Options,
 }
@@ -220,7 +220,7 @@ impl Pair {
     /// dropped (row 10).
     pub fn options(&self, rules: &Rules, at: usize) -> Option<Options> {
         let end = &self.ends[at];
-        let dropped = rules.generation != DrbdVersion::V9 && end.link == Link::StandAlone;
+        let dropped = rules.major_version != DrbdVersion::V9 && end.link == Link::StandAlone;
         let fencing = if end.fencing {
             Fencing::ResourceOnly
         } else {
@@ -260,7 +260,7 @@ impl Pair {
     fn set_two(&mut self, rules: &Rules, at: usize, two: bool) -> Result<(), Refusal> {
         let there = other(at);
         let end = &mut self.ends[at];
-        if rules.generation != DrbdVersion::V9 && end.link == Link::StandAlone {
+        if rules.major_version != DrbdVersion::V9 && end.link == Link::StandAlone {
             return Err(Refusal::NoConnection);
         }
         if end.two && !two && end.primary && end.shown == Some(true) {
@@ -334,7 +334,7 @@ impl Pair {
         if end.own_generation || !end.whole {
             return;
         }
-        if rules.generation == DrbdVersion::V9 {
+        if rules.major_version == DrbdVersion::V9 {
             end.bump = true;
         } else {
             end.own_generation = true;

@@ -32,7 +32,7 @@ impl SystemState {
             occasion,
             replica: &self.pair.replica(&RESOURCE, at),
             file: &self.file(setup, at),
-            row: None,
+            state_entry: None,
             is_shared: false,
             trust_quorum: false,
             dead_peers: &[],

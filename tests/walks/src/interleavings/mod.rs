@@ -124,12 +124,15 @@ impl Found {
     }
 }
 
-fn setup(generation: DrbdVersion, always_two: bool, fencing: &Fencing, most: Limits) -> Setup {
+fn setup(major_version: DrbdVersion, always_two: bool, fencing: &Fencing, most: Limits) -> Setup {
     let file = Options {
         two_primaries: always_two,
         fencing: fencing.clone(),
     };
-    let rules = Rules { generation, file };
+    let rules = Rules {
+        major_version,
+        file,
+    };
     Setup {
         rules,
         most,
@@ -150,7 +153,7 @@ fn walk_from(label: &str, setup: &Setup, begin: SystemState) -> Found {
     // With one thread, breadth-first search always finds the same shortest sequence.
     let checker = Walk::new(setup.clone(), begin).checker().spawn_bfs().join();
     let states = checker.unique_state_count();
-    let mut said = format!("{label}: {}: {states} different states", in_words(setup));
+    let mut text = format!("{label}: {}: {states} different states", describe(setup));
     let mut stories = BTreeMap::new();
     for (name, path) in checker.discoveries() {
         let mut story = format!("\n  not so: {name}\n");
@@ -181,12 +184,12 @@ fn walk_from(label: &str, setup: &Setup, begin: SystemState) -> Found {
     stories
         .iter()
         .filter(|(name, _)| **name != STARTED)
-        .for_each(|(_, story)| said += story);
-    println!("{said}");
+        .for_each(|(_, story)| text += story);
+    println!("{text}");
     Found { states, stories }
 }
 
-fn in_words(setup: &Setup) -> String {
+fn describe(setup: &Setup) -> String {
     let file = &setup.rules.file;
     let two = if file.two_primaries {
         "two Primaries for good"
@@ -205,7 +208,7 @@ fn in_words(setup: &Setup) -> String {
     } = setup.most;
     format!(
         "DRBD {:?}, the file says {two} and fencing={}; power cuts {power}, link cuts {cuts}, kills {}, failures {failures}, persons {persons}, reboots {reboots}, creates {creates}",
-        setup.rules.generation,
+        setup.rules.major_version,
         file.fencing,
         kills + orphans
     )
@@ -215,10 +218,10 @@ fn in_words(setup: &Setup) -> String {
 fn two_dom0s_keep_every_promise() {
     // At the time of writing: 658 507, 263 883, 423 341 and 168 685.
     let least = [600_000, 240_000, 390_000, 150_000];
-    let settings = VERSIONS.iter().flat_map(|generation| {
+    let settings = VERSIONS.iter().flat_map(|version| {
         FENCINGS
             .iter()
-            .map(move |f| setup(*generation, false, f, MANY_FAILURES))
+            .map(move |f| setup(*version, false, f, MANY_FAILURES))
     });
     for (setup, least) in settings.zip(least) {
         let label = "the program as it is";
@@ -247,10 +250,10 @@ fn two_primaries_for_good_cost_what_the_readme_says() {
     ];
     // At the time of writing: 559 307, 355 718, 283 759 and 232 587.
     let least = [510_000, 320_000, 260_000, 210_000];
-    let settings = VERSIONS.iter().flat_map(|generation| {
+    let settings = VERSIONS.iter().flat_map(|version| {
         FENCINGS
             .iter()
-            .map(move |f| setup(*generation, true, f, FEWER_FAILURES))
+            .map(move |f| setup(*version, true, f, FEWER_FAILURES))
     });
     for ((setup, costs), least) in settings.zip(costs).zip(least) {
         let label = "the program as it is";
@@ -260,9 +263,9 @@ fn two_primaries_for_good_cost_what_the_readme_says() {
 
 #[test]
 fn both_wait_and_when_the_link_is_back_exactly_one_starts_it() {
-    for (generation, always_two) in VERSIONS.iter().flat_map(|g| [(*g, false), (*g, true)]) {
+    for (version, always_two) in VERSIONS.iter().flat_map(|g| [(*g, false), (*g, true)]) {
         for fencing in &FENCINGS {
-            let setup = setup(generation, always_two, fencing, NOTHING_FAILS);
+            let setup = setup(version, always_two, fencing, NOTHING_FAILS);
             let label = "the link comes back";
             let found = walk_from(label, &setup, SystemState::apart(&setup));
             let granted = |name: &&str| always_two && [ONE_PRIMARY, FLAG_BACK].contains(name);
@@ -289,11 +292,11 @@ fn a_reboot_on_the_other_host_is_waited_for() {
         persons: 1,
         ..NOTHING_FAILS
     };
-    for (generation, always_two) in VERSIONS.iter().flat_map(|g| [(*g, false), (*g, true)]) {
+    for (version, always_two) in VERSIONS.iter().flat_map(|g| [(*g, false), (*g, true)]) {
         let whole = Setup {
             asks_for_healing: false,
             has_our_script: false,
-            ..setup(generation, always_two, &Fencing::DontCare, reboots)
+            ..setup(version, always_two, &Fencing::DontCare, reboots)
         };
         let found = walk("the guest reboots", &whole);
         assert!(!found.broken().contains(&NEVER_TWO), "{:?}", found.stories);
@@ -313,8 +316,8 @@ fn a_reboot_on_the_other_host_is_waited_for() {
 #[test]
 fn without_the_guard_the_checker_finds_the_split_brain() {
     let label = "without the guard";
-    let found = |generation, always_two, fencing: &Fencing| {
-        let whole = setup(generation, always_two, fencing, FEW_FAILURES);
+    let found = |version, always_two, fencing: &Fencing| {
+        let whole = setup(version, always_two, fencing, FEW_FAILURES);
         walk(
             label,
             &Setup {
@@ -332,8 +335,8 @@ fn without_the_guard_the_checker_finds_the_split_brain() {
         );
         found(DrbdVersion::V9, always_two, &Fencing::DontCare).expect(label, 3_500, &[ONE_PRIMARY]);
     }
-    for generation in VERSIONS {
-        found(generation, false, &Fencing::ResourceOnly).expect(label, 3_000, &[]);
+    for version in VERSIONS {
+        found(version, false, &Fencing::ResourceOnly).expect(label, 3_000, &[]);
     }
     // Two Primaries are prevented by switching off allow-two-primaries, which this program does not
     // do either.
@@ -350,12 +353,12 @@ fn without_the_guard_the_checker_finds_the_split_brain() {
 #[test]
 fn without_the_second_look_the_checker_finds_two_that_run() {
     let label = "without the second look";
-    for (generation, fencing) in VERSIONS
+    for (version, fencing) in VERSIONS
         .iter()
         .flat_map(|g| FENCINGS.iter().map(move |f| (*g, f)))
     {
         let without = |always_two| {
-            let whole = setup(generation, always_two, fencing, FEW_FAILURES);
+            let whole = setup(version, always_two, fencing, FEW_FAILURES);
             walk(
                 label,
                 &Setup {
@@ -379,9 +382,9 @@ fn without_the_second_look_the_checker_finds_two_that_run() {
 #[test]
 fn without_guard_and_second_look_two_run_everywhere() {
     let label = "without both";
-    for (generation, always_two) in VERSIONS.iter().flat_map(|g| [(*g, false), (*g, true)]) {
+    for (version, always_two) in VERSIONS.iter().flat_map(|g| [(*g, false), (*g, true)]) {
         for fencing in &FENCINGS {
-            let whole = setup(generation, always_two, fencing, FEW_FAILURES);
+            let whole = setup(version, always_two, fencing, FEW_FAILURES);
             let without = vec![ClaimStep::SetFencing, ClaimStep::CheckDrbd];
             let found = walk(
                 label,
@@ -433,8 +436,8 @@ fn drbd_8_3_needs_the_guard_in_its_file() {
 #[test]
 fn a_command_that_outlives_its_program_must_keep_the_lock() {
     let label = "a command outlives its program";
-    for generation in VERSIONS {
-        let keeps = setup(generation, false, &Fencing::DontCare, ORPHANS);
+    for version in VERSIONS {
+        let keeps = setup(version, false, &Fencing::DontCare, ORPHANS);
         walk(label, &keeps).expect(label, 50_000, &[]);
         let found = walk(
             "and does not keep the lock",
@@ -459,14 +462,14 @@ const REBOOT_AND_CREATE: Limits = Limits {
 #[test]
 fn with_our_block_drbd_a_reboot_comes_back_and_xl_create_starts_no_second_copy() {
     let label = "our block-drbd";
-    for (generation, always_two) in VERSIONS.iter().flat_map(|g| [(*g, false), (*g, true)]) {
+    for (version, always_two) in VERSIONS.iter().flat_map(|g| [(*g, false), (*g, true)]) {
         for fencing in &FENCINGS {
             let setup = Setup {
                 waits_a_minute: false,
                 asks_for_healing: false,
-                ..setup(generation, always_two, fencing, REBOOT_AND_CREATE)
+                ..setup(version, always_two, fencing, REBOOT_AND_CREATE)
             };
-            let costs: &[&str] = match (always_two, generation, fencing) {
+            let costs: &[&str] = match (always_two, version, fencing) {
                 (false, ..) => &[],
                 (true, DrbdVersion::V84, _) => &[ONE_PRIMARY, NO_SPLIT, FLAG_BACK],
                 (true, _, Fencing::DontCare) => &[ONE_PRIMARY],

@@ -1,5 +1,5 @@
 //! `xen-drbd-auto` on one host, step by step. All decisions are made by the code of `core`:
-//! `decide`, `ClaimStep::next`, `fenced`, `holds`, `stands`, `Diary`, and the calls that change
+//! `decide`, `ClaimStep::next`, `fenced`, `holds`, `stands`, `BootState`, and the calls that change
 //! options.
 //!
 //! Only the actions are written again here: a command and the check of its result are two steps,
@@ -9,12 +9,12 @@ use super::drbd::{Command, Refusal, other};
 use super::state::{Domu, Setup, SystemState};
 use super::story::{EventLog, name};
 use std::sync::LazyLock;
-use xen_drbd::core::autostart::diary::{Diary, LookResult};
+use xen_drbd::core::autostart::boot_state::{BootState, StartOutcome};
 use xen_drbd::core::drbd::{Configured, ConfiguredPeer, ConfiguredVolume, Options};
 use xen_drbd::core::message::Message;
 use xen_drbd::core::names::{DomuName, ResourceName};
 use xen_drbd::core::placement::Placement;
-use xen_drbd::core::snapshot::{DiskSeen, Promoter};
+use xen_drbd::core::snapshot::{DiskSnapshot, Promoter};
 use xen_drbd::core::start::claim::{
     ClaimStep, Proof, Stands, fenced, has_runtime_options, holds, stands,
 };
@@ -26,8 +26,8 @@ use xen_drbd::drbd::argv;
 
 pub static WEB: LazyLock<DomuName> = LazyLock::new(|| "web".parse().expect("a name"));
 pub static RESOURCE: LazyLock<ResourceName> = LazyLock::new(|| "web".parse().expect("a name"));
-pub static DISKS: LazyLock<[DiskSeen; 1]> = LazyLock::new(|| {
-    [DiskSeen {
+pub static DISKS: LazyLock<[DiskSnapshot; 1]> = LazyLock::new(|| {
+    [DiskSnapshot {
         vdev: "xvda".into(),
         target: "/dev/drbd1".into(),
         resource: Some(RESOURCE.clone()),
@@ -181,7 +181,7 @@ impl SystemState {
             log.add(|| format!("xen-drbd-auto on {} looks: {decision:?}", name(at)));
             let is_free = matches!(decision, Decision::Claim(_));
             let was_free = std::mem::replace(&mut self.dom0s[at].free, is_free);
-            // As in `Diary::delay_claim`. A reboot ends within this minute, or DRBD has shown
+            // As in `BootState::delay_claim`. A reboot ends within this minute, or DRBD has shown
             // a Primary since.
             let rebooting = self.dom0s.iter().any(|dom0| dom0.domu == Domu::Reboots);
             let waits = setup.waits_a_minute && setup.rules.file.two_primaries;
@@ -207,7 +207,7 @@ impl SystemState {
             }
             still = self.note(
                 at,
-                LookResult::Decided(decision),
+                StartOutcome::Decided(decision),
                 outcome == Outcome::MuchLater,
             );
         }
@@ -240,9 +240,9 @@ impl SystemState {
             domu: &WEB,
             disks: &*DISKS,
             copies: here.iter().collect(),
-            row: None,
+            state_entry: None,
             replicas: &[self.pair.replica(&RESOURCE, at)],
-            ours: &self.diary(at).guarded_for(&WEB),
+            ours: &self.boot_state(at).guarded_for(&WEB),
             configured: &[self.file(setup, at)],
             trust_quorum: false,
             dead_peers: &[],
@@ -258,7 +258,7 @@ impl SystemState {
                     "a command that has outlived its program",
                 )
             }),
-            unseen: &[],
+            read_errors: &[],
         })
     }
 
@@ -286,29 +286,29 @@ impl SystemState {
     }
 
     /// Adds a look to the diary. Returns whether the domU still waits.
-    fn note(&self, at: usize, outcome: LookResult, much_later: bool) -> bool {
-        let mut diary = self.diary(at);
-        diary.note(FILE, Some("web"), Moment(0), outcome.clone());
+    fn note(&self, at: usize, outcome: StartOutcome, much_later: bool) -> bool {
+        let mut boot_state = self.boot_state(at);
+        boot_state.note(FILE, Some("web"), Moment(0), outcome.clone());
         if much_later {
             // The program looks every six minutes at the latest.
             (1..=3).for_each(|look| {
-                diary.note(FILE, Some("web"), Moment(360 * look), outcome.clone())
+                boot_state.note(FILE, Some("web"), Moment(360 * look), outcome.clone())
             });
         }
-        diary.waiting().next().is_some()
+        boot_state.waiting().next().is_some()
     }
 
-    fn diary(&self, at: usize) -> Diary {
-        let mut diary = Diary::default();
+    fn boot_state(&self, at: usize) -> BootState {
+        let mut boot_state = BootState::default();
         if self.dom0s[at].guarded {
-            diary.guard(&RESOURCE, &WEB);
+            boot_state.guard(&RESOURCE, &WEB);
         }
-        diary
+        boot_state
     }
 
     /// Ends a round: the daemon waits, or ends if nothing is left to wait for.
     fn end_round(&mut self, at: usize, waits: bool, log: &mut EventLog<'_>) {
-        self.dom0s[at].program = if waits || self.diary(at).must_wait() {
+        self.dom0s[at].program = if waits || self.boot_state(at).must_wait() {
             Program::Idle { waits }
         } else {
             Program::Gone
@@ -365,12 +365,12 @@ impl SystemState {
             });
         }
         match progress.action {
-            ClaimStep::SaveDiary => {
+            ClaimStep::SaveBootState => {
                 log.add(|| format!("{} writes down what it will have to put back", name(at)));
                 self.dom0s[at].guarded = true;
                 progress.success = Some(true);
             }
-            ClaimStep::SetFencing if !has_runtime_options(rules.generation) => {
+            ClaimStep::SetFencing if !has_runtime_options(rules.major_version) => {
                 progress.success = Some(true)
             }
             ClaimStep::SetFencing => match self.pair.options(rules, at) {
@@ -378,7 +378,7 @@ impl SystemState {
                 Some(now) if first => progress.set(setup, &now, &fenced(&now, PROOF)),
                 Some(now) => progress.success = Some(now == fenced(&now, PROOF)),
             },
-            ClaimStep::RestoreOptions if !has_runtime_options(rules.generation) => {
+            ClaimStep::RestoreOptions if !has_runtime_options(rules.major_version) => {
                 progress.success = Some(true)
             }
             ClaimStep::RestoreOptions => match self.pair.options(rules, at) {
@@ -562,13 +562,13 @@ impl SystemState {
                 log.add(|| format!("{} has stepped back", name(at)));
                 let waits = self.note(
                     at,
-                    LookResult::SteppedBack(Message::default().into()),
+                    StartOutcome::SteppedBack(Message::default().into()),
                     false,
                 );
                 self.end_round(at, waits, log);
             }
             (None, Why::Claim { failed: false }) => {
-                let waits = self.note(at, LookResult::Started(Message::default()), false);
+                let waits = self.note(at, StartOutcome::Started(Message::default()), false);
                 self.end_round(at, waits, log);
             }
         }
@@ -638,7 +638,7 @@ impl StepProgress {
     /// Sets the commands that change the options from `now` to `wanted`. Without a difference, the
     /// step has succeeded.
     fn set(&mut self, setup: &Setup, now: &Options, wanted: &Options) {
-        let calls = argv::set_options(setup.rules.generation, &RESOURCE, wanted, now)
+        let calls = argv::set_options(setup.rules.major_version, &RESOURCE, wanted, now)
             .expect("not asked of 8.3");
         let mut commands = calls.iter().map(|call| {
             let value = |option: &str| call.args.iter().find_map(|word| word.strip_prefix(option));

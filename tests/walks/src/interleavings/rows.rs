@@ -13,9 +13,9 @@ struct Lab {
 }
 
 impl Lab {
-    fn new(generation: DrbdVersion, two_primaries: bool) -> Lab {
+    fn new(major_version: DrbdVersion, two_primaries: bool) -> Lab {
         let rules = Rules {
-            generation,
+            major_version,
             file: Options {
                 two_primaries,
                 fencing: Fencing::DontCare,
@@ -39,7 +39,7 @@ impl Lab {
     }
 
     fn guard(&mut self, at: usize) {
-        match self.rules.generation {
+        match self.rules.major_version {
             V9 => self.run(
                 at,
                 Command::Both {
@@ -77,10 +77,10 @@ impl Lab {
 
 #[test]
 fn rows_1_and_2_connected_the_flag_decides() {
-    for generation in [V84, V9] {
-        let mut lab = Lab::new(generation, true);
+    for version in [V84, V9] {
+        let mut lab = Lab::new(version, true);
         assert_eq!([0, 1].map(|at| lab.run(at, Primary)), [Ok(()); 2]);
-        let mut lab = Lab::new(generation, true);
+        let mut lab = Lab::new(version, true);
         lab.run(0, TwoPrimaries(false)).unwrap();
         assert_eq!(
             [1, 0].map(|at| lab.run(at, Primary)),
@@ -92,8 +92,8 @@ fn rows_1_and_2_connected_the_flag_decides() {
 
 #[test]
 fn row_3_apart_a_promotion_is_a_new_generation_in_84_and_a_write_is_one_in_9() {
-    for (generation, writes, split) in [(V84, false, true), (V9, false, false), (V9, true, true)] {
-        let mut lab = Lab::new(generation, false);
+    for (version, writes, split) in [(V84, false, true), (V9, false, false), (V9, true, true)] {
+        let mut lab = Lab::new(version, false);
         lab.pair.cable = false;
         assert_eq!(lab.links(), [Link::Connected; 2], "still shown");
         for at in [0, 1] {
@@ -105,7 +105,7 @@ fn row_3_apart_a_promotion_is_a_new_generation_in_84_and_a_write_is_one_in_9() {
             lab.pair.ends[at].open = false;
             lab.run(at, Secondary).unwrap();
         }
-        assert_eq!(lab.generations(), [split; 2], "{generation:?} {writes}");
+        assert_eq!(lab.generations(), [split; 2], "{version:?} {writes}");
         lab.meet();
         assert_eq!(
             lab.links(),
@@ -120,8 +120,8 @@ fn row_3_apart_a_promotion_is_a_new_generation_in_84_and_a_write_is_one_in_9() {
 
 #[test]
 fn rows_4_and_5_under_the_guard_nobody_is_promoted_apart_and_one_together() {
-    for generation in [V84, V9] {
-        let mut lab = Lab::new(generation, true);
+    for version in [V84, V9] {
+        let mut lab = Lab::new(version, true);
         [0, 1].into_iter().for_each(|at| lab.guard(at));
         lab.pair.cable = false;
         assert_eq!(
@@ -141,8 +141,8 @@ fn rows_4_and_5_under_the_guard_nobody_is_promoted_apart_and_one_together() {
 
 #[test]
 fn rows_9_and_11_the_window_opens_from_the_idle_side_and_does_not_shut_on_two() {
-    for generation in [V84, V9] {
-        let mut lab = Lab::new(generation, false);
+    for version in [V84, V9] {
+        let mut lab = Lab::new(version, false);
         lab.run(1, Primary).unwrap();
         assert_eq!(lab.run(0, Primary), Err(Refusal::PeerPrimary));
         lab.run(0, TwoPrimaries(true)).unwrap();
@@ -155,8 +155,8 @@ fn rows_9_and_11_the_window_opens_from_the_idle_side_and_does_not_shut_on_two() 
 
 #[test]
 fn row_10_ends_whose_flags_differ_refuse_each_other() {
-    for (generation, afterwards) in [(V84, Err(Refusal::NoConnection)), (V9, Ok(()))] {
-        let mut lab = Lab::new(generation, true);
+    for (version, afterwards) in [(V84, Err(Refusal::NoConnection)), (V9, Ok(()))] {
+        let mut lab = Lab::new(version, true);
         lab.pair.cable = false;
         for at in [0, 1] {
             lab.pair.lose(&lab.rules, at, &mut EventLog::silent());
@@ -175,8 +175,8 @@ fn row_10_ends_whose_flags_differ_refuse_each_other() {
 
 #[test]
 fn row_8_a_domu_under_the_guard_goes_on_and_the_other_end_follows() {
-    for generation in [V84, V9] {
-        let mut lab = Lab::new(generation, false);
+    for version in [V84, V9] {
+        let mut lab = Lab::new(version, false);
         [0, 1].into_iter().for_each(|at| lab.guard(at));
         lab.run(1, Primary).unwrap();
         lab.pair.ends[1].open = true;

@@ -9,7 +9,7 @@ use xen_drbd::core::drbd::{Configured, Replica};
 use xen_drbd::core::placement::Placement;
 use xen_drbd::core::start::claim::{Proof, holds, lost_no_peer};
 use xen_drbd::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
-use xen_drbd::core::status_file::{MigrationState, Moment, StatusRow};
+use xen_drbd::core::status_file::{MigrationState, Moment, StateEntry};
 
 const NAMES: [&str; 3] = ["dom0-alpha", "dom0-beta", "dom0-gamma"];
 
@@ -84,22 +84,24 @@ impl Decisions {
         } else {
             (StartCause::ColdArrival, MigrationState::Arriving, SOURCE)
         };
-        let row = StatusRow {
+        let state_entry = StateEntry {
             open: vec![RESOURCE.clone()],
-            ..StatusRow::new(&WEB, state, &NAMES[partner].parse().unwrap(), Moment(0))
+            ..StateEntry::new(&WEB, state, &NAMES[partner].parse().unwrap(), Moment(0))
         };
-        let row = view.has_row.then_some(&row);
+        let state_entry = view.has_row.then_some(&state_entry);
         let answers = PeerAnswers {
-            held_off: row.map(|row| row.open.clone()).unwrap_or_default(),
+            disconnected_for_move: state_entry
+                .map(|state_entry| state_entry.open.clone())
+                .unwrap_or_default(),
             ..PeerAnswers::default()
         };
         let permit = may_start(&StartFacts {
-            cause: row.map_or(StartCause::Boot, |_| cause),
+            cause: state_entry.map_or(StartCause::Boot, |_| cause),
             domu: &WEB,
             disks: &*DISKS,
             placement: Placement::AT_HOME,
             copies: vec![],
-            row,
+            state_entry,
             closed: None,
             replicas: &[self.replica(view)],
             ours: &[],
@@ -110,7 +112,7 @@ impl Decisions {
             outlived: &[],
             local_users: &[],
             busy: None,
-            unseen: &[],
+            read_errors: &[],
             answers: &answers,
         });
         Some(permit.ok()?.proofs()[0].1)

@@ -30,14 +30,14 @@ fn a_third_host_that_is_held_off_cannot_have_started_the_domu() {
 /// The third host comes back after the shutdown, takes the domU and is cut off.
 #[test]
 fn without_holding_it_off_a_domu_runs_twice_and_on_old_data() {
-    let found = violations(false, Some(Safeguard::HoldOff));
+    let found = violations(false, Some(Safeguard::DisconnectThirds));
     assert_eq!(found, [NEVER_TWICE, NEVER_OLD]);
 }
 
 /// A quorum keeps that copy from writing, but not from running.
 #[test]
 fn a_quorum_is_no_substitute() {
-    assert!(violations(true, Some(Safeguard::HoldOff)).contains(&NEVER_TWICE));
+    assert!(violations(true, Some(Safeguard::DisconnectThirds)).contains(&NEVER_TWICE));
 }
 
 #[test]

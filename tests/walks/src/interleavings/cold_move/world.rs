@@ -25,7 +25,7 @@ pub struct ColdWalk {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Safeguard {
     /// The third host counts only if it is StandAlone. Without this, it is enough that it is away.
-    HoldOff,
+    DisconnectThirds,
     /// It is disconnected before the shutdown.
     WhileItRuns,
     /// The connections are checked again after the promotion.
@@ -100,12 +100,12 @@ impl World {
 
     fn may_connect(&self, a: usize, b: usize) -> bool {
         let (first, second) = (self.hosts[a], self.hosts[b]);
-        let is_held_off = b == THIRD && first.holds_off;
+        let is_disconnected_for_move = b == THIRD && first.holds_off;
         let are_both_primary = first.is_primary && second.is_primary;
         let has_old_primary = [first, second]
             .iter()
             .any(|it| it.is_primary && !it.is_newest);
-        !is_held_off && !are_both_primary && !has_old_primary
+        !is_disconnected_for_move && !are_both_primary && !has_old_primary
     }
 
     /// An old disk catches up with each connected one, also by way of another.
@@ -159,7 +159,7 @@ impl ColdWalk {
     fn view(&self, world: &World, host: usize) -> View {
         let here = world.hosts[host];
         let seems_held_off =
-            here.holds_off || here.has_row && self.without == Some(Safeguard::HoldOff);
+            here.holds_off || here.has_row && self.without == Some(Safeguard::DisconnectThirds);
         let link = |peer: usize| {
             if world.connected[host][peer] && world.hosts[peer].is_primary {
                 Link::Primary
@@ -181,16 +181,20 @@ impl ColdWalk {
 
     fn preparations(&self) -> Vec<Preparation> {
         use Preparation::{Check, Disconnect, ShutDown};
-        let hold_off = [
+        let disconnect_for_move = [
             Disconnect(SOURCE),
             Check(SOURCE),
             Disconnect(TARGET),
             Check(TARGET),
         ];
         match self.without {
-            Some(Safeguard::HoldOff) => vec![Check(SOURCE), Check(TARGET), ShutDown],
-            Some(Safeguard::WhileItRuns) => [ShutDown].into_iter().chain(hold_off).collect(),
-            Some(Safeguard::SecondLook) | None => hold_off.into_iter().chain([ShutDown]).collect(),
+            Some(Safeguard::DisconnectThirds) => vec![Check(SOURCE), Check(TARGET), ShutDown],
+            Some(Safeguard::WhileItRuns) => {
+                [ShutDown].into_iter().chain(disconnect_for_move).collect()
+            }
+            Some(Safeguard::SecondLook) | None => {
+                disconnect_for_move.into_iter().chain([ShutDown]).collect()
+            }
         }
     }
 
@@ -245,7 +249,7 @@ impl ColdWalk {
         let Program::Checking(before) = world.hosts[host].program else {
             return false;
         };
-        self.decisions.proof(before) == Some(Proof::HeldOff)
+        self.decisions.proof(before) == Some(Proof::DisconnectedForMove)
             && self.decisions.holds(before, self.view(world, host))
     }
 }

@@ -55,7 +55,7 @@ impl Decisions {
                 disks: &*DISKS,
                 placement: Placement::AT_HOME,
                 copies: vec![],
-                row: None,
+                state_entry: None,
                 closed: None,
                 replicas: &[replica(view)],
                 ours: &[],
@@ -66,7 +66,7 @@ impl Decisions {
                 outlived: &[],
                 local_users: &[],
                 busy: None,
-                unseen: &[],
+                read_errors: &[],
                 answers: &PeerAnswers::default(),
             })
             .is_ok()

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::sync::Mutex;
 use xen_drbd::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts};
-use xen_drbd::core::fleet::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, Testimony};
+use xen_drbd::core::fleet::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, ProbeResult};
 use xen_drbd::core::inventory::{Inventory, Reachability};
 use xen_drbd::core::names::HostName;
 use xen_drbd::core::placement::Placement;
@@ -118,7 +118,7 @@ fn fleet(away_on: Option<usize>, here: usize, findings: Findings) -> Fleet {
                 Some(view) => Ok(inventory(away_on, host, view)),
                 None => Err(NoAnswer {
                     kind: NoAnswerKind::NoReaction,
-                    said: "No route to host".to_string(),
+                    detail: "No route to host".to_string(),
                     advice: None,
                 }),
             },
@@ -126,7 +126,7 @@ fn fleet(away_on: Option<usize>, here: usize, findings: Findings) -> Fleet {
         .collect();
     let own = answers.remove(here).answer.unwrap();
     let mut fleet = Fleet::new(own, answers);
-    let Some(heard) = findings.testimony else {
+    let Some(heard) = findings.probe_results else {
         return fleet;
     };
     let (answered, silent): (Vec<usize>, Vec<usize>) = HOSTS
@@ -135,7 +135,7 @@ fn fleet(away_on: Option<usize>, here: usize, findings: Findings) -> Fleet {
         .partition(|host| findings.views[*host].is_some());
     for witness in answered {
         for &host in &silent {
-            fleet.testimony.push(Testimony {
+            fleet.probe_results.push(ProbeResult {
                 witness: name(witness),
                 host: name(host),
                 reachability: match heard[witness][host] {
@@ -158,7 +158,7 @@ fn local_facts(here: &Inventory) -> LocalFacts {
             domu: &WEB,
             disks: &*DISKS,
             copies: here.domains.iter().collect(),
-            row: None,
+            state_entry: None,
             replicas: &here.replicas,
             ours: &[],
             configured: &here.configured,
@@ -172,7 +172,7 @@ fn local_facts(here: &Inventory) -> LocalFacts {
             outlived: &[],
             local_users: &[],
             busy: None,
-            unseen: &[],
+            read_errors: &[],
         }),
     }
 }
@@ -184,7 +184,7 @@ fn inventory(away_on: Option<usize>, host: usize, view: View) -> Inventory {
     let sections: Vec<Value> = others()
         .map(|it| json!({"name": NAMES[it], "hosts": [NAMES[it]], "connected": true}))
         .collect();
-    let row = away_on.and_then(|away_on| match host {
+    let state_entry = away_on.and_then(|away_on| match host {
         0 => Some(json!({"domu": "web", "state": "away", "host": NAMES[away_on], "since": 0})),
         _ if host == away_on => {
             Some(json!({"domu": "web", "state": "visiting", "host": NAMES[0], "since": 0}))
@@ -200,7 +200,7 @@ fn inventory(away_on: Option<usize>, host: usize, view: View) -> Inventory {
         "domains": Vec::from_iter(view.runs.then_some(domain)),
         "working": Vec::from_iter(view.is_locked.then_some("web")),
         "listed": Vec::from_iter((host == 0).then_some(entry)),
-        "rows": Vec::from_iter(row),
+        "rows": Vec::from_iter(state_entry),
         "configs": [{"domu": "web", "path": "/etc/xen/web.cfg", "resources": ["web"]}],
         "replicas": [{
             "resource": "web", "peers": peers,

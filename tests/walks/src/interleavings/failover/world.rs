@@ -68,7 +68,7 @@ pub struct Findings {
     /// Of this host, too. `None`: silent, or not asked yet.
     pub views: [Option<View>; 3],
     /// By witness and silent host. `None`: the witnesses were not asked.
-    pub testimony: Option<[[Heard; 3]; 3]>,
+    pub probe_results: Option<[[Heard; 3]; 3]>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -229,7 +229,7 @@ impl World {
         self.view(host).is_locked = false;
     }
 
-    fn testimony(&self, asker: usize) -> [[Heard; 3]; 3] {
+    fn probe_results(&self, asker: usize) -> [[Heard; 3]; 3] {
         let mut heard = [[Heard::NoAnswer; 3]; 3];
         for witness in others(asker).filter(|witness| self.answers(*witness, asker)) {
             let host = third(asker, witness);
@@ -294,9 +294,9 @@ impl FailoverWalk {
         match world.programs[host] {
             Program::Idle | Program::Asking(..) => {}
             Program::AskingWitnesses(mut findings) => {
-                findings.testimony = Some(match self.without {
+                findings.probe_results = Some(match self.without {
                     Some(Safeguard::Witnesses) => [[Heard::Silent; 3]; 3],
-                    _ => world.testimony(host),
+                    _ => world.probe_results(host),
                 });
                 self.decide(world, host, findings);
             }
@@ -438,7 +438,7 @@ impl Model for FailoverWalk {
                 let mut findings = Findings {
                     named_dead: dead,
                     views: [None; 3],
-                    testimony: None,
+                    probe_results: None,
                 };
                 findings.views[on] = world.hosts[on];
                 world.programs[on] = Program::Asking(findings, HOSTS.map(|it| it != on));

@@ -6,9 +6,9 @@ use std::collections::HashMap;
 use std::sync::Mutex;
 use xen_drbd::core::drbd::{Configured, Replica};
 use xen_drbd::core::placement::Placement;
-use xen_drbd::core::snapshot::{DiskSeen, DomuSnapshot};
+use xen_drbd::core::snapshot::{DiskSnapshot, DomuSnapshot};
 use xen_drbd::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
-use xen_drbd::core::status_file::{MigrationState, Moment, StatusRow};
+use xen_drbd::core::status_file::{MigrationState, Moment, StateEntry};
 
 /// What one host has said.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -42,11 +42,11 @@ fn decide(cause: StartCause, first: &Round, second: &Round) -> bool {
         _ => None,
     };
     let partner = names[0].parse().unwrap();
-    let row = state.map(|state| StatusRow::new(&WEB, state, &partner, Moment(0)));
+    let entry = state.map(|state| StateEntry::new(&WEB, state, &partner, Moment(0)));
     let snapshots = |round: &Round| -> Vec<DomuSnapshot> {
         let answers = names.iter().zip(round);
         answers
-            .filter_map(|(name, answer)| Some(snapshot(name, (*answer)?, row.is_some())))
+            .filter_map(|(name, answer)| Some(snapshot(name, (*answer)?, entry.is_some())))
             .collect()
     };
     may_start(&StartFacts {
@@ -55,7 +55,7 @@ fn decide(cause: StartCause, first: &Round, second: &Round) -> bool {
         disks: &[disk()],
         placement: Placement::AT_HOME,
         copies: vec![],
-        row: row.as_ref(),
+        state_entry: entry.as_ref(),
         closed: None,
         replicas: &[replica(&names)],
         ours: &[],
@@ -66,11 +66,11 @@ fn decide(cause: StartCause, first: &Round, second: &Round) -> bool {
         outlived: &[],
         local_users: &[],
         busy: None,
-        unseen: &[],
+        read_errors: &[],
         answers: &PeerAnswers {
             were_asked: true,
             earlier: snapshots(first),
-            seen: snapshots(second),
+            snapshots: snapshots(second),
             ..PeerAnswers::default()
         },
     })
@@ -98,7 +98,7 @@ fn snapshot(host: &str, answer: Answer, is_cold_move: bool) -> DomuSnapshot {
     .unwrap()
 }
 
-fn disk() -> DiskSeen {
+fn disk() -> DiskSnapshot {
     from_value(json!({
         "vdev": "xvda", "target": "/dev/guests/web", "promoter": "nobody",
         "writable": true, "cdrom": false,

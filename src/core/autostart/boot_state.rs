@@ -18,13 +18,13 @@ const KEPT: usize = 50;
 
 /// The content of the diary in `/run`. It is lost when the host reboots.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Diary {
+pub struct BootState {
     /// The version of the file format; 0 if nothing has run since boot.
     #[serde(default)]
     pub version: u32,
     /// The domUs of the config folder, by file name.
     #[serde(default)]
-    pub domus: BTreeMap<String, DomuDiary>,
+    pub domus: BTreeMap<String, DomuDecisions>,
     /// Resources whose options a claim has changed, and which it may have promoted, with their
     /// domU. The claim restores them at its end. After a crash, the next round does it.
     #[serde(default)]
@@ -40,7 +40,8 @@ pub struct Diary {
     pub unfinished: bool,
     /// When the daemon checks again at the latest; `None` if no daemon is waiting.
     #[serde(default)]
-    pub next_look: Option<Moment>,
+    #[serde(rename = "next_look")]
+    pub next_check: Option<Moment>,
     /// When an admin stopped the daemon. The domUs that were waiting then are not started until the
     /// next `start`.
     #[serde(default)]
@@ -56,14 +57,14 @@ pub struct Diary {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DomuDiary {
+pub struct DomuDecisions {
     /// The domU's name, if the config is valid.
     pub domu: Option<String>,
     /// Oldest first.
-    pub entries: Vec<DiaryEntry>,
+    pub entries: Vec<DecisionEntry>,
 }
 
-impl DomuDiary {
+impl DomuDecisions {
     /// The domU's name, or the file name if the config is invalid.
     pub fn name<'a>(&'a self, file: &'a str) -> &'a str {
         self.domu.as_deref().unwrap_or(file)
@@ -77,7 +78,7 @@ impl DomuDiary {
 
 /// A decision, and how long it has stayed the same.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiaryEntry {
+pub struct DecisionEntry {
     pub since: Moment,
     /// When the same decision was made last.
     pub until: Moment,
@@ -87,13 +88,13 @@ pub struct DiaryEntry {
     /// most [`LONGEST_PAUSE`], because the clock may have been set forward.
     #[serde(default)]
     pub stood: u64,
-    pub outcome: LookResult,
+    pub outcome: StartOutcome,
 }
 
 /// The result of checking a domU.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum LookResult {
+pub enum StartOutcome {
     /// Nothing was done.
     Decided(Decision),
     /// The domU was started. The text is the evidence from before the start.
@@ -124,7 +125,7 @@ pub(crate) const REBOOTS_WITHIN: u64 = 60;
 pub(crate) const SHORTEST_PAUSE: u64 = 240;
 pub(crate) const LONGEST_PAUSE: u64 = 360;
 
-impl DiaryEntry {
+impl DecisionEntry {
     /// The value of `stood` if the same decision is made again now.
     fn stood_at(&self, now: Moment) -> u64 {
         self.stood + now.0.saturating_sub(self.until.0).min(LONGEST_PAUSE)
@@ -134,63 +135,64 @@ impl DiaryEntry {
     /// a result.
     pub(crate) fn is_final(&self) -> bool {
         match &self.outcome {
-            LookResult::Decided(Decision::Wait(_) | Decision::Claim(_))
-            | LookResult::SteppedBack(_) => false,
-            LookResult::Decided(Decision::Ignored(seen)) if seen.stopped => true,
-            LookResult::Decided(Decision::Ignored(seen)) if seen.well => {
+            StartOutcome::Decided(Decision::Wait(_) | Decision::Claim(_))
+            | StartOutcome::SteppedBack(_) => false,
+            StartOutcome::Decided(Decision::Ignored(evidence)) if evidence.stopped => true,
+            StartOutcome::Decided(Decision::Ignored(evidence)) if evidence.well => {
                 self.stood >= PRIMARY_FOR_GOOD
             }
             // That host may have just booted after a power failure, and may start the domU in a
             // moment.
-            LookResult::Decided(
+            StartOutcome::Decided(
                 Decision::Ignored(_) | Decision::Migrated(LeftAlone { well: false, .. }),
             ) => self.stood >= ODD_FOR_GOOD,
-            LookResult::Decided(_) | LookResult::Started(_) | LookResult::Forced(_) => true,
+            StartOutcome::Decided(_) | StartOutcome::Started(_) | StartOutcome::Forced(_) => true,
         }
     }
 }
 
-impl LookResult {
+impl StartOutcome {
     /// The name in `status --json` and in the metrics.
     pub fn word(&self) -> &'static str {
         match self {
-            LookResult::Decided(decision) => decision.word(),
-            LookResult::Started(_) => "started",
-            LookResult::SteppedBack(_) => "wait",
-            LookResult::Forced(_) => "forced",
+            StartOutcome::Decided(decision) => decision.word(),
+            StartOutcome::Started(_) => "started",
+            StartOutcome::SteppedBack(_) => "wait",
+            StartOutcome::Forced(_) => "forced",
         }
     }
 
     /// Whether the domU runs somewhere, as far as this host knows, and needs no admin.
     pub fn is_well(&self) -> bool {
         match self {
-            LookResult::Decided(decision) => decision.is_well(),
-            LookResult::Started(_) | LookResult::Forced(_) => true,
-            LookResult::SteppedBack(_) => false,
+            StartOutcome::Decided(decision) => decision.is_well(),
+            StartOutcome::Started(_) | StartOutcome::Forced(_) => true,
+            StartOutcome::SteppedBack(_) => false,
         }
     }
 
     pub fn evidence(&self) -> Note {
         match self {
-            LookResult::Decided(decision) => decision.evidence(),
-            LookResult::Started(reason) | LookResult::Forced(reason) => reason.clone().into(),
-            LookResult::SteppedBack(evidence) => evidence.clone(),
+            StartOutcome::Decided(decision) => decision.evidence(),
+            StartOutcome::Started(reason) | StartOutcome::Forced(reason) => reason.clone().into(),
+            StartOutcome::SteppedBack(evidence) => evidence.clone(),
         }
     }
 
     /// Whether the domU runs on this host, so that `status` needs to show no reason.
     pub(crate) fn runs_here(&self) -> bool {
-        let exists = matches!(self, LookResult::Decided(Decision::Exists(seen)) if seen.well);
-        exists || matches!(self, LookResult::Started(_))
+        let exists =
+            matches!(self, StartOutcome::Decided(Decision::Exists(evidence)) if evidence.well);
+        exists || matches!(self, StartOutcome::Started(_))
     }
 
     /// The STATE column of `status`.
     pub fn state(&self) -> TableCell {
         let decision = match self {
-            LookResult::Started(_) => return Color::Green.cell(msg!("running")),
-            LookResult::Forced(_) => return Color::Green.cell(msg!("force-started")),
-            LookResult::SteppedBack(_) => return Color::Yellow.cell(msg!("waiting")),
-            LookResult::Decided(decision) => decision,
+            StartOutcome::Started(_) => return Color::Green.cell(msg!("running")),
+            StartOutcome::Forced(_) => return Color::Green.cell(msg!("force-started")),
+            StartOutcome::SteppedBack(_) => return Color::Yellow.cell(msg!("waiting")),
+            StartOutcome::Decided(decision) => decision,
         };
         match decision {
             Decision::Fault(_) => Color::Red.cell(msg!("config error")),
@@ -198,21 +200,23 @@ impl LookResult {
             _ if !self.is_well() => Color::Red.cell(msg!("not running")),
             Decision::Exists(_) => Color::Green.cell(msg!("running")),
             Decision::Migrated(_) => Color::Green.cell(msg!("away")),
-            Decision::Ignored(seen) if seen.stopped => Color::Green.cell(msg!("off")),
+            Decision::Ignored(evidence) if evidence.stopped => Color::Green.cell(msg!("off")),
             Decision::Ignored(_) => Color::Green.cell(msg!("running on peer")),
         }
     }
 
     /// The text that `start` prints and logs.
-    pub fn in_words(&self) -> Message {
+    pub fn describe(&self) -> Message {
         let (state, evidence) = (self.state().text, self.evidence());
         match self {
-            LookResult::Started(_) => msg!("started"),
-            LookResult::Decided(Decision::Exists(seen)) if seen.well => msg!("already running"),
-            LookResult::Decided(Decision::Ignored(seen)) if seen.well => {
+            StartOutcome::Started(_) => msg!("started"),
+            StartOutcome::Decided(Decision::Exists(left_alone)) if left_alone.well => {
+                msg!("already running")
+            }
+            StartOutcome::Decided(Decision::Ignored(left_alone)) if left_alone.well => {
                 msg!("not started: {}", evidence)
             }
-            LookResult::Decided(Decision::Migrated(seen)) if seen.well => {
+            StartOutcome::Decided(Decision::Migrated(left_alone)) if left_alone.well => {
                 msg!("{} {}", state, evidence)
             }
             _ => msg!("{}: {}", state, evidence),
@@ -220,13 +224,13 @@ impl LookResult {
     }
 }
 
-impl Diary {
+impl BootState {
     /// Adds a result. If it is the same as the last one, only the times of that entry change.
     /// Each start has an entry of its own.
-    pub fn note(&mut self, file: &str, domu: Option<&str>, now: Moment, outcome: LookResult) {
+    pub fn note(&mut self, file: &str, domu: Option<&str>, now: Moment, outcome: StartOutcome) {
         let known = self.domus.entry(file.to_string()).or_default();
         known.domu = domu.map(String::from);
-        let is_start = matches!(outcome, LookResult::Started(_) | LookResult::Forced(_));
+        let is_start = matches!(outcome, StartOutcome::Started(_) | StartOutcome::Forced(_));
         match known
             .entries
             .last_mut()
@@ -237,7 +241,7 @@ impl Diary {
                 last.until = now;
                 last.times = last.times.saturating_add(1);
             }
-            None => known.entries.push(DiaryEntry {
+            None => known.entries.push(DecisionEntry {
                 since: now,
                 until: now,
                 times: 1,
@@ -282,8 +286,8 @@ impl Diary {
         let is_delayed = self.rebooting.contains(file);
         let last = self.last(file);
         let may_be_rebooting = last.map_or(two_primaries, |last| match &last.outcome {
-            LookResult::Decided(Decision::Ignored(seen)) if !seen.stopped => true,
-            LookResult::Decided(Decision::Wait(_)) if is_delayed => {
+            StartOutcome::Decided(Decision::Ignored(evidence)) if !evidence.stopped => true,
+            StartOutcome::Decided(Decision::Wait(_)) if is_delayed => {
                 last.stood_at(now) < REBOOTS_WITHIN
             }
             _ => two_primaries,
@@ -303,8 +307,9 @@ impl Diary {
     /// Whether a domU waits for the end of [`REBOOTS_WITHIN`]. DRBD sends no event for that.
     pub(crate) fn awaits_a_reboot(&self) -> bool {
         let waits = |file: &String| {
-            self.last(file)
-                .is_some_and(|last| matches!(last.outcome, LookResult::Decided(Decision::Wait(_))))
+            self.last(file).is_some_and(|last| {
+                matches!(last.outcome, StartOutcome::Decided(Decision::Wait(_)))
+            })
         };
         self.rebooting.iter().any(waits)
     }
@@ -314,23 +319,23 @@ impl Diary {
     pub(crate) fn awaits_a_peers_start(&self) -> bool {
         let mut waiting = self.waiting().filter_map(|(_, domu)| domu.entries.last());
         waiting.any(|last| {
-            matches!(&last.outcome, LookResult::Decided(Decision::Ignored(seen)) if seen.well)
+            matches!(&last.outcome, StartOutcome::Decided(Decision::Ignored(evidence)) if evidence.well)
         })
     }
 
     /// Whether the last decision found the domU running on this host, or started it.
     pub(crate) fn has_run_here(&self, domu: &DomuName) -> bool {
         self.last_about(domu)
-            .any(|last| last.outcome.runs_here() || matches!(last.outcome, LookResult::Forced(_)))
+            .any(|last| last.outcome.runs_here() || matches!(last.outcome, StartOutcome::Forced(_)))
     }
 
     /// Whether the domU has run here since the boot, or its start has failed. A config with an
     /// error is only known by its `file`.
     pub(crate) fn should_run_here(&self, domu: &DomuName, file: &str) -> bool {
-        let has_failed = |last: &DiaryEntry| {
+        let has_failed = |last: &DecisionEntry| {
             matches!(
                 last.outcome,
-                LookResult::SteppedBack(_) | LookResult::Decided(Decision::Fault(_))
+                StartOutcome::SteppedBack(_) | StartOutcome::Decided(Decision::Fault(_))
             )
         };
         self.has_run_here(domu) || self.last(file).is_some_and(has_failed)
@@ -339,14 +344,14 @@ impl Diary {
     /// Nothing has shown that it runs on another host, or may start here.
     pub(crate) fn waits_for_proof(&self, domu: &DomuName) -> bool {
         self.last_about(domu)
-            .any(|last| matches!(last.outcome, LookResult::Decided(Decision::Wait(_))))
+            .any(|last| matches!(last.outcome, StartOutcome::Decided(Decision::Wait(_))))
     }
 
     pub(crate) fn knows(&self, domu: &DomuName) -> bool {
         self.last_about(domu).next().is_some()
     }
 
-    fn last_about(&self, domu: &DomuName) -> impl Iterator<Item = &DiaryEntry> {
+    fn last_about(&self, domu: &DomuName) -> impl Iterator<Item = &DecisionEntry> {
         self.domus
             .values()
             .filter(|known| known.domu.as_deref() == Some(domu.as_str()))
@@ -358,7 +363,7 @@ impl Diary {
             .retain(|_, known| known.domu.as_deref() != Some(domu.as_str()));
     }
 
-    pub fn last(&self, file: &str) -> Option<&DiaryEntry> {
+    pub fn last(&self, file: &str) -> Option<&DecisionEntry> {
         self.domus.get(file)?.entries.last()
     }
 
@@ -405,7 +410,7 @@ impl Diary {
     }
 
     /// The configs whose domU is still waiting.
-    pub fn waiting(&self) -> impl Iterator<Item = (&String, &DomuDiary)> {
+    pub fn waiting(&self) -> impl Iterator<Item = (&String, &DomuDecisions)> {
         self.domus.iter().filter(|(_, domu)| domu.waits())
     }
 }
@@ -415,22 +420,22 @@ mod tests {
     use super::*;
     use crate::core::start::LeftAlone;
 
-    fn wait(why: &str) -> LookResult {
-        LookResult::Decided(Decision::wait(Message::plain(why)))
+    fn wait(why: &str) -> StartOutcome {
+        StartOutcome::Decided(Decision::wait(Message::plain(why)))
     }
 
     #[test]
     fn a_repeated_decision_adds_no_entry() {
-        let mut diary = Diary::default();
+        let mut boot_state = BootState::default();
         for now in 0..1000 {
-            diary.note(
+            boot_state.note(
                 "web.cfg",
                 Some("web"),
                 Moment(now),
                 wait("r0 is not connected"),
             );
         }
-        let entries = &diary.domus["web.cfg"].entries;
+        let entries = &boot_state.domus["web.cfg"].entries;
         assert_eq!(entries.len(), 1);
         assert_eq!(
             (entries[0].since, entries[0].until, entries[0].times),
@@ -440,17 +445,17 @@ mod tests {
 
     #[test]
     fn a_claim_waits_a_minute_after_a_primary_elsewhere() {
-        let mut diary = Diary::default();
+        let mut boot_state = BootState::default();
         let claim = || Decision::Claim(msg!("every peer is Secondary"));
-        let mut decided = |now: u64, seen: Decision| {
-            let decision = diary.delay_claim("web.cfg", Moment(now), seen, false);
-            diary.note(
+        let mut decided = |now: u64, observed: Decision| {
+            let decision = boot_state.delay_claim("web.cfg", Moment(now), observed, false);
+            boot_state.note(
                 "web.cfg",
                 Some("web"),
                 Moment(now),
-                LookResult::Decided(decision.clone()),
+                StartOutcome::Decided(decision.clone()),
             );
-            (decision.word(), diary.awaits_a_reboot())
+            (decision.word(), boot_state.awaits_a_reboot())
         };
         let ignored = || {
             Decision::Ignored(LeftAlone {
@@ -479,11 +484,11 @@ mod tests {
 
     #[test]
     fn the_first_claim_waits_if_two_primaries_are_always_allowed() {
-        let mut diary = Diary::default();
-        let mut decided = |now: u64, seen: Decision| {
-            let decision = diary.delay_claim("web.cfg", Moment(now), seen, true);
-            let outcome = LookResult::Decided(decision.clone());
-            diary.note("web.cfg", Some("web"), Moment(now), outcome);
+        let mut boot_state = BootState::default();
+        let mut decided = |now: u64, observed: Decision| {
+            let decision = boot_state.delay_claim("web.cfg", Moment(now), observed, true);
+            let outcome = StartOutcome::Decided(decision.clone());
+            boot_state.note("web.cfg", Some("web"), Moment(now), outcome);
             decision.word()
         };
         let claim = || Decision::Claim(msg!("every peer is Secondary"));
@@ -495,96 +500,99 @@ mod tests {
 
     #[test]
     fn a_domu_that_has_run_on_a_peer_for_a_minute_is_left_to_it() {
-        let ignored = LookResult::Decided(Decision::Ignored(LeftAlone {
+        let ignored = StartOutcome::Decided(Decision::Ignored(LeftAlone {
             evidence: msg!("r0 is Primary there").into(),
             well: true,
             stopped: false,
         }));
-        let mut diary = Diary::default();
+        let mut boot_state = BootState::default();
         for (now, waits) in [(1000, true), (1059, true), (1060, false)] {
-            diary.note("web.cfg", Some("web"), Moment(now), ignored.clone());
-            assert_eq!(diary.must_wait(), waits, "{now}");
-            assert_eq!(diary.awaits_a_peers_start(), waits, "{now}");
+            boot_state.note("web.cfg", Some("web"), Moment(now), ignored.clone());
+            assert_eq!(boot_state.must_wait(), waits, "{now}");
+            assert_eq!(boot_state.awaits_a_peers_start(), waits, "{now}");
         }
     }
 
     #[test]
     fn setting_the_clock_does_not_end_the_watch_over_two_primaries() {
         let ignored = || {
-            LookResult::Decided(Decision::Ignored(LeftAlone {
+            StartOutcome::Decided(Decision::Ignored(LeftAlone {
                 evidence: msg!("r0 is Primary here and there").into(),
                 well: false,
                 stopped: false,
             }))
         };
-        let mut diary = Diary::default();
-        let looks = |diary: &mut Diary, times: &[u64]| {
+        let mut boot_state = BootState::default();
+        let looks = |boot_state: &mut BootState, times: &[u64]| {
             times
                 .iter()
-                .for_each(|now| diary.note("web.cfg", Some("web"), Moment(*now), ignored()));
-            diary.last("web.cfg").is_some_and(DiaryEntry::is_final)
+                .for_each(|now| boot_state.note("web.cfg", Some("web"), Moment(*now), ignored()));
+            boot_state
+                .last("web.cfg")
+                .is_some_and(DecisionEntry::is_final)
         };
         // The clock was set forward by an hour between two checks.
-        assert!(!looks(&mut diary, &[1000, 4600, 4601]));
-        assert!(looks(&mut diary, &[4601 + 300]));
+        assert!(!looks(&mut boot_state, &[1000, 4600, 4601]));
+        assert!(looks(&mut boot_state, &[4601 + 300]));
         // The clock was set back.
-        assert!(!looks(&mut Diary::default(), &[5000, 1000, 1300]));
+        assert!(!looks(&mut BootState::default(), &[5000, 1000, 1300]));
     }
 
     #[test]
     fn a_missing_file_of_a_waiting_domu_is_reported() {
-        let mut diary = Diary::default();
-        diary.note("a", Some("a"), Moment(1), wait("x"));
-        diary.note("b", Some("b"), Moment(1), LookResult::Started(msg!("y")));
+        let mut boot_state = BootState::default();
+        boot_state.note("a", Some("a"), Moment(1), wait("x"));
+        boot_state.note("b", Some("b"), Moment(1), StartOutcome::Started(msg!("y")));
         let file = "a".to_string();
         let there = BTreeSet::from([&file]);
-        assert_eq!(diary.clone().keep_only(&there, true), [""; 0]);
-        assert_eq!(diary.keep_only(&BTreeSet::new(), true), ["a"]);
-        assert_eq!(diary.keep_only(&BTreeSet::new(), false), [""; 0]);
+        assert_eq!(boot_state.clone().keep_only(&there, true), [""; 0]);
+        assert_eq!(boot_state.keep_only(&BTreeSet::new(), true), ["a"]);
+        assert_eq!(boot_state.keep_only(&BTreeSet::new(), false), [""; 0]);
     }
 
     #[test]
     fn only_the_newest_entries_are_kept() {
-        let mut diary = Diary::default();
+        let mut boot_state = BootState::default();
         for now in 0..200 {
-            diary.note(
+            boot_state.note(
                 "web.cfg",
                 Some("web"),
                 Moment(now),
                 wait(&format!("{}", now % 2)),
             );
         }
-        let entries = &diary.domus["web.cfg"].entries;
+        let entries = &boot_state.domus["web.cfg"].entries;
         assert_eq!((entries.len(), entries[49].since), (KEPT, Moment(199)));
     }
 
     #[test]
     fn waiting_domus_are_saved_and_read_again() {
-        let mut diary = Diary::default();
-        diary.note("a", Some("a"), Moment(1), wait("x"));
-        diary.note("b", Some("b"), Moment(1), LookResult::Started(msg!("y")));
-        diary.note(
+        let mut boot_state = BootState::default();
+        boot_state.note("a", Some("a"), Moment(1), wait("x"));
+        boot_state.note("b", Some("b"), Moment(1), StartOutcome::Started(msg!("y")));
+        boot_state.note(
             "c",
             Some("c"),
             Moment(1),
-            LookResult::SteppedBack(msg!("z").into()),
+            StartOutcome::SteppedBack(msg!("z").into()),
         );
-        diary.note(
+        boot_state.note(
             "d",
             None,
             Moment(1),
-            LookResult::Decided(Decision::Fault(msg!("f"))),
+            StartOutcome::Decided(Decision::Fault(msg!("f"))),
         );
-        let waiting = |diary: &Diary| {
-            diary
+        let waiting = |boot_state: &BootState| {
+            boot_state
                 .waiting()
                 .map(|(file, _)| file.clone())
                 .collect::<Vec<_>>()
         };
-        assert_eq!(waiting(&diary), ["a", "c"]);
-        let again: Diary = serde_json::from_str(&serde_json::to_string(&diary).unwrap()).unwrap();
-        assert_eq!(again, diary);
-        diary.keep_only(&BTreeSet::from([&"a".to_string()]), false);
-        assert_eq!(waiting(&diary), ["a"]);
+        assert_eq!(waiting(&boot_state), ["a", "c"]);
+        let again: BootState =
+            serde_json::from_str(&serde_json::to_string(&boot_state).unwrap()).unwrap();
+        assert_eq!(again, boot_state);
+        boot_state.keep_only(&BTreeSet::from([&"a".to_string()]), false);
+        assert_eq!(waiting(&boot_state), ["a"]);
     }
 }

@@ -6,7 +6,7 @@
 use crate::core::action::{Action, Step};
 use crate::core::exit::CommandResult;
 use crate::core::message::Message;
-use crate::core::migration::reunion::{self, Reunion};
+use crate::core::migration::reconnect::{self, Reconnect};
 use crate::core::migration::split_brain::is_connected;
 use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
@@ -18,49 +18,49 @@ use crate::peer::RemoteHost;
 
 /// Returns whether it has tried anything. What is still apart afterwards is for the caller to report.
 pub(super) fn attempt(session: &mut Session<'_>) -> CommandResult<bool> {
-    let mut apart = reunion::find(&look(session)?);
-    if apart.is_empty() {
+    let mut disconnected = reconnect::find(&inspect(session)?);
+    if disconnected.is_empty() {
         return Ok(false);
     }
     // A keeper that called a taker which does not answer would no longer show the split brain.
-    apart.retain(|it| {
+    disconnected.retain(|it| {
         let connect = Action::ConnectTo(it.resource.clone(), it.keeper.clone());
         act(session, &it.taker, connect)
     });
-    apart.retain(|it| connect_keeper(session, it));
-    let mut ends = look_after_handshake(session)?;
-    let mut split = reunion::find(&ends);
-    split.retain(|it| apart.contains(it) && resolve(session, it));
+    disconnected.retain(|it| connect_keeper(session, it));
+    let mut ends = inspect_after_handshake(session)?;
+    let mut split = reconnect::find(&ends);
+    split.retain(|it| disconnected.contains(it) && resolve(session, it));
     if !split.is_empty() {
-        ends = look_after_handshake(session)?;
+        ends = inspect_after_handshake(session)?;
     }
-    for it in apart.iter().filter(|it| has_worked(it, &ends)) {
-        session.context.out(in_words(it, split.contains(it)));
+    for it in disconnected.iter().filter(|it| has_worked(it, &ends)) {
+        session.context.out(describe(it, split.contains(it)));
     }
     Ok(true)
 }
 
 /// Ends a split brain, and returns whether both hosts have done their part.
-fn resolve(session: &Session<'_>, reunion: &Reunion) -> bool {
-    let take = Action::TakeDataOf(reunion.resource.clone(), reunion.keeper.clone());
-    act(session, &reunion.taker, take) && connect_keeper(session, reunion)
+fn resolve(session: &Session<'_>, reconnect: &Reconnect) -> bool {
+    let take = Action::TakeDataOf(reconnect.resource.clone(), reconnect.keeper.clone());
+    act(session, &reconnect.taker, take) && connect_keeper(session, reconnect)
 }
 
-fn connect_keeper(session: &Session<'_>, reunion: &Reunion) -> bool {
-    let connect = Action::ConnectTo(reunion.resource.clone(), reunion.taker.clone());
-    act(session, &reunion.keeper, connect)
+fn connect_keeper(session: &Session<'_>, reconnect: &Reconnect) -> bool {
+    let connect = Action::ConnectTo(reconnect.resource.clone(), reconnect.taker.clone());
+    act(session, &reconnect.keeper, connect)
 }
 
-fn look_after_handshake(session: &mut Session<'_>) -> CommandResult<Vec<DomuSnapshot>> {
+fn inspect_after_handshake(session: &mut Session<'_>) -> CommandResult<Vec<DomuSnapshot>> {
     session.context.system.sleep_uninterrupted(HANDSHAKE);
-    look(session)
+    inspect(session)
 }
 
 /// This host, and the other hosts of the disks that answer.
-fn look(session: &mut Session<'_>) -> CommandResult<Vec<DomuSnapshot>> {
-    let here = session.look_here()?;
-    let mut others = hosts::look_at_replicas(session.context, &here);
-    if let Some(Ok(there)) = session.look_there() {
+fn inspect(session: &mut Session<'_>) -> CommandResult<Vec<DomuSnapshot>> {
+    let here = session.inspect_here()?;
+    let mut others = hosts::inspect_replicas(session.context, &here);
+    if let Some(Ok(there)) = session.inspect_peer() {
         others.retain(|other| other.host != there.host);
         others.push(there);
     }
@@ -89,18 +89,18 @@ fn act(session: &Session<'_>, host: &HostName, action: Action) -> bool {
     done.is_ok()
 }
 
-fn has_worked(reunion: &Reunion, ends: &[DomuSnapshot]) -> bool {
-    let taker = ends.iter().find(|end| end.host == reunion.taker);
-    let seen = taker.and_then(|end| end.any_replica(&reunion.resource));
-    seen.is_some_and(|seen| is_connected(seen, &reunion.keeper))
+fn has_worked(reconnect: &Reconnect, ends: &[DomuSnapshot]) -> bool {
+    let taker = ends.iter().find(|end| end.host == reconnect.taker);
+    let resource = taker.and_then(|end| end.any_replica(&reconnect.resource));
+    resource.is_some_and(|resource| is_connected(resource, &reconnect.keeper))
 }
 
-fn in_words(reunion: &Reunion, was_split: bool) -> Message {
-    let Reunion {
+fn describe(reconnect: &Reconnect, was_split: bool) -> Message {
+    let Reconnect {
         resource,
         keeper,
         taker,
-    } = reunion;
+    } = reconnect;
     if was_split {
         msg!(
             "DRBD {}: split brain resolved. {} had no changes, and gets the data of {}.",

@@ -8,10 +8,10 @@ use crate::core::drbd::connect::{Intent, LinkEnd, may_connect};
 use crate::core::drbd::{Disk, Peer};
 use crate::core::migration::split_brain::is_either_standalone;
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ReplicaSeen};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Reunion {
+pub(crate) struct Reconnect {
     pub resource: ResourceName,
     /// The host whose data stays.
     pub keeper: HostName,
@@ -23,18 +23,20 @@ pub(crate) struct Reunion {
 ///
 /// The disks of a guest belong together. So a host takes data only if it has no changes on any of
 /// them: else a person may still choose its disks, and needs them all.
-pub(crate) fn find(ends: &[DomuSnapshot]) -> Vec<Reunion> {
+pub(crate) fn find(ends: &[DomuSnapshot]) -> Vec<Reconnect> {
     let mut found = Vec::new();
     for (n, one) in ends.iter().enumerate() {
         for other in &ends[n + 1..] {
-            let mut own: Vec<&ReplicaSeen> = ends[0].replicas.iter().collect();
-            own.retain(|seen| is_either_standalone(&seen.replica.resource, one, other));
-            let shared = ends[0].shared_replicas.iter().filter(|seen| {
-                ends[0].replica(&seen.replica.resource).is_none() && is_pair_apart(seen, one, other)
+            let mut own: Vec<&ResourceSnapshot> = ends[0].replicas.iter().collect();
+            own.retain(|resource| is_either_standalone(&resource.replica.resource, one, other));
+            let shared = ends[0].shared_replicas.iter().filter(|resource| {
+                ends[0].replica(&resource.replica.resource).is_none()
+                    && is_pair_disconnected(resource, one, other)
             });
-            let all: Vec<&ReplicaSeen> = own.iter().copied().chain(shared).collect();
-            let either_way =
-                |apart| of_all(apart, one, other).or_else(|| of_all(apart, other, one));
+            let all: Vec<&ResourceSnapshot> = own.iter().copied().chain(shared).collect();
+            let either_way = |disconnected| {
+                of_all(disconnected, one, other).or_else(|| of_all(disconnected, other, one))
+            };
             found.extend(
                 either_way(&all)
                     .or_else(|| either_way(&own))
@@ -46,27 +48,27 @@ pub(crate) fn find(ends: &[DomuSnapshot]) -> Vec<Reunion> {
 }
 
 /// A shared resource of only these two hosts is StandAlone. The bitmap covers all its guests.
-fn is_pair_apart(ours: &ReplicaSeen, one: &DomuSnapshot, other: &DomuSnapshot) -> bool {
+fn is_pair_disconnected(ours: &ResourceSnapshot, one: &DomuSnapshot, other: &DomuSnapshot) -> bool {
     let name = &ours.replica.resource;
     let mut sides = [one, other]
         .into_iter()
         .filter_map(|end| end.any_replica(name));
-    ours.configured.peers.len() == 1 && sides.any(|seen| seen.replica.is_standalone())
+    ours.configured.peers.len() == 1 && sides.any(|resource| resource.replica.is_standalone())
 }
 
 fn of_all(
-    replicas: &[&ReplicaSeen],
+    replicas: &[&ResourceSnapshot],
     keeper: &DomuSnapshot,
     taker: &DomuSnapshot,
-) -> Option<Vec<Reunion>> {
+) -> Option<Vec<Reconnect>> {
     replicas
         .iter()
-        .map(|seen| of(seen, keeper, taker))
+        .map(|resource| of(resource, keeper, taker))
         .collect()
 }
 
 /// The reunion for one resource, which this host shows as `ours`.
-fn of(ours: &ReplicaSeen, keeper: &DomuSnapshot, taker: &DomuSnapshot) -> Option<Reunion> {
+fn of(ours: &ResourceSnapshot, keeper: &DomuSnapshot, taker: &DomuSnapshot) -> Option<Reconnect> {
     let name = &ours.replica.resource;
     let (kept, taken) = (keeper.any_replica(name)?, taker.any_replica(name)?);
     kept.peer_towards(&taker.host)?;
@@ -74,7 +76,7 @@ fn of(ours: &ReplicaSeen, keeper: &DomuSnapshot, taker: &DomuSnapshot) -> Option
     let is_on_other_side = taken.replica.peer_is_primary() && !kept.replica.peer_is_primary();
     let taking = LinkEnd::of(taker, name, &keeper.host).with_policies_of(ours);
     let keeping = LinkEnd::of(keeper, name, &taker.host);
-    let is_possible = keeper.unseen.is_empty()
+    let is_possible = keeper.read_errors.is_empty()
         && can_keep(kept)
         && has_nothing_to_lose(taker, taken, &keeper.host)
         && may_connect(&taking, &keeping, Intent::TakeData).is_ok()
@@ -82,7 +84,7 @@ fn of(ours: &ReplicaSeen, keeper: &DomuSnapshot, taker: &DomuSnapshot) -> Option
         // DRBD does not connect while one of them has the options of a migration.
         && !kept.is_open()
         && !taken.is_open();
-    is_possible.then(|| Reunion {
+    is_possible.then(|| Reconnect {
         resource: name.clone(),
         keeper: keeper.host.clone(),
         taker: taker.host.clone(),
@@ -91,8 +93,8 @@ fn of(ours: &ReplicaSeen, keeper: &DomuSnapshot, taker: &DomuSnapshot) -> Option
 
 /// Whether the replica's data is complete. It needs its quorum, too: DRBD settles a split brain for
 /// the side that has one, whatever it is told.
-pub(crate) fn can_keep(seen: &ReplicaSeen) -> bool {
-    let volumes = &seen.replica.volumes;
+pub(crate) fn can_keep(resource: &ResourceSnapshot) -> bool {
+    let volumes = &resource.replica.volumes;
     !volumes.is_empty()
         && volumes.iter().all(|volume| {
             matches!(volume.disk, Disk::UpToDate | Disk::Consistent) && volume.quorum != Some(false)
@@ -102,14 +104,14 @@ pub(crate) fn can_keep(seen: &ReplicaSeen) -> bool {
 /// Neither a copy of the domU nor its disk here has anything that `keeper` lacks.
 pub(crate) fn has_nothing_to_lose(
     end: &DomuSnapshot,
-    seen: &ReplicaSeen,
+    resource: &ResourceSnapshot,
     keeper: &HostName,
 ) -> bool {
-    let disk = LinkEnd::seen(&end.host, seen, seen.peer_towards(keeper));
-    end.copies.is_empty() && end.unseen.is_empty() && !disk.may_have_changes()
+    let disk = LinkEnd::from_snapshot(&end.host, resource, resource.peer_towards(keeper));
+    end.copies.is_empty() && end.read_errors.is_empty() && !disk.may_have_changes()
 }
 
-impl ReplicaSeen {
+impl ResourceSnapshot {
     /// The connection to that host, if it is certain which.
     pub(crate) fn peer_towards(&self, host: &HostName) -> Option<&Peer> {
         match &self.links_towards(host)[..] {
@@ -131,7 +133,7 @@ mod tests {
     use crate::core::migration::testing::pair;
 
     /// The domU runs on dom0-a, and dom0-b has written nothing.
-    fn apart() -> [DomuSnapshot; 2] {
+    fn disconnected() -> [DomuSnapshot; 2] {
         let mut ends = <[DomuSnapshot; 2]>::from(pair());
         for (end, kib) in ends.iter_mut().zip([200, 0]) {
             let peer = &mut end.replicas[0].replica.peers[0];
@@ -143,7 +145,7 @@ mod tests {
 
     #[test]
     fn the_unchanged_host_takes_the_data_whichever_asks() {
-        let mut ends = apart();
+        let mut ends = disconnected();
         for _ in 0..2 {
             let found = find(&ends);
             assert_eq!((found.len(), found[0].taker.as_str()), (1, "dom0-b"));
@@ -160,12 +162,12 @@ mod tests {
             |_, taker| taker.replicas[0].replica.volumes[0].disk = Disk::Diskless,
             |_, taker| taker.replicas[0].replica.role = Role::Primary,
             |keeper, taker| taker.copies = keeper.copies.clone(),
-            |_, taker| taker.unseen = vec!["xl list failed".into()],
+            |_, taker| taker.read_errors = vec!["xl list failed".into()],
             |keeper, _| keeper.replicas[0].replica.volumes[0].disk = Disk::Outdated,
             |keeper, _| keeper.replicas[0].replica.volumes[0].quorum = Some(false),
         ];
         for (n, spoil) in cases.into_iter().enumerate() {
-            let [mut keeper, mut taker] = apart();
+            let [mut keeper, mut taker] = disconnected();
             spoil(&mut keeper, &mut taker);
             assert_eq!(find(&[keeper, taker]), [], "case {n}");
         }
