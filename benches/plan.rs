@@ -11,7 +11,7 @@ use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 use std::collections::BTreeMap;
 use xen_drbd::core::batch::queue::Queues;
-use xen_drbd::core::batch::{Choice, PlacementRequest, Plan, Target};
+use xen_drbd::core::batch::{Choice, Drawbacks, PlacementRequest, Plan, Target};
 
 /// Seconds before the first byte and after the last one, as measured between two hosts in a rack.
 /// After the last byte, the target stays busy until both hosts have noted the end of the migration,
@@ -127,16 +127,17 @@ fn fleet(seed: u64) -> (Vec<PlacementRequest>, Vec<Target>) {
             let choice = |target: &usize| Choice {
                 host: host(*target),
                 target: *target,
+                memory: memory + 8,
                 objections: vec![],
+                drawbacks: Drawbacks::default(),
                 steps: vec![],
             };
             let domu = format!("domu-{n}").parse().expect("a name");
             PlacementRequest {
                 domu,
                 from: host(8),
-                memory: memory + 8,
                 size: memory,
-                is_late: false,
+                comes_last: false,
                 hosts: order.iter().map(choice).collect(),
             }
         })

@@ -147,7 +147,7 @@ impl Run<'_> {
             domus.into_iter().partition(|domu| cluster.has(domu));
         let mut candidates = self.inspect(&domus)?;
         let skipped = &mut candidates.skipped;
-        let requests = &mut candidates.requests;
+        let requests = &mut candidates.planner.requests;
         for wanted in requests.extract_if(.., |it| self.given_up.contains(&it.domu)) {
             let see = OwnCommand::History(&wanted.domu).see();
             let why = Objection::new(Check::Domu, msg!("failed, and not tried again"), see);

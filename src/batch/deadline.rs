@@ -1,9 +1,10 @@
-//! What a run for several domUs knows of its deadline.
+//! What a run for several domUs knows of its deadline, and what it asks of its plan.
 
 use crate::batch::request::BatchRequest;
 use crate::batch::run::Run;
+use crate::core::batch::Plan;
 use crate::core::batch::deadline::{self, Speeds};
-use crate::core::batch::{PlacementRequest, Plan};
+use crate::core::batch::planner::PlanRules;
 use crate::core::settings::SettingsFile;
 use crate::host::store::{history, settings};
 use crate::msg;
@@ -30,17 +31,15 @@ impl Run<'_> {
         history::speeds(self.context.system, self.context.wire)
     }
 
-    /// Marks the domUs that cannot reach any of their hosts in the time that is left.
-    pub(super) fn mark_late(&self, requests: &mut [PlacementRequest]) {
+    pub(super) fn plan_rules(&self) -> PlanRules {
         let now = self.context.system.clock();
         let left = self.context.until.map(|until| until.saturating_sub(now));
-        let Some(left) = left.or_else(|| self.deadline()) else {
-            return;
-        };
-        let speeds = self.speeds();
-        for request in requests {
-            let mut hosts = request.hosts.iter();
-            request.is_late = hosts.all(|to| speeds.time_for(&to.host, request.size) > left);
+        let time_left = left.or_else(|| self.deadline());
+        PlanRules {
+            ignored: self.request.flags().ignore.clone(),
+            is_shutdown: self.request.is_shutdown(),
+            time_left,
+            speeds: time_left.map(|_| self.speeds()).unwrap_or_default(),
         }
     }
 

@@ -1,11 +1,10 @@
 //! `rebalance --dry-run`: makes the checks of each migration, and plans them together as `migrate ALL`
 //! does, which adds up their memory.
 
-use crate::batch::candidates::request;
 use crate::core::advice::Note;
-use crate::core::batch::{Choice, PlacementRequest, Plan, Target};
+use crate::core::batch::Left;
+use crate::core::batch::planner::Planner;
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::migration::precheck::Objection;
 use crate::core::migration::{Migration, precheck};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
@@ -31,7 +30,8 @@ struct WayHome {
 
 /// Prints what speaks against these migrations, and returns the exit codes for that.
 pub(super) fn of_all(context: Context<'_>, us: &HostName, visitors: &[Visitor]) -> Vec<Exit> {
-    let (mut exits, mut possible) = (Vec::new(), Vec::new());
+    let mut planner = Planner::default();
+    let (mut exits, mut leaving) = (Vec::new(), Vec::new());
     for visitor in visitors {
         let way = match inspect(context, us, visitor) {
             Ok(way) => way,
@@ -41,20 +41,25 @@ pub(super) fn of_all(context: Context<'_>, us: &HostName, visitors: &[Visitor]) 
                 continue;
             }
         };
-        let objections = objections(context, visitor, &way);
-        if objections.is_empty() {
-            exits.push(Exit::Done);
-            possible.push(way);
-        } else {
-            print(context, us, visitor, &objections);
-            exits.push(Exit::Refused);
+        match add(context, &mut planner, &visitor.home, &way) {
+            Ok(()) => {
+                exits.push(Exit::Done);
+                leaving.push(way.source);
+            }
+            Err(left) => {
+                print(context, us, visitor, &left);
+                exits.push(Exit::Refused);
+            }
         }
     }
-    let plan = plan(&possible);
+    // The visitors of a host may leave before its own domUs come back.
+    for source in &leaving {
+        planner.count_on_departure(source);
+    }
+    let plan = planner.plan();
     for visitor in visitors {
-        let left = plan.left.iter().filter(|left| left.domu == visitor.domu);
-        for (_, objections) in left.flat_map(|left| &left.objections) {
-            print(context, us, visitor, objections);
+        for left in plan.left.iter().filter(|left| left.domu == visitor.domu) {
+            print(context, us, visitor, left);
             exits.push(Exit::Refused);
         }
     }
@@ -75,53 +80,29 @@ fn inspect(context: Context<'_>, us: &HostName, visitor: &Visitor) -> CommandRes
     Ok(WayHome { source, target })
 }
 
-/// The objections to this migration, if it were the only one.
-fn objections(context: Context<'_>, visitor: &Visitor, way: &WayHome) -> Vec<Objection> {
-    let home = &visitor.home;
+/// Adds the migration to the plan, unless it would fail even if it were the only one.
+fn add(
+    context: Context<'_>,
+    planner: &mut Planner,
+    home: &HostName,
+    way: &WayHome,
+) -> Result<(), Left> {
     let migration = Migration {
         home: Some(home.clone()),
         ..Migration::to(home, Moment::from(context.system.now()))
     };
-    let mut objections = precheck::objections(&way.source, Some(&way.target), &migration, &[]);
-    objections.extend(precheck::would_not_send(&way.source, home));
-    objections
+    let mut choice = planner.choice(&way.source, &way.target, &migration);
+    let unwilling = precheck::would_not_send(&way.source, home);
+    choice.objections.extend(unwilling);
+    planner.add_if_possible_alone(&way.source, vec![choice])
 }
 
-/// Plans migrations that are each possible alone.
-fn plan(ways: &[WayHome]) -> Plan {
-    let mut targets: Vec<Target> = Vec::new();
-    let mut requests: Vec<PlacementRequest> = Vec::new();
-    for WayHome { source, target } in ways {
-        let known = targets.iter().position(|it| it.host == target.host);
-        let index = known.unwrap_or(targets.len());
-        if known.is_none() {
-            // The visitors of that host may leave first.
-            let leaving = ways.iter().filter(|way| way.source.host == target.host);
-            let freed: u64 = leaving.map(|way| way.source.memory_needed()).sum();
-            targets.push(Target {
-                host: target.host.clone(),
-                free: Some(target.memory_available() + freed),
-            });
-        }
-        let home = Choice {
-            host: target.host.clone(),
-            target: index,
-            objections: Vec::new(),
-            steps: Vec::new(),
-        };
-        let ignored = precheck::ignored_checks(target, Some(source), &[]);
-        requests.push(request(
-            source,
-            source.memory_needed(),
-            vec![home],
-            &ignored,
-        ));
-    }
-    Plan::make(&requests, &targets)
-}
-
-fn print(context: Context<'_>, us: &HostName, visitor: &Visitor, objections: &[Objection]) {
-    for objection in objections {
+fn print(context: Context<'_>, us: &HostName, visitor: &Visitor, left: &Left) {
+    for objection in left
+        .objections
+        .iter()
+        .flat_map(|(_, objections)| objections)
+    {
         let advice = objection.advice.clone().on(&visitor.host).read_on(us);
         let note = Note::new(objection.what.clone(), [advice]);
         session::print_note(context, &visitor.domu, &note);

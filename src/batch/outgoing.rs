@@ -1,15 +1,16 @@
 //! Looks at the domUs that are to leave this host, and at the hosts that they may migrate to.
 
-use crate::batch::candidates::{Candidates, Delay, choice, left, request};
+use crate::batch::candidates::{Candidates, Delay, left};
 use crate::batch::remaining;
 use crate::batch::run::Run;
 use crate::batch::targets;
 use crate::cli::migrate::Migrate;
 use crate::core::advice::Advice;
 use crate::core::batch::Choice;
+use crate::core::batch::planner::Planner;
 use crate::core::migrate_options::Checked;
 use crate::core::migration::precheck::{self, Check, Objection};
-use crate::core::names::{DomuName, HostName, has_host};
+use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
 use crate::host::observe::details::Inquiries;
@@ -37,7 +38,6 @@ impl Run<'_> {
         args: &Migrate,
     ) -> Result<Candidates, InspectError> {
         let (context, here, us) = (self.context, &self.here, &self.here.host);
-        let ignored = &args.how.ignore;
         let mut candidates = Candidates::default();
         let mut leaving: Vec<(DomuSnapshot, DomuRoute)> = Vec::new();
         for domu in domus {
@@ -68,11 +68,6 @@ impl Run<'_> {
         peers.ask_each(context.system, wanted);
         let declared = signs_of_life::note_from_drbd(context.system, &here.drbd);
         let dead = targets::called_dead(&peers, &declared);
-        candidates.emptied = targets::emptied(&peers);
-        candidates.targets = targets::all(&peers);
-        if ignored.contains(&Check::Memory) {
-            candidates.targets.iter_mut().for_each(|t| t.free = None);
-        }
         let mut inquiries = Inquiries::default();
         for (source, (hosts, _)) in &leaving {
             for host in hosts {
@@ -82,64 +77,35 @@ impl Run<'_> {
             }
         }
         let answers = inquiries.ask(context.system, us, None);
+        let mut planner = Planner::new(self.plan_rules());
         for (source, (hosts, options)) in leaving {
-            // A cold move may boot another config on each host.
-            let mut needed = None;
-            let to = |host: &HostName| {
-                let target = targets::index(&candidates.targets, &peers, host);
-                let o = match targets::snapshot(&peers, host, &source.domu) {
-                    _ if host.same_host(us) => precheck::this_very_host(host),
+            let mut choices = Vec::new();
+            for host in &hosts {
+                choices.push(match targets::snapshot(&peers, host, &source.domu) {
+                    _ if host.same_host(us) => {
+                        planner.ruled_out(&source, host, precheck::this_very_host(host))
+                    }
                     Ok(mut there) => {
                         let mut source = source.clone();
                         answers.fill(&mut source, &mut there);
                         let mut migration = send::planned(context, &source, None, host, &args.how)
                             .with_options(&options);
                         migration.empties_source |= args.which.all() && !args.shutdown;
-                        needed =
-                            needed.max(Some(precheck::memory_needed(&source, &there, &migration)));
-                        let mut choice = choice(&source, &there, &migration, target, ignored);
+                        let mut choice = planner.choice(&source, &there, &migration);
                         choice.objections.extend(self.crash_on(&there.host));
-                        return choice;
+                        choice
                     }
-                    Err(o) => o,
-                };
-                Choice {
-                    host: host.clone(),
-                    target,
-                    objections: vec![o],
-                    steps: vec![],
-                }
-            };
-            let mut choices: Vec<Choice> = hosts.iter().map(to).collect();
-            choices.sort_by_key(|choice| has_host(&candidates.emptied, &choice.host));
-            if args.shutdown {
-                make_do(&mut choices);
-                candidates
-                    .delays
-                    .extend(delays(&source, &choices, &peers, &dead));
+                    Err(why) => planner.ruled_out(&source, host, why),
+                });
             }
-            let memory = needed.unwrap_or_else(|| source.memory_needed());
-            candidates
-                .requests
-                .push(request(&source, memory, choices, &options.ignored));
+            if args.shutdown {
+                let delays = delays(&source, &choices, &peers, &dead);
+                candidates.delays.extend(delays);
+            }
+            planner.add(&source, choices);
         }
-        self.mark_late(&mut candidates.requests);
+        candidates.planner = planner;
         Ok(candidates)
-    }
-}
-
-/// At a shutdown, a host with another config or without an uplink is better than being stopped: a
-/// running domU takes its config along, and an uplink may come back. Such hosts are tried last.
-fn make_do(choices: &mut [Choice]) {
-    let is_for_config = |objection: &Objection| objection.check == Check::Config;
-    choices.sort_by_key(|choice| {
-        let lacks_uplink = choice.objections.iter().any(|it| it.is_for_uplink);
-        (lacks_uplink, choice.objections.iter().any(is_for_config))
-    });
-    for choice in choices {
-        choice
-            .objections
-            .retain(|it| !it.is_for_uplink && !is_for_config(it));
     }
 }
 
@@ -158,6 +124,7 @@ fn delays(
                 domu: source.domu.clone(),
                 host: choice.host.clone(),
                 why: objection.what.clone(),
+                is_too_slow: choice.drawbacks.is_too_slow,
             });
         }
     }

@@ -10,7 +10,7 @@ use crate::core::command::OwnCommand;
 use crate::core::event::{Event, PlannedMove, SkippedDomu, Stays};
 use crate::core::exit::{Exit, Failure};
 use crate::core::message::Message;
-use crate::core::names::{HostName, join};
+use crate::core::names::{HostName, join, unique};
 use crate::migration::checks;
 use crate::migration::checks::exit_of_refusal;
 use crate::migration::events::refused;
@@ -52,10 +52,9 @@ impl Run<'_> {
             context.console.say(detail, &format!("{domu} {why}."));
         }
         self.warn_of_unreachable_hosts(candidates, plan);
-        for host in &candidates.emptied {
-            if plan.moves.iter().any(|it| it.to == *host) {
-                context.warn(emptied_target_warning(host));
-            }
+        let to_emptied = plan.moves.iter().filter(|it| it.drawbacks.may_go_down);
+        for host in unique(to_emptied.map(|it| &it.to)) {
+            context.warn(emptied_target_warning(host));
         }
         let staying = candidates.staying.iter().map(|(_, why)| why);
         for line in staying.chain(&candidates.notes) {
@@ -105,7 +104,8 @@ impl Run<'_> {
     fn warn_of_unreachable_hosts(&self, candidates: &Candidates, plan: &Plan) {
         let refused = plan.left.iter().flat_map(|left| &left.objections);
         let mut reported: Vec<&HostName> = refused.map(|(host, _)| host).collect();
-        for choice in candidates.requests.iter().flat_map(|it| &it.hosts) {
+        let requests = &candidates.planner.requests;
+        for choice in requests.iter().flat_map(|it| &it.hosts) {
             if let Some(o) = choice.objections.iter().find(|o| o.unreachable)
                 && !reported.contains(&&choice.host)
             {

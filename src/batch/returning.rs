@@ -1,10 +1,11 @@
 //! Looks at the domUs that are to come back to this host.
 
-use crate::batch::candidates::{Candidates, choice, left, request};
+use crate::batch::candidates::{Candidates, left};
 use crate::batch::run::Run;
 use crate::batch::targets;
 use crate::core::advice::Advice;
-use crate::core::batch::{PlacementRequest, Target};
+use crate::core::batch::Choice;
+use crate::core::batch::planner::Planner;
 use crate::core::command::OwnCommand;
 use crate::core::fleet::{DomuOnHost, Leads, Trail};
 use crate::core::migration::Migration;
@@ -45,13 +46,8 @@ impl Run<'_> {
     /// Finds these domUs, which have migrated from here.
     pub(crate) fn inspect_returning(&self, domus: &[DomuName]) -> Result<Candidates, InspectError> {
         let (system, here, us) = (self.context.system, &self.here, &self.here.host);
-        let free = here.memory_available(system)?;
-        let is_limited = !self.request.flags().ignore.contains(&Check::Memory);
         let mut candidates = Candidates {
-            targets: vec![Target {
-                host: us.clone(),
-                free: is_limited.then_some(free),
-            }],
+            planner: Planner::new(self.plan_rules()),
             ..Candidates::default()
         };
         let mut searches = Vec::new();
@@ -89,7 +85,9 @@ impl Run<'_> {
             }
         }
         let sources = self.find_sources(searches, &mut candidates);
-        candidates.requests = self.requests_to_return(sources)?;
+        for (source, choice) in self.ways_back(sources, &mut candidates.planner)? {
+            candidates.planner.add(&source, vec![choice]);
+        }
         Ok(candidates)
     }
 
@@ -134,10 +132,12 @@ impl Run<'_> {
         sources
     }
 
-    fn requests_to_return(
+    /// Each domU on its host, with its migration to this one.
+    fn ways_back(
         &self,
         sources: Vec<(HostName, DomuSnapshot)>,
-    ) -> Result<Vec<PlacementRequest>, InspectError> {
+        planner: &mut Planner,
+    ) -> Result<Vec<(DomuSnapshot, Choice)>, InspectError> {
         let (system, us) = (self.context.system, &self.here.host);
         let mut inquiries = Inquiries::default();
         let mut migrations = Vec::new();
@@ -151,19 +151,19 @@ impl Run<'_> {
         }
         let answers = inquiries.ask(system, us, None);
         let (transfer, now) = (self.request.flags().transfer(), Moment::from(system.now()));
-        let mut requests = Vec::new();
+        let mut ways = Vec::new();
         for (mut source, mut here) in migrations {
             answers.fill(&mut source, &mut here);
             let migration = Migration::planned(&source, us, true, transfer, now);
-            let mut choice = choice(&source, &here, &migration, 0, &self.request.flags().ignore);
+            let mut choice = planner.choice(&source, &here, &migration);
+            // This host is where the command is typed, so the domUs are wanted here.
+            choice.drawbacks.may_go_down = false;
             choice
                 .objections
                 .extend(precheck::would_not_send(&source, us));
-            let listed = precheck::ignored_checks(&source, Some(&here), &[]);
-            let memory = precheck::memory_needed(&source, &here, &migration);
-            requests.push(request(&source, memory, vec![choice], &listed));
+            ways.push((source, choice));
         }
-        Ok(requests)
+        Ok(ways)
     }
 
     /// Adds the domUs of the table that are neither here nor in the state file, and that run on
@@ -251,8 +251,9 @@ impl Run<'_> {
                 sources.push((host.clone(), there.clone()));
             }
         }
-        for request in self.requests_to_return(sources)? {
-            candidates.add_if_it_fits(request);
+        for (source, choice) in self.ways_back(sources, &mut candidates.planner)? {
+            let added = candidates.planner.add_if_it_fits(&source, vec![choice]);
+            candidates.skipped.extend(added.err());
         }
         Ok(found)
     }

@@ -1,6 +1,6 @@
 //! What the answers of the other hosts mean for a plan of migrations.
 
-use crate::core::batch::{Choice, Target, obstacle};
+use crate::core::batch::{Choice, obstacle};
 use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadHost;
 use crate::core::migration::precheck::{self, Objection};
@@ -27,36 +27,6 @@ pub(super) fn snapshot(
             Objection::unreachable(msg!("{} is unreachable", host), ping)
         }
     })
-}
-
-/// The hosts that were asked, with their free memory. One that was asked under two names is there once.
-pub(super) fn all(peers: &Peers) -> Vec<Target> {
-    let mut targets: Vec<Target> = Vec::new();
-    for address in peers.addresses() {
-        let host = peers.name_of(address);
-        if !targets.iter().any(|target| target.host.same_host(host)) {
-            let snapshots = peers.snapshots(address).iter();
-            let free = snapshots.map(DomuSnapshot::memory_available).min();
-            targets.push(Target {
-                host: host.clone(),
-                free: Some(free.unwrap_or(0)),
-            });
-        }
-    }
-    targets
-}
-
-/// The place of a host among the targets.
-pub(super) fn index(targets: &[Target], peers: &Peers, host: &HostName) -> usize {
-    let name = peers.name_of(host);
-    let found = targets.iter().position(|it| it.host.same_host(name));
-    found.unwrap_or(0)
-}
-
-/// The hosts that were emptied for a reboot, or shut down.
-pub(super) fn emptied(peers: &Peers) -> Vec<HostName> {
-    let may_go_down = |host: &&HostName| peers.snapshots(host).iter().any(|it| it.may_go_down);
-    peers.addresses().filter(may_go_down).cloned().collect()
 }
 
 /// The hosts that count as dead, here or on a host that has answered.

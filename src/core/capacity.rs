@@ -38,6 +38,9 @@ pub struct BootOutlook {
     /// Its entry here has `--ignore disks`: the operator vouches for its disks outside DRBD.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ignores_disks: bool,
+    /// Whether qemu is in one of its usual places. `None`: the domU does not need it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub has_qemu: Option<bool>,
     /// No disk of it is one that two hosts can use in turn.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_left_out: bool,

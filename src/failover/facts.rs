@@ -54,6 +54,7 @@ pub(super) fn plan(
             health: false,
         }],
         without_key: WithoutKey::CallAnyway,
+        failed: Vec::new(),
     };
     let mut hosts = args.dead.clone();
     for link in snapshot.all_replicas().flat_map(ResourceSnapshot::links) {

@@ -1,6 +1,6 @@
 //! Asks other hosts for their inventories, and then the hosts that their answers name.
 
-use super::local;
+use super::{dependents, local};
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadHost;
@@ -29,6 +29,8 @@ pub(crate) struct FleetRequest {
     /// One request each. Their answers are joined.
     pub scopes: Vec<Scope>,
     pub without_key: WithoutKey,
+    /// The hosts that this command has asked in vain. They are not waited for again.
+    pub failed: Vec<HostAnswer>,
 }
 
 /// What happens if this host has no migration key.
@@ -58,6 +60,7 @@ impl FleetRequest {
         FleetRequest {
             scopes: vec![scope],
             without_key,
+            failed: Vec::new(),
         }
     }
 }
@@ -81,6 +84,24 @@ pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet,
     Ok(fleet)
 }
 
+/// What all hosts and tiebreakers show of all domUs, after an `earlier` question to some of them.
+pub(crate) fn ask_the_rest(
+    context: Context<'_>,
+    host_state: &HostState,
+    earlier: &[HostAnswer],
+) -> Result<Fleet, InspectError> {
+    let here = local::survey(context, &Scope::default(), None)?;
+    let failed = earlier.iter().filter(|it| it.answer.is_err());
+    let request = FleetRequest {
+        failed: failed.cloned().collect(),
+        ..FleetRequest::about(&here, &[], WithoutKey::AskNobody)
+    };
+    let tiebreakers = dependents::facts(host_state, &[]).tiebreakers();
+    let fleet = ask(context.system, here, &request, &tiebreakers);
+    note_old_data(context.system, &fleet);
+    Ok(fleet)
+}
+
 /// All hosts with their snapshots of one domU, for a command that holds its lock here.
 pub(crate) fn ask_closely(
     context: Context<'_>,
@@ -99,6 +120,7 @@ pub(crate) fn ask_closely(
     let request = FleetRequest {
         scopes: vec![scope],
         without_key: WithoutKey::AskNobody,
+        failed: Vec::new(),
     };
     Ok(ask(context.system, here, &request, &[]))
 }
@@ -209,14 +231,14 @@ pub(crate) fn follow(
     let limit = hosts.len() + MOST_FOLLOWED;
     let mut answers: Vec<HostAnswer> = Vec::new();
     while answers.len() < hosts.len() {
-        let round = ask_round(
-            system,
-            &mut peers,
-            here,
-            &hosts[answers.len()..],
-            &request.scopes,
-        );
-        answers.extend(round);
+        let mut round = Vec::new();
+        for host in &hosts[answers.len()..] {
+            match request.failed.iter().find(|it| it.host.same_host(host)) {
+                Some(failed) => answers.push(failed.clone()),
+                None => round.push(host.clone()),
+            }
+        }
+        answers.extend(ask_round(system, &mut peers, here, &round, &request.scopes));
         let inventories: Vec<&Inventory> = answers.iter().flat_map(|it| &it.answer).collect();
         for host in inventories.iter().flat_map(|inventory| next(inventory)) {
             // A host that was asked by its address is known to the others by its name.

@@ -1,7 +1,7 @@
 //! Finds the domUs on other hosts that need this one.
 
 use super::ask::{FleetRequest, WithoutKey, ask};
-use crate::core::fleet::{DependencyFacts, Dependent};
+use crate::core::fleet::{DependencyFacts, Dependent, Fleet};
 use crate::core::inventory::Scope;
 use crate::core::names::{HostName, ResourceName};
 use crate::fleet::own_inventory;
@@ -15,21 +15,38 @@ pub(crate) fn dependents(
     host_state: &HostState,
     planned: &[(ResourceName, HostName)],
 ) -> Result<Vec<Dependent>, InspectError> {
-    let facts = DependencyFacts {
-        replicas: &host_state.drbd.replicas,
-        files: &host_state.drbd.files.resources,
-        planned,
-        fleet: None,
-    };
+    let facts = facts(host_state, planned);
     if facts.dependents().is_empty() && !facts.may_have_stranded() {
         return Ok(Vec::new());
     }
     let here = own_inventory::of(context, host_state.clone(), &Scope::default(), None)?;
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let fleet = ask(context.system, here, &request, &facts.tiebreakers());
+    Ok(dependents_in(&fleet, host_state, planned))
+}
+
+/// Like [`dependents`], for a caller that has asked all hosts and tiebreakers.
+pub(crate) fn dependents_in(
+    fleet: &Fleet,
+    host_state: &HostState,
+    planned: &[(ResourceName, HostName)],
+) -> Vec<Dependent> {
     let facts = DependencyFacts {
-        fleet: Some(&fleet),
-        ..facts
+        fleet: Some(fleet),
+        ..facts(host_state, planned)
     };
-    Ok(facts.dependents())
+    facts.dependents()
+}
+
+/// What this host shows by itself.
+pub(super) fn facts<'a>(
+    host_state: &'a HostState,
+    planned: &'a [(ResourceName, HostName)],
+) -> DependencyFacts<'a> {
+    DependencyFacts {
+        replicas: &host_state.drbd.replicas,
+        files: &host_state.drbd.files.resources,
+        planned,
+        fleet: None,
+    }
 }

@@ -10,9 +10,10 @@ mod table_faults;
 mod unknown_names;
 
 pub(crate) use ask::{
-    FleetRequest, WithoutKey, ask, ask_all, ask_closely, ask_with_strangers, ask_witnesses, follow,
+    FleetRequest, WithoutKey, ask, ask_all, ask_closely, ask_the_rest, ask_with_strangers,
+    ask_witnesses, follow,
 };
-pub(crate) use dependents::dependents;
+pub(crate) use dependents::{dependents, dependents_in};
 pub(crate) use local::{LocalStatus, known_domus, left_out, survey};
 pub(crate) use table_faults::table_faults;
 pub(crate) use unknown_names::{

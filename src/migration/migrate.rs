@@ -2,14 +2,15 @@
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::advice::{Advice, Note};
-use crate::core::batch::{Left, emptied_target_warning};
+use crate::core::batch::planner::{PlanRules, Planner};
+use crate::core::batch::{Drawbacks, Left, Move, Plan, emptied_target_warning};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::file_error::Fault;
 use crate::core::fleet::{DiskOnHost, DomuOnHost, twice_warning};
 use crate::core::migrate_options::{BadOption, Checked};
 use crate::core::migrate_tab::{self, Table};
-use crate::core::migration::precheck::{self, Objection};
+use crate::core::migration::precheck;
 use crate::core::migration::route::Route;
 use crate::core::names::DomuName;
 use crate::core::names::HostName;
@@ -28,7 +29,6 @@ use crate::migration::session::{BothSnapshots, Session};
 use crate::migration::{checks, events, route, send};
 use crate::msg;
 use crate::system::{System, To};
-use std::collections::VecDeque;
 
 /// To `to`, or else to the first host of its route that accepts it.
 pub(crate) fn run(
@@ -79,9 +79,12 @@ pub(crate) fn run(
             .as_ref()
             .is_some_and(StateEntry::is_unfinished);
     if route.hosts.len() > 1 && is_ready && there.is_some() {
-        let (to, snapshots) = choose(&mut session, &route, snapshots, &options, how)?;
+        let (planned, snapshots) = choose(&mut session, &route, snapshots, &options, how)?;
+        for (host, why) in &planned.passed_over {
+            context.warn(msg!("Warning: not to {}: {}", host, why));
+        }
         warn_if_emptied(context, &snapshots);
-        return send::send_inspected(session, snapshots, to, &options, how);
+        return send::send_inspected(session, snapshots, &planned.to, &options, how);
     }
     // A command for several domUs names the target, and has warned already.
     if is_ready && (to.is_none() || context.typed.is_some()) {
@@ -109,24 +112,26 @@ fn warn_if_emptied(context: Context<'_>, (_, there): &BothSnapshots) {
     }
 }
 
-/// The first host that nothing speaks against, and the look at it. One that was emptied for a reboot
-/// comes last. `first` is the look at the first.
-fn choose<'r>(
+/// Plans the migration, and returns it with the look at its target. The hosts are looked at in turn,
+/// until the plan has one that no later one can beat. `first` is the look at the first.
+fn choose(
     session: &mut Session<'_>,
-    route: &'r Route<'_>,
+    route: &Route<'_>,
     first: BothSnapshots,
     options: &Checked,
     how: &MigrateFlags,
-) -> CommandResult<(&'r HostName, BothSnapshots)> {
+) -> CommandResult<(Move, BothSnapshots)> {
     let context = session.context;
-    let ignored = [&how.ignore[..], &options.ignored].concat();
+    let mut planner = Planner::new(PlanRules {
+        ignored: [&how.ignore[..], &options.ignored].concat(),
+        ..PlanRules::default()
+    });
+    let source = first.0.clone();
     let mut first = Some(first);
-    let mut refusals: Vec<(HostName, Vec<Objection>)> = Vec::new();
-    let mut hosts: VecDeque<&HostName> = route.hosts.iter().collect();
-    let mut emptied: Vec<&HostName> = Vec::new();
-    while let Some(to) = hosts.pop_front() {
+    let mut choices = Vec::new();
+    for to in &route.hosts {
         if to.same_host(&session.us) {
-            refusals.push((to.clone(), vec![precheck::this_very_host(to)]));
+            choices.push(planner.ruled_out(&source, to, precheck::this_very_host(to)));
             continue;
         }
         session.connect_peer(to);
@@ -134,45 +139,34 @@ fn choose<'r>(
             Some(observed) => observed,
             None => send::inspect(session, how.transfer())?,
         };
-        let found = match &there {
+        choices.push(match &there {
             Some(Ok(there)) => {
-                let migration =
-                    send::planned(context, &here, Some(there), to, how).with_options(options);
-                let mut found = precheck::objections(&here, Some(there), &migration, &ignored);
-                precheck::note_if_cold_works(&mut found, &here, there, &migration, &ignored);
-                found
+                let migration = send::planned(context, &here, Some(there), to, how);
+                planner.choice(&here, there, &migration.with_options(options))
             }
-            Some(Err(error)) => vec![error.objection()],
-            None => vec![precheck::no_key(to)],
-        };
-        let may_go_down = matches!(&there, Some(Ok(there)) if there.may_go_down);
-        if found.is_empty() && may_go_down && !emptied.contains(&to) {
-            emptied.push(to);
-            hosts.push_back(to);
-            continue;
+            Some(Err(error)) => planner.ruled_out(&here, to, error.objection()),
+            None => planner.ruled_out(&here, to, precheck::no_key(to)),
+        });
+        let planned = planner.plan_for_one(&source, &choices).moves.pop();
+        if let Some(planned) = planned.filter(|it| it.drawbacks == Drawbacks::default()) {
+            return Ok((planned, (here, there)));
         }
-        if found.is_empty() {
-            for host in emptied.iter().filter(|_| !may_go_down) {
-                let why = msg!("it was emptied, and may reboot");
-                context.warn(msg!("Warning: not to {}: {}", host, why));
-            }
-            for (host, objections) in &refusals {
-                let why = msg!("{}: {}", objections[0].check, objections[0].what);
-                context.warn(msg!("Warning: not to {}: {}", host, why));
-            }
-            return Ok((to, (here, there)));
-        }
-        refusals.push((to.clone(), found));
     }
-    let domu = &session.domu;
-    events::refusal(context, domu, &refusals);
-    let left = Left {
-        domu: domu.clone(),
-        objections: refusals,
-    };
+    let Plan {
+        mut moves, left, ..
+    } = planner.plan_for_one(&source, &choices);
+    let planned = moves.pop().ok_or_else(|| refusal(session, &left[0]))?;
+    session.connect_peer(&planned.to);
+    Ok((planned, send::inspect(session, how.transfer())?))
+}
+
+/// The failure for a domU that no host of its route accepts.
+fn refusal(session: &Session<'_>, left: &Left) -> Failure {
+    let (context, domu) = (session.context, &left.domu);
+    events::refusal(context, domu, &left.objections);
     let mut text = msg!("Cannot migrate {} ({}):", domu, msg!("no changes made"));
-    text += checks::of_several(context, &session.us, "migrate", std::slice::from_ref(&left));
-    Err(Failure::new(checks::exit_of_refusal(&left), text))
+    text += checks::of_several(context, &session.us, "migrate", std::slice::from_ref(left));
+    Failure::new(checks::exit_of_refusal(left), text)
 }
 
 fn bad_option(table: &Table, route: &Route<'_>, bad: &BadOption) -> Failure {

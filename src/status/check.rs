@@ -7,10 +7,11 @@
 use crate::cli::status::CheckArgs;
 use crate::core::advice::Advice;
 use crate::core::batch::deadline;
+use crate::core::batch::planner::PlanRules;
 use crate::core::diagnostic::Subject;
-use crate::core::drbd::{Replica, Role};
+use crate::core::drbd::Replica;
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::fleet::{Dependent, DrbdLink, HostAnswer, Rehearsal, links};
+use crate::core::fleet::{Dependent, DrbdLink, Fleet, HostAnswer, Rehearsal};
 use crate::core::health::{self, CheckedDomu, Finding, HostFacts, Key, KeyState, Level};
 use crate::core::inventory::{Inventory, Scope};
 use crate::core::message::Message;
@@ -27,7 +28,7 @@ use crate::fleet::{self, FleetRequest, LocalStatus, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::details::Inquiries;
-use crate::host::observe::inspect::{HostState, InspectError, Purpose};
+use crate::host::observe::inspect::{HostState, Purpose};
 use crate::host::store::{history, settings, status_file};
 use crate::migration::{route, session};
 use crate::msg;
@@ -81,7 +82,9 @@ pub(super) fn inspect(
 ) -> CommandResult<(HostName, Vec<Finding>, usize)> {
     let host_state = session::host_state(context)?.for_many(context.system);
     let named = names(context, &host_state, &args.domus)?;
-    let domus = named.into_iter().map(|domu| wanted(&host_state, domu));
+    let domus = named
+        .into_iter()
+        .map(|domu| wanted(context, &host_state, domu));
     let mut domus: Vec<CheckedDomu> = domus.collect();
     if let Some(peer) = &args.peer {
         domus.retain(|domu| concerns(&host_state, domu, peer));
@@ -109,12 +112,16 @@ pub(super) fn inspect(
         .iter()
         .filter_map(|domain| domain.name.parse().ok());
     let between = (began, Moment::from(context.system.now()).0);
+    let mut all_hosts = None;
     let mut rehearsal = Rehearsal::default();
     if args.peer.is_none() {
-        let reported = if everything { &[][..] } else { &named };
-        rehearsal = rehearsal::of_all_hosts(context, reported, &asked)?;
+        let fleet = all_hosts.insert(fleet::ask_the_rest(context, &host_state, &asked)?);
+        rehearsal = rehearsal::rehearse(context.system, fleet, &fleet.domus());
+        if !everything {
+            rehearsal.keep_only(&named);
+        }
     }
-    let mut found = health::findings(&HostFacts {
+    let facts = HostFacts {
         names: owners.map(|(_, domu)| domu).chain(running).collect(),
         here: &here,
         key: key(context, &host_state.host),
@@ -127,17 +134,10 @@ pub(super) fn inspect(
         domus,
         evacuation: evacuation_deadline(context),
         speeds: history::speeds(context.system, WireOptions::default()),
-    });
-    if everything && args.peer.is_none() {
-        let mut dependents = fleet::dependents(context, &host_state, &[])?;
-        dependents.retain(|dependent| dependent.keeps_host_up());
-        found.extend(dependents.iter().map(Finding::of_dependent));
-        found.extend(foreseen_dependents(
-            context,
-            &host_state,
-            &asked,
-            &dependents,
-        )?);
+    };
+    let mut found = health::findings(&facts);
+    if let Some(fleet) = all_hosts.filter(|_| everything) {
+        found.extend(dependents(&facts, &host_state, &fleet));
     }
     if everything {
         let known = fleet::known_domus(context, &host_state);
@@ -180,44 +180,26 @@ fn stray_replicas(
     Ok(found)
 }
 
-/// The domUs here that would still need this host after `migrate ALL`.
-fn foreseen_dependents(
-    context: Context<'_>,
-    host_state: &HostState,
-    asked: &[HostAnswer],
-    known: &[Dependent],
-) -> Result<Vec<Finding>, InspectError> {
-    let is_leaving = |host: &HostName| {
-        let mut inventories = asked.iter().filter_map(|it| it.answer.as_ref().ok());
-        inventories
-            .any(|it| it.host.same_host(host) && (it.may_go_down || it.maintenance.is_some()))
+/// The domUs on other hosts that need this one, and those that would after `migrate ALL`.
+fn dependents(facts: &HostFacts<'_>, host_state: &HostState, fleet: &Fleet) -> Vec<Finding> {
+    let keeping_it_up = |planned: &[(ResourceName, HostName)]| {
+        let mut dependents = fleet::dependents_in(fleet, host_state, planned);
+        dependents.retain(Dependent::keeps_host_up);
+        dependents
     };
+    let present = keeping_it_up(&[]);
     let mut planned = Vec::new();
-    for (name, domu) in host_state.owners(context.system) {
-        let replica = host_state.drbd.shown(&name);
-        let Some(replica) = replica.filter(|it| it.role == Role::Primary) else {
-            continue;
-        };
-        let links = links(replica, host_state.drbd.file(&name));
-        let has_data = |host: &HostName| {
-            links
-                .iter()
-                .any(|it| it.leads_to(host) && it.is_up_to_date())
-        };
-        let route = route::find(context.system, host_state, &domu);
-        let targets = route.into_iter().flat_map(|route| route.hosts);
-        let target = targets.filter(has_data).min_by_key(is_leaving);
-        planned.extend(target.map(|host| (name.clone(), host)));
+    for one in facts.plan_of_all(PlanRules::default()).moves {
+        let config = facts.here.config(&one.domu);
+        for name in config.iter().flat_map(|config| &config.resources) {
+            planned.push((name.clone(), one.to.clone()));
+        }
     }
-    if planned.is_empty() {
-        return Ok(Vec::new());
-    }
-    let mut foreseen = fleet::dependents(context, host_state, &planned)?;
-    foreseen.retain(|it| it.keeps_host_up() && known.iter().all(|other| other.name != it.name));
-    Ok(foreseen
-        .iter()
-        .map(Finding::of_foreseen_dependent)
-        .collect())
+    let mut foreseen = keeping_it_up(&planned);
+    foreseen.retain(|it| present.iter().all(|other| other.name != it.name));
+    let mut found: Vec<Finding> = present.iter().map(Finding::of_dependent).collect();
+    found.extend(foreseen.iter().map(Finding::of_foreseen_dependent));
+    found
 }
 
 pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
@@ -367,7 +349,7 @@ fn at<'a>(host_state: &'a HostState, domu: &DomuName) -> Option<&'a HostName> {
 }
 
 /// The home of a domU that is visiting this host comes first among its partners.
-fn wanted(host_state: &HostState, domu: DomuName) -> CheckedDomu {
+fn wanted(context: Context<'_>, host_state: &HostState, domu: DomuName) -> CheckedDomu {
     let entry = host_state.table.entry(&domu);
     let options = entry.and_then(|e| migrate_options::check(host_state.toolstack, &e.options).ok());
     let mut partners: Vec<HostName> = entry.map(|e| e.hosts.clone()).unwrap_or_default();
@@ -379,9 +361,11 @@ fn wanted(host_state: &HostState, domu: DomuName) -> CheckedDomu {
     }
     partners.retain(|host| !host.same_host(&host_state.host));
     let faulty = host_state.table.faulty_line(&domu);
+    let route = route::find(context.system, host_state, &domu);
     CheckedDomu {
         domu,
         partners,
+        route: route.map(|route| route.hosts).unwrap_or_default(),
         own_transport: options.is_some_and(|o| o.own_transport),
         line: entry.map(|entry| entry.line).or(faulty),
     }
@@ -400,6 +384,7 @@ fn ask_peers(
     let request = FleetRequest {
         scopes: scopes(here),
         without_key: WithoutKey::AskNobody,
+        failed: Vec::new(),
     };
     if let Some(peer) = &args.peer {
         return fleet::follow(
@@ -419,6 +404,12 @@ fn ask_peers(
     if everything {
         for host in host_state.table.entries.iter().flat_map(|it| &it.hosts) {
             add_host(&mut hosts, host);
+        }
+        // A domU that was taken over has no entry, and can go to the hosts that DRBD reaches.
+        for host in domus.iter().flat_map(|domu| &domu.route) {
+            if here.connected_to(host).is_some() {
+                add_host(&mut hosts, host);
+            }
         }
     }
     fleet::follow(context.system, here, hosts, &request, |there| {

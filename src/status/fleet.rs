@@ -38,7 +38,7 @@ pub(super) fn run(
     let missing = MissingHosts::new(context.system, &fleet, &domus);
     *report = problems(&fleet, &domus, &missing);
     let rehearsal = rehearsal::rehearse(context.system, &fleet, &domus);
-    rehearsal::add_to_report(report, &rehearsal, &fleet.here.host);
+    rehearsal::add_to_report(report, &rehearsal, &fleet);
     if args.json {
         let risks = rehearsal::json(&rehearsal, &fleet.here.host);
         json::print_fleet(context, &fleet, &domus, &missing, risks)?;

@@ -2,11 +2,8 @@
 
 use super::report::ProblemReport;
 use crate::core::advice::Note;
-use crate::core::exit::CommandResult;
-use crate::core::fleet::{Domu, FailoverObstacle, Fleet, HostAnswer, Rehearsal};
+use crate::core::fleet::{Domu, Fleet, Rehearsal};
 use crate::core::names::{DomuName, HostName};
-use crate::fleet::ask_all;
-use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
 use crate::system::System;
 use serde::Serialize;
@@ -29,15 +26,13 @@ pub(super) fn rehearse(system: &dyn System, fleet: &Fleet, domus: &[Domu<'_>]) -
 }
 
 /// Adds what does not follow from a problem that the report has already.
-pub(super) fn add_to_report(report: &mut ProblemReport, rehearsal: &Rehearsal, us: &HostName) {
+pub(super) fn add_to_report(report: &mut ProblemReport, rehearsal: &Rehearsal, fleet: &Fleet) {
     let subjects = report.entries.iter().filter_map(|it| it.subject.domu());
     let mut troubled: HashSet<DomuName> = subjects.cloned().collect();
     let with_silent_host = report.domus.iter().filter(|domu| domu.has_silent_host);
     troubled.extend(with_silent_host.map(|domu| domu.name.clone()));
-    for risk in &rehearsal.risks {
-        if !risk.obstacle.is_consequence() || !troubled.contains(&risk.domu) {
-            report.add(&risk.domu, risk.note(us));
-        }
+    for risk in rehearsal.risks_beyond(&troubled, &fleet.others) {
+        report.add(&risk.domu, risk.note(&fleet.here.host));
     }
     if !rehearsal.accepts_low_memory {
         for shortage in &rehearsal.shortages {
@@ -65,31 +60,4 @@ pub(super) fn json<'a>(rehearsal: &'a Rehearsal, us: &HostName) -> Vec<FailoverR
         });
     }
     risks
-}
-
-/// The rehearsal for `check`, whose own questions are only about the domUs of this host. `named`:
-/// the domUs to report, if not all. `asked`: the hosts that have findings if they gave no answer.
-pub(super) fn of_all_hosts(
-    context: Context<'_>,
-    named: &[DomuName],
-    asked: &[HostAnswer],
-) -> CommandResult<Rehearsal> {
-    let fleet = ask_all(context, &[])?;
-    let mut rehearsal = rehearse(context.system, &fleet, &fleet.domus());
-    for silent in asked.iter().filter(|it| it.answer.is_err()) {
-        rehearsal.risks.retain(|risk| {
-            let (FailoverObstacle::NoAnswer(host) | FailoverObstacle::NotReplicated(host)) =
-                &risk.obstacle
-            else {
-                return true;
-            };
-            !host.same_host(&silent.host)
-        });
-    }
-    if !named.is_empty() {
-        rehearsal.risks.retain(|risk| named.contains(&risk.domu));
-        let concerns = |domus: &[DomuName]| domus.iter().any(|domu| named.contains(domu));
-        rehearsal.shortages.retain(|it| concerns(&it.domus));
-    }
-    Ok(rehearsal)
 }

@@ -176,28 +176,33 @@ fn follow_advice(game: &mut Game<'_>, domus: &[&Domu], dead: &str) -> Verdict<Ve
 
 fn die_and_boot(game: &mut Game<'_>, dying: &'static str, dice: &mut Dice) -> Verdict {
     let has_guests = guests(game).iter().any(|(_, place)| *place == dying);
-    let mut domus = die(game, dying)?;
+    let domus = die(game, dying)?;
     let (_, survivor) = dice.pick(&guests(game));
     game.situations.add(format!(
         "judged: all is green, and a host {} guests dies",
         if has_guests { "with" } else { "without" }
     ));
     play::power_cycle(game, &[survivor])?;
-    // A tiebreaker keeps a quorum, but does not give back one that was lost while it was off.
-    domus.retain(|domu| domu.tiebreaker != Some(survivor) || !domu.hosts.contains(&dying));
     for time in ["30s", "7m"] {
         if !domus.iter().all(|domu| is_working(game, domu)) {
             game.play(format!("wait {time}"))?;
         }
     }
     let mut statuses = Vec::new();
-    let starts_by_itself = |domu: &&Domu| {
-        service::starts_on_the_word(game, domu) && !obstacles::has_unused_disk(game, domu)
-    };
-    if !domus.iter().all(starts_by_itself) {
+    if !domus
+        .iter()
+        .all(|domu| needs_no_operator(game, domu, survivor))
+    {
         statuses = follow_advice(game, &domus, dying)?;
     }
     judge_running(game, &domus, "the survivor's next boot", &statuses)
+}
+
+/// Whether the domU must run by itself after that host's boot. Any other must run after the advice.
+fn needs_no_operator(game: &Game<'_>, domu: &Domu, booted: &str) -> bool {
+    // A tiebreaker keeps a quorum, but does not give back one that was lost while it was off.
+    let may_hang = domu.tiebreaker == Some(booted) && !domu.hosts.iter().all(|it| game.is_on(it));
+    service::starts_on_the_word(game, domu) && !may_hang && !obstacles::has_unused_disk(game, domu)
 }
 
 fn is_working(game: &Game<'_>, domu: &Domu) -> bool {

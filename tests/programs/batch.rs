@@ -563,3 +563,15 @@ fn the_lab_makes_a_fleet_where_there_is_none() {
         "dear"
     );
 }
+
+/// A longer deadline is one setting: the unit's own time limit need not be changed.
+#[test]
+fn the_evacuation_asks_systemd_for_the_time_of_its_deadline() {
+    let lab = Lab::home_of(2, 512, &[("web", B)]);
+    lab.put(A, "/etc/default/xen-drbd-evacuate", "DEADLINE=20m\n");
+    let command = "xen-migrate migrate ALL --shutdown --deadline 4m --as-service";
+    let ran = lab.run(A, &Vec::from_iter(command.split(' ')));
+    assert_eq!(ran.code, 0, "{}{}", ran.out, ran.err);
+    let extension = format!("notifies EXTEND_TIMEOUT_USEC={}000000", (20 + 6) * 60);
+    assert!(lab.journal().contains(&extension));
+}

@@ -113,6 +113,22 @@ fn all_peers_are_asked_at_the_same_time() {
     );
 }
 
+/// `check` has several questions, and each call of a dead host costs a time limit.
+#[test]
+fn check_calls_a_dead_host_once() {
+    let lab = Lab::home_of(3, 512, &[("web", B), ("db", C)]);
+    lab.perform(&Action::PowerOff(C.into()), None);
+    lab.pass(60_000);
+    let before = lab.journal().lines().count();
+    let ran = lab.run(A, &["xen-migrate", "check"]);
+    assert!(ran.out.contains(C), "{}{}", ran.out, ran.err);
+    let journal = lab.journal();
+    let new = journal.lines().skip(before);
+    let calls = new.filter(|line| line.contains(" ssh ") && line.contains(C));
+    let calls = Vec::from_iter(calls.filter(|line| !line.contains("ssh -G")));
+    assert_eq!(calls.len(), 1, "{calls:#?}");
+}
+
 /// `status` reads DRBD's options of all domUs with one program on each host.
 #[test]
 fn status_runs_as_many_programs_for_few_as_for_many() {

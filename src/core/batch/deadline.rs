@@ -175,6 +175,7 @@ mod tests {
             target,
             memory: size,
             size,
+            drawbacks: Default::default(),
             passed_over: vec![],
             steps: vec![],
         }

@@ -1,5 +1,6 @@
-//! Plans the migrations of several domUs, before any of them begins.
+//! Plans the migrations of one domU or several, before any of them begins.
 //!
+//! * [`planner`]: what the snapshots of the hosts mean for the plan.
 //! * [`placement`]: to which host each domU migrates, by the free memory of the hosts.
 //! * [`queue`]: in which order, and how many at a time.
 //! * [`deadline`]: which migrations will not end in time.
@@ -9,11 +10,12 @@
 pub(crate) mod deadline;
 pub(crate) mod obstacle;
 pub(crate) mod placement;
+pub(crate) mod planner;
 pub mod queue;
 
 use crate::core::action::Step;
 use crate::core::advice::Advice;
-use crate::core::batch::placement::Need;
+use crate::core::batch::placement::{Allotment, Need};
 use crate::core::batch::queue::Queues;
 use crate::core::message::Message;
 use crate::core::migration::precheck::{Check, Objection};
@@ -26,13 +28,11 @@ pub struct PlacementRequest {
     pub domu: DomuName,
     /// Where it runs.
     pub from: HostName,
-    /// The memory that it needs on the target, in MiB. 0 if its entry ignores that check.
-    pub memory: u64,
     /// The memory that is copied, in MiB.
     pub size: u64,
-    /// No migration of it is expected to end before the deadline.
-    pub is_late: bool,
-    /// The hosts that it may migrate to, the preferred one first.
+    /// The domU gets only the memory that the others leave.
+    pub comes_last: bool,
+    /// The hosts that it may migrate to, in the order of its entry.
     pub hosts: Vec<Choice>,
 }
 
@@ -43,16 +43,30 @@ pub struct Choice {
     pub host: HostName,
     /// The index of its [`Target`]: two names can mean one host.
     pub target: usize,
+    /// The memory that the domU needs there, in MiB. 0 if its entry ignores that check.
+    pub memory: u64,
     /// Without those about memory: [`Plan::make`] adds it up over all domUs.
     pub objections: Vec<Objection>,
+    pub drawbacks: Drawbacks,
     /// What a migration to it would do, for a person.
     pub steps: Vec<Step>,
+}
+
+/// Why a host is chosen only if there is no better one. The worst comes first.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Drawbacks {
+    /// The migration is not expected to end before the deadline.
+    pub is_too_slow: bool,
+    pub lacks_uplink: bool,
+    pub has_other_config: bool,
+    /// `migrate ALL` has emptied the host.
+    pub may_go_down: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
     pub host: HostName,
-    /// The host's free memory in MiB; `None` with `--ignore memory`.
+    /// The host's free memory in MiB; `None` with `--ignore memory`, or if it was not seen.
     pub free: Option<u64>,
 }
 
@@ -78,7 +92,8 @@ pub struct Move {
     pub memory: u64,
     /// The memory that is copied, in MiB.
     pub size: u64,
-    /// The hosts that its entry prefers, and why it does not migrate to them.
+    pub drawbacks: Drawbacks,
+    /// The hosts that would be preferred, and why it does not migrate to them.
     pub passed_over: Vec<(HostName, Message)>,
     pub steps: Vec<Step>,
 }
@@ -91,23 +106,57 @@ pub struct Left {
     pub objections: Vec<(HostName, Vec<Objection>)>,
 }
 
+impl PlacementRequest {
+    /// The indices of the hosts without an objection, the best first.
+    fn possible(&self) -> Vec<usize> {
+        let mut possible: Vec<usize> = (0..self.hosts.len()).collect();
+        possible.retain(|index| self.hosts[*index].objections.is_empty());
+        possible.sort_by_key(|index| self.hosts[*index].drawbacks);
+        possible
+    }
+
+    /// A domU that cannot arrive in time must not take the memory of one that can.
+    fn need(&self) -> Need {
+        let possible = self.possible();
+        let choices = possible.iter().map(|index| &self.hosts[*index]);
+        let is_late = choices.clone().all(|it| it.drawbacks.is_too_slow);
+        let allotment = |choice: &Choice| Allotment {
+            host: choice.target,
+            size: choice.memory,
+        };
+        Need {
+            comes_last: self.comes_last || is_late,
+            allotments: choices.map(allotment).collect(),
+        }
+    }
+}
+
+impl Drawbacks {
+    /// The worst of them, for a host that has any.
+    fn describe(self, host: &HostName) -> Message {
+        if self.is_too_slow {
+            msg!("a copy to {} would miss the deadline", host)
+        } else if self.lacks_uplink {
+            msg!("{} has no uplink for it", host)
+        } else if self.has_other_config {
+            msg!("{} has another config for it", host)
+        } else {
+            msg!("{} was emptied, and may reboot", host)
+        }
+    }
+}
+
 impl Plan {
     pub fn make(requests: &[PlacementRequest], targets: &[Target]) -> Plan {
-        let need = |request: &PlacementRequest| {
-            let allowed = |c: &Choice| c.objections.is_empty() && c.target < targets.len();
-            let hosts = request.hosts.iter();
-            Need {
-                size: request.memory,
-                comes_last: request.is_late,
-                hosts: hosts.map(|c| allowed(c).then_some(c.target)).collect(),
-            }
-        };
-        let needs: Vec<Need> = requests.iter().map(need).collect();
+        let needs: Vec<Need> = requests.iter().map(PlacementRequest::need).collect();
         let free: Vec<u64> = targets
             .iter()
             .map(|target| target.free.unwrap_or(u64::MAX / 2))
             .collect();
-        let places = placement::assign(&needs, &free);
+        let ranks = placement::assign(&needs, &free).into_iter().zip(requests);
+        let places: Vec<Option<usize>> = ranks
+            .map(|(rank, request)| Some(request.possible()[rank?]))
+            .collect();
 
         let mut memory = Memory {
             targets,
@@ -115,7 +164,8 @@ impl Plan {
         };
         for (request, place) in requests.iter().zip(&places) {
             if let Some(place) = place {
-                memory.taken[request.hosts[*place].target] += request.memory;
+                let choice = &request.hosts[*place];
+                memory.taken[choice.target] += choice.memory;
             }
         }
         let mut plan = Plan {
@@ -177,23 +227,30 @@ impl Memory<'_> {
     }
 }
 
-fn planned(request: &PlacementRequest, choice: usize, memory: &Memory<'_>) -> Move {
-    let passed_over = request.hosts[..choice].iter().map(|preferred| {
-        let why = match preferred.objections.first() {
+/// `place`: the index of the chosen host in the request.
+fn planned(request: &PlacementRequest, place: usize, memory: &Memory<'_>) -> Move {
+    let choice = &request.hosts[place];
+    let mut passed_over = Vec::new();
+    for (index, other) in request.hosts.iter().enumerate() {
+        if index >= place && other.drawbacks >= choice.drawbacks {
+            continue;
+        }
+        let why = match other.objections.first() {
             Some(objection) => msg!("{}: {}", objection.check, objection.what),
-            None => memory.describe(preferred.target),
+            None if other.drawbacks > choice.drawbacks => other.drawbacks.describe(&other.host),
+            None => memory.describe(other.target),
         };
-        (preferred.host.clone(), why)
-    });
-    let choice = &request.hosts[choice];
+        passed_over.push((other.host.clone(), why));
+    }
     Move {
         domu: request.domu.clone(),
         from: request.from.clone(),
         to: choice.host.clone(),
         target: choice.target,
-        memory: request.memory,
+        memory: choice.memory,
         size: request.size,
-        passed_over: passed_over.collect(),
+        drawbacks: choice.drawbacks,
+        passed_over,
         steps: choice.steps.clone(),
     }
 }
@@ -205,9 +262,9 @@ fn refused(request: &PlacementRequest, memory: &Memory<'_>) -> Left {
         let is_seen = !objections.iter().any(|o| o.check == Check::Host);
         let target = memory.targets.get(choice.target).filter(|_| is_seen);
         if let Some(free) = target.and_then(|target| target.free)
-            && free < memory.taken[choice.target] + request.memory
+            && free < memory.taken[choice.target] + choice.memory
         {
-            let advice = msg!("Free memory there ({} MiB needed).", request.memory);
+            let advice = msg!("Free memory there ({} MiB needed).", choice.memory);
             let what = memory.describe(choice.target);
             objections.push(Objection::new(Check::Memory, what, Advice::Do(advice)));
         }
@@ -237,16 +294,17 @@ mod tests {
             Choice {
                 host: host.parse().unwrap(),
                 target,
+                memory,
                 objections: vec![],
+                drawbacks: Drawbacks::default(),
                 steps: vec![],
             }
         };
         PlacementRequest {
             domu: domu.parse().unwrap(),
             from: "alpha".parse().unwrap(),
-            memory,
             size: memory,
-            is_late: false,
+            comes_last: false,
             hosts: hosts.iter().map(choice).collect(),
         }
     }
@@ -329,6 +387,32 @@ mod tests {
             plan.moves[0].passed_over[0].1.english(),
             "drbd: r0 is not connected"
         );
+    }
+
+    #[test]
+    fn a_host_with_a_drawback_is_taken_only_if_no_other_has_room() {
+        let mut emptied_first = request("a", 600, &["beta", "gamma"]);
+        emptied_first.hosts[0].drawbacks.may_go_down = true;
+        let plan_with = |free| {
+            let targets = [target("beta", 1000), target("gamma", free)];
+            Plan::make(std::slice::from_ref(&emptied_first), &targets)
+        };
+        for (free, to, why) in [
+            (600, "a gamma", "beta was emptied, and may reboot"),
+            (599, "a beta", "599 MiB are free on gamma"),
+        ] {
+            let plan = plan_with(free);
+            assert_eq!(moves(&plan), [to]);
+            assert_eq!(plan.moves[0].passed_over[0].1.english(), why);
+        }
+    }
+
+    #[test]
+    fn each_host_needs_only_the_memory_of_its_own_config() {
+        let mut cold = request("a", 600, &["beta", "gamma"]);
+        cold.hosts[0].memory = 9000;
+        let plan = Plan::make(&[cold], &[target("beta", 1000), target("gamma", 1000)]);
+        assert_eq!(moves(&plan), ["a gamma"]);
     }
 
     #[test]

@@ -6,22 +6,33 @@ use std::cmp::Reverse;
 /// A domU that is to be assigned.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Need {
-    /// The memory that it needs.
-    pub size: u64,
     /// The domU gets only the memory that the others leave.
     pub comes_last: bool,
-    /// The hosts of its list, the preferred one first: indices in `free`. `None`: it may not migrate
-    /// there.
-    pub hosts: Vec<Option<usize>>,
+    /// Where it may go, the preferred place first.
+    pub allotments: Vec<Allotment>,
 }
 
-/// Returns for each domU an index in its own list of hosts, or `None` if no host has enough memory.
+/// The memory that a domU would take on one host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Allotment {
+    /// An index in `free`.
+    pub host: usize,
+    pub size: u64,
+}
+
+/// Returns for each domU an index in its own allotments, or `None` if no host has enough memory.
 /// `free`: the free memory of each host.
 pub(crate) fn assign(needs: &[Need], free: &[u64]) -> Vec<Option<usize>> {
     // A domU with few hosts to choose from comes first, of several the largest.
     let mut order: Vec<usize> = (0..needs.len()).collect();
-    let choices = |n: &usize| needs[*n].hosts.iter().flatten().count();
-    order.sort_by_key(|n| (needs[*n].comes_last, choices(n), Reverse(needs[*n].size)));
+    order.sort_by_key(|n| {
+        let Need {
+            comes_last,
+            allotments,
+        } = &needs[*n];
+        let size = allotments.iter().map(|it| it.size).max();
+        (*comes_last, allotments.len(), Reverse(size))
+    });
     let mut free = free.to_vec();
     let mut places = vec![None; needs.len()];
     for n in order {
@@ -40,34 +51,34 @@ fn place(
     places: &mut [Option<usize>],
     tried: &mut [bool],
 ) -> bool {
-    let need = &needs[n];
-    let hosts = need.hosts.iter().enumerate();
-    let hosts = hosts.filter_map(|(rank, host)| Some((rank, (*host)?)));
-    for (rank, host) in hosts.clone() {
-        if free[host] >= need.size {
-            free[host] -= need.size;
+    let allotments = needs[n].allotments.iter().copied().enumerate();
+    for (rank, Allotment { host, size }) in allotments.clone() {
+        if free[host] >= size {
+            free[host] -= size;
             places[n] = Some(rank);
             return true;
         }
     }
-    for (rank, host) in hosts {
+    for (rank, Allotment { host, size }) in allotments {
         if std::mem::replace(&mut tried[host], true) {
             continue;
         }
-        let here = |o: &usize| places[*o].is_some_and(|rank| needs[*o].hosts[rank] == Some(host));
-        let others: Vec<usize> = (0..needs.len())
-            .filter(|o| here(o) && free[host] + needs[*o].size >= need.size)
-            .collect();
-        for other in others {
-            let before = places[other];
-            free[host] = free[host] + needs[other].size - need.size;
+        for other in 0..needs.len() {
+            let Some(before) = places[other] else {
+                continue;
+            };
+            let taken = needs[other].allotments[before];
+            if taken.host != host || free[host] + taken.size < size {
+                continue;
+            }
+            free[host] = free[host] + taken.size - size;
             places[other] = None;
             if place(other, needs, free, places, tried) {
                 places[n] = Some(rank);
                 return true;
             }
-            free[host] = free[host] + need.size - needs[other].size;
-            places[other] = before;
+            free[host] = free[host] + size - taken.size;
+            places[other] = Some(before);
         }
     }
     false
@@ -79,9 +90,8 @@ mod tests {
 
     fn need(size: u64, hosts: &[usize]) -> Need {
         Need {
-            size,
             comes_last: false,
-            hosts: hosts.iter().copied().map(Some).collect(),
+            allotments: hosts.iter().map(|&host| Allotment { host, size }).collect(),
         }
     }
 

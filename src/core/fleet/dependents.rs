@@ -5,6 +5,7 @@
 
 use super::hosts::{Fleet, NoAnswer, NoAnswerKind, Reach};
 use super::links::{DrbdLink, links};
+use super::quorum::QuorumVotes;
 use super::resync::is_in_resync;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
@@ -309,22 +310,21 @@ impl Use<'_> {
         })
     }
 
-    /// `quorum majority`: only disks vote, and most of the tiebreakers decide a tie
-    /// (`drbd_state.c`, `calc_quorum`). This host counts as lost, not as shut down cleanly.
+    /// This host counts as lost, not as shut down cleanly.
     fn keeps_quorum_with(&self, staying: &[&DrbdLink<'_>]) -> bool {
         let Some(file) = self.file.filter(|file| file.quorum) else {
             return true;
         };
-        let tiebreakers_in =
-            |links: &[&DrbdLink<'_>]| links.iter().filter(|it| it.is_diskless).count();
-        let tiebreakers = tiebreakers_in(&self.thirds) + usize::from(file.is_diskless());
-        let disks = 1 + self.thirds.len() - tiebreakers + usize::from(!self.user.is_diskless);
-        let tiebreakers_left = tiebreakers_in(staying);
-        let has_own_vote = self
-            .theirs
-            .map_or(self.user.is_up_to_date(), Replica::is_up_to_date);
-        let disks_left = staying.len() - tiebreakers_left + usize::from(has_own_vote);
-        2 * disks_left > disks || 2 * disks_left == disks && 2 * tiebreakers_left > tiebreakers
+        let mut votes = QuorumVotes::default();
+        votes.add(file.is_diskless(), false);
+        for third in &self.thirds {
+            votes.add(third.is_diskless, staying.contains(third));
+        }
+        if !self.user.is_diskless {
+            let has_data = self.theirs.map(Replica::is_up_to_date);
+            votes.add(false, has_data.unwrap_or(self.user.is_up_to_date()));
+        }
+        votes.keep_quorum()
     }
 }
 

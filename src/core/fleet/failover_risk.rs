@@ -3,18 +3,18 @@
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::core::network::LostUplink;
 use crate::core::settings::{ACCEPT_LOW_MEMORY, SettingsFile};
 use crate::core::snapshot::DiskSnapshot;
 use crate::core::standby::selection::SkipReason;
 use crate::msg;
 
-/// A domU that a failover would not bring back.
+/// A domU that would hang after the death of a host, or that a failover would not bring back.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FailoverRisk {
     pub domu: DomuName,
-    /// The host that runs the domU now.
+    /// The host that runs the domU now, or one that its quorum needs.
     pub dead: HostName,
     pub obstacle: FailoverObstacle,
 }
@@ -31,8 +31,21 @@ pub(crate) enum FailoverObstacle {
     NotPromoted(HostName, ResourceName),
     /// A volume is not active, or a file system is not mounted.
     DiskMissing(HostName, Box<DiskSnapshot>),
+    /// The resource would lose its quorum on the host that runs the domU, or is to start it.
+    NoQuorum {
+        host: HostName,
+        resource: ResourceName,
+        /// The hosts of the resource that are not connected even now.
+        absent: Vec<HostName>,
+    },
 
     // What the survivors know.
+    /// The entry has `--ignore disks`, which no list has told the standby.
+    EntryUnknown {
+        standby: HostName,
+        /// The host that can send the list.
+        sender: Option<HostName>,
+    },
     MarkedAsStopped,
     /// The domU has left its home without a migration.
     UnknownAtHome(HostName),
@@ -52,6 +65,7 @@ pub(crate) enum FailoverObstacle {
     /// The config has a writable disk outside DRBD.
     LocalDisk(Message),
     CannotBoot(HostName, Message),
+    NoQemu(HostName),
     NoBridge(HostName, String),
     NoUplink(HostName, LostUplink),
 }
@@ -69,7 +83,10 @@ pub(crate) struct MemoryShortage {
 
 impl FailoverObstacle {
     /// Whether it comes from a state of DRBD or of the domU that mostly is a problem of its own.
-    pub(crate) fn is_consequence(&self) -> bool {
+    pub(super) fn is_consequence(&self) -> bool {
+        if let FailoverObstacle::NoQuorum { absent, .. } = self {
+            return !absent.is_empty();
+        }
         matches!(
             self,
             FailoverObstacle::NoStandby
@@ -79,6 +96,17 @@ impl FailoverObstacle {
                 | FailoverObstacle::MarkedAsStopped
                 | FailoverObstacle::UnknownAtHome(_)
         )
+    }
+
+    /// Whether it would end with the return of that host.
+    pub(super) fn is_absence_of(&self, silent: &HostName) -> bool {
+        match self {
+            FailoverObstacle::NoAnswer(host) | FailoverObstacle::NotReplicated(host) => {
+                host.same_host(silent)
+            }
+            FailoverObstacle::NoQuorum { absent, .. } => has_host(absent, silent),
+            _ => false,
+        }
     }
 
     fn describe(&self) -> Message {
@@ -92,6 +120,16 @@ impl FailoverObstacle {
                 msg!("DRBD {} is Secondary on {}", name, host)
             }
             FailoverObstacle::DiskMissing(host, disk) => msg!("{} has no {}", host, disk.target),
+            FailoverObstacle::NoQuorum { host, resource, .. } => {
+                msg!("DRBD {} would lose its quorum on {}", resource, host)
+            }
+            FailoverObstacle::EntryUnknown { standby, .. } => {
+                msg!(
+                    "{} does not know that its entry has --ignore disks",
+                    standby
+                )
+            }
+            FailoverObstacle::NoQemu(host) => msg!("{} has no qemu, which an HVM domU needs", host),
             FailoverObstacle::MarkedAsStopped => msg!("a standby takes it for stopped on purpose"),
             FailoverObstacle::UnknownAtHome(host) => {
                 msg!("its home {} would take it for stopped", host)
@@ -139,6 +177,22 @@ impl FailoverRisk {
                 Advice::Do(msg!("That ends when DRBD has connected and resynced."))
             }
             FailoverObstacle::DiskMissing(host, disk) => disk.how_to_activate(Some(host)),
+            FailoverObstacle::NoQuorum { absent, .. } if absent.is_empty() => Advice::Do(msg!(
+                "Add a tiebreaker in drbd.conf, or turn the quorum off."
+            )),
+            FailoverObstacle::NoQuorum { absent, .. } => {
+                Advice::Do(msg!("Restore the connection to {}.", join(absent, ", ")))
+            }
+            FailoverObstacle::EntryUnknown {
+                sender: Some(sender),
+                ..
+            } => OwnCommand::Sync.fix().on(sender),
+            FailoverObstacle::EntryUnknown { .. } => {
+                Advice::Do(msg!("With xm, only a failover by name starts it."))
+            }
+            FailoverObstacle::NoQemu(host) => {
+                Advice::Do(msg!("Install it on {} (Debian: qemu-system-xen).", host))
+            }
             FailoverObstacle::UnknownAtHome(_) => {
                 OwnCommand::Rebalance.when(msg!("{} should run at home", self.domu))
             }

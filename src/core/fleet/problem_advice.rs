@@ -43,6 +43,23 @@ impl DomuProblem {
         connect::unless_refused(self.usual_advice(), self.connect_refusal.as_ref())
     }
 
+    /// For a domU that hangs for want of a quorum, which only a forced promotion brings back.
+    fn restart_without(&self, missing: &[PeerName]) -> Option<Advice> {
+        let hosts = missing.iter().map(|peer| peer.host.clone());
+        let dead: Vec<HostName> = hosts.collect::<Option<_>>()?;
+        let failover = OwnCommand::Failover {
+            domu: &self.domu,
+            dead: &dead,
+            reason: None,
+        };
+        let condition = match &dead[..] {
+            [only] => msg!("{} is dead", only),
+            several => msg!("{} are all dead", join(several, ", ")),
+        };
+        let command = format!("{} destroy {}; {failover}", self.toolstack, self.domu);
+        Some(Advice::If(condition, command))
+    }
+
     fn usual_advice(&self) -> Vec<Advice> {
         let (domu, tool) = (&self.domu, self.toolstack);
         let recover = OwnCommand::Recover(domu).fix();
@@ -206,9 +223,7 @@ impl DomuProblem {
                 let mut advice = vec![Advice::Do(msg!("Restore the connection to {}.", hosts))];
                 // A failover promotes no shared resource, so it cannot bring the quorum back.
                 if !is_shared {
-                    advice.push(Advice::Do(msg!(
-                        "If that cannot be done, destroy the domU, and start it with a failover."
-                    )));
+                    advice.extend(self.restart_without(missing));
                 }
                 advice.push(inspect_command);
                 advice

@@ -3,7 +3,7 @@
 //! The host is taken out of the fleet, and [`Orphans::of`] plans `failover ALL` as it would on each
 //! survivor. The operator may type it on any of them, so a domU is at risk if it would fail on one
 //! that tries to start it. Only memory is pooled: what has no room on one survivor is left to the
-//! next.
+//! next. A domU on a survivor is at risk, too, if it would lose its quorum.
 
 use super::failover_risk::{FailoverObstacle, FailoverRisk, MemoryShortage};
 use super::hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, Reach};
@@ -14,13 +14,14 @@ use super::orphans::Orphans;
 use crate::core::capacity::{BootOutlook, StartCapacity};
 use crate::core::drbd::{Configured, Connection, Disk, Replica, Replication, Role};
 use crate::core::inventory::{Config, Inventory};
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::network::{Uplink, lost_uplinks};
 use crate::core::standby::list::ListedDomu;
 use crate::core::standby::selection::{missing_disks, start_order};
 use crate::core::standby::volumes::{self, SharedVolume, first_not_in};
 use crate::core::xen::{DEFAULT_BRIDGE, Toolstack};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::slice;
 
 /// What the death of each host would leave down.
@@ -79,9 +80,12 @@ impl Rehearsal {
             accepts_low_memory: capacities.any(|it| it.accepts_low_memory),
             ..Rehearsal::default()
         };
-        for (dead, mut guests) in guests {
-            guests.retain(|domu| !hosts.is_left_out(domu, dead));
-            rehearsal.add_death(&hosts, dead, &guests);
+        for (host, mut guests) in guests {
+            guests.retain(|domu| !hosts.is_left_out(domu, host));
+            rehearsal.add_death(&hosts, host, &guests);
+            for domu in guests {
+                rehearsal.add_lost_quorums(domu, host);
+            }
         }
         rehearsal
     }
@@ -108,6 +112,44 @@ impl Rehearsal {
         let mut firsts = 0..hosts.inventories.len();
         let shortage = firsts.find_map(|first| memory_shortage(hosts, first, dead, starts.clone()));
         self.shortages.extend(shortage);
+    }
+
+    /// Adds each other host whose death would make the domU hang on its own `host`.
+    fn add_lost_quorums(&mut self, domu: &Domu<'_>, host: &HostName) {
+        let Some(runner) = domu.on(host) else { return };
+        let connected = runner.links().filter(|link| link.is_connected());
+        for dead in unique(connected.filter_map(DrbdLink::host)) {
+            let in_use = runner.disks.iter().filter(|disk| disk.is_primary());
+            if let Some(obstacle) = lost_quorum(host, in_use, dead) {
+                self.risks.push(FailoverRisk {
+                    domu: domu.name.clone(),
+                    dead: dead.clone(),
+                    obstacle,
+                });
+            }
+        }
+    }
+
+    /// The risks that do not follow from what is reported anyway: a problem of a domU in
+    /// `troubled`, such as a lost connection, or a host in `asked` that gave no answer.
+    pub(crate) fn risks_beyond(
+        &self,
+        troubled: &HashSet<DomuName>,
+        asked: &[HostAnswer],
+    ) -> Vec<&FailoverRisk> {
+        let mut risks: Vec<&FailoverRisk> = self.risks.iter().collect();
+        risks.retain(|risk| !(risk.obstacle.is_consequence() && troubled.contains(&risk.domu)));
+        for silent in asked.iter().filter(|it| it.answer.is_err()) {
+            risks.retain(|risk| !risk.obstacle.is_absence_of(&silent.host));
+        }
+        risks
+    }
+
+    /// Drops the risks and shortages that concern none of these domUs.
+    pub(crate) fn keep_only(&mut self, domus: &[DomuName]) {
+        self.risks.retain(|risk| domus.contains(&risk.domu));
+        self.shortages
+            .retain(|shortage| shortage.domus.iter().any(|domu| domus.contains(domu)));
     }
 
     /// Whether the domU would run again after the death of its host, or may stay down.
@@ -241,6 +283,22 @@ fn disconnect(replica: &mut Replica, file: Option<&Configured>, dead: &HostName)
     }
 }
 
+/// The first of these disks of `host` that needs `dead` for its quorum.
+fn lost_quorum<'d, 'a: 'd>(
+    host: &HostName,
+    mut disks: impl Iterator<Item = &'d DiskOnHost<'a>>,
+    dead: &HostName,
+) -> Option<FailoverObstacle> {
+    let disk = disks.find(|disk| disk.needs_for_quorum(dead))?;
+    let is_absent = |link: &&DrbdLink<'_>| !link.is_connected() && !link.leads_to(dead);
+    let absent = disk.links.iter().filter(is_absent);
+    Some(FailoverObstacle::NoQuorum {
+        host: host.clone(),
+        resource: disk.name().clone(),
+        absent: absent.filter_map(DrbdLink::host).cloned().collect(),
+    })
+}
+
 /// A domU whose host is about to die.
 #[derive(Clone, Copy)]
 struct RehearsedGuest<'r, 'a> {
@@ -283,8 +341,10 @@ impl RehearsedGuest<'_, '_> {
             && here.can_start()
             && here.disks.iter().all(|disk| disk.replica.is_up_to_date());
         if is_advised || plan.to_start.iter().any(|it| it.is_ready_on(host)) {
-            return self
-                .config_obstacle(host)
+            // A failover overrules the quorum of a domU's own resources, and of no shared one.
+            let shared = here.disks.iter().filter(|disk| disk.is_shared);
+            return lost_quorum(host, shared, self.dead)
+                .or_else(|| self.config_obstacle(host))
                 .map_or(Ok(Some(host.clone())), Err);
         }
         for (skipped, reason) in plan.skipped {
@@ -376,15 +436,13 @@ impl RehearsedGuest<'_, '_> {
         if let Some(why) = outlook.and_then(|it| it.obstacle.clone()) {
             return Some(FailoverObstacle::CannotBoot(host.clone(), why));
         }
-        let mut outlooks = self
-            .domu
-            .hosts
-            .iter()
-            .filter_map(|on| self.outlook(on.host));
-        if let Some(why) = outlook.and_then(|it| it.local_disk.clone())
-            && !outlooks.any(|it| it.ignores_disks)
-        {
-            return Some(FailoverObstacle::LocalDisk(why));
+        if let Some(why) = outlook.and_then(|it| it.local_disk.clone()) {
+            return Some(self.local_disk_obstacle(host, why));
+        }
+        // If qemu is not found where the domU runs either, it is in a place that we do not know.
+        let has_qemu = |host| self.outlook(host).and_then(|it| it.has_qemu);
+        if has_qemu(host) == Some(false) && has_qemu(self.dead) == Some(true) {
+            return Some(FailoverObstacle::NoQemu(host.clone()));
         }
         let missing = self.disks_missing_in_config(host);
         if !missing.is_empty() {
@@ -397,6 +455,18 @@ impl RehearsedGuest<'_, '_> {
             ));
         }
         self.network_obstacle(host, &outlook?.bridges)
+    }
+
+    fn local_disk_obstacle(&self, standby: &HostName, why: Message) -> FailoverObstacle {
+        let ignores_disks =
+            |on: &&DomuOnHost<'_>| self.outlook(on.host).is_some_and(|it| it.ignores_disks);
+        match self.domu.hosts.iter().find(ignores_disks) {
+            Some(home) => FailoverObstacle::EntryUnknown {
+                standby: standby.clone(),
+                sender: (home.toolstack == Toolstack::Xl).then(|| home.host.clone()),
+            },
+            None => FailoverObstacle::LocalDisk(why),
+        }
     }
 
     /// A shared volume that only one of the two configs has, or that is in use and not in the standby's.

@@ -3,8 +3,7 @@
 //! It reports what the migration itself would refuse ([`crate::core::migration::precheck`]). A peer
 //! needs no table entry to send a domU back: its state file says where the domU came from.
 
-use crate::core::advice::{Advice, Note};
-use crate::core::batch::{Choice, PlacementRequest, Plan, Target};
+use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::diagnostic::Subject;
 use crate::core::fleet::{Domu, Location, Problem, twice_warning};
@@ -13,7 +12,7 @@ use crate::core::lifecycle::configs;
 use crate::core::migrate_tab;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Check, Objection};
-use crate::core::names::{DomuName, HostName, join};
+use crate::core::names::{DomuName, HostName};
 use crate::core::network;
 use crate::core::similar;
 use crate::core::snapshot::DomuSnapshot;
@@ -27,7 +26,6 @@ pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
             one(facts, wanted, here, found);
         }
     }
-    all_at_once(facts, found);
 }
 
 fn one(facts: &HostFacts<'_>, wanted: &CheckedDomu, here: &DomuSnapshot, found: &mut Vec<Finding>) {
@@ -356,87 +354,17 @@ fn finding(about: &Subject, objection: &Objection) -> Finding {
     }
 }
 
-/// Each domU may fit on some host, and all together may not. `migrate ALL` migrates all or none, so
-/// its plan decides.
-fn all_at_once(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
-    let mut targets: Vec<Target> = Vec::new();
-    let mut requests: Vec<PlacementRequest> = Vec::new();
-    for wanted in &facts.domus {
-        let here = facts.snapshot_here(wanted);
-        let Some(here) = here.filter(|here| here.running().is_some()) else {
-            continue;
-        };
-        let mut hosts = Vec::new();
-        let mut fits = false;
-        for host in &wanted.partners {
-            let PartnerCheck {
-                there: Some(there),
-                mut against,
-                ..
-            } = PartnerCheck::new(facts, wanted, host, here)
-            else {
-                continue;
-            };
-            fits |= against.is_empty();
-            against.retain(|o| o.check != Check::Memory);
-            let known = targets.iter().position(|t| t.host.same_host(&there.host));
-            let target = known.unwrap_or_else(|| {
-                targets.push(Target {
-                    host: there.host.clone(),
-                    free: Some(there.memory_available()),
-                });
-                targets.len() - 1
-            });
-            hosts.push(Choice {
-                host: host.clone(),
-                target,
-                objections: against,
-                steps: vec![],
-            });
-        }
-        // A domU that cannot migrate even alone has a finding of its own.
-        if fits {
-            requests.push(PlacementRequest {
-                domu: wanted.domu.clone(),
-                from: here.host.clone(),
-                memory: here.memory_needed(),
-                size: here.memory(),
-                is_late: false,
-                hosts,
-            });
-        }
-    }
-    let plan = Plan::make(&requests, &targets);
-    if let Some(deadline) = facts.evacuation
-        && let Some(overrun) = facts.speeds.overrun(&plan.moves, deadline)
-    {
-        let (what, advice) = (overrun.describe(), overrun.longer_deadline());
-        found.push(Finding::warning(
-            Subject::Shutdown,
-            "deadline",
-            what,
-            advice,
-        ));
-    }
-    if plan.is_whole() || requests.len() < 2 {
-        return;
-    }
-    let names = join(plan.left.iter().map(|left| &left.domu), ", ");
-    let what = msg!(
-        "migrate ALL: not enough memory on the other hosts for {}",
-        names
-    );
-    let advice = Advice::Do(msg!("Free memory there, or use --partial."));
-    found.push(facts.low_memory(Subject::AllDomus, "memory", Note::new(what, [advice])));
-}
-
 impl HostFacts<'_> {
-    fn snapshot_here(&self, wanted: &CheckedDomu) -> Option<&DomuSnapshot> {
+    pub(super) fn snapshot_here(&self, wanted: &CheckedDomu) -> Option<&DomuSnapshot> {
         self.here.health.as_deref()?.end(&wanted.domu)
     }
 
     /// `None`: the host did not answer.
-    fn snapshot_on(&self, host: &HostName, wanted: &CheckedDomu) -> Option<&DomuSnapshot> {
+    pub(super) fn snapshot_on(
+        &self,
+        host: &HostName,
+        wanted: &CheckedDomu,
+    ) -> Option<&DomuSnapshot> {
         self.answer(host)?.1.end(&wanted.domu)
     }
 

@@ -29,11 +29,7 @@ pub(super) fn failovers(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         .filter_map(|it| it.subject().domu())
         .cloned()
         .collect();
-    for risk in &facts.rehearsal.risks {
-        // A lost connection, say, is reported once, as the fault that it is.
-        if risk.obstacle.is_consequence() && with_fault.contains(&risk.domu) {
-            continue;
-        }
+    for risk in facts.rehearsal.risks_beyond(&with_fault, facts.asked) {
         let note = risk.note(&facts.here.host);
         let advice = note.advice.into_iter().next();
         found.push(Finding::warning(&risk.domu, "failover", note.what, advice));

@@ -4,11 +4,13 @@
 //! * `hotplug`: the script for `drbd:` disks, and xendomains.
 //! * `disks`: DRBD's options, in drbd.conf and in force.
 //! * `domus`: each domU as if it were to migrate now ([`crate::core::migration::precheck`]).
+//! * `evacuation`: all domUs together, as `migrate ALL` would plan them.
 //! * `fleet`: what [`crate::core::fleet`] finds beyond that, and what the death of a host would
 //!   leave down.
 
 pub(crate) mod disks;
 pub(crate) mod domus;
+mod evacuation;
 mod fleet;
 pub(crate) mod host;
 mod hotplug;
@@ -81,8 +83,10 @@ pub(crate) struct HostFacts<'a> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CheckedDomu {
     pub domu: DomuName,
-    /// The hosts of its entry. A migration goes to the first.
+    /// The hosts of its entry, and the home of a visitor.
     pub partners: Vec<HostName>,
+    /// The hosts among which `migrate` would choose, also for a domU without an entry.
+    pub route: Vec<HostName>,
     /// The domU's entry has its own transport (`xl -s`).
     pub own_transport: bool,
     /// The line of its entry in the table, also of one with an error.
@@ -122,6 +126,8 @@ pub(crate) fn findings(facts: &HostFacts<'_>) -> Vec<Finding> {
     }
     disks::all(facts, &mut found);
     domus::all(facts, &mut found);
+    evacuation::deadline(facts, &mut found);
+    evacuation::memory(facts, &mut found);
     fleet::hangs(facts, &mut found);
     fleet::failovers(facts, &mut found);
     found

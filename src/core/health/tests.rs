@@ -143,6 +143,7 @@ impl Fixture {
             domus: vec![CheckedDomu {
                 domu: "web".parse().unwrap(),
                 partners: vec!["dom0-b".parse().unwrap()],
+                route: vec!["dom0-b".parse().unwrap()],
                 own_transport: false,
                 line: Some(1),
             }],
@@ -566,6 +567,7 @@ fn with_two(
     let wanted = |domu: &&str| CheckedDomu {
         domu: domu.parse().unwrap(),
         partners: hosts.clone(),
+        route: hosts.clone(),
         own_transport: false,
         line: Some(1),
     };

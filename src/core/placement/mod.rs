@@ -26,8 +26,10 @@ pub struct Placement {
     pub mark: Option<StopMark>,
     pub stay: Stay,
     pub at_boot: AtBoot,
-    /// A failover by name has started the domU on the disks that this host has outside DRBD.
+    /// A failover has started the domU on the disks that this host has outside DRBD.
     pub has_accepted_local_disks: bool,
+    /// Its entry has `--ignore disks`: all its hosts see the same data on its disks outside DRBD.
+    pub ignores_disks: bool,
     /// By its list, another host keeps the domU or has kept it, other than for a visit that is over.
     pub is_known_elsewhere: bool,
     /// The name of its config file at its home.
@@ -106,6 +108,7 @@ impl Placement {
             stay: Stay::Unmoved,
             at_boot: AtBoot::No,
             has_accepted_local_disks: false,
+            ignores_disks: false,
             is_known_elsewhere: false,
             file: None,
         }
@@ -135,6 +138,7 @@ impl Placement {
             stay,
             at_boot: at_boot(here, stay, listed),
             has_accepted_local_disks: here.takeover.is_some() && here.has_accepted_local_disks,
+            ignores_disks: here.ignores_disks,
             is_known_elsewhere: !here.in_received_lists.iter().all(is_past_visit),
             file: file.map(str::to_string),
         }
@@ -161,6 +165,11 @@ impl Placement {
     /// Whether the disks that this host has outside DRBD hold the domU's data.
     pub(crate) fn has_local_data(&self) -> bool {
         self.is_own_or_visitor() || self.has_accepted_local_disks
+    }
+
+    /// Whether `failover ALL` starts the domU on the disks that this host has outside DRBD.
+    pub(crate) fn may_fail_over_onto_local_disks(&self) -> bool {
+        self.has_local_data() || self.ignores_disks
     }
 }
 

@@ -17,6 +17,8 @@ pub(crate) struct HostRecords<'a> {
     pub config_path: Option<&'a str>,
     pub takeover: Option<&'a Takeover>,
     pub has_accepted_local_disks: bool,
+    /// An entry in the table, or in a list that another host has sent, has `--ignore disks`.
+    pub ignores_disks: bool,
     pub mark: Option<&'a StopMark>,
     /// Why the file with the mark and the takeover cannot be read.
     pub damage: Option<&'a str>,
@@ -36,6 +38,7 @@ impl<'a> HostRecords<'a> {
             config_path: None,
             takeover: None,
             has_accepted_local_disks: false,
+            ignores_disks: false,
             mark: None,
             damage: None,
             in_own_list: None,

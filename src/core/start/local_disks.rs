@@ -23,6 +23,9 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
     let what = disk.why_local();
     match facts.cause {
         StartCause::Boot | StartCause::Waited | StartCause::Operator => {}
+        StartCause::FailoverOfHost if facts.placement.may_fail_over_onto_local_disks() => {
+            return None;
+        }
         StartCause::FailoverOfHost => {
             let advice = OwnCommand::failover(domu).when(msg!("that disk is good enough here"));
             return Some(Note::new(what, [advice]));

@@ -1,21 +1,27 @@
-//! Finds out this host's [`StartCapacity`]. It takes no program but `xl info`.
+//! Finds out this host's [`StartCapacity`]. It runs `xl info`, and `xl cpupool-list` if a config
+//! names a pool.
 
 use crate::core::capacity::{BootOutlook, StartCapacity};
 use crate::core::inventory::Inventory;
 use crate::core::message::Message;
-use crate::core::migration::precheck::{Check, ignored_checks};
 use crate::core::names::DomuName;
+use crate::core::needs::Needs;
 use crate::core::settings::SettingsFile;
 use crate::core::snapshot::{ConfigSnapshot, DiskSnapshot, Promoter};
 use crate::core::standby::volumes;
 use crate::core::storage::why_left_out;
+use crate::host::observe::details;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory::BLOCK_DRBD;
 use crate::host::store::settings;
 use crate::msg;
 use crate::system::System;
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+
+/// The names of the CPU pools, read when they are first needed. `None`: they cannot be read.
+type CpuPools = OnceCell<Option<Vec<String>>>;
 
 impl HostState {
     /// What this host has for the domUs of its inventory.
@@ -26,20 +32,19 @@ impl HostState {
             domus.extend(list.all_kept().map(|(domu, _)| domu));
         }
         let memory = (!domus.is_empty()).then(|| self.memory_available(system));
+        let pools = OnceCell::new();
         let mut configs = BTreeMap::new();
         for snapshot in &inventory.ends {
             if let Some(config) = snapshot.config.found() {
-                let outlook = BootOutlook {
-                    ignores_disks: ignored_checks(snapshot, None, &[]).contains(&Check::Disks),
-                    ..self.boot_outlook(system, &snapshot.domu, config)
-                };
+                let outlook = self.boot_outlook(system, &snapshot.domu, config, &pools);
                 configs.insert(snapshot.domu.clone(), outlook);
             }
             domus.remove(&snapshot.domu);
         }
         for domu in domus {
             if let (Some(config), _) = self.config(system, domu) {
-                configs.insert(domu.clone(), self.boot_outlook(system, domu, &config));
+                let outlook = self.boot_outlook(system, domu, &config, &pools);
+                configs.insert(domu.clone(), outlook);
             }
         }
         // Memory that cannot be seen must not count as enough.
@@ -63,6 +68,7 @@ impl HostState {
         system: &dyn System,
         domu: &DomuName,
         config: &ConfigSnapshot,
+        pools: &CpuPools,
     ) -> BootOutlook {
         let Some(boot) = &config.boot else {
             return BootOutlook {
@@ -77,9 +83,9 @@ impl HostState {
         }
         let mut disks = boot.disks.iter();
         let local_disk = disks.find(|it| it.is_local() && !it.is_missing());
-        let has_local_data = || {
+        let may_fail_over = || {
             self.placement(system, domu, Some(&config.path))
-                .has_local_data()
+                .may_fail_over_onto_local_disks()
         };
         let xen = self.info.get().map_or("", |info| &info.xen);
         let memory = config.settings.as_ref().and_then(|it| it.memory());
@@ -87,12 +93,30 @@ impl HostState {
             memory: memory.map(|memory| boot.needs.with_overhead(memory, xen)),
             bridges: boot.bridges.clone(),
             volumes: volumes::of_disks(&boot.disks),
-            obstacle,
+            obstacle: obstacle.or_else(|| self.missing_cpus(system, &boot.needs, pools)),
             local_disk: local_disk
-                .filter(|_| !has_local_data())
+                .filter(|_| !may_fail_over())
                 .map(DiskSnapshot::why_local),
-            ignores_disks: false,
+            ignores_disks: self.entry_ignores_disks(domu),
+            has_qemu: boot.needs.qemu.then(|| details::has_qemu(system)),
             is_left_out: why_left_out(&boot.disks).is_some(),
         }
+    }
+
+    /// Why Xen would find no CPU for the domU.
+    fn missing_cpus(
+        &self,
+        system: &dyn System,
+        needs: &Needs,
+        pools: &CpuPools,
+    ) -> Option<Message> {
+        if let Some(pool) = &needs.pool
+            && let Some(pools) = pools.get_or_init(|| details::pools(system))
+            && !pools.contains(pool)
+        {
+            return Some(msg!("there is no CPU pool {}", pool));
+        }
+        let (highest, first) = (self.info.get()?.highest_cpu?, needs.pinned_from);
+        (highest < first).then(|| msg!("it is pinned to CPU {}, which is not there", first))
     }
 }

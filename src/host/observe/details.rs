@@ -40,9 +40,13 @@ pub(super) fn offers(system: &dyn System) -> Offers {
     Offers {
         cpu_digest: cpu_digest(system),
         is_arm: xen::is_arm(system),
-        qemu: QEMU.iter().any(|path| exists(system, path) == Some(true)),
+        qemu: has_qemu(system),
         ..Offers::default()
     }
+}
+
+pub(super) fn has_qemu(system: &dyn System) -> bool {
+    QEMU.iter().any(|path| exists(system, path) == Some(true))
 }
 
 fn cpu_digest(system: &dyn System) -> Option<String> {
@@ -173,7 +177,7 @@ pub(super) fn can_log_in(system: &dyn System, host: &HostName) -> Option<bool> {
     }
 }
 
-fn pools(system: &dyn System) -> Option<Vec<String>> {
+pub(super) fn pools(system: &dyn System) -> Option<Vec<String>> {
     let text = output(system, &Call::new("xl", ["cpupool-list"]))?;
     let names = text
         .lines()

@@ -2,6 +2,8 @@
 
 use crate::core::drbd::Role;
 use crate::core::lifecycle::notes::Takeover;
+use crate::core::migrate_options;
+use crate::core::migration::precheck::Check;
 use crate::core::names::{DomuName, HostName, add_host};
 use crate::core::placement::{HostRecords, Placement};
 use crate::core::snapshot::resources_of;
@@ -26,6 +28,8 @@ impl HostState {
         let lists = self.received_lists(system).values();
         let in_received_lists: Vec<_> = lists.filter_map(|list| list.domus.get(domu)).collect();
         let is_still_kept = |_: &&Takeover| self.taken_over(system).contains_key(domu);
+        let kept = in_received_lists.iter().filter(|listed| !listed.is_removed);
+        let mut sent_entries = kept.filter_map(|listed| listed.entry.as_ref());
         Placement::resolve(&[HostRecords {
             host: &self.host,
             entry: self.table.entry(domu).map(|entry| entry.hosts.as_slice()),
@@ -33,11 +37,24 @@ impl HostState {
             config_path,
             takeover: notes.takeover.as_ref().filter(is_still_kept),
             has_accepted_local_disks: notes.has_accepted_local_disks,
+            ignores_disks: self.entry_ignores_disks(domu)
+                || sent_entries.any(|entry| self.ignores_disks(&entry.options)),
             mark: notes.mark.as_ref(),
             damage: damage.as_deref(),
             in_own_list: self.own_list(system).kept(domu),
             in_received_lists: &in_received_lists,
         }])
+    }
+
+    /// Whether the domU's entry in the table here has `--ignore disks`.
+    pub(super) fn entry_ignores_disks(&self, domu: &DomuName) -> bool {
+        let entry = self.table.entry(domu);
+        entry.is_some_and(|entry| self.ignores_disks(&entry.options))
+    }
+
+    fn ignores_disks(&self, options: &[String]) -> bool {
+        let checked = migrate_options::check(self.toolstack, options);
+        checked.is_ok_and(|it| it.ignored.contains(&Check::Disks))
     }
 
     /// This host's own list, as it was last derived.

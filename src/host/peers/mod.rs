@@ -81,12 +81,6 @@ impl Peers {
         responders.any(|peer| peer.address.same_host(host) || peer.is_called(host))
     }
 
-    /// The host's own name if it has answered, else the given one.
-    pub(crate) fn name_of<'a>(&'a self, host: &'a HostName) -> &'a HostName {
-        let name = self.find(host).and_then(|peer| peer.name.as_ref());
-        name.unwrap_or(host)
-    }
-
     /// The hosts, by the names under which they were asked.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = &HostName> {
         self.hosts.iter().map(|peer| &peer.address)
