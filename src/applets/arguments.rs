@@ -38,7 +38,7 @@ pub(super) struct Entry {
     read: fn(&str, &[String], &Language) -> Result<Applet, HelpOrError>,
 }
 
-/// The first three have links in `bin`.
+/// All applets. The first three have links in `bin`.
 pub(super) const APPLETS: [Entry; 5] = [
     Entry {
         name: "xen-migrate",
@@ -157,7 +157,8 @@ fn read_xen_migrate(
     cli.map(Applet::XenMigrate)
 }
 
-/// A monitoring system would take clap's exit code for CRITICAL, and reads only standard output.
+/// Turns an error in the command line into the plugin's UNKNOWN. A monitoring system would take
+/// clap's exit code for CRITICAL, and reads only standard output.
 fn for_monitoring((to, text, exit_code): HelpOrError) -> HelpOrError {
     if exit_code == 0 {
         return (to, text, exit_code);
@@ -215,7 +216,8 @@ fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<
         })
 }
 
-/// clap quotes a wrong argument as it is, however long, and with its control characters.
+/// Shortens and escapes the user's input in an error of clap. clap quotes a wrong argument as it
+/// is, however long, and with its control characters.
 fn with_printable_input(mut error: clap::Error) -> clap::Error {
     for kind in [
         ContextKind::InvalidValue,

@@ -16,6 +16,7 @@ use std::path::Path;
 /// The shell sets this to its name (docs/man/completion).
 pub(crate) const VARIABLE: &str = "XEN_DRBD_COMPLETE";
 
+/// The names that can be completed.
 #[derive(Default)]
 struct Names {
     domus: Vec<String>,
@@ -87,8 +88,8 @@ fn autostart_names(system: &dyn System) -> Names {
     }
 }
 
-/// `option`: an option is being typed. Otherwise options are hidden, so that only names and verbs
-/// are offered.
+/// Adds the names as candidates to a command and its verbs. Options are hidden unless one is being
+/// typed (`option`), so that only names and verbs are offered.
 fn with_names(command: Command, names: &Names, option: bool) -> Command {
     let hidden = command.get_name() == "migrate2" || command.is_hide_set();
     command

@@ -16,6 +16,7 @@ use crate::msg;
 use crate::system::To;
 use serde::Serialize;
 
+/// The output of `history --json`.
 #[derive(Serialize)]
 struct HistoryJson<'a> {
     version: u32,
@@ -88,7 +89,7 @@ fn row(context: Context<'_>, record: &HistoryRecord) -> Vec<TableCell> {
     ]
 }
 
-/// `dom0-alpha -> dom0-beta, by admin (sudo), 12 s: new fan`.
+/// The last column of a record: `dom0-alpha -> dom0-beta, by admin (sudo), 12 s: new fan`.
 fn details(record: &HistoryRecord) -> Message {
     let hosts = join(record.from.iter().chain(&record.to), " -> ");
     let mut parts = Vec::from_iter((!hosts.is_empty()).then(|| Message::plain(hosts)));

@@ -20,8 +20,8 @@ pub(super) fn unit(name: Option<&str>) -> Option<String> {
     Some(text.to_string())
 }
 
-/// The executable is itself the init script of xen-drbd-auto, and insserv takes the first header
-/// that it finds in it. So this second script is stored with its bits inverted.
+/// The init script of the evacuation. It is stored with its bits inverted: the executable is itself
+/// the init script of xen-drbd-auto, and insserv takes the first header that it finds in it.
 fn evacuation_script() -> Option<String> {
     let stored = const {
         inverted(*include_bytes!(

@@ -19,7 +19,7 @@ use std::time::Duration;
 /// How long systemd is to wait beyond the deadline of an evacuation, for running migrations to end.
 const AFTER_THE_DEADLINE: Duration = Duration::from_secs(6 * 60);
 
-/// `xen-migrate migrate`.
+/// Runs `xen-migrate migrate`.
 pub(crate) fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
     let mut args = with_target(context, args);
     if args.which.as_service {
@@ -70,7 +70,7 @@ fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
         let mut hosts: Vec<&HostName> = entries.flat_map(|entry| &entry.hosts).collect();
         let us = hostname::host(context.system).ok();
         hosts.extend(&us);
-        // A visiting domU has no entry here, and may migrate to the hosts in its row.
+        // A visiting domU has no entry here, and may migrate to the hosts in its state entry.
         let status = us.as_ref().map(|us| status_file::read(context.system, us));
         let status = status.and_then(Result::ok).unwrap_or_default();
         hosts.extend(
@@ -100,7 +100,7 @@ fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
     args
 }
 
-/// `xen-migrate reverse`.
+/// Runs `xen-migrate reverse`.
 pub(crate) fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
     let mut args = args.clone();
     if args.which.as_service {

@@ -335,7 +335,7 @@ fn finish(
     Ok(snapshot)
 }
 
-/// The state of several domUs, for which the state of this host is read only once.
+/// The snapshots of several domUs. The state of this host is read only once for all of them.
 fn inspect_several(
     context: Context<'_>,
     domus: &[(DomuName, Vec<ResourceName>)],
@@ -356,8 +356,8 @@ fn inspect_several(
     Ok(snapshots)
 }
 
-/// Actions of a migration that the peer controls. Each is checked against the state of this host
-/// first.
+/// Carries out the actions of a migration that the peer controls. Each is checked against the state
+/// of this host first.
 fn act(
     context: Context<'_>,
     peer: &HostName,
@@ -431,7 +431,7 @@ fn logged(
     done
 }
 
-/// Writes the history. `expected`: the domU's row from before its arrival.
+/// Adds the domU's arrival to the history. `expected` is its state entry from before the arrival.
 fn record_arrival(context: Context<'_>, us: &HostName, expected: Option<&StateEntry>) {
     let Some(entry) = expected.filter(|entry| entry.state.in_flight()) else {
         return;

@@ -68,7 +68,7 @@ fn refuse_if_two_hosts(
     Err(Failure::new(Exit::Refused, text))
 }
 
-/// A tiebreaker needs no key.
+/// The peers of these resources that have no line in authorized_keys here. A tiebreaker needs none.
 fn peers_without_key(system: &dyn System, resources: &[Configured]) -> Vec<HostName> {
     let keys = system.read(Path::new(AUTHORIZED_KEYS)).unwrap_or_default();
     let keys = String::from_utf8_lossy(&keys);
@@ -87,8 +87,8 @@ fn file_failure(path: &str, why: &io::Error) -> Failure {
     failed(msg!("{}: {}", path, why))
 }
 
-/// The file of the migration key is named after its host. An existing key is never replaced.
-/// Returns whether a key was moved.
+/// Renames the file of the migration key, which is named after its host. An existing key is never
+/// replaced. Returns whether a key was moved.
 fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResult<bool> {
     let system = context.system;
     let to = ssh::key(us);
@@ -142,7 +142,8 @@ fn names_of_keys(system: &dyn System) -> Vec<HostName> {
     names
 }
 
-/// Before a new key is made: after a rename the peers accept the old one.
+/// Warns of keys that are named after another host, before a new key is made. After a rename, the
+/// peers still accept the old one.
 pub(super) fn warn_of_old_key(context: Context<'_>, us: &HostName) {
     for old in names_of_keys(context.system) {
         let what = msg!(
@@ -165,7 +166,7 @@ fn move_file(system: &dyn System, from: &Path, to: &Path) -> io::Result<()> {
     system.remove(from)
 }
 
-/// Returns whether a line has changed.
+/// Changes the peer's name in its line of authorized_keys. Returns whether a line has changed.
 fn bind_key(system: &dyn System, rename: HostRename<'_>) -> io::Result<bool> {
     let path = Path::new(AUTHORIZED_KEYS);
     let bytes = match system.read(path) {
@@ -183,7 +184,7 @@ fn bind_key(system: &dyn System, rename: HostRename<'_>) -> io::Result<bool> {
     Ok(true)
 }
 
-/// The table is the administrator's.
+/// Advises to change the old name in the table, which only the administrator edits.
 fn print_table_advice(context: Context<'_>, rename: HostRename<'_>) {
     let Ok(table) = store::migrate_tab::read(context.system) else {
         return;

@@ -8,7 +8,8 @@ use crate::core::names::{DomuName, join};
 use crate::core::right_host::{CommandIntent, TypedCommand};
 use crate::system::quoted;
 
-/// `None` for the forms that programs use: they are not to wait for other hosts.
+/// The command as it was typed, if it names domUs. `None` also for the forms that programs use,
+/// which must not wait for other hosts.
 pub(super) fn command(applet: &Applet, argv: &[String]) -> Option<TypedCommand> {
     let (intent, domus) = match applet {
         Applet::XenMigrate(cli) => of_xen_migrate(&cli.verb)?,

@@ -74,7 +74,7 @@ fn changes_the_list(verb: &XenMigrateVerb) -> bool {
     }
 }
 
-/// `None`: without `-o nagios`.
+/// Runs the verb as a Nagios plugin. `None` without `-o nagios`.
 fn as_plugin(context: Context<'_>, verb: &XenMigrateVerb) -> Option<PluginOutput> {
     let output = match verb {
         XenMigrateVerb::Status(args) if args.output == Some(StatusColumns::Nagios) => {
@@ -88,7 +88,8 @@ fn as_plugin(context: Context<'_>, verb: &XenMigrateVerb) -> Option<PluginOutput
     Some(output.unwrap_or_else(|failure| PluginOutput::unknown(&failure.text.english())))
 }
 
-/// A live migration warns of wrong settings when it sends memory, which a dry run never does.
+/// Prints the warnings about wrong settings before a dry run. A live migration prints them when it
+/// sends memory, which a dry run never does.
 fn warn_before_dry_run(context: Context<'_>, args: &Migrate) {
     if args.how.dry_run && !args.how.cold && !args.which.verbosity.quiet {
         settings::read(context, SettingsFile::Migrate);

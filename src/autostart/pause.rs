@@ -5,6 +5,7 @@ use crate::host::context::Context;
 use crate::host::store::settings;
 use std::time::Duration;
 
+/// The configured pause between two starts, and when the last one was.
 pub(crate) struct StartPause {
     length: Duration,
     /// When the last domU was started, by the clock of the system.
@@ -12,7 +13,8 @@ pub(crate) struct StartPause {
 }
 
 impl StartPause {
-    /// An error in the setting is reported, and keeps no domU from starting.
+    /// Reads the pause from the settings. An error in the setting is reported, and keeps no domU
+    /// from starting.
     pub(crate) fn read(context: Context<'_>) -> StartPause {
         StartPause {
             length: settings::read(context, SettingsFile::Autostart).pause,

@@ -27,8 +27,8 @@ use std::time::Duration;
 /// The pause after a turn that found another round running.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
-/// For a domU that waits for something without an event: the first pause after DRBD has changed. Each
-/// further one is twice as long.
+/// The first pause after DRBD has changed, for a domU that waits for something without an event.
+/// Each further one is twice as long.
 const EARLY_PAUSE: Duration = Duration::from_secs(5);
 
 /// What the daemon does after a turn.
@@ -36,9 +36,9 @@ const EARLY_PAUSE: Duration = Duration::from_secs(5);
 pub enum Turn {
     /// The daemon waits for the next turn.
     Wait {
-        /// The latest time for it, by [`System::clock`].
+        /// The latest time for the next turn, by [`System::clock`].
         until: Duration,
-        /// A change of one of these resources starts it earlier.
+        /// A change of one of these resources starts the next turn earlier.
         watched: Vec<ResourceName>,
     },
     /// The daemon exits.
@@ -194,7 +194,7 @@ impl Daemon {
     }
 
     /// Ends the daemon. `may_write`: the lock for a round is held. Otherwise another process is
-    /// running a round, and writes the diary itself.
+    /// running a round, and writes the boot state itself.
     fn end(&mut self, context: Context<'_>, may_write: bool) -> Turn {
         let system = context.system;
         let mut boot_state = autostart_files::boot_state(system, context.console);
@@ -229,8 +229,9 @@ impl Daemon {
     }
 }
 
-/// The domU has left for its home, which may have lost its power with it. A recovery from here would leave
-/// it stopped on this host, which starts no domU twice in one boot. The home starts it after its own.
+/// Whether an interrupted migration to the domU's home is left to that home, which may have lost
+/// its power too. A recovery from here would leave the domU stopped, because this host starts no
+/// domU twice in one boot. The home starts it after its own recovery.
 fn is_left_to_home(entry: &StateEntry, host_state: &HostState, boot_state: &BootState) -> bool {
     entry.state == MigrationState::Leaving
         && entry
@@ -267,9 +268,9 @@ pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i
     // The service replaces a daemon that an admin has started. There can be only one, and if the
     // service failed, the service manager would not start it again.
     let replaced = start.is_some() && service::stop_daemon(context)?;
-    // If the diary wants a daemon and none was running, the last one has crashed, and the service
-    // manager has restarted it. Then the earlier decisions stay valid. Otherwise a domU that an
-    // admin has shut down since would be started again.
+    // If the boot state wants a daemon and none was running, the last one has crashed, and the
+    // service manager has restarted it. Then the earlier decisions stay valid. Otherwise a domU
+    // that an admin has shut down since would be started again.
     let before = autostart_files::boot_state(system, context.console);
     let resumes = start.is_some() && !replaced && before.wants_a_daemon() && !before.unfinished;
     let mut daemon = Daemon::new(system)?;
@@ -318,7 +319,8 @@ pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i
     }
 }
 
-/// Waits until the given time, a signal, or a change of a watched resource since it was `seen`.
+/// Waits until the given time, a signal, or a change of a watched resource compared with
+/// `observed`.
 fn wait(
     system: &dyn System,
     until: Duration,
@@ -366,9 +368,9 @@ struct WaitStart {
 
 /// Compares the events of DRBD with an earlier state. The progress of a resync is not a change.
 struct ChangeFilter<'a> {
-    /// Sorted.
+    /// The watched resources, sorted by name.
     watched: &'a [ResourceName],
-    /// `None`: the first state that the events describe.
+    /// The state to compare with. `None`: the first state that the events describe.
     before: Option<Vec<Replica>>,
     last_start: &'a mut Option<WaitStart>,
     state: Events2State,

@@ -51,8 +51,8 @@ pub(crate) fn start(context: Context<'_>, trigger: Trigger) -> CommandResult<i32
     }
 }
 
-/// No domU is started if the diary cannot be written: after a crash, nothing would show
-/// which DRBD options must be restored.
+/// The error when the boot state cannot be written. No domU is started then: after a crash, nothing
+/// would show which DRBD options must be restored.
 fn cannot_save(why: &Message) -> Message {
     msg!(
         "cannot write to /run/xen-drbd-auto, so no domU is started: {}\n  Free space in /run, then run: {}",

@@ -21,7 +21,7 @@ pub struct PeerAbsence {
     pub current: Vec<u64>,
     /// The generation since which the peer has been away. `None`: the metadata does not show one.
     pub since: Option<BitmapUuids>,
-    /// An operator has called the peer dead with this value of `since`.
+    /// An operator has declared the peer dead with this value of `since`.
     pub is_declared: bool,
 }
 
@@ -52,7 +52,8 @@ impl AbsentPeer {
             .or_else(|| BitmapUuids::of(&self.volumes))
     }
 
-    /// `declared`: the UUIDs with which the peer was called dead on this host.
+    /// What this host knows of the absent peer, for another survivor. `declared` has the UUIDs with
+    /// which the peer was declared dead here.
     pub(crate) fn absence(&self, declared: Option<&BitmapUuids>) -> PeerAbsence {
         let since = self.since();
         let is_declared_here = declared.is_some() && since.as_ref() == declared;
@@ -118,7 +119,7 @@ impl AbsentPeer {
 }
 
 impl PeerAbsence {
-    /// The word in a request: `RESOURCE/HOST/CURRENT,…/SINCE,…/true`.
+    /// Encodes this as one word of a request: `RESOURCE/HOST/CURRENT,…/SINCE,…/true`.
     pub(crate) fn word(&self) -> String {
         let current = join(&self.current, ",");
         let since = join(self.since.iter().flat_map(|since| &since.0), ",");

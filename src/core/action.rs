@@ -10,6 +10,7 @@ use crate::core::status_file::{MigrationState, StateEntry};
 use crate::msg;
 use std::fmt;
 
+/// The host on which a step is done.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
     Here,
@@ -26,10 +27,11 @@ pub struct ReceiveChecks {
     /// Must be Primary, connected and UpToDate before the receiver says "ready". Until then the
     /// domU can still continue on the source.
     pub primary: Vec<ResourceName>,
-    /// Must be so on both hosts by then.
+    /// The shared resources, which must be Primary, connected and UpToDate on both hosts by then.
     pub shared: Vec<ResourceName>,
 }
 
+/// One change on one host, during a migration or its recovery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
     /// Write this entry to the state file here.
@@ -42,12 +44,12 @@ pub enum Action {
         /// The domU's home, if it is not the source.
         home: Option<HostName>,
     },
-    /// Allow two Primaries, with fencing: DRBD does not promote while the peer is unreachable. Stop
-    /// calling the third hosts that are away.
+    /// Allow two Primaries, with fencing: DRBD does not promote while the peer is unreachable. Also
+    /// disconnect from the third hosts that are away.
     AllowTwoPrimaries(ResourceName),
-    /// Before a cold move: stop calling the third hosts, which must be away.
+    /// Before a cold move: disconnect from the third hosts, which must be away.
     DisconnectThirds(ResourceName),
-    /// Restore the options of drbd.conf, and call the third hosts again.
+    /// Restore the options of drbd.conf, and reconnect to the third hosts.
     RestoreOptions(ResourceName),
     /// Leave StandAlone towards each peer, with the options of drbd.conf.
     Connect(ResourceName),
@@ -58,11 +60,11 @@ pub enum Action {
     /// Copy the marked blocks and the data generation to this connected host.
     Resync(ResourceName, HostName),
     Promote(ResourceName),
-    /// Waits a moment if the device is still in use.
+    /// Make the resource Secondary. Waits a moment if the device is still in use.
     Demote(ResourceName),
     /// Migrate the domU now.
     Send(ReceiveChecks),
-    /// Destroy a copy that has never run, or can never run again.
+    /// Destroy a domain that has never run, or can never run again.
     Destroy {
         called: CopyName,
         id: u32,
@@ -74,7 +76,7 @@ pub enum Action {
     Unpause {
         id: u32,
     },
-    /// Let the suspended copy here, which is the only one left, continue under its own name.
+    /// Let the suspended domain here, which is the only one left, continue under its own name.
     Resume {
         called: CopyName,
         id: u32,
@@ -87,6 +89,7 @@ pub enum Action {
     CancelIncoming,
 }
 
+/// An action, and the host on which it is done.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Step {
     pub place: Side,

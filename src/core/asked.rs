@@ -1,9 +1,9 @@
-//! A part of a snapshot that a short look leaves out.
+//! A part of a snapshot that a short request leaves out.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Searching it finds nothing if it was not asked for. To conclude that there is nothing, a decision
-/// has to go through [`Asked::known`].
+/// A value that a request may not have asked for. Searching it finds nothing if it was not asked
+/// for. To conclude that there is nothing, a decision has to go through [`Asked::known`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Asked<T> {
     No,
@@ -20,14 +20,15 @@ impl<T> Asked<T> {
 }
 
 impl<T: Default + PartialEq> Asked<T> {
-    /// For a part of a short answer of a peer, which has sent an empty one in its place.
+    /// Treats an empty value as not asked for. A peer's short answer has an empty value in place of
+    /// each part that it leaves out.
     pub(crate) fn forget_if_empty(&mut self) {
         if self.known() == Some(&T::default()) {
             *self = Asked::No;
         }
     }
 
-    /// To add to it. From then on it counts as known.
+    /// The value, for changing it. From then on it counts as known.
     pub(crate) fn to_mut(&mut self) -> &mut T {
         match self {
             Asked::Yes(value) => value,

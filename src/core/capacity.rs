@@ -23,7 +23,7 @@ pub struct StartCapacity {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BootOutlook {
-    /// In MiB, with what Xen needs for the domain. `None`: the config does not tell.
+    /// The memory in MiB, with what Xen needs for the domain. `None`: the config does not say.
     pub memory: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub bridges: Vec<String>,
@@ -35,7 +35,7 @@ pub struct BootOutlook {
     /// Why `failover ALL` would refuse it: it writes to a disk that the host lacks the data of.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub local_disk: Option<Message>,
-    /// Its entry here has `--ignore disks`: the operator vouches for its disks outside DRBD.
+    /// The domU's entry here has `--ignore disks`: the operator vouches for its disks outside DRBD.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ignores_disks: bool,
     /// Whether qemu is in one of its usual places. `None`: the domU does not need it.

@@ -5,9 +5,10 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use std::fmt;
 
-/// Printed commands have this as the reason, for the operator to replace.
+/// The reason in printed commands, for the operator to replace.
 pub(crate) const REASON_PLACEHOLDER: &str = "...";
 
+/// A command of this program, as advice prints it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OwnCommand<'a> {
     Check,
@@ -29,7 +30,7 @@ pub(crate) enum OwnCommand<'a> {
     Status,
     History(&'a DomuName),
     SyncDomu(&'a DomuName),
-    /// With a name as DRBD shows it, or with a placeholder.
+    /// `xen-migrate setup`, with a host name as DRBD shows it, or with a placeholder.
     Setup(&'a str),
     Ping(&'a str),
     /// `migrate` to a host of the domU's entry.
@@ -51,7 +52,7 @@ pub(crate) enum OwnCommand<'a> {
     Failover {
         domu: &'a DomuName,
         dead: &'a [HostName],
-        /// Quoted for a shell. `None`: the placeholder.
+        /// The reason, quoted for a shell. `None`: the placeholder.
         reason: Option<&'a str>,
     },
     FailoverAll {

@@ -4,12 +4,13 @@
 
 use crate::core::snapshot::DomuSnapshot;
 
+/// The release of xen-drbd on a host, as far as it makes a difference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Release {
     V0_1,
     V0_2,
     V0_3,
-    /// This one, or a later one.
+    /// This release, or a later one.
     Current,
 }
 
@@ -31,14 +32,14 @@ pub(crate) enum Ability {
     ColdVisitWithEntry,
     /// The peer says of each line that it prints what it is, and gives its figures as numbers.
     TaggedLines,
-    /// As a target it lifts the fencing towards a third replica that is away.
+    /// As a target, the peer lifts the fencing towards a third replica that is away.
     MigrationWithoutThirds,
     /// `--max-pause` with `reverse`.
     MaxPause,
     /// The peer says what lies below a disk, and checks a shared resource at the handover.
     SharedDisks,
-    /// The peer tells the data generations of resources with three or more disks, and notes the one
-    /// that a dead host had.
+    /// The peer reports the data generations of resources with three or more disks, and notes the
+    /// one that a dead host had.
     DataGenerations,
     /// The peer takes lists of domUs, and configs on standard input.
     Lists,
@@ -53,7 +54,7 @@ pub(crate) enum Sending {
     Keyless,
 }
 
-/// A host, by its answer.
+/// The release of a host and whether it has a migration key, from its answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Contact {
     pub release: Release,

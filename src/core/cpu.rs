@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cpuid(Vec<Leaf>);
 
+/// The answer of CPUID for one leaf and subleaf.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leaf {
     pub leaf: u32,
@@ -202,7 +203,7 @@ impl Cpuid {
         names
     }
 
-    /// `GenuineIntel`.
+    /// The vendor, such as `GenuineIntel`.
     fn vendor(&self) -> String {
         let registers = self.registers(0, 0);
         [EBX, EDX, ECX]
@@ -218,7 +219,8 @@ impl Cpuid {
         !OPTIONAL.contains(&(leaf, subleaf)) || self.leaf(leaf, subleaf).is_some()
     }
 
-    /// Xen leaves out a leaf that is all zeros.
+    /// The registers of a leaf. They are zero if it is missing, because Xen leaves out a leaf that
+    /// is all zeros.
     fn registers(&self, leaf: u32, subleaf: u32) -> [u32; 4] {
         self.leaf(leaf, subleaf).map_or([0; 4], |it| it.registers)
     }
@@ -240,7 +242,7 @@ fn is_compared(leaf: &Leaf) -> bool {
 }
 
 impl HostCpuid {
-    /// `kind`: `pv`, `pvh` or `hvm`.
+    /// The CPUID for a kind of domU: `pv`, `pvh` or `hvm`.
     pub(crate) fn for_kind(&self, kind: &str) -> Option<&Cpuid> {
         match kind {
             "pv" => self.pv.as_ref(),

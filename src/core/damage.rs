@@ -35,14 +35,15 @@ pub struct DamagedFile {
 
 impl DamagedFile {
     /// Whether the file has the notes of a domU that can start here. Only `start` or `stop` may
-    /// replace those, and `status` tells that with the domU.
+    /// replace those, and `status` reports that with the domU.
     pub(crate) fn is_problem_of_domu(&self) -> bool {
         self.problem.fix.is_none()
     }
 }
 
 impl OwnFile {
-    /// `has_config`: whether a domU has a config on this host.
+    /// Describes the damage, with its consequence and advice. `has_config` says whether a domU has
+    /// a config on this host.
     pub(crate) fn damaged(
         &self,
         path: String,

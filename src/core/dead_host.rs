@@ -1,10 +1,10 @@
-//! The operator's word that a host is dead, and what shows that it is still true.
+//! An operator's declaration that a host is dead, and what shows that it is still true.
 //!
-//! A disk that goes on without a peer begins a new data generation. DRBD notes the last common one in
-//! its metadata, as the bitmap UUID for that peer. That survives reboots and power failures, and the
-//! resync at the next connection replaces it, whether or not any program is watching. So the word is
-//! saved with these UUIDs, and counts for a disk only while they are the same. With three or more
-//! disks, [`crate::core::absence`] keeps them across resyncs between the survivors.
+//! A disk that goes on without a peer begins a new data generation. DRBD notes the last common one
+//! in its metadata, as the bitmap UUID for that peer. That survives reboots and power failures, and
+//! the resync at the next connection replaces it, whether or not any program is watching. So the
+//! declaration is saved with these UUIDs, and counts for a disk only while they are the same. With
+//! three or more disks, [`crate::core::absence`] keeps them across resyncs between the survivors.
 //!
 //! A disk that has not begun a generation of its own proves nothing: the peer can connect, take the
 //! guest and be cut off again without a trace in the metadata here.
@@ -17,16 +17,17 @@ use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A host that an operator has called dead, by a failover on this one.
+/// A host that an operator has declared dead, by a failover on this one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadHost {
     pub host: HostName,
     pub since: Moment,
     pub by: String,
     pub reason: String,
-    /// The disks for which it was said.
+    /// The disks for which the host was declared dead, with their UUIDs at that time.
     pub disks: BTreeMap<ResourceName, BitmapUuids>,
-    /// The domUs for which it was said. On a shared resource it counts for no others.
+    /// The domUs for which the host was declared dead. On a shared resource the declaration counts
+    /// for no others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub domus: Vec<DomuName>,
 }
@@ -45,8 +46,9 @@ impl BitmapUuids {
         pairs.any(|(old, volume)| *old == volume.current & !ROLE_BIT)
     }
 
-    /// `None` unless every volume is ahead of the peer. DRBD 9 sets the bitmap UUID to the current
-    /// one for a peer that gets the same data by way of another host.
+    /// The bitmap UUIDs of these volumes. `None` unless every volume is ahead of the peer. DRBD 9
+    /// sets the bitmap UUID to the current one for a peer that gets the same data by way of another
+    /// host.
     pub fn of(volumes: &[VolumeUuids]) -> Option<BitmapUuids> {
         let mut uuids = Vec::new();
         for volume in volumes {
@@ -60,19 +62,20 @@ impl BitmapUuids {
     }
 }
 
-/// The word about one host for one disk, and the metadata of that disk.
+/// The declaration about one host for one disk, and the metadata of that disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeadPeer {
     pub resource: ResourceName,
     pub host: HostName,
-    /// When it was called dead.
+    /// The UUIDs when the host was declared dead.
     pub then: BitmapUuids,
-    /// `None`: the disk is not ahead of that host, or its metadata could not be read.
+    /// The UUIDs now. `None`: the disk is not ahead of that host, or its metadata could not be
+    /// read.
     pub now: Option<BitmapUuids>,
 }
 
 impl DeadPeer {
-    /// The error says why the word does not count.
+    /// Checks that the declaration still counts for this disk. The error says why it does not.
     pub fn check(&self) -> Result<(), Message> {
         if self.now.as_ref() == Some(&self.then) {
             return Ok(());

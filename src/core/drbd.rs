@@ -66,7 +66,7 @@ macro_rules! words {
 }
 
 words!(
-    /// The names are in `drbd_strings.c`.
+    /// The role of a replica. The names of this and the next enums are in `drbd_strings.c`.
     Role { Primary = "Primary", Secondary = "Secondary", Unknown = "Unknown" }
 );
 words!(
@@ -108,7 +108,7 @@ words!(
 );
 
 impl Replication {
-    /// Every write goes to the peer, and no resync is running. An online verify only reads.
+    /// Whether every write goes to the peer, and no resync is running. An online verify only reads.
     pub(crate) fn is_established(&self) -> bool {
         matches!(
             self,
@@ -116,7 +116,7 @@ impl Replication {
         )
     }
 
-    /// The local disk is being resynced from the peer, or is about to be.
+    /// Whether the local disk is being resynced from the peer, or is about to be.
     fn is_resync_target(&self) -> bool {
         matches!(
             self,
@@ -130,29 +130,30 @@ impl Replication {
 }
 
 impl Fencing {
-    /// DRBD refuses to promote while a peer is unreachable.
+    /// Whether DRBD refuses to promote while a peer is unreachable.
     pub fn guards(&self) -> bool {
         matches!(self, Fencing::ResourceOnly | Fencing::Stonith)
     }
 }
 
 impl Disk {
-    /// DRBD does not use the disk, or is about to stop using it.
+    /// Whether DRBD does not use the disk, or is about to stop using it.
     pub fn is_lost(&self) -> bool {
         matches!(self, Disk::Diskless | Disk::Failed | Disk::Detaching)
     }
 
-    /// Nothing says that another disk has newer data.
+    /// Whether nothing says that another disk has newer data.
     pub(crate) fn may_be_newest(&self) -> bool {
         matches!(self, Disk::UpToDate | Disk::Consistent)
     }
 
-    /// No domU can start from it, not even with older data.
+    /// Whether no domU can start from it, not even with older data.
     pub(crate) fn is_unusable(&self) -> bool {
         matches!(self, Disk::Diskless | Disk::Failed | Disk::Inconsistent)
     }
 }
 
+/// The versions of DRBD that differ in their tools or their behaviour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DrbdVersion {
     /// 8.3: shows its state in `/proc/drbd` only, and its options can only be set in the file.
@@ -184,10 +185,10 @@ impl Default for Options {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Volume {
     pub number: u32,
-    /// `None`: not shown.
+    /// The minor number of the device. `None`: DRBD does not show it.
     pub minor: Option<u32>,
     pub disk: Disk,
-    /// DRBD 9; `None`: not shown.
+    /// Whether the volume has a quorum. `None`: DRBD does not show it, as before version 9.
     pub quorum: Option<bool>,
 }
 
@@ -210,9 +211,9 @@ pub struct PeerVolume {
 }
 
 impl PeerVolume {
-    /// The two hosts have compared their data, and the older disk is marked as such. A disk that is
-    /// not attached takes no part in that (`drbd_receiver.c`, `receive_state`: no handshake below
-    /// `D_NEGOTIATING`), so an older disk here still says UpToDate.
+    /// Whether the two hosts have compared their data, and the older disk is marked as such. A disk
+    /// that is not attached takes no part in that (`drbd_receiver.c`, `receive_state`: no handshake
+    /// below `D_NEGOTIATING`), so an older disk here still says UpToDate.
     fn is_compared(&self) -> bool {
         self.client
             || matches!(
@@ -225,18 +226,19 @@ impl PeerVolume {
 /// The name of the only peer of DRBD 8, for which the kernel has no name.
 pub(crate) const UNNAMED: &str = "peer";
 
+/// The connection to another host of a resource, and what DRBD here knows of that host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
     /// The name of the connection, or [`UNNAMED`].
     pub name: String,
     pub connection: Connection,
-    /// As shown here, which can be ten seconds late.
+    /// The peer's role as shown here, which can be ten seconds late.
     pub role: Role,
     pub volumes: Vec<PeerVolume>,
 }
 
 impl Peer {
-    /// The kernel has a name for it (DRBD 9).
+    /// Whether the kernel has a name for it (DRBD 9).
     pub(crate) fn is_named(&self) -> bool {
         self.name != UNNAMED
     }
@@ -276,7 +278,7 @@ impl Peer {
         self.volumes.iter().filter_map(|volume| volume.unsent).sum()
     }
 
-    /// For messages.
+    /// The peer's name in messages.
     pub fn called(&self) -> &str {
         if self.is_named() {
             &self.name
@@ -294,17 +296,18 @@ pub struct Replica {
     pub role: Role,
     pub volumes: Vec<Volume>,
     pub peers: Vec<Peer>,
-    /// DRBD 9; `None`: not shown. Without quorum it proves nothing.
+    /// Whether DRBD 9 would permit a promotion. `None`: not shown. Without quorum it proves
+    /// nothing.
     pub may_promote: Option<bool>,
-    /// Empty while reads and writes go on. A Secondary without a quorum has a reason, too.
+    /// Why reads and writes are suspended. A Secondary without a quorum has a reason, too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub suspended: Vec<Suspension>,
     /// A line of DRBD's output that this version does not understand. It may mean that another host
     /// uses the resource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strange: Option<String>,
-    /// From the metadata. `None` with fewer than three disks, from an older release, and in a look
-    /// that compares no hosts.
+    /// The data generation from the metadata. `None` with fewer than three disks, from an older
+    /// release, and for a request that compares no hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_generation: Option<DataGeneration>,
 }
@@ -324,12 +327,12 @@ impl Replica {
         }
     }
 
-    /// The kernel knows the resource.
+    /// Whether the kernel knows the resource.
     pub(crate) fn is_up(&self) -> bool {
         !self.volumes.is_empty() || self.role != Role::Unknown
     }
 
-    /// There is a peer, and every peer is connected.
+    /// Whether there is a peer, and every peer is connected.
     pub fn is_connected(&self) -> bool {
         !self.peers.is_empty()
             && self
@@ -389,7 +392,8 @@ impl Replica {
         self.peers.iter().filter(|peer| peer.is_in_step())
     }
 
-    /// The disks of all peers are UpToDate, and no resync is running. A tiebreaker has no disk.
+    /// Whether the disks of all peers are UpToDate, and no resync is running. A tiebreaker has no
+    /// disk.
     pub(crate) fn peers_are_up_to_date(&self) -> bool {
         let is_current = |volume: &PeerVolume| {
             volume.client || volume.disk == Disk::UpToDate && volume.replication.is_established()
@@ -412,7 +416,7 @@ impl Replica {
             .find(|(_, v)| !v.is_compared())
     }
 
-    /// `r0 Primary/Secondary Connected UpToDate/UpToDate`.
+    /// The state in one line: `r0 Primary/Secondary Connected UpToDate/UpToDate`.
     pub fn describe(&self) -> String {
         if !self.is_up() {
             return format!("{} is not up", self.resource);
@@ -439,7 +443,7 @@ impl Replica {
         format!("{name} {role}/{peer_roles} {connections} {disks}/{peer_disks}{copying}")
     }
 
-    /// Some peer has [`Peer::differing_kib`].
+    /// Whether some peer has [`Peer::differing_kib`].
     pub(crate) fn differs_from_a_peer(&self) -> bool {
         let mut peers = self.peers.iter();
         peers.any(|peer| peer.differing_kib() > 0)
@@ -469,7 +473,7 @@ impl Replica {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Configured {
     pub resource: ResourceName,
-    /// On this host.
+    /// The volumes on this host.
     pub volumes: Vec<ConfiguredVolume>,
     /// The options of the file, else DRBD's defaults. Of several connections the weakest `fencing`
     /// counts, and two Primaries are allowed if one of them allows it.
@@ -508,7 +512,7 @@ impl Configured {
         !self.is_diskless() && others.count() > 1
     }
 
-    /// The file has addresses, and no host names.
+    /// Whether the file has addresses, and no host names.
     pub(crate) fn is_floating(&self) -> bool {
         let is_unnamed = |peer: &ConfiguredPeer| peer.name.is_none() && peer.hosts.is_empty();
         self.peers.iter().any(is_unnamed)
@@ -533,17 +537,17 @@ impl Configured {
         }
     }
 
-    /// The file asks for a quorum, and the kernel does not show one.
+    /// Whether the file asks for a quorum, and the kernel does not show one.
     pub(crate) fn lacks_quorum(&self, replica: &Replica) -> bool {
         self.quorum && replica.volumes.iter().any(|v| v.quorum != Some(true))
     }
 
-    /// This host has `disk none` for a volume.
+    /// Whether this host has `disk none` for a volume.
     pub fn is_diskless(&self) -> bool {
         self.volumes.iter().any(|volume| volume.disk == NO_DISK)
     }
 
-    /// This host has `disk none` for every volume.
+    /// Whether this host has `disk none` for every volume.
     pub(crate) fn has_no_disk_at_all(&self) -> bool {
         self.volumes.iter().all(|volume| volume.disk == NO_DISK)
     }
@@ -647,7 +651,7 @@ impl Configured {
         }
     }
 
-    /// `/dev/drbd0 /dev/drbd1`, for a command.
+    /// The devices, for a command: `/dev/drbd0 /dev/drbd1`.
     pub fn devices(&self) -> String {
         join(self.volumes.iter().map(|v| &v.device), " ")
     }
@@ -707,12 +711,12 @@ impl ConfiguredPeer {
         self.hosts.len() == 1
     }
 
-    /// This is the kernel's connection to it. DRBD 8 has only one.
+    /// Whether this is the kernel's connection to it. DRBD 8 has only one.
     pub fn is(&self, peer: &Peer) -> bool {
         !peer.is_named() || self.name.as_ref() == Some(&peer.name)
     }
 
-    /// For messages.
+    /// The peer's name in messages.
     pub fn called(&self) -> &str {
         self.name.as_deref().unwrap_or("another host")
     }

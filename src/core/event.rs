@@ -6,12 +6,13 @@
 use crate::core::names::{DomuName, HostName};
 use serde::{Deserialize, Serialize};
 
+/// One line of `--json`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum Event {
-    /// Before anything is done.
+    /// The plan, before anything is done.
     Plan {
-        /// In this order.
+        /// The migrations, in their order.
         moves: Vec<PlannedMove>,
         /// What cannot migrate.
         left: Vec<Refused>,
@@ -28,15 +29,16 @@ pub enum Event {
         from: HostName,
         to: HostName,
     },
-    /// Pages that the guest changes are sent again, so `sent_bytes` can exceed `memory_bytes`.
+    /// The progress of one migration. Pages that the guest changes are sent again, so `sent_bytes`
+    /// can exceed `memory_bytes`.
     Progress {
         domu: DomuName,
         sent_bytes: u64,
         memory_bytes: u64,
-        /// Since the migration began.
+        /// The time since the migration began.
         seconds: f64,
     },
-    /// All memory is sent: so much of it, and so much on the wire after compression.
+    /// All memory is sent. The fields have its size, before and after compression.
     Copied {
         domu: DomuName,
         sent_mib: u64,
@@ -85,6 +87,7 @@ pub enum Event {
     Done(Done),
 }
 
+/// The last event of a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Done {
     pub exit: i32,
@@ -98,6 +101,7 @@ pub struct Done {
     pub dependents: Vec<String>,
 }
 
+/// A migration in the event `plan`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedMove {
     pub domu: DomuName,
@@ -108,6 +112,7 @@ pub struct PlannedMove {
     pub passed_over: Vec<String>,
 }
 
+/// A domain that stays on this host, in the event `plan`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stays {
     /// Not always a valid name of a domU.
@@ -115,6 +120,7 @@ pub struct Stays {
     pub why: String,
 }
 
+/// A domU that cannot migrate, in the event `plan`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refused {
     pub domu: DomuName,
@@ -134,6 +140,7 @@ pub struct Against {
     pub advice: String,
 }
 
+/// A domU that needs no migration, in the event `plan`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SkippedDomu {
     pub domu: DomuName,
@@ -145,7 +152,7 @@ impl Event {
         serde_json::to_string(self).unwrap_or_default()
     }
 
-    /// `None`: the line is no event.
+    /// Parses a line. `None` if it is no event.
     pub fn of_line(line: &str) -> Option<Event> {
         serde_json::from_str(line).ok()
     }

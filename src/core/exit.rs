@@ -4,6 +4,7 @@ use crate::core::advice::{Advice, Note};
 use crate::core::message::{Message, ToMessage};
 use crate::msg;
 
+/// How a command has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exit {
     /// Done, or nothing to do.
@@ -27,7 +28,7 @@ impl Exit {
         self as i32
     }
 
-    /// For the exit code of a peer.
+    /// Converts the exit code of a peer. An unknown one counts as a failure.
     pub fn of_code(code: i32) -> Exit {
         match code {
             0 => Exit::Done,
@@ -41,7 +42,7 @@ impl Exit {
     }
 }
 
-/// Ends a command early.
+/// An error that ends a command early, with its exit code.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     pub exit: Exit,

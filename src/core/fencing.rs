@@ -33,11 +33,11 @@ pub enum DataState {
     Primary,
     /// The host has continued without the one that asks.
     Newer,
-    /// None of these. The other host's data may be as good.
+    /// The data is neither newer nor bad. The other host's data may be as good.
     Good,
 }
 
-/// `replica` and `file` are those of the host that is asked.
+/// Judges the data of the host that is asked, from its `replica` and `file`.
 pub(crate) fn data_state(
     replica: &Replica,
     file: Option<&Configured>,
@@ -81,6 +81,7 @@ pub(crate) enum ClusterView {
     Quorum(PeerInCluster),
 }
 
+/// The state of the peer in a cluster that has a quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PeerInCluster {
     Online,
@@ -90,6 +91,7 @@ pub(crate) enum PeerInCluster {
     Down,
 }
 
+/// What the handler knows when DRBD has lost a peer.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LostPeer {
     /// The role here.
@@ -98,7 +100,7 @@ pub(crate) struct LostPeer {
     pub is_up_to_date: bool,
     /// DRBD suspends writes until it has an answer.
     pub is_suspended: bool,
-    /// `None`: the peer did not answer.
+    /// The state of the peer's data. `None`: the peer did not answer.
     pub peer: Option<DataState>,
     pub cluster: ClusterView,
     /// The cluster has a note that the data here is outdated.
@@ -109,6 +111,7 @@ pub(crate) struct LostPeer {
     pub noted: Option<Duration>,
 }
 
+/// What the handler does next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FenceStep {
     Answer(FenceExit),
@@ -118,17 +121,19 @@ pub(crate) enum FenceStep {
     Wait,
 }
 
-/// Corosync may notice a lost link later than DRBD, and shows the peer online and a quorum until
-/// then. DRBD on the peer may notice it later, too, and then shows its data as equal.
+/// How long the others may take to notice a lost link. Corosync may notice a lost link later than
+/// DRBD, and shows the peer online and a quorum until then. DRBD on the peer may notice it later,
+/// too, and then shows its data as equal.
 const NOTICED: Duration = Duration::from_secs(20);
 
-/// drbdadm ends the handler after ten minutes, and a guest whose writes are suspended stands still.
+/// How long the handler waits at most. drbdadm ends the handler after ten minutes, and a guest
+/// whose writes are suspended stands still.
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// By then a note has reached every host that is still in the cluster.
+/// How long a note takes to reach every host that is still in the cluster.
 const SPREAD: Duration = Duration::from_secs(10);
 
-/// Ends the attempts to write the note.
+/// When the attempts to write the note end.
 const GIVEN_UP: Duration = Duration::from_secs(360);
 
 pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {

@@ -8,6 +8,7 @@ use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
+/// An error at one place of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
     /// Counted from 1.
@@ -29,7 +30,7 @@ impl Fault {
         }
     }
 
-    /// `line:column: what is wrong, expected what`.
+    /// The error in one line: `line:column: what is wrong, expected what`.
     pub(crate) fn message(&self) -> Message {
         let mut text = Message::plain(format!("{}:{}: ", self.line, self.column));
         if self.expected.english().is_empty() {

@@ -10,6 +10,7 @@ use std::fmt;
 /// The size of the file in bytes, which is about 3,000 entries. The oldest go first.
 pub(crate) const LARGEST: usize = 512 * 1024;
 
+/// What was done to a domU.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Operation {
     Migrate,
@@ -44,14 +45,15 @@ impl Operation {
     }
 }
 
-/// The words are strings, so that an entry of a later version is shown, too.
+/// One entry of the history. Its fields are strings, so that an entry of a later version is shown,
+/// too.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HistoryRecord {
     /// When it began.
     #[serde(with = "rfc3339")]
     pub time: Moment,
     pub domu: DomuName,
-    /// [`Operation::word`].
+    /// What was done: see [`Operation::word`].
     pub action: String,
     pub from: Option<HostName>,
     pub to: Option<HostName>,
@@ -61,10 +63,10 @@ pub(crate) struct HistoryRecord {
     /// How long the guest stood still in a live migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause_ms: Option<u32>,
-    /// Of a live migration that this host has sent.
+    /// The figures of a live migration that this host has sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy: Option<MemoryCopy>,
-    /// [`outcome`].
+    /// How it has ended: see [`outcome`].
     pub outcome: String,
     pub exit: i32,
     pub reason: Option<String>,
@@ -79,7 +81,7 @@ pub(crate) struct MemoryCopy {
     pub seconds: u64,
 }
 
-/// `is_cancelled`: by a signal, or because of a limit.
+/// The word for how an operation has ended. `is_cancelled`: by a signal, or because of a limit.
 pub(crate) fn outcome(exit: Exit, is_cancelled: bool) -> &'static str {
     match exit {
         Exit::Done => "ok",

@@ -42,6 +42,7 @@ impl Scope {
     }
 }
 
+/// A host's short description of itself: its domains, resources and files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inventory {
     /// [`PROTOCOL`](crate::core::snapshot::PROTOCOL) of the program there.
@@ -53,7 +54,7 @@ pub struct Inventory {
     pub toolstack: Toolstack,
     /// The host's clock.
     pub now: Moment,
-    /// Without Domain-0.
+    /// The domains, without Domain-0.
     pub domains: Vec<Domain>,
     /// The resources that are up.
     pub replicas: Vec<Replica>,
@@ -130,19 +131,20 @@ pub struct Inventory {
     /// The domains here that `status` does not list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<LeftOutDomain>,
-    /// If a config here is on a shared resource.
+    /// Which domU uses which volume, if a config here is on a shared resource.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disk_users: Vec<DiskUser>,
-    /// Releases before 0.4.0 do not send them.
+    /// The host's bridges. Releases before 0.4.0 do not send them.
     #[serde(default, skip_serializing_if = "Bridges::is_empty")]
     pub bridges: Bridges,
     /// The lists that other hosts have sent here, with the domUs that were asked for.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub lists: ReceivedLists,
-    /// Releases before 0.4.0 do not send it, and an answer with `health` does not have it.
+    /// What the host has for starting domUs. Releases before 0.4.0 do not send it, and an answer
+    /// with `health` does not have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<StartCapacity>,
-    /// `None`: not asked for.
+    /// The facts for `check`. `None`: they were not asked for.
     #[serde(default)]
     pub health: Option<Box<Health>>,
 }
@@ -279,7 +281,7 @@ pub struct Health {
     /// At boot DRBD waits for its peers without limit, and nothing else starts.
     #[serde(default)]
     pub waits_at_boot: bool,
-    /// `None`: the host has a release before 0.4.0.
+    /// What xendomains does there. `None`: the host has a release before 0.4.0.
     #[serde(default)]
     pub xendomains: Option<XendomainsSnapshot>,
     /// The bridges without an uplink: all that releases before 0.4.0 know of them.
@@ -292,6 +294,7 @@ pub struct Health {
     pub ends: Vec<DomuSnapshot>,
 }
 
+/// An `after-sb` option of a resource, with its value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AfterSplitBrain {
     pub resource: ResourceName,
@@ -315,7 +318,8 @@ impl HostProblem {
         }
     }
 
-    /// `start` takes the processes of a running domU out of the session.
+    /// The problem of a domU that was started in a login session. `start` takes its processes out
+    /// of that session.
     pub(crate) fn of_login_session(domu: &DomuName) -> HostProblem {
         let what = msg!(
             "{} was started in a login session: a shutdown of the host kills its qemu before it can migrate or shut down",
@@ -385,7 +389,7 @@ impl Inventory {
         hosts
     }
 
-    /// With another answer of the same host, about other domUs.
+    /// Merges another answer of the same host, about other domUs.
     pub(crate) fn joined_with(mut self, more: Inventory) -> Inventory {
         self.state_entries.extend(more.state_entries);
         self.taken_over.extend(more.taken_over);
@@ -406,7 +410,7 @@ impl Inventory {
     }
 }
 
-/// The domU of which a domain is a copy; `None`: no domU can have this name.
+/// The domU to which a domain belongs; `None`: no domU can have this name.
 pub(crate) fn domu_of(name: &str) -> Option<DomuName> {
     let plain = name
         .strip_suffix("--incoming")

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Peers exchange it as a sentence, as released versions do.
+/// The process that holds a lock. Peers exchange it as a sentence, as released versions do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
 pub struct Holder {
@@ -14,6 +14,7 @@ pub struct Holder {
     pub state: HolderState,
 }
 
+/// Whether the process that has taken a lock still runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HolderState {
     /// The process is working or waiting.
@@ -48,7 +49,7 @@ impl Holder {
         self.purpose.ends_with(SHUTDOWN)
     }
 
-    /// `xen-migrate` was killed, and the `xl migrate` that it started continues.
+    /// Whether `xen-migrate` was killed, and the `xl migrate` that it started continues.
     pub(crate) fn was_killed_while_migrating(&self) -> bool {
         let verbs = ["xen-migrate migrate ", "xen-migrate reverse "];
         self.state == HolderState::Gone && verbs.iter().any(|verb| self.purpose.starts_with(verb))

@@ -53,6 +53,7 @@ pub mod mark {
     pub(crate) const BLANK: char = '\u{e001}';
 }
 
+/// One part of a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Part {
     /// A name, a number or another program's output: the same in every language.
@@ -134,7 +135,7 @@ impl Message {
         Message(vec![Part::Command(text.into())])
     }
 
-    /// Several messages with a separator.
+    /// Joins several messages with a separator.
     pub fn join(messages: impl IntoIterator<Item = Message>, between: &str) -> Message {
         let mut all = Message::default();
         for message in messages {
@@ -154,7 +155,7 @@ impl Message {
         self.0.is_empty()
     }
 
-    /// For logs, files, JSON and other hosts. No decision may depend on it.
+    /// The English text, for logs, files, JSON and other hosts. No decision may depend on it.
     pub fn english(&self) -> String {
         self.text(&|sentence| Cow::Borrowed(sentence), false)
     }

@@ -31,10 +31,11 @@ pub(crate) struct Checked {
     pub live: bool,
     /// `--ignore`, which is not among `words`.
     pub ignored: Vec<Check>,
-    /// `--max-pause`, likewise.
+    /// `--max-pause`, which is not among `words` either.
     pub max_pause: Option<MaxPause>,
 }
 
+/// What is wrong with an option, and where it is.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{}", text.english())]
 pub(crate) struct BadOption {
@@ -46,11 +47,12 @@ pub(crate) struct BadOption {
 /// What follows an option, for messages, and whether a word is that.
 type OptionValue = (fn() -> Message, fn(&str) -> bool);
 
+/// An option of `xl migrate` or `xm migrate`.
 struct KnownOption {
     names: &'static [&'static str],
     value: Option<OptionValue>,
-    /// A peer may send it. It may change how memory is copied, but must not name a command or a
-    /// file here, or leave the domU paused.
+    /// A peer may send this option. Such an option may change how memory is copied, but must not
+    /// name a command or a file here, or leave the domU paused.
     peer: bool,
 }
 
@@ -67,7 +69,8 @@ const NUMBER: Option<OptionValue> = Some((
     |word| !word.starts_with('+') && word.parse::<u16>().is_ok(),
 ));
 
-/// `xl_migrate.c`, `main_migrate`, of 4.20. (`-p` since 4.8, `-D` since 4.14.)
+/// The options of `xl migrate`, from `xl_migrate.c`, `main_migrate`, of 4.20. (`-p` since 4.8, `-D`
+/// since 4.14.)
 const XL: &[KnownOption] = &[
     flag(&["--live"], true),
     flag(&["--debug", "-D"], true),
@@ -93,7 +96,8 @@ const XL: &[KnownOption] = &[
     },
 ];
 
-/// `migrate.py` of 3.0 to 4.4. (`-r` up to 3.2, `-n` and `-s` since 3.3, `-c` since 4.0.)
+/// The options of `xm migrate`, from `migrate.py` of 3.0 to 4.4. (`-r` up to 3.2, `-n` and `-s`
+/// since 3.3, `-c` since 4.0.)
 const XM: &[KnownOption] = &[
     flag(&["-l", "--live"], true),
     flag(&["-s", "--ssl"], true),
@@ -214,7 +218,8 @@ fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, B
     Ok(checked)
 }
 
-/// `None`: this word is not that option. Else the value after its `=`.
+/// Matches a word against one of our own options. `None`: it is not that option. Otherwise the
+/// value after its `=`, if it has one.
 fn own_option<'a>(name: &str, word: &'a str) -> Option<Option<&'a str>> {
     match word.strip_prefix(name)? {
         "" => Some(None),

@@ -15,7 +15,7 @@ use crate::core::similar::did_you_mean;
 use crate::msg;
 use std::collections::BTreeMap;
 
-/// Relative to the root directory.
+/// The path of the table.
 pub const PATH: &str = "/etc/xen/migrate-tab.txt";
 
 /// The most entries of the table, and of the state file.
@@ -28,7 +28,7 @@ const MOST_HOSTS: usize = 100;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TableEntry {
     pub domu: DomuName,
-    /// In order of preference; at least one.
+    /// The hosts in order of preference; at least one.
     pub hosts: Vec<HostName>,
     /// Options for `xl migrate` or `xm migrate`, one argument each.
     pub options: Vec<String>,
@@ -36,15 +36,16 @@ pub struct TableEntry {
     pub columns: Vec<u32>,
     /// The column of each host, from 1.
     pub host_columns: Vec<u32>,
-    /// From 1.
+    /// The line of the entry, from 1.
     pub line: u32,
 }
 
+/// The parsed table, with its faults.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Table {
-    /// In the order of the file.
+    /// The entries without a fault, in the order of the file.
     pub entries: Vec<TableEntry>,
-    /// In the order of the file.
+    /// The faults, in the order of the file.
     pub faults: Vec<Fault>,
     /// The first word and the line of each entry with a fault, to tell "not in the table" from "its
     /// entry has a fault".
@@ -115,7 +116,7 @@ impl Table {
     }
 }
 
-/// Never fails: what cannot be read is a fault.
+/// Parses the table. It never fails: what cannot be read becomes a fault.
 pub fn parse(text: &str) -> Table {
     let mut table = Table {
         text: text.to_string(),
@@ -259,7 +260,7 @@ fn hosts<'a>(
     (hosts, &words[end..])
 }
 
-/// If a domU has two entries, neither is used: it is not known which one is meant.
+/// Turns the entries of a domU that has several into faults: it is not known which one is meant.
 fn refuse_duplicates(table: &mut Table) {
     let entries = std::mem::take(&mut table.entries);
     let mut lines: BTreeMap<&DomuName, Vec<u32>> = BTreeMap::new();

@@ -1,6 +1,6 @@
 //! Decisions and plain data. No I/O, no clock, no randomness, no log; imports nothing but itself.
 //!
-//! Words:
+//! Terms (see also `docs/glossary.md`):
 //!
 //! * **Dom0**: a Xen host. **domU**: a guest. **home**: the Dom0 whose table lists the domU.
 //!   **peer**: another Dom0.

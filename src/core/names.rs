@@ -11,12 +11,13 @@ use std::fmt;
 use std::str::FromStr;
 use thiserror::Error;
 
+/// Why a text is no valid name.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{}", self.message().english())]
 pub struct BadName {
-    /// `domU name`, `host name` or `DRBD resource name`.
+    /// The kind of name: `domU name`, `host name` or `DRBD resource name`.
     pub what: Message,
-    /// Shortened to fit a line.
+    /// The text, shortened to fit a line.
     pub word: String,
     /// What is wrong with it, and what is expected.
     pub why: Message,
@@ -80,8 +81,8 @@ macro_rules! name_type {
 }
 
 name_type!(
-    /// What both `xm` (`XendDomainInfo.py`, `_checkName`) and a shell accept as a name, and what
-    /// `xl` does not take for a domain id.
+    /// A domU's name: what both `xm` (`XendDomainInfo.py`, `_checkName`) and a shell accept as a
+    /// name, and what `xl` does not take for a domain id.
     DomuName, msg!("domU name"), check_domu
 );
 name_type!(
@@ -89,7 +90,7 @@ name_type!(
     HostName, msg!("host name"), check_host
 );
 name_type!(
-    /// Without a volume.
+    /// The name of a DRBD resource, without a volume.
     ResourceName, msg!("DRBD resource name"), check_resource
 );
 
@@ -116,7 +117,7 @@ impl HostName {
         self.0.parse::<std::net::IpAddr>().is_ok()
     }
 
-    /// Two names mean the same host if they are equal, or if one of them is short and equals the
+    /// Whether two names mean the same host: they are equal, or one of them is short and equals the
     /// other up to its first dot. An address equals only itself.
     pub fn same_host(&self, other: &HostName) -> bool {
         let (a, b) = (self.0.to_ascii_lowercase(), other.0.to_ascii_lowercase());
@@ -146,7 +147,7 @@ pub(crate) fn add_host(hosts: &mut Vec<HostName>, host: &HostName) {
     }
 }
 
-/// `r0, r1`.
+/// Joins names with a separator: `r0, r1`.
 pub fn join<T: fmt::Display>(names: impl IntoIterator<Item = T>, between: &str) -> String {
     let names: Vec<String> = names.into_iter().map(|name| name.to_string()).collect();
     names.join(between)
@@ -163,7 +164,7 @@ pub fn unique<T: PartialEq>(names: impl IntoIterator<Item = T>) -> Vec<T> {
     found
 }
 
-/// Only ASCII letters, digits and `others`.
+/// Whether the word has only ASCII letters, digits and the characters of `others`.
 fn is_made_of(word: &str, others: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || others.contains(c);
     word.chars().all(is_allowed)

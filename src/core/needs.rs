@@ -18,7 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Xen's own memory for a small domU, in MiB. Measured with a PVH domU of 128 MiB: less than 4.
 const LEAST_OVERHEAD: u64 = 8;
 
-/// From the config that the toolstack has stored, which travels with the domU.
+/// What a domU needs on a host, from the config that the toolstack has stored, which travels with
+/// it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Needs {
@@ -41,16 +42,18 @@ pub struct Needs {
     pub pci: Vec<String>,
     pub usb: bool,
     pub vnuma: bool,
-    /// The writable disks that qemu caches, and does not flush at a suspend. `None`: it is not told.
+    /// The writable disks that qemu caches, and does not flush at a suspend. `None`: the host does
+    /// not report them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cached_disks: Option<Vec<String>>,
     /// The MAC address of each network card. `None`: a config leaves it to `xl`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub macs: Vec<Option<String>>,
-    /// Only after an inquiry.
+    /// The CPUID that the domU has. It is only known after an [`Inquiry`].
     pub cpuid: Option<Cpuid>,
 }
 
+/// What a host offers to a domU that comes to it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Offers {
@@ -66,7 +69,7 @@ pub struct Offers {
     pub qemu: bool,
     #[serde(skip_serializing_if = "Bridges::is_empty")]
     pub bridges: Bridges,
-    /// Only after an inquiry.
+    /// What an [`Inquiry`] has found out.
     pub details: Details,
 }
 
@@ -77,11 +80,11 @@ pub struct Inquiry {
     pub pools: bool,
     /// Whether root can log in to the host that asks, without a migration key.
     pub root_ssh: bool,
-    /// The CPUID of these domUs.
+    /// The domUs whose CPUID is wanted.
     pub domus: BTreeSet<DomuName>,
-    /// Whether these exist.
+    /// The files of which it is asked whether they exist.
     pub files: BTreeSet<String>,
-    /// What lies below these.
+    /// The disks of which it is asked what lies below them.
     pub disks: BTreeSet<String>,
 }
 
@@ -106,7 +109,7 @@ impl Needs {
         *self == Needs::default()
     }
 
-    /// The MiB that this version of Xen takes for a guest with so many.
+    /// The MiB that this version of Xen takes for a guest with `memory` MiB.
     pub(crate) fn with_overhead(&self, memory: u64, xen: &str) -> u64 {
         let overhead = match self.overhead_up_to_4_16 {
             Some(larger) if is_older_xen(xen, "4.17") => larger,
@@ -201,14 +204,15 @@ impl Details {
     }
 }
 
-/// xend sends a domU without ssh, and an older version does not answer an inquiry.
+/// Whether it has to be asked if the sender can log in as root. xend sends a domU without ssh, and
+/// an older version does not answer an inquiry.
 fn needs_root_ssh(sender: &DomuSnapshot) -> bool {
     let contact = sender.contact();
     contact.is_keyless() && contact.has(Ability::Inquiry) && sender.toolstack == Toolstack::Xl
 }
 
-/// The two hosts are known to have different CPUs, or different versions of Xen, which decides what
-/// a domU gets of a CPU.
+/// Whether the two hosts are known to have different CPUs, or different versions of Xen, which
+/// decides what a domU gets of a CPU.
 pub(crate) fn may_differ_in_cpu(one: &DomuSnapshot, other: &DomuSnapshot) -> bool {
     match (one.cpu_digest(), other.cpu_digest()) {
         (Some(ours), Some(theirs)) => ours != theirs || one.xen != other.xen,

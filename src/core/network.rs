@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 /// The Linux bridges of a host, by name.
 pub type Bridges = BTreeMap<String, Bridge>;
 
+/// A Linux bridge.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bridge {
     pub uplink: Uplink,
@@ -47,8 +48,8 @@ pub(crate) enum Interface {
 }
 
 impl Interface {
-    /// The state of a bridge does not tell, because any guest's port keeps it up. Neither does that
-    /// of a bond without link monitoring. So only the cards at the bottom count.
+    /// Whether this interface reaches other machines. Only the cards at the bottom count: any
+    /// guest's port keeps a bridge up, and a bond without link monitoring is always up.
     pub(crate) fn uplink(&self) -> Uplink {
         match self {
             Interface::Internal => Uplink::Absent,
@@ -95,7 +96,7 @@ impl LostUplink {
         }
     }
 
-    /// As it is typed on the host of the bridge.
+    /// The advice, as it is typed on the host of the bridge.
     pub(crate) fn advice(&self) -> Advice {
         Advice::See("ip -brief link".to_string())
     }

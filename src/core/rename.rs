@@ -5,6 +5,7 @@ use crate::core::names::{HostName, has_host};
 use crate::core::status_file::StatusFile;
 use crate::msg;
 
+/// The old and the new name of a host.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct HostRename<'a> {
     pub old: &'a HostName,
@@ -51,7 +52,7 @@ impl HostRename<'_> {
         Some(Note::new(what, [Advice::Do(advice)]))
     }
 
-    /// The state file of a peer of the renamed host.
+    /// Replaces the old name in the state file of a peer of the renamed host.
     pub(crate) fn in_entries(self, file: &mut StatusFile) {
         for entry in &mut file.state_entries {
             let hosts = [

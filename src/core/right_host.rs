@@ -88,7 +88,7 @@ fn may_come_from_home(domu: &Domu<'_>) -> bool {
     })
 }
 
-/// `None`: the other hosts know no more than this one.
+/// Says where the domU is. `None`: the other hosts know no more than this one.
 fn whereabouts(domu: &Domu<'_>) -> Option<Message> {
     let name = &domu.name;
     if let Some(on) = domu.runner().filter(|on| on.running().is_some()) {

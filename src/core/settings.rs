@@ -13,18 +13,22 @@ use crate::core::wire::options::WireOptions;
 use crate::msg;
 use std::time::Duration;
 
-/// Other commands wait for the starts at boot, and not for ever.
+/// The longest pause between two starts at boot. Other commands wait for those starts, and not for
+/// ever.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
-/// 10,000 years. A longer time means the same, and would overflow the clock.
+/// The longest time in a setting, 10,000 years. A longer one is cut to this, because it would
+/// overflow the clock.
 pub(crate) const LONGEST_TIME: Duration = Duration::from_secs(10_000 * 365 * 86_400);
 
 /// The name of the setting behind [`HostSettings::accepts_low_memory`].
 pub(crate) const ACCEPT_LOW_MEMORY: &str = "ACCEPT_LOW_MEMORY";
 
-/// With those that word processors and web pages make of them.
+/// The quotation marks around a value, including those that word processors and web pages make of
+/// them.
 const QUOTES: [char; 6] = ['"', '\'', '“', '”', '‘', '’'];
 
+/// One of the files in `/etc/default`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SettingsFile {
     Migrate,
@@ -32,18 +36,19 @@ pub(crate) enum SettingsFile {
     Evacuation,
 }
 
+/// The settings of this host, from any of these files.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct HostSettings {
-    /// For the migrations that this host sends.
+    /// The bandwidth limit and compression of the migrations that this host sends.
     pub wire: WireOptions,
     pub max_pause: Option<MaxPause>,
     /// The operator knows that the other hosts cannot hold all domUs of one.
     pub accepts_low_memory: bool,
-    /// Between the starts of two domUs.
+    /// The pause between the starts of two domUs.
     pub pause: Duration,
-    /// For the evacuation at shutdown.
+    /// The deadline of the evacuation at shutdown.
     pub deadline: Option<Duration>,
-    /// For the way back after the boot.
+    /// How long the way back is tried after the boot.
     pub wait: Option<Duration>,
 }
 
@@ -51,7 +56,7 @@ pub(crate) struct HostSettings {
 struct Assignment<'a> {
     name: &'a str,
     name_column: u32,
-    /// As it is written, with its quotes.
+    /// The value as it is written, with its quotes.
     value: &'a str,
     value_column: u32,
 }
@@ -79,7 +84,8 @@ impl SettingsFile {
         }
     }
 
-    /// Lines with an error are left out. Of two lines with the same name, the later one counts.
+    /// Parses the text of this file. Lines with an error are left out. Of two lines with the same
+    /// name, the later one counts.
     pub(crate) fn parse(self, text: &str) -> (HostSettings, Vec<Fault>) {
         let mut settings = HostSettings::default();
         let mut faults = Vec::new();
@@ -124,7 +130,7 @@ impl SettingsFile {
 }
 
 impl HostSettings {
-    /// The error says what is expected. An empty value is the default.
+    /// Sets one value. The error says what is expected. An empty value is the default.
     fn set(&mut self, name: &str, value: &str) -> Result<(), Message> {
         match name {
             "BWLIMIT" if value.is_empty() => self.wire.bwlimit = None,
@@ -145,7 +151,7 @@ impl HostSettings {
 }
 
 impl Assignment<'_> {
-    /// `None`: the line is empty, or a comment.
+    /// Parses a line. `None` if it is empty, or a comment.
     fn of(line: &str) -> Option<Assignment<'_>> {
         let line = line.split('#').next()?;
         let line = line.trim_end_matches(|c: char| c.is_whitespace() || c == ';');
@@ -208,7 +214,7 @@ fn yes_or_no(value: &str) -> Result<bool, Message> {
     }
 }
 
-/// A number without a unit is seconds.
+/// Parses a pause. A number without a unit is seconds.
 fn pause(value: &str) -> Option<Duration> {
     if value.is_empty() {
         return Some(Duration::ZERO);

@@ -7,8 +7,8 @@ use crate::msg;
 /// accepted.
 const ENOUGH: f64 = 0.6;
 
-/// `gamma` also means `dom0-gamma`. `None` if several names are as near: `web7` may be `web1` or
-/// `web2`.
+/// The known name that is most like `name`. `gamma` also means `dom0-gamma`. `None` if several
+/// names are as near: `web7` may be `web1` or `web2`.
 pub(crate) fn nearest<'a, T: ToString>(name: &str, known: &'a [T]) -> Option<&'a T> {
     let name = name.to_lowercase();
     let likeness = |other: &T| {

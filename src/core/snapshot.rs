@@ -29,6 +29,7 @@ use std::collections::BTreeMap;
 /// The version of the protocol between two hosts. Both must have the same.
 pub const PROTOCOL: u32 = 1;
 
+/// What one host shows of one domU at one moment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomuSnapshot {
     /// [`PROTOCOL`] of the program there.
@@ -46,28 +47,28 @@ pub struct DomuSnapshot {
     /// The hypervisor can live-migrate PV domUs (`virt_caps` names shadow or hap for them); `None`:
     /// it does not say.
     pub pv_live: Option<bool>,
-    /// In MiB.
+    /// The host's free memory in MiB.
     pub free_memory: u64,
-    /// Every domain that is a copy of the domU, under any of its names.
+    /// The domains of the domU on this host, under any of its names.
     pub copies: Vec<DomainSnapshot>,
     /// Domains without a name in `xl list`: they are being created or destroyed.
     pub nameless: u32,
     /// The disks of the domain there, else those of the config file.
     pub disks: Asked<Vec<DiskSnapshot>>,
-    /// The resources that are its own.
+    /// The resources that only this domU uses.
     pub replicas: Vec<ResourceSnapshot>,
-    /// The resources with two Primaries on which its disks lie. They are kept apart from `replicas`,
-    /// whose roles and options this program changes.
+    /// The resources with two Primaries on which its disks lie. They are kept separate from
+    /// `replicas`, whose roles and options this program changes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shared_replicas: Vec<ResourceSnapshot>,
-    /// For each of those that is not connected: all domUs that run on it here.
+    /// For each shared resource that is not connected: all domUs that run on it here.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "guests_apart")]
     pub guests_while_disconnected: BTreeMap<ResourceName, Vec<DomuName>>,
     /// The domUs here that may write to its shared disks. A host that is about to start it gets all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disk_users: Vec<storage::DiskUser>,
-    /// The toolstack has not told the disks of some domU.
+    /// The toolstack has not reported the disks of some domU.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unread_disks: bool,
     /// For a host that is about to start it: the resources with two Primaries that have blocks out of
@@ -115,16 +116,18 @@ pub struct DomuSnapshot {
     /// There is no migration key, so a domU can be sent from here only over root's own ssh.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_key: bool,
-    /// The hosts that count as dead there, for those of its disks that a third host has as well.
+    /// The hosts that count as dead on this host, for those of the domU's disks that a third host
+    /// has as well.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dead_hosts: Vec<DeadHost>,
-    /// Each of those disks with the absent hosts that it has gone on without, by its metadata.
+    /// Each such disk with the absent hosts that it has gone on without, by its metadata.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ahead_of: Vec<(ResourceName, HostName)>,
-    /// `None`: an older version, which knows only the plain memory stream.
+    /// What the host can do with the memory stream. `None`: an older version, which knows only the
+    /// plain stream.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wire: Option<WireAbilities>,
-    /// `None`: an older version.
+    /// The notes that the host keeps about the domU. `None`: an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notes: Option<DomuNotes>,
     /// Of the abandoned data in these notes, what a disk here has again.
@@ -136,7 +139,7 @@ pub struct DomuSnapshot {
     /// What the running copy needs on another host.
     #[serde(default, skip_serializing_if = "Needs::is_empty")]
     pub needs: Needs,
-    /// `None`: an older version.
+    /// What the host offers to a domU. `None`: an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offers: Option<Offers>,
     /// The checks that its entry in the table ignores.
@@ -153,15 +156,15 @@ pub struct DomuSnapshot {
     pub is_rebooting: bool,
 }
 
-/// Tells one crash from another.
+/// A crash of a domain, with enough to tell it from another one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Crash {
     pub domid: u32,
-    /// Of the `xl` that monitored the domain.
+    /// The process id of the `xl` that monitored the domain.
     pub pid: u32,
 }
 
-/// The names that a copy of a domU can have.
+/// The names that a domain of a domU can have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CopyName {
@@ -192,7 +195,7 @@ pub(crate) fn copy_name(domu: &DomuName, name: &str) -> Option<CopyName> {
 }
 
 impl CopyName {
-    /// The name itself.
+    /// This name for a domU.
     pub fn of(self, domu: &DomuName) -> String {
         match self {
             CopyName::Plain => domu.to_string(),
@@ -203,11 +206,12 @@ impl CopyName {
     }
 }
 
+/// One domain of the domU.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomainSnapshot {
     pub called: CopyName,
     pub domain: Domain,
-    /// `None`: they were not asked for.
+    /// The domain's block devices. `None`: they were not asked for.
     pub blocks: Option<Vec<BlockDevice>>,
     /// `pv`, `pvh` or `hvm`, if it is known.
     pub kind: Option<String>,
@@ -231,14 +235,16 @@ pub enum Promoter {
     Nobody,
 }
 
+/// One disk of a domU, and what lies below it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskSnapshot {
     pub vdev: String,
     /// A device, a file or a resource, as the config has it.
     pub target: String,
-    /// `None`: it is no DRBD device. Decisions go by [`DiskSnapshot::kind`].
+    /// The disk's DRBD resource. `None`: it is no DRBD device. Decisions go by
+    /// [`DiskSnapshot::kind`].
     pub resource: Option<ResourceName>,
-    /// For a disk that does not name DRBD, and yet leads there.
+    /// The layers down to DRBD, for a disk that does not name DRBD and yet leads there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stack: Option<Stack>,
     /// If its path does not exist: the shared resources on which it may appear once they are ready.
@@ -265,6 +271,7 @@ pub struct ResourceSnapshot {
     pub configured: Configured,
 }
 
+/// The config file of a domU on one host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigSnapshot {
     pub path: String,
@@ -273,10 +280,11 @@ pub struct ConfigSnapshot {
     /// Why the file, which has the domU's name, could not be read or understood.
     #[serde(default)]
     pub trouble: Option<String>,
-    /// `None`: it could not be read, or the host has an older version.
+    /// The config's settings. `None`: it could not be read, or the host has an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings: Option<Settings>,
-    /// `None`: it could not be read, or the host has an older version.
+    /// What a start from it would use. `None`: it could not be read, or the host has an older
+    /// version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub boot: Option<BootSnapshot>,
 }
@@ -295,7 +303,7 @@ pub struct BootSnapshot {
 }
 
 impl ConfigSnapshot {
-    /// A copy that a peer has sent because this host had no config of its own.
+    /// Whether this is a copy that a peer has sent because this host had no config of its own.
     pub(crate) fn is_copy(&self) -> bool {
         self.path.starts_with(COPIES)
     }
@@ -325,8 +333,8 @@ pub(crate) fn may_fetch_by_files(
 }
 
 impl DomuSnapshot {
-    /// For an answer of a peer. A short one has no version of Xen, and empty values in place of what
-    /// was not looked at.
+    /// Completes a snapshot that a peer has sent. A short answer has no version of Xen, and empty
+    /// values in place of what was not inspected, which become [`Asked::No`].
     pub(crate) fn received(mut self) -> DomuSnapshot {
         if self.xen.is_empty() {
             self.disks.forget_if_empty();
@@ -337,7 +345,7 @@ impl DomuSnapshot {
         self
     }
 
-    /// Nothing was left out that the checks before a migration need.
+    /// Whether nothing was left out that the checks before a migration need.
     pub(crate) fn is_complete(&self) -> bool {
         let is_shared_known = self.shared.known().is_some() || self.copies.is_empty();
         self.disks.known().is_some() && self.config.known().is_some() && is_shared_known
@@ -351,20 +359,20 @@ impl DomuSnapshot {
             .map(|entry| &entry.host)
     }
 
-    /// The state file has an unfinished migration of the domU.
+    /// Whether the state file has an unfinished migration of the domU.
     pub(crate) fn in_flight(&self) -> bool {
         self.state_entry
             .as_ref()
             .is_some_and(|entry| entry.state.in_flight())
     }
 
-    /// By the state file the domU came from another host, where its home is.
+    /// Whether the state file says that the domU came from another host, where its home is.
     pub(crate) fn is_visited(&self) -> bool {
         let visits = |entry: &StateEntry| entry.state == MigrationState::Visiting;
         self.state_entry.as_ref().is_some_and(visits)
     }
 
-    /// A copy has a cap that a migration has set.
+    /// Whether a copy has a cap that a migration has set.
     pub(crate) fn is_slowed(&self) -> bool {
         self.copies.iter().any(|copy| copy.slowed)
     }
@@ -373,8 +381,8 @@ impl DomuSnapshot {
         self.copies.iter().find(|c| c.called == called)
     }
 
-    /// Both hosts have a domain of this name, and the one on `there` uses the domU's disks. So it
-    /// is not just another domU with the same name.
+    /// Whether both hosts have a domain of this name, and the one on `there` uses the domU's disks.
+    /// So it is not just another domU with the same name.
     pub(crate) fn is_twice_with(&self, there: &DomuSnapshot) -> bool {
         let both = [self, there]
             .iter()
@@ -453,9 +461,9 @@ impl DomuSnapshot {
         self.replicas.iter().map(|r| &r.replica.resource)
     }
 
-    /// The domU came from `host`, or the entry here names `host`. If no file here knows the domU,
-    /// it was started here by a failover or at boot: then its home is a host that has all of its
-    /// disks.
+    /// Whether `host` may fetch the domU: it came from there, or the entry here names that host. If
+    /// no file here knows the domU, it was started here by a failover or at boot: then its home is
+    /// a host that has all of its disks.
     pub(crate) fn may_be_fetched_by(&self, host: &HostName) -> bool {
         may_fetch_by_files(self.listed.as_deref(), self.state_entry.as_ref(), host).unwrap_or_else(
             || {
@@ -465,8 +473,8 @@ impl DomuSnapshot {
         )
     }
 
-    /// `there` has the disks, but no config or an older copy of it. With `xm` no config is copied,
-    /// because `xm` runs it as a program.
+    /// Whether this host sends its config to `there`, which has the disks but no config, or an
+    /// older copy of it. With `xm` no config is copied, because `xm` runs it as a program.
     pub(crate) fn copies_config_to(&self, there: &DomuSnapshot) -> bool {
         let Some(ours) = self.config.found().filter(|c| c.trouble.is_none()) else {
             return false;
@@ -488,7 +496,7 @@ impl DomuSnapshot {
             && !configs::has_other_disks_in_copy(self, there)
     }
 
-    /// The other hosts that have a copy of each of the disks, by drbd.conf.
+    /// The other hosts that have a replica of each of the disks, by drbd.conf.
     pub(crate) fn hosts_with_all_disks(&self) -> Vec<HostName> {
         let of = |resource: &ResourceSnapshot| -> Vec<HostName> {
             resource
@@ -522,7 +530,8 @@ impl DomuSnapshot {
         )
     }
 
-    /// `web is running (id 3), web--incoming is paused (id 4)`, or `no copy of web`.
+    /// Lists the domains: `web is running (id 3), web--incoming is paused (id 4)`, or `no copy of
+    /// web`.
     pub(crate) fn describe_domains(&self) -> Message {
         if self.copies.is_empty() {
             return msg!("no copy of {}", self.domu);
@@ -556,12 +565,12 @@ impl ResourceSnapshot {
             .collect()
     }
 
-    /// Every host that drbd.conf names is connected and Secondary, this one included.
+    /// Whether every host that drbd.conf names is connected and Secondary, this one included.
     pub(crate) fn is_secondary_everywhere(&self) -> bool {
         self.replica.role == Role::Secondary && self.is_secondary_elsewhere()
     }
 
-    /// Every other host that drbd.conf names is connected and Secondary.
+    /// Whether every other host that drbd.conf names is connected and Secondary.
     pub(crate) fn is_secondary_elsewhere(&self) -> bool {
         let r = &self.replica;
         r.is_connected()
@@ -569,7 +578,7 @@ impl ResourceSnapshot {
             && self.configured.unshown(r).is_none()
     }
 
-    /// The resource in words: `r0 Primary/Secondary Connected UpToDate/UpToDate`.
+    /// The resource in one line: `r0 Primary/Secondary Connected UpToDate/UpToDate`.
     pub fn describe(&self) -> String {
         self.replica.describe()
     }

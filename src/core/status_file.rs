@@ -14,15 +14,17 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Relative to the root directory.
+/// The path of the state file.
 pub const PATH: &str = "/etc/xen/migrate-status.txt";
 
-/// The second copy. It survives if `/etc/xen` is emptied or overwritten with that of another host.
+/// The path of its duplicate. It survives if `/etc/xen` is emptied or overwritten with that of
+/// another host.
 pub(crate) const COPY: &str = "/var/lib/xen-migrate/migrate-status.txt";
 
 /// The format that this program writes. It reads older ones and refuses newer ones.
 pub const VERSION: u32 = 1;
 
+/// Where a migration has taken a domU, as one host records it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MigrationState {
@@ -53,7 +55,7 @@ impl MigrationState {
         (MigrationState::Here, "here"),
     ];
 
-    /// A migration was begun, and its end was not recorded.
+    /// Whether a migration was begun, and its end was not recorded.
     pub(crate) fn in_flight(self) -> bool {
         matches!(
             self,
@@ -77,7 +79,7 @@ impl fmt::Display for MigrationState {
     }
 }
 
-/// Seconds since 1970.
+/// A time, in seconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Moment(pub u64);
 
@@ -88,7 +90,7 @@ impl From<SystemTime> for Moment {
 }
 
 impl fmt::Display for Moment {
-    /// RFC 3339, UTC.
+    /// Formats the time as RFC 3339, in UTC.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // RFC 3339 ends with the year 9999.
         let time = UNIX_EPOCH + Duration::from_secs(self.0.min(253_402_300_799));
@@ -96,6 +98,7 @@ impl fmt::Display for Moment {
     }
 }
 
+/// One line of the state file: the state of one domU.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateEntry {
     pub domu: DomuName,
@@ -107,7 +110,7 @@ pub struct StateEntry {
     /// on this host.
     #[serde(default)]
     pub open: Vec<ResourceName>,
-    /// `None`: `host` or this host, depending on the state.
+    /// The domU's home. `None`: it is `host` or this host, depending on the state.
     #[serde(default)]
     pub home: Option<HostName>,
     /// The state to restore if a migration fails. Leaving after a visit: the host from which the
@@ -121,7 +124,7 @@ pub struct StateEntry {
 }
 
 impl StateEntry {
-    /// Something of a migration is left for `recover`: its end, or DRBD's options.
+    /// Whether something of a migration is left for `recover`: its end, or DRBD's options.
     pub(crate) fn is_unfinished(&self) -> bool {
         self.state.in_flight() || !self.open.is_empty()
     }
@@ -174,7 +177,7 @@ impl StateEntry {
                 || self.home.as_ref().is_some_and(|home| home.same_host(host)))
     }
 
-    /// `away on dom0-beta`.
+    /// The entry in a few words: `away on dom0-beta`.
     pub fn describe(&self) -> Message {
         match self.state {
             MigrationState::Here => msg!("here, cleanup pending on {}", self.host),
@@ -188,16 +191,17 @@ impl StateEntry {
     }
 }
 
+/// The parsed state file.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct StatusFile {
     /// The host that wrote the file; `None`: it was written by hand.
     pub of: Option<HostName>,
-    /// At most one for each domU, oldest first.
+    /// The entries, at most one for each domU, oldest first.
     pub state_entries: Vec<StateEntry>,
 }
 
 impl StatusFile {
-    /// Another host has written this file.
+    /// The host that has written this file, if it is not `us`.
     pub(crate) fn other_writer(&self, us: &HostName) -> Option<&HostName> {
         self.of.as_ref().filter(|of| !of.same_host(us))
     }
@@ -256,7 +260,8 @@ impl StatusFile {
     }
 }
 
-/// Fails with all faults if there is one: a part of the file would permit what the rest forbids.
+/// Parses the state file. Any fault fails all of it: a part of the file would permit what the rest
+/// forbids.
 pub fn parse(text: &str) -> Result<StatusFile, Vec<Fault>> {
     let mut status_file = StatusFile::default();
     // 0: a file without a version line, written by hand or by an old script.

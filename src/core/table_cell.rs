@@ -2,7 +2,7 @@
 
 use crate::core::message::{Message, ToMessage};
 
-/// Only repeats what the text says, because not every terminal has colors.
+/// The color of a cell. It only repeats what the text says, because not every terminal has colors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Color {
     Plain,
@@ -11,10 +11,11 @@ pub enum Color {
     Red,
 }
 
+/// The text of a cell, and how it is shown.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TableCell {
     pub text: Message,
-    /// For a progress bar.
+    /// The progress, if the cell is shown as a bar.
     pub percent: Option<u64>,
     pub color: Color,
 }

@@ -5,7 +5,7 @@ use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Where libxl puts a network card without `bridge=`.
+/// The bridge on which libxl puts a network card without `bridge=`.
 pub(crate) const DEFAULT_BRIDGE: &str = "xenbr0";
 
 /// The bridge in `BRIDGE[.VLAN][:TRUNK:TRUNK]`, which is how `vif-openvswitch` reads `bridge=`.
@@ -49,14 +49,15 @@ pub struct DomainState {
     pub running: bool,
     /// `b`: it waits for I/O or is idle.
     pub blocked: bool,
-    /// `p`
+    /// `p`: it is paused.
     pub paused: bool,
     /// `s` and the reason: it is shut down, and its memory still exists.
     pub shutdown: Option<ShutdownReason>,
-    /// `d`
+    /// `d`: it is being destroyed.
     pub dying: bool,
 }
 
+/// Why a domain is shut down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ShutdownReason {
@@ -72,12 +73,12 @@ pub enum ShutdownReason {
 }
 
 impl DomainState {
-    /// The guest's processors run: it is not paused, shut down or dying.
+    /// Whether the guest's processors run: it is not paused, shut down or dying.
     pub fn executes(&self) -> bool {
         !self.paused && self.shutdown.is_none() && !self.dying
     }
 
-    /// By the last step of a migration.
+    /// Whether the domain is suspended, as by the last step of a migration.
     pub fn is_suspended(&self) -> bool {
         self.shutdown == Some(ShutdownReason::Suspend)
     }
@@ -103,20 +104,22 @@ impl DomainState {
     }
 }
 
-/// A managed `xm` domain that does not run (no id, no state) is none: the parser leaves it out.
+/// A domain as the toolstack lists it. A managed `xm` domain that does not run (no id, no state) is
+/// none: the parser leaves it out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Domain {
-    /// `(null)` while the domain is being created or destroyed.
+    /// The domain's name. It is `(null)` while the domain is being created or destroyed.
     pub name: String,
     pub id: u32,
-    /// In MiB.
+    /// The domain's memory in MiB.
     pub memory: u64,
     pub state: DomainState,
-    /// `None`: not asked for.
+    /// The domain's UUID. `None`: it was not asked for.
     pub uuid: Option<String>,
 }
 
-/// `web-dm` runs the device model of the HVM guest `web`, and goes where that goes.
+/// Whether this is the name of a stub domain: `web-dm` runs the device model of the HVM guest
+/// `web`, and goes where that goes.
 pub(crate) fn is_stub_domain(name: &str, domains: &[Domain]) -> bool {
     name.strip_suffix("-dm")
         .is_some_and(|guest| domains.iter().any(|domain| domain.name == guest))
@@ -131,7 +134,7 @@ impl Domain {
             && !is_stub_domain(&self.name, all)
     }
 
-    /// `web is paused (id 4)`.
+    /// The domain in a few words: `web is paused (id 4)`.
     pub fn describe(&self) -> Message {
         msg!(
             "{} is {} (id {})",
@@ -152,8 +155,8 @@ pub struct BlockDevice {
 }
 
 impl BlockDevice {
-    /// XenbusStateClosing or XenbusStateClosed: the backend could not open the device, or the guest
-    /// has released it.
+    /// Whether the state is XenbusStateClosing or XenbusStateClosed: the backend could not open the
+    /// device, or the guest has released it.
     pub(crate) fn is_closed(&self) -> bool {
         matches!(self.state, 5 | 6)
     }
@@ -166,7 +169,7 @@ impl BlockDevice {
 /// A disk as the toolstack has it: of a running domain, or of a config file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomainDisk {
-    /// `xvda`.
+    /// The device's name in the guest, such as `xvda`.
     pub vdev: String,
     /// A device path, or a resource for a script. Empty for an empty drive.
     pub target: String,

@@ -100,7 +100,7 @@ pub enum AutoFix {
 }
 
 impl XendomainsSnapshot {
-    /// As far as the configs tell, for a release that does not send it.
+    /// What xendomains does as far as the configs show, for a release that does not send it.
     pub(crate) fn by_configs(configs: &[Config]) -> XendomainsSnapshot {
         let folder = format!("{USUAL_AUTO_FOLDER}/");
         let mut observed = XendomainsSnapshot::default();

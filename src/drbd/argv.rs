@@ -10,26 +10,28 @@ use crate::drbd::show::strength;
 use crate::system::Call;
 use std::time::Duration;
 
-/// For queries; drbdadm itself ends the short ones after 5 s.
+/// The time limit of queries; drbdadm itself ends the short ones after 5 s.
 pub(super) const QUERY: Duration = Duration::from_secs(10);
-/// For options and connections: the kernel may have to ask the peer.
+/// The time limit of changes to options and connections: the kernel may have to ask the peer.
 pub(super) const CHANGE: Duration = Duration::from_secs(30);
-/// For roles: the kernel tries again after its ping timeout, and fencing handlers run meanwhile.
+/// The time limit of role changes: the kernel tries again after its ping timeout, and fencing
+/// handlers run meanwhile.
 pub(super) const ROLE: Duration = Duration::from_secs(150);
 
-/// The present state, and then every change until it is killed.
+/// The call that prints the present state, and then every change until it is killed.
 pub fn events2() -> Call {
     let mut call = Call::new("drbdsetup", ["events2"]);
     call.limit = None;
     call
 }
 
-/// All of drbd.conf. For `--dry-run` see [`crate::drbd::dump_xml`].
+/// The call that prints all of drbd.conf. For `--dry-run` see [`crate::drbd::dump_xml`].
 pub fn dump_xml() -> Call {
     Call::new("drbdadm", ["dump-xml", "--dry-run"]).within(QUERY)
 }
 
-/// The options in force for every resource that is up (8.4 and 9; drbdsetup(8), `show`).
+/// The call that prints the options in force for every resource that is up (8.4 and 9;
+/// drbdsetup(8), `show`).
 pub(crate) fn show_all() -> Call {
     Call::new("drbdsetup", ["show"]).within(QUERY)
 }
@@ -106,8 +108,9 @@ pub fn set_options(
     }
 }
 
-/// DRBD 9. `target` is `RESOURCE` or `RESOURCE:HOST`. Both options are in one call, because
-/// each call of drbdadm also resets the other options to those of drbd.conf.
+/// The call that sets the net options on DRBD 9. `target` is `RESOURCE` or `RESOURCE:HOST`. Both
+/// options are in one call, because each call of drbdadm also resets the other options to those of
+/// drbd.conf.
 pub(super) fn net_options(target: &str, wanted: &Options) -> Call {
     let (fencing, two_primaries) = flags(wanted);
     change(&["net-options", &fencing, two_primaries, target], CHANGE)

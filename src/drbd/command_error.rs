@@ -12,7 +12,7 @@ use thiserror::Error;
 #[error("{text}")]
 pub struct DrbdCommandError {
     pub why: Why,
-    /// The command and what it has said.
+    /// The command and what it has printed.
     pub(super) text: String,
 }
 

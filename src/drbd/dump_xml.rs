@@ -54,7 +54,7 @@ pub struct Configuration {
     pub with_our_handler: Vec<ResourceName>,
     /// Every host in drbd.conf.
     pub hosts: Vec<String>,
-    /// The addresses at which DRBD here calls other hosts.
+    /// The addresses at which DRBD here connects to other hosts.
     pub addresses: Vec<(HostName, IpAddr)>,
     /// At boot `drbd.service` waits for a peer without limit: the default (drbd.conf(5),
     /// `wfc-timeout`).
@@ -145,7 +145,7 @@ struct OurResource<'a, 'i> {
 }
 
 impl<'a, 'i> OurResource<'a, 'i> {
-    /// `Ok(None)`: the resource is not on this host.
+    /// Finds this host's section in a resource. `Ok(None)`: the resource is not on this host.
     fn find(
         resource: Node<'a, 'i>,
         common: Option<Node<'a, 'i>>,
@@ -239,8 +239,8 @@ impl<'a, 'i> OurResource<'a, 'i> {
         }
     }
 
-    /// `fencing` is a disk option on 8.x, where the weakest volume counts. On 9 it is a net option,
-    /// and drbdadm moves it there when it reads drbd.conf.
+    /// The options of one connection. `fencing` is a disk option on 8.x, where the weakest volume
+    /// counts. On 9 it is a net option, and drbdadm moves it there when it reads drbd.conf.
     fn options_of(&self, connection: Node<'a, 'i>, volumes: &[Node<'a, 'i>]) -> Options {
         let of_disks = volumes.iter().map(|volume| {
             self.option(&[*volume], "disk", "fencing")
@@ -256,7 +256,8 @@ impl<'a, 'i> OurResource<'a, 'i> {
         }
     }
 
-    /// `None` for `C`, the default. 8.3 has the protocol outside of all sections.
+    /// The protocol of a connection; `None` for `C`, the default. 8.3 has it outside of all
+    /// sections.
     fn protocol_of(&self, connection: Option<Node<'a, 'i>>) -> Option<Protocol> {
         let word = self
             .option(connection.as_slice(), "net", "protocol")
@@ -373,7 +374,7 @@ impl<'a, 'i> OurResource<'a, 'i> {
     }
 }
 
-/// `on alpha beta { … }` makes one section with two names; a `floating` section has none.
+/// The host names of a section. `on alpha beta { … }` has two, and a `floating` section has none.
 fn names_of<'a>(section: Node<'a, '_>) -> Vec<&'a str> {
     let names = section.attribute("name").unwrap_or("");
     names.split_whitespace().collect()
@@ -422,8 +423,8 @@ fn our_section<'a, 'i>(resource: Node<'a, 'i>, host: &str) -> Result<Option<Node
     }
 }
 
-/// `place` is the `volume` section, or on 8.3 the `host` section. `is_only`: the resource has no
-/// other volume.
+/// Reads a volume. `place` is the `volume` section, or on 8.3 the `host` section. `is_only`: the
+/// resource has no other volume.
 fn volume(place: Node<'_, '_>, is_only: bool) -> Option<ConfiguredVolume> {
     let number = place.attribute("vnr").unwrap_or("0").parse().ok()?;
     let device = elements(place, "device").next()?;
@@ -443,7 +444,7 @@ fn volume(place: Node<'_, '_>, is_only: bool) -> Option<ConfiguredVolume> {
     })
 }
 
-/// drbdadm dumps `disk none` as an empty element.
+/// The lower disk of a volume. drbdadm dumps `disk none` as an empty element.
 fn lower_disk<'a>(place: Node<'a, '_>) -> &'a str {
     let Some(disk) = elements(place, "disk").next() else {
         return "";

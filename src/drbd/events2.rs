@@ -94,7 +94,7 @@ impl Events2State {
         resources.map(|(name, of)| replica(name, of)).collect()
     }
 
-    /// `None`: the line was not understood.
+    /// Applies the keys of one line to its object. `None`: the line was not understood.
     fn change(&mut self, verb: &str, object: &str, keys: &BTreeMap<&str, &str>) -> Option<()> {
         let name = keys.get("name").filter(|name| !name.is_empty())?;
         let (mut peer, mut volume) = (None, None);
@@ -196,7 +196,7 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
     replica
 }
 
-/// `no`, or reasons such as `user,quorum`.
+/// Parses `no`, or reasons such as `user,quorum`.
 fn suspensions(word: &str) -> Vec<Suspension> {
     let reasons = word.split(',').filter(|reason| *reason != "no");
     reasons.map(Suspension::from).collect()

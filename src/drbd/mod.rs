@@ -5,7 +5,7 @@
 //!   programs print, each from text to the types of `core/drbd.rs`.
 //!
 //! The syntax depends on the version of the kernel module, not of the tools, so callers ask for
-//! [`generation`] first. A query that takes longer than 10 s is an error, and so is incomplete
+//! [`major_version`] first. A query that takes longer than 10 s is an error, and so is incomplete
 //! output: a resource that was not seen is never taken for one that is not up.
 
 pub mod argv;
@@ -55,7 +55,7 @@ const PROC_DRBD: &str = "/proc/drbd";
 
 /// The version of the kernel module; `None` when it is not loaded.
 ///
-/// Without `/proc/drbd`, `drbdadm --version` tells it, and may also report a module that is
+/// Without `/proc/drbd`, `drbdadm --version` reports it, and may also report a module that is
 /// installed and not loaded. Neither loads the module.
 pub fn major_version(system: &dyn System) -> Result<Option<DrbdVersion>, DrbdError> {
     if let Some(text) = proc_drbd(system)? {
@@ -165,16 +165,16 @@ pub fn shown(answer: Result<Output, CallError>) -> Shown {
 /// The options of a resource as the kernel has them now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunningOptions {
-    /// Of the resource as a whole.
+    /// The options of the resource as a whole.
     pub options: Options,
-    /// Of each connection, if drbd.conf names several other hosts.
+    /// The options of each connection, if drbd.conf names several other hosts.
     pub connections: BTreeMap<String, Options>,
     /// The `after-sb` policies of each connection that has any.
     pub policies: Vec<SplitBrainPolicies>,
 }
 
-/// `None`: the resource is not up, or the answer was not understood. `shown`: the options of all
-/// resources, where they were read.
+/// The options of a resource in the kernel. `None`: it is not up, or the answer was not understood.
+/// `shown` has the options of all resources, if they were read before.
 pub(crate) fn running_options(
     system: &dyn System,
     version: DrbdVersion,
@@ -325,7 +325,7 @@ impl PeerConnection<'_> {
         }
     }
 
-    /// 8.4 fails when it is StandAlone already.
+    /// Disconnects from the peer. On 8.4 that fails if it is StandAlone already.
     pub(crate) fn disconnect(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
         // Even with `floating` sections, this must not end the other connections.
         let target = if self.peer.is_named() {
@@ -346,7 +346,8 @@ impl PeerConnection<'_> {
         )
     }
 
-    /// If DRBD finds a split brain, it overwrites what was written here. It must be StandAlone.
+    /// Connects with `--discard-my-data`: if DRBD finds a split brain, it overwrites what was
+    /// written here. The connection must be StandAlone.
     pub(crate) fn connect_and_discard(
         &self,
         system: &dyn System,
@@ -375,7 +376,7 @@ fn run(system: &dyn System, call: &Call) -> Result<(), DrbdCommandError> {
     command_error::judge(call, &output)
 }
 
-/// `None` when the file does not exist.
+/// The text of `/proc/drbd`. `None` if the file does not exist.
 fn proc_drbd(system: &dyn System) -> Result<Option<String>, DrbdError> {
     match system.read(Path::new(PROC_DRBD)) {
         Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),

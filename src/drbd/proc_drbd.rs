@@ -23,7 +23,7 @@ use crate::drbd::hundredths;
 use crate::system::shortened;
 use std::collections::BTreeMap;
 
-/// `None` when there is no version line.
+/// The version of DRBD in `/proc/drbd`. `None` when there is no version line.
 ///
 /// The number decides, as it does for the tools: `(compat 8.4)` after it only tells how the module
 /// was built.
@@ -74,9 +74,9 @@ pub(crate) struct Minor {
     pub minor: u32,
     pub connection: Connection,
     pub replication: Replication,
-    /// Here, and on the peer.
+    /// The role here, and that of the peer.
     pub roles: (Role, Role),
-    /// Here, and on the peer.
+    /// The state of the disk here, and that of the peer's.
     pub disks: (Disk, Disk),
     /// `oos`: see [`PeerVolume::unsent`].
     pub unsent: Option<u64>,
@@ -86,7 +86,8 @@ pub(crate) struct Minor {
 }
 
 impl Minor {
-    /// StandAlone, Diskless and Secondary (`drbd_proc.c`, `drbd_seq_show`).
+    /// A minor that is not configured: StandAlone, Diskless and Secondary (`drbd_proc.c`,
+    /// `drbd_seq_show`).
     fn unconfigured(minor: u32) -> Minor {
         Minor {
             minor,
@@ -101,7 +102,7 @@ impl Minor {
     }
 }
 
-/// `Err` has a line that begins like a minor and was not understood.
+/// Parses all minors. `Err` has a line that begins like a minor and was not understood.
 pub(crate) fn minors(text: &str) -> Result<Vec<Minor>, String> {
     let lines: Vec<&str> = text.lines().collect();
     // The numbers of a minor are in the lines below it.
@@ -172,7 +173,8 @@ fn replica(minors: &[Minor], configured: &Configured) -> Option<Replica> {
     })
 }
 
-/// Primary if any is, else an unknown word, else Unknown; Secondary only when all are.
+/// The role that counts for several volumes: Primary if any is, else an unknown word, else Unknown;
+/// Secondary only when all are.
 fn most_dangerous<'a>(roles: impl Iterator<Item = &'a Role>) -> Role {
     let danger = |role: &Role| match role {
         Role::Primary => 3,
@@ -186,7 +188,7 @@ fn most_dangerous<'a>(roles: impl Iterator<Item = &'a Role>) -> Role {
         .unwrap_or(Role::Unknown)
 }
 
-/// ` 0: cs:Connected …`
+/// Whether the line begins a minor, like ` 0: cs:Connected …`.
 fn is_minor(line: &&str) -> bool {
     let first = line.split_whitespace().next();
     let number = first.and_then(|word| word.strip_suffix(':'));
@@ -225,14 +227,16 @@ fn minor(line: &str, below: &[&str]) -> Option<Minor> {
     })
 }
 
-/// `[====>...............] sync'ed: 25.1% (3072/4096)M`, or `verified:`.
+/// Parses the progress in `[====>...............] sync'ed: 25.1% (3072/4096)M`, or after
+/// `verified:`.
 fn progress(line: &str) -> Option<u16> {
     let (before, _) = line.split_once('%')?;
     let (_, percent) = before.rsplit_once(':')?;
     hundredths(percent.trim())
 }
 
-/// 8.x has one word for both: `SyncSource` means connected, and a resync from here.
+/// Splits the one word of 8.x into the connection and the replication: `SyncSource` means
+/// connected, and a resync from here.
 fn connection(word: &str) -> (Connection, Replication) {
     match (Connection::from(word), Replication::from(word)) {
         (Connection::Connected, _) => (Connection::Connected, Replication::Established),

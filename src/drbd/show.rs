@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 pub struct Shown(Vec<Section>);
 
 impl Shown {
-    /// `None`: the text is not whole.
+    /// Parses the output. `None` if it is incomplete.
     pub fn of(text: &str) -> Option<Shown> {
         sections(text).map(Shown)
     }
@@ -137,7 +137,7 @@ fn fencing_of<'a>(mut sections: impl Iterator<Item = &'a Section>) -> Fencing {
         .unwrap_or(Fencing::DontCare)
 }
 
-/// `words { sections }`, or `words;`.
+/// One statement of the output: `words { sections }`, or `words;`.
 #[derive(Debug, Clone, Default)]
 struct Section {
     words: Vec<String>,
@@ -159,14 +159,15 @@ impl Section {
         self.value("fencing").map(Fencing::from)
     }
 
-    /// Anything but `no` counts as allowed.
+    /// Whether this section allows two Primaries. Any value but `no` does.
     fn two_primaries(&self) -> bool {
         let mut options = self.inner("allow-two-primaries");
         options.any(|option| option.words.get(1).is_none_or(|word| word != "no"))
     }
 }
 
-/// DRBD nests sections five deep. The limit keeps garbage from growing the stack without end.
+/// How deep sections may be nested. DRBD needs five levels, and the limit keeps garbage from
+/// growing the stack without end.
 const DEEPEST: usize = 20;
 
 /// The outermost sections. `None` if the text ends inside a section, because an option may be missing.

@@ -42,7 +42,7 @@ pub(crate) enum WithoutKey {
 }
 
 impl FleetRequest {
-    /// About these domUs, or about all if there are none.
+    /// The request about these domUs, or about all if there are none.
     pub(crate) fn about(
         here: &Inventory,
         domus: &[DomuName],
@@ -182,7 +182,8 @@ fn note_old_data(system: &dyn System, fleet: &Fleet) {
     }
 }
 
-/// A host that responds, here or to a witness, no longer counts as dead on any host that has answered.
+/// Ends the declaration that a host is dead, on every host that has answered, if it responds here
+/// or to a witness.
 fn note_signs_of_life(system: &dyn System, fleet: &mut Fleet) {
     for DeadHost { host, .. } in dead_hosts::read(system) {
         if has_responded(fleet, &host) {
@@ -282,7 +283,8 @@ fn knock<'a>(system: &'a dyn System, here: &Inventory, hosts: &[HostName]) -> Ve
     hosts.iter().map(start).collect()
 }
 
-/// A host is silent only if it is so at all of its addresses.
+/// Corrects the error of a host that responds at another address. It is silent only if it is so at
+/// all of them.
 fn after_knocks(system: &dyn System, no_answer: NoAnswer, knocks: Knocks<'_>) -> NoAnswer {
     if no_answer.is_silence()
         && let Some(address) = knocks.responding_address(system)
@@ -317,7 +319,8 @@ fn no_key(host: &HostName) -> HostAnswer {
     }
 }
 
-/// Without the name of the host, which the caller prints.
+/// Converts the error of a request. Its text leaves out the name of the host, which the caller
+/// prints.
 fn no_answer(error: PeerError) -> NoAnswer {
     if error.is_unknown_request() {
         return NoAnswer {

@@ -1,5 +1,5 @@
-//! The domUs of `/etc/xen/drbd-auto` that are in no table. Once one is down, only its config and the
-//! diary of `xen-drbd-auto` show that it is missing.
+//! The domUs of `/etc/xen/drbd-auto` that are in no table. Once one is down, only its config and
+//! the boot state of `xen-drbd-auto` show that it is missing.
 
 use crate::core::inventory::{HostProblem, domu_of};
 use crate::core::names::DomuName;

@@ -8,8 +8,8 @@ use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
 
-/// Mostly DRBD here shows that there is none, and then no host is asked. `planned`: see
-/// [`DependencyFacts`].
+/// The domUs that depend on this host. Usually DRBD here shows that there is none, and then no host
+/// is asked. For `planned` see [`DependencyFacts`].
 pub(crate) fn dependents(
     context: Context<'_>,
     host_state: &HostState,

@@ -48,7 +48,7 @@ impl LocalStatus {
         })
     }
 
-    /// Like `look`, without waiting for a migration that is about to begin or to end.
+    /// Like `inspect`, without waiting for a migration that is about to begin or to end.
     pub(crate) fn of(
         context: Context<'_>,
         host_state: HostState,
@@ -117,7 +117,8 @@ impl LocalStatus {
         self.fleet.named(&self.names)
     }
 
-    /// For a host without any domU to list, as on the first day: the configs that would start at boot.
+    /// The note for a host without any domU to list, as on the first day: the configs that would
+    /// start at boot.
     pub(crate) fn note_of_unused_configs(&self, system: &dyn System) -> Option<Note> {
         if !self.names.is_empty() {
             return None;
@@ -138,7 +139,7 @@ impl LocalStatus {
         Some(Note::new(what, [OwnCommand::ProposeEntries.see()]))
     }
 
-    /// The name is more than one that the user has made up.
+    /// Whether this host has anything under the domU's name, so that it is no typing error.
     pub(crate) fn knows(&self, domu: &Domu<'_>) -> bool {
         let here = domu.here();
         here.has_any_part()
@@ -341,9 +342,9 @@ pub(crate) fn survey(
     })
 }
 
-/// Looks until no domU is about to arrive or has just arrived. A moment passes between the
-/// announcement of a migration to this host and its memory, and between its end and the source's
-/// last request. So it counts as interrupted only after three seconds without a process.
+/// Inspects this host until no domU is about to arrive or has just arrived. A moment passes between
+/// the announcement of a migration to this host and its memory, and between its end and the
+/// source's last request. So it counts as interrupted only after three seconds without a process.
 fn at_rest(
     context: Context<'_>,
     inspect: impl Fn(HostState) -> Result<LocalStatus, InspectError>,

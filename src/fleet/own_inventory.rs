@@ -1,4 +1,4 @@
-//! This host's own inventory, with what a look at the host has to remember.
+//! This host's own inventory, with what has to be remembered for later ones.
 
 use crate::core::inventory::{Inventory, Scope};
 use crate::core::names::{HostName, ResourceName};
@@ -22,7 +22,7 @@ pub(crate) fn inspect(
     of(context, host_state, scope, asker)
 }
 
-/// Like `look`, from a [`HostState`] that was read before.
+/// Like `inspect`, from a [`HostState`] that was read before.
 pub(crate) fn of(
     context: Context<'_>,
     host_state: HostState,
@@ -33,8 +33,8 @@ pub(crate) fn of(
     inventory::survey(context, host_state, scope, asker, |_| true)
 }
 
-/// All domUs, for the start of one. DRBD's metadata costs a program for each disk, so it is read only
-/// for the `disks` of that domU.
+/// The inventory of all domUs, for the start of one. DRBD's metadata costs a program for each disk,
+/// so it is read only for the `disks` of that domU.
 pub(crate) fn for_start(
     context: Context<'_>,
     host_state: HostState,
@@ -45,7 +45,7 @@ pub(crate) fn for_start(
     inventory::survey(context, host_state, &Scope::default(), None, is_wanted)
 }
 
-/// Saves what a later look could not see any more.
+/// Saves what a later inspection could not see any more.
 fn remember(system: &dyn System, host_state: &HostState) {
     signs_of_life::note_from_drbd(system, &host_state.drbd);
     resyncs::note_progress(system, &host_state.drbd.replicas);

@@ -9,7 +9,8 @@ use crate::msg;
 use crate::system::System;
 use std::path::Path;
 
-/// In the order of its lines. `of`: only those in the entries of these domUs.
+/// The faults of the table, in the order of its lines. With `of`, only those in the entries of
+/// these domUs.
 pub(crate) fn table_faults(
     system: &dyn System,
     host_state: &HostState,

@@ -132,7 +132,7 @@ pub(crate) fn elsewhere(
     (*host != host_state.host).then(|| host.clone())
 }
 
-/// A mistyped name is not a host without domUs.
+/// Refuses a host name that no host knows. A mistyped name must not pass for a host without domUs.
 pub(crate) fn check_host(fleet: &Fleet, host: &HostName) -> Result<(), Failure> {
     let named = fleet
         .inventories()

@@ -79,7 +79,7 @@ pub struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    /// Without any options.
+    /// A context without any options.
     pub fn new(
         system: &'a dyn System,
         console: &'a dyn Console,
@@ -101,13 +101,13 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// SIGINT or SIGTERM was received, or the time of `--deadline` is over.
+    /// Whether SIGINT or SIGTERM was received, or the time of `--deadline` is over.
     pub fn stopping(&self) -> bool {
         self.system.stopping() || self.until.is_some_and(|until| self.system.clock() >= until)
     }
 
-    /// A warning that also reaches the host that has asked. A `reverse` shows the other warnings of its
-    /// peer only after a failure.
+    /// Prints a warning that also reaches the host that has asked. A `reverse` shows the other
+    /// warnings of its peer only after a failure.
     pub(crate) fn warn_asker(&self, text: Message) {
         let to = match self.asked_by {
             Some(_) => To::Notice,

@@ -11,7 +11,7 @@ use crate::system::System;
 /// Prints and logs a warning for each disk outside DRBD, unless it has the domU's data on this host.
 pub(crate) fn warn(context: Context<'_>, domu: &DomuName) {
     let system = context.system;
-    // Most starts are at home, and need not wait for a look at the host.
+    // Most starts are at home, and need not wait for an inspection of the host.
     if is_home(system, domu) {
         return;
     }

@@ -13,8 +13,8 @@ fn path(name: &ResourceName) -> PathBuf {
     PathBuf::from(format!("/run/xen-migrate/outlived-{name}.json"))
 }
 
-/// For a resource that a guest has used until now. An error is only logged: without the note, a start is
-/// refused.
+/// Notes a peer's failed disk, for a resource that a guest has used until now. An error is only
+/// logged: without the note, a start is refused.
 pub(crate) fn note(
     system: &dyn System,
     version: Option<DrbdVersion>,
@@ -34,7 +34,7 @@ pub(crate) fn note(
     }
 }
 
-/// Those of these resources whose notes still hold.
+/// The notes about these resources that still hold.
 pub(crate) fn find(
     system: &dyn System,
     drbd: &DrbdState,
@@ -49,7 +49,8 @@ pub(crate) fn find(
     names.iter().filter_map(of).collect()
 }
 
-/// `None` unless the peer has lost its disk, and the one here has gone on without it.
+/// The peer's failed disk. `None` unless the peer has lost its disk, and the one here has gone on
+/// without it.
 fn inspect(
     system: &dyn System,
     version: Option<DrbdVersion>,

@@ -28,7 +28,7 @@ pub(crate) struct WantedStart<'a> {
 }
 
 impl<'a> WantedStart<'a> {
-    /// With the options of the last `start` for all domUs.
+    /// A start with the options of the last `start` for all domUs.
     pub(crate) fn as_saved(
         planned: &'a PlannedStart,
         cause: StartCause,
@@ -47,7 +47,7 @@ impl<'a> WantedStart<'a> {
         resources.into_iter().cloned().collect()
     }
 
-    /// `busy` is another process that works on the domU.
+    /// Asks the gate for the permit to start. `busy` is another process that works on the domU.
     pub(crate) fn permit(
         self,
         system: &dyn System,

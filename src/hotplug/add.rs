@@ -27,10 +27,12 @@ use crate::xen;
 use crate::xen::store::{self, Backend, ListedBackend};
 use std::time::Duration;
 
-/// Stands in advice for a guest whose name is unknown, as with pygrub, or is no [`DomuName`].
+/// The placeholder in advice for a guest whose name is unknown, as with pygrub, or is no
+/// [`DomuName`].
 const UNNAMED: &str = "DOMU";
 
-/// DRBD may have been started or connected just before, as for xendomains at boot.
+/// How long to wait for DRBD to connect. DRBD may have been started or connected just before, as
+/// for xendomains at boot.
 const CONNECTING_TIME: Duration = Duration::from_secs(10);
 
 pub(super) fn add(context: Context<'_>, path: &str) -> Result<(), Message> {
@@ -174,7 +176,7 @@ impl<'a> NewDisk<'a> {
         }))
     }
 
-    /// An error if something else on this host uses the device.
+    /// Finds out why the disk is attached. Fails if something else on this host uses the device.
     fn occasion(
         &mut self,
         domu: &DomuName,

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// A task that has failed so often is left to the operator: `status` shows the Primary.
+/// How often a task is tried. After that it is left to the operator: `status` shows the Primary.
 const ATTEMPTS: u32 = 10;
 
 pub(super) fn run(context: Context<'_>, task: &BackgroundTask) {
@@ -37,7 +37,7 @@ pub(super) fn run(context: Context<'_>, task: &BackgroundTask) {
     }
 }
 
-/// Looks once, and acts if it is time.
+/// Checks once whether the task is due, and does it then.
 pub fn step(context: Context<'_>, task: &BackgroundTask) -> Result<Flow, Message> {
     match task {
         BackgroundTask::Release { resource } => release(context.system, resource),
@@ -73,8 +73,9 @@ fn release(system: &dyn System, name: &ResourceName) -> Result<Flow, Message> {
     Ok(Flow::Stop)
 }
 
-/// For `phy:` disks, which no script demotes. It takes no lock, so that it is not in the way of
-/// `recover`: DRBD itself refuses to demote a disk that is in use.
+/// Demotes the `phy:` disks of a domU that has migrated away, which no script does. It takes no
+/// lock, so that it is not in the way of `recover`: DRBD itself refuses to demote a disk that is in
+/// use.
 fn after_migration(
     context: Context<'_>,
     domu: &DomuName,

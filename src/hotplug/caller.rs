@@ -10,12 +10,13 @@ use std::path::Path;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct XlProcess {
     pid: u32,
-    /// Tells it from a later process with the same pid.
+    /// When the process was started, which tells it from a later one with the same pid.
     started: u64,
 }
 
 impl XlProcess {
-    /// `None` under xend, where udev runs the scripts, and under libvirt.
+    /// The `xl` that has called this script. `None` under xend, where udev runs the scripts, and
+    /// under libvirt.
     pub(super) fn parent(system: &dyn System) -> Option<XlProcess> {
         let this = Process::parse(&text(system, "/proc/self/stat"))?;
         XlProcess::with_pid(system, this.parent)
@@ -63,7 +64,7 @@ fn xend_port(config: &str, key: &str) -> Option<u16> {
     rest.split(')').next()?.trim().parse().ok()
 }
 
-/// Empty if the file cannot be read.
+/// The text of a file; empty if it cannot be read.
 pub(super) fn text(system: &dyn System, path: &str) -> String {
     let bytes = system.read(Path::new(path)).unwrap_or_default();
     String::from_utf8_lossy(&bytes).into_owned()

@@ -21,7 +21,8 @@ use crate::system::{To, shortened};
 use crate::xen::store;
 use std::time::Duration;
 
-/// With [`REPORT_LIMIT`] and the time to kill a program that hangs, less than Xen's 40 seconds.
+/// How long the script may work. With [`REPORT_LIMIT`] and the time to kill a program that hangs,
+/// that is less than Xen's 40 seconds.
 const WORK_LIMIT: Duration = Duration::from_secs(27);
 const REPORT_LIMIT: Duration = Duration::from_secs(3);
 
@@ -59,7 +60,7 @@ pub fn run(context: Context<'_>, verb: &BlockDrbdVerb) -> CommandResult<i32> {
     Ok(1)
 }
 
-/// xenstore limits the size of a value.
+/// Shortens a text to one line for xenstore, which limits the size of a value.
 fn one_line(text: &str) -> String {
     shortened(&join(text.lines().map(str::trim), ". "), 500)
 }

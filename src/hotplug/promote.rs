@@ -13,7 +13,7 @@ use crate::start::promotion::{check_promoted, promote, set_fencing};
 use crate::xen::store::{self, Backend};
 use std::time::Duration;
 
-/// DRBD passes the permission for two Primaries on asynchronously.
+/// How long to wait for the permission for two Primaries, which DRBD passes on asynchronously.
 const PERMISSION_TIME: Duration = Duration::from_secs(2);
 
 pub(super) fn beside_primary(
@@ -38,7 +38,7 @@ pub(super) fn beside_primary(
     attached
 }
 
-/// The steps of [`crate::core::start::claim`], with the attachment in place of the creation.
+/// Runs the steps of [`crate::core::start::claim`], with the attachment in place of the creation.
 pub(super) fn claim(
     context: Context<'_>,
     resource: &mut LockedResource<'_>,

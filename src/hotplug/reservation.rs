@@ -19,6 +19,7 @@ use std::path::Path;
 /// How many seconds a reservation lasts if there is no `xl` process to wait for.
 const WITHOUT_XL: u64 = 30;
 
+/// Why a resource stays Primary without an attached disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum ReservedFor {
@@ -30,6 +31,7 @@ pub(super) enum ReservedFor {
     Claim,
 }
 
+/// The note that one disk is about to be attached.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Reservation {
     pub purpose: ReservedFor,
@@ -40,7 +42,7 @@ pub(super) struct Reservation {
 }
 
 impl Reservation {
-    /// For the toolstack that has called this process.
+    /// A reservation for the toolstack that has called this process.
     pub(super) fn new(
         system: &dyn System,
         purpose: ReservedFor,

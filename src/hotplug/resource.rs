@@ -19,20 +19,22 @@ use std::time::Duration;
 
 const LOCK_LIMIT: Duration = Duration::from_secs(20);
 
-/// qemu or udev may keep a device open for a moment.
+/// How long qemu or udev may keep a device open.
 const CLOSING_TIME: Duration = Duration::from_secs(10);
 
+/// A resource whose lock this process holds, with its state.
 pub(super) struct LockedResource<'a> {
     pub system: &'a dyn System,
     pub drbd: DrbdState,
     pub file: Configured,
-    /// At the last look.
+    /// The state of the resource when it was last read.
     pub replica: Replica,
     _lock: Box<dyn LockGuard + 'a>,
 }
 
 impl<'a> LockedResource<'a> {
-    /// `arriving`: the domU that needs it after a migration.
+    /// Locks a resource and reads its state. `arriving` is the domU that needs it after a
+    /// migration.
     pub(super) fn lock(
         system: &'a dyn System,
         name: &ResourceName,
@@ -103,7 +105,7 @@ impl<'a> LockedResource<'a> {
         Some(domu)
     }
 
-    /// Promotes the resource and looks at it again.
+    /// Promotes the resource and reads its state again.
     pub(super) fn promote(&mut self, retry_for: Duration) -> Result<(), Message> {
         let version = self.drbd.major_version;
         let version = version.ok_or_else(|| msg!("cannot find out the version of DRBD"))?;
@@ -128,7 +130,7 @@ impl<'a> LockedResource<'a> {
         Ok(())
     }
 
-    /// The resource's peers that an operator has called dead.
+    /// The resource's peers that an operator has declared dead.
     pub(super) fn dead_peers(&self) -> Vec<DeadPeer> {
         let declarations = signs_of_life::note_from_drbd(self.system, &self.drbd);
         self.drbd

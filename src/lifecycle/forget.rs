@@ -106,7 +106,8 @@ fn check_dead_hosts(fleet: &Fleet, args: &ForgetArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A host that only this one cannot reach is not gone, and may be running the domU.
+/// Refuses if another host can reach one that is named as dead. A host that only this one cannot
+/// reach is not gone, and may be running the domU.
 fn check_unreached(
     context: Context<'_>,
     fleet: &mut Fleet,
@@ -182,7 +183,8 @@ fn check(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
     Err(refusal(Exit::Refused, why).advise(OwnCommand::Where(name).see()))
 }
 
-/// The state file is all that remembers DRBD options that a migration has changed.
+/// Whether an unfinished migration may have left DRBD options changed. Only the state file
+/// remembers those.
 fn needs_recovery(host: &DomuSnapshot) -> bool {
     let mut replicas = host.replicas.iter();
     host.state_entry
@@ -195,7 +197,8 @@ fn own_config(host: &DomuSnapshot) -> Option<&ConfigSnapshot> {
     host.config.found().filter(|config| !config.is_copy())
 }
 
-/// A config of the operator would start the domU again at the next boot, so with it a `stop` stays.
+/// The notes that outlast a `forget`. A `stop` stays if the operator's config would start the domU
+/// again at the next boot.
 fn notes_to_keep(host: &DomuSnapshot) -> DomuNotes {
     let is_needed = host.is_kept_off() && own_config(host).is_some();
     DomuNotes {
@@ -213,7 +216,8 @@ fn has_something_to_forget(host: &DomuSnapshot) -> bool {
             .is_some_and(|notes| *notes != notes_to_keep(host))
 }
 
-/// The caller holds the domU's lock, and has seen that it is not on this host.
+/// Removes what this host keeps of a domU. The caller holds the domU's lock, and has seen that it
+/// is not on this host.
 pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<(), Message> {
     let domu = &here.domu;
     if needs_recovery(here) {

@@ -67,7 +67,8 @@ fn not_notified(host: &HostName, verb: MarkOf, why: Message, advice: Advice) -> 
     Note::new(what, [advice])
 }
 
-/// Such a host knows no marks, and could start the domU from its config.
+/// The warning for a host with an older version. It knows no marks, and could start the domU from
+/// its config.
 fn older_version(on: &DomuOnHost<'_>) -> Option<Note> {
     let path = &on.snapshot?.config.found()?.path;
     let what = msg!(

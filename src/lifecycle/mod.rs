@@ -29,7 +29,7 @@ struct LockedDomu {
 }
 
 impl LockedDomu {
-    /// Refuses a domU of Pacemaker.
+    /// Locks a domU and inspects it. Refuses a domU of Pacemaker.
     fn take(context: Context<'_>, domu: &DomuName, verb: &str) -> CommandResult<LockedDomu> {
         conflicts::refuse_where_clustered(context.system, domu)?;
         LockedDomu::take_any(context, domu, verb)
@@ -81,7 +81,7 @@ fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<DomuSnapshot>
     Ok(host_state.snapshot(context.system, domu, &[], Purpose::Sending)?)
 }
 
-/// A host that has answered.
+/// The connection to a host that has answered.
 fn peer<'a>(context: Context<'a>, fleet: &'a Fleet, host: &'a HostName) -> RemoteHost<'a> {
     RemoteHost::new(context.system, &fleet.here.host, fleet.address_of(host))
 }

@@ -16,7 +16,8 @@ use crate::system::System;
 use crate::{fleet, msg};
 use std::path::Path;
 
-/// Not beside the config: `xendomains` starts every file of its directory.
+/// The folder for the replaced configs. They are not kept beside the config, because `xendomains`
+/// starts every file of its directory.
 const BACKUPS: &str = "/var/lib/xen-migrate/replaced";
 
 pub(crate) fn run(context: Context<'_>, names: &[String]) -> CommandResult {
@@ -94,8 +95,8 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
     recording.end_with(replaced.map(|()| Exit::Done).map_err(failed))
 }
 
-/// Some of the files may be symbolic links to another one. They are not written, and have the new
-/// text at the end all the same.
+/// Replaces each of the domU's config files. Some of the files may be symbolic links to another
+/// one. They are not written, and have the new text at the end all the same.
 fn replace_all(context: Context<'_>, paths: &[String], text: &[u8]) -> Result<(), Message> {
     let system = context.system;
     let mut errors = Vec::new();
@@ -113,7 +114,7 @@ fn replace_all(context: Context<'_>, paths: &[String], text: &[u8]) -> Result<()
     }
 }
 
-/// Returns the path of the backup; `None` if the file has this text already.
+/// Replaces one file. Returns the path of the backup; `None` if the file has this text already.
 fn replace(system: &dyn System, path: &str, text: &[u8]) -> Result<Option<String>, Message> {
     let old = system.read(Path::new(path))?;
     if old == text {

@@ -17,7 +17,7 @@ use crate::lifecycle::{LockedDomu, forget, inspect};
 use crate::migration::cold_steps;
 use crate::peer::Answer;
 
-/// An error is a refusal: nothing was changed.
+/// Carries out a request. An error is a refusal: nothing was changed.
 pub(crate) fn answer(
     context: Context<'_>,
     peer: &HostName,
@@ -55,7 +55,8 @@ pub(crate) fn answer(
     })
 }
 
-/// Of any other domU there is nothing to keep off, and no file is created for it.
+/// Whether this host has anything from which it could start the domU. For any other domU there is
+/// nothing to keep off, and no file is created.
 fn could_start(here: &DomuSnapshot) -> bool {
     here.config.found().is_some()
         || here.state_entry.is_some()

@@ -67,7 +67,8 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     Ok(Exit::Done)
 }
 
-/// The gate only sees a Primary. If another domain uses it, as after a rename, it cannot be demoted.
+/// The failure if another domain uses the domU's disk, as after a rename. The gate only sees a
+/// Primary, and its advice to demote would not work.
 fn disk_in_use(context: Context<'_>, name: &DomuName, failure: &Failure) -> Option<Failure> {
     if failure.exit != Exit::Refused {
         return None;
@@ -80,7 +81,8 @@ fn disk_in_use(context: Context<'_>, name: &DomuName, failure: &Failure) -> Opti
     Some(note.advice.into_iter().fold(refusal, Failure::advise))
 }
 
-/// A domU that was started on its standby has no entry there, so `migrate ALL` does not move it.
+/// Warns if the domU was started on its standby. It has no entry there, so `migrate ALL` does not
+/// move it.
 fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
     let (name, here) = (&domu.name, domu.here());
     if let Some(home) = domu.home().filter(|home| !home.same_host(here.host))
@@ -98,7 +100,7 @@ fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
     }
 }
 
-/// From its home to the hosts that need a copy, and take no list.
+/// Sends the config from the domU's home to the hosts that need a copy, and take no list.
 fn send_config(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
     let Some(here) = domu.here().snapshot.filter(|here| here.is_at_home()) else {
         return;

@@ -43,7 +43,7 @@ enum ColdFailure {
     Handover(Message),
 }
 
-/// `migrate --cold`: this host is the source.
+/// Runs `migrate --cold`, for which this host is the source.
 pub(super) fn send(
     session: &mut Session<'_>,
     source: &DomuSnapshot,
@@ -89,7 +89,7 @@ pub(super) fn send(
     recording.end_with(settle(session, migration, moved, arrived))
 }
 
-/// `reverse --cold`: this host is the target.
+/// Runs `reverse --cold`, for which this host is the target.
 pub(super) fn fetch(
     session: &Session<'_>,
     peer: &RemoteHost<'_>,
@@ -172,7 +172,8 @@ fn transfer(
     boot().map_err(|why| ColdFailure::Handover(msg!("{} did not start on {}: {}", domu, to, why)))
 }
 
-/// The target may read the config otherwise than this host, so it is checked again there.
+/// Sends the config to the target, and repeats the checks. The target may read it otherwise than
+/// this host.
 fn copy_config(
     session: &mut Session<'_>,
     source: &DomuSnapshot,
@@ -226,8 +227,8 @@ fn announce(
     }
 }
 
-/// Looks where the domU is and cleans up, as after every migration. [`Exit::Undecided`] unless it is
-/// known to run.
+/// Finds out where the domU is and cleans up, as after every migration. [`Exit::Undecided`] unless
+/// it is known to run.
 fn settle(
     session: &mut Session<'_>,
     migration: &Migration,
@@ -274,7 +275,8 @@ fn roll_back_on_peer(
     failure
 }
 
-/// The peer starts nothing while it has a domain of the domU, even a crashed one.
+/// Asks the source to start the domU again, and checks that it runs. The peer starts nothing while
+/// it has a domain of the domU, even a crashed one.
 fn start_on_source(
     peer: &RemoteHost<'_>,
     source: &DomuSnapshot,
@@ -318,12 +320,12 @@ fn ask(
         .map_err(|error| error.message())
 }
 
-/// The answer was lost, so the step may be done, or still going on.
+/// Whether the answer was lost, so the step may be done, or still going on.
 fn is_open(error: &PeerError) -> bool {
     matches!(error.fault, PeerFault::Lost | PeerFault::Invalid)
 }
 
-/// The domU runs there, and the state file there has no unfinished migration.
+/// Whether the domU runs there, and the state file there has no unfinished migration.
 fn runs_on(peer: &RemoteHost<'_>, source: &DomuSnapshot) -> bool {
     let there = peer.inspect(&source.domu, &[]);
     there.is_ok_and(|there| there.running().is_some() && !there.in_flight())

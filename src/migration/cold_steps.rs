@@ -26,8 +26,8 @@ use crate::start::single;
 use crate::system::LockGuard;
 use std::time::Duration;
 
-/// On the source, for a peer that asks for the domU: saves that it leaves, and shuts it down. `held`:
-/// the resources whose third hosts are held off before.
+/// Saves that the domU leaves, and shuts it down. It runs on the source, for a peer that asks for
+/// the domU. The third hosts of the `held` resources are disconnected first.
 pub(crate) fn halt(
     context: Context<'_>,
     here: &DomuSnapshot,
@@ -51,7 +51,7 @@ pub(crate) fn halt(
     shut_down(context, here, timeout, OnSignal::KeepWaiting)
 }
 
-/// Stops calling the third hosts of these resources, which the row of the move must have.
+/// Disconnects the third hosts of these resources, which the state entry of the move must have.
 pub(super) fn disconnect_for_move(
     context: Context<'_>,
     domu: &DomuName,
@@ -64,7 +64,7 @@ pub(super) fn disconnect_for_move(
     Ok(())
 }
 
-/// Calls them again, once the domU runs.
+/// Reconnects the third hosts, once the domU runs.
 pub(super) fn call_again(
     context: Context<'_>,
     domu: &DomuName,
@@ -98,7 +98,8 @@ pub(crate) fn boot(
     }
 }
 
-/// On the source, after a failure. Only one host can start the domU, also if the target is still at work.
+/// Starts the domU again on the source, after a failure. Only one host can start it, even if the
+/// target is still at work.
 pub(super) fn start_again(
     context: Context<'_>,
     domu: &DomuName,
@@ -108,7 +109,7 @@ pub(super) fn start_again(
     start(context, domu, used).map(drop)
 }
 
-/// By this lock, `recover` and a start on the other host know that they have to wait.
+/// Takes the lock by which `recover` and a start on the other host know that they have to wait.
 fn lock_start(context: Context<'_>, domu: &DomuName) -> Result<Box<dyn LockGuard>, Message> {
     let name = domu_lock::receive_lock_name(domu);
     Ok(context.system.lock(&name, "xen-migrate --cold")?)
@@ -182,7 +183,8 @@ fn start(
         cause,
         trust_quorum: false,
     };
-    // So far the row has the resources that are held off. The gate reads the disks in use from it.
+    // So far the row has the resources that are disconnected for the move. The gate reads the disks
+    // in use from it.
     let inquiry = &mut StartInquiry::new(system, &host_state).holding_off(&host_state, &entry.open);
     let mut claiming = StateEntry {
         open: used.to_vec(),

@@ -13,11 +13,11 @@ use std::time::Duration;
 /// rare that no migration waits for it.
 const WATCHING_TIME: Duration = Duration::from_secs(3);
 
-/// With `on_crash="restart"` there is no domain for a moment.
+/// How long there may be no domain after a crash, with `on_crash="restart"`.
 pub(crate) const RESTART_TIME: Duration = Duration::from_secs(5);
 
 /// Whether the domU has crashed on the target. `source` and `before` are the two hosts before the
-/// migration, `after` is the target after it, and `look` looks at the target again.
+/// migration, `after` is the target after it, and `inspect` takes a new snapshot of the target.
 pub(super) fn watch(
     context: Context<'_>,
     source: &DomuSnapshot,
@@ -35,7 +35,7 @@ pub(super) fn watch(
     inspect().is_some_and(|later| has_crashed(before, &later))
 }
 
-/// Tells a `migrate ALL` at once, so that it sends no more domUs there.
+/// Reports the crash to a `migrate ALL` at once, so that it sends no more domUs there.
 pub(crate) fn announce(context: Context<'_>, target: &DomuSnapshot) {
     if let Some(events) = context.events {
         events(&Event::Crashed {
@@ -45,7 +45,7 @@ pub(crate) fn announce(context: Context<'_>, target: &DomuSnapshot) {
     }
 }
 
-/// Tells the person, on `us`.
+/// Prints the crash, with advice for a person on `us`.
 pub(super) fn report(context: Context<'_>, target: &DomuSnapshot, us: &DomuSnapshot) {
     let (domu, to) = (&target.domu, &target.host);
     let see = Advice::See(format!("{} dmesg", target.toolstack)).on(to);

@@ -10,13 +10,14 @@ use crate::system::{ProgramEvent, QuietAfter, System};
 use crate::xen::migrate_log::TARGET_RUNS;
 use std::time::Duration;
 
-/// Several times what Xen needs to clear a GiB.
+/// The time allowed for freeing a GiB of memory. It is several times what Xen needs.
 const FREEING_A_GIB: Duration = Duration::from_secs(5);
 
+/// Follows the output of `xl migrate`, and demotes the disks as soon as that is safe.
 pub(super) struct EarlyDemotion {
-    /// Still to be demoted.
+    /// The resources that are still to be demoted.
     resources: Vec<ResourceName>,
-    /// From then on, xl never resumes the domU here.
+    /// `xl` has reported that the domU runs on the target. From then on it never resumes it here.
     target_runs: bool,
 }
 
@@ -29,8 +30,9 @@ impl EarlyDemotion {
         }
     }
 
-    /// DRBD refuses to demote a disk that is still open. What is left when xl ends is demoted then,
-    /// and only a failure at that time is reported.
+    /// Tries to demote the disks once the domU runs on the target. DRBD refuses to demote a disk
+    /// that is still open. What is left when xl ends is demoted then, and only a failure at that
+    /// time is reported.
     pub(super) fn on_event(&mut self, system: &dyn System, event: ProgramEvent<'_>) {
         match event {
             ProgramEvent::Line(line) => self.target_runs |= line.contains(TARGET_RUNS),
@@ -43,7 +45,8 @@ impl EarlyDemotion {
     }
 }
 
-/// xl is silent while it frees the memory. That time comes on top of the `usual` limit.
+/// The limit for the silence of `xl` while it frees the memory. That time comes on top of the
+/// `usual` limit.
 pub(super) fn quiet_while_freeing(here: &DomuSnapshot, usual: Duration) -> QuietAfter {
     let gib = here.running().map_or(0, |copy| copy.domain.memory) / 1024;
     QuietAfter {

@@ -28,11 +28,12 @@ use crate::system::{LockSignal, To};
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
+/// The options of one `reverse`.
 #[derive(Clone, Copy)]
 pub(super) struct FetchRequest<'r> {
-    /// For the peer.
+    /// The options that are sent to the peer.
     pub options: &'r [String],
-    /// This host keeps it, so the peer need not know of it.
+    /// The value of `--timeout`. This host enforces it, so the peer need not know of it.
     pub timeout: Option<Duration>,
 }
 
@@ -223,7 +224,8 @@ fn finish_alone(session: &mut Session<'_>, peer: &RemoteHost<'_>) -> Result<(), 
     Ok(())
 }
 
-/// Without a migration key, nothing has checked at the handover that the disks are Primary here.
+/// Fails if a disk of the domU is not Primary here. Without a migration key, nothing has checked
+/// that at the handover.
 fn check_disks(here: &DomuSnapshot) -> Result<(), Failure> {
     let domu = Domu::of(here);
     let Some(disk) = domu.here().disks.iter().find(|it| domu.here().lacks(it)) else {
@@ -241,7 +243,7 @@ struct Reply {
     detail: Vec<String>,
     took: Message,
     pause: Option<Duration>,
-    /// By `--timeout` here, or by the peer.
+    /// The migration was cancelled, by `--timeout` here or by the peer.
     was_cancelled: bool,
 }
 

@@ -11,17 +11,18 @@ use crate::migration::handover::HandoverGuard;
 use crate::system::{Background, System};
 use crate::xen::{self, argv};
 
+/// Connects the controller of the pause to Xen: it sets the caps, and writes the notes to the log.
 pub struct Governor<'a> {
     system: &'a dyn System,
     /// Writes a line to the log of `xl migrate`.
     log: &'a dyn Fn(&str),
     controller: Controller,
     domid: Option<u32>,
-    /// `None`: there is no limit.
+    /// The guest's cap. `None`: there is no limit.
     throttle: Option<Throttle<'a>>,
-    /// What the controller wanted last.
+    /// The percent of its speed that the controller wanted last for the guest.
     percent: Option<u32>,
-    /// For a domU on a shared resource.
+    /// The last check before the handover, for a domU on a shared resource.
     guard: Option<HandoverGuard<'a>>,
     is_refused: bool,
     /// The `xl list` that answers the controller's doubt.
@@ -89,7 +90,7 @@ impl<'a> Governor<'a> {
         steering
     }
 
-    /// However the stream has ended.
+    /// Gives the guest its own cap back, however the stream has ended.
     pub fn finish(mut self) {
         if self.percent.is_some() {
             self.lift();
@@ -128,8 +129,8 @@ impl<'a> Governor<'a> {
         }
     }
 
-    /// A failure is tried once more, since the guest is about to suspend. After that it is left to
-    /// `xen-migrate`, which reports it.
+    /// Lifts the cap. A failure is tried once more, since the guest is about to suspend. After that
+    /// it is left to `xen-migrate`, which reports it.
     fn lift(&mut self) {
         let Some(throttle) = &mut self.throttle else {
             return;

@@ -1,4 +1,4 @@
-//! The source's last look at the shared resources of a domU, in the transport of `xl migrate`. The
+//! The source's last check of the shared resources of a domU, in the transport of `xl migrate`. The
 //! guest is suspended by then, and the end of its memory waits for the result.
 
 use crate::core::drbd::Replica;
@@ -10,14 +10,15 @@ use crate::host::observe::inspect::{self, DrbdState};
 use crate::msg;
 use crate::system::System;
 
-/// Begins the line in the log of `xl migrate` that says why the stream was ended.
+/// The beginning of the line in the log of `xl migrate` that says why the stream was ended.
 const STOPPED: &str = "xen-migrate: no handover: ";
 
+/// Checks the shared resources of a domU just before the handover.
 pub(super) struct HandoverGuard<'a> {
     system: &'a dyn System,
     resources: Vec<ResourceName>,
     target: HostName,
-    /// drbd.conf is read before the guest stands still.
+    /// drbd.conf, which is read before the guest stands still.
     drbd: Result<DrbdState, Message>,
 }
 

@@ -62,7 +62,7 @@ pub(crate) fn line_event(domu: Option<&DomuName>, to: To, line: &str) -> Event {
     }
 }
 
-/// The line of such an event, and where it goes.
+/// The line of a text event, and where it goes.
 pub(crate) fn printed(event: Event) -> Option<(To, String)> {
     let Event::Text {
         to,

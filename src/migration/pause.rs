@@ -25,7 +25,7 @@ pub(super) struct PauseBound {
 }
 
 impl PauseBound {
-    /// For the transport.
+    /// The limit as arguments of the transport.
     pub(super) fn arguments(self, domu: &DomuName) -> Vec<String> {
         let mut words = vec![
             self.max_pause.argument(),
@@ -42,7 +42,7 @@ pub(super) struct PauseWatch<'a, 'p> {
     context: Context<'a>,
     here: &'p DomuSnapshot,
     began: Option<Duration>,
-    /// From the suspend until the guest runs on the target.
+    /// The time from the suspend until the guest runs on the target.
     pub pause: Option<Duration>,
     /// Why the transport has ended the stream.
     pub cancelled: Option<Message>,
@@ -119,14 +119,14 @@ impl<'a, 'p> PauseWatch<'a, 'p> {
     }
 }
 
-/// `0.8 s` or `25 s`.
+/// Formats a pause as `0.8 s` or `25 s`.
 pub(super) fn seconds(milliseconds: u32) -> Message {
     let seconds = (f64::from(milliseconds) / 1000.0).max(0.1);
     let digits = usize::from(seconds < 9.95);
     msg!("{} s", format!("{seconds:.digits$}"))
 }
 
-/// Tells `--json`, and the peer whose `reverse` has asked for the migration.
+/// Reports the pause to `--json`, and to the peer whose `reverse` has asked for the migration.
 pub(super) fn report(context: Context<'_>, here: &DomuSnapshot, pause: Duration) {
     let pause_ms = millis(pause);
     if context.asked_by.is_some() {

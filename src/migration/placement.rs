@@ -12,7 +12,8 @@ use crate::host::placement;
 use crate::migration::session::{self, Session};
 use crate::msg;
 
-/// The hosts that it may migrate to. For any other domU there are none, and no program is run.
+/// The hosts to which a domU may migrate because it was taken over. For any other domU there are
+/// none, and no program is run.
 pub(crate) fn refuges(context: Context<'_>, domu: &DomuName) -> CommandResult<Vec<HostName>> {
     if !placement::has_takeover(context.system, domu) {
         return Ok(Vec::new());
@@ -34,7 +35,7 @@ pub(super) fn record_outcome(
         _ => return false,
     };
     if here.takeover().is_some() || there.takeover().is_some() {
-        // The look at a domU that has just arrived leaves out its config.
+        // The snapshot of a domU that has just arrived leaves out its config.
         let whole = session.inspect_peer().and_then(Result::ok);
         let domu = Domu::of_several(here, [whole.as_ref().unwrap_or(there)]);
         let event = PlacementEvent::RunsOn { host, lost: &[] };

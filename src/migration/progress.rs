@@ -13,6 +13,7 @@ use crate::system::progress_bar;
 use indicatif::{MultiProgress, ProgressBar};
 use std::time::Duration;
 
+/// The progress of one migration, and how it is shown.
 pub(crate) struct Progress<'a> {
     context: Context<'a>,
     domu: DomuName,
@@ -21,7 +22,7 @@ pub(crate) struct Progress<'a> {
     pub copying_since: Duration,
     /// How long the guest stood still, if that is known.
     pub pause: Option<Duration>,
-    /// What went over the network, if the transport has told.
+    /// What went over the network, if the transport has reported it.
     pub wire_mib: Option<u64>,
     /// Bytes of the last report.
     sent: Option<u64>,
@@ -92,7 +93,7 @@ impl<'a> Progress<'a> {
         self.bars.suspend(print);
     }
 
-    /// The copy that has just ended.
+    /// The figures of the memory copy that has just ended, for the history.
     pub(crate) fn copy_of(&self, memory_mib: u64) -> MemoryCopy {
         let now = self.context.system.clock();
         MemoryCopy {
@@ -102,7 +103,7 @@ impl<'a> Progress<'a> {
         }
     }
 
-    /// `14 s, 61 MiB/s, paused 0.8 s`.
+    /// The duration, rate and pause: `14 s, 61 MiB/s, paused 0.8 s`.
     pub(crate) fn took(&self) -> Message {
         let time = time(self.context.system.clock().saturating_sub(self.began));
         let copy = match self.meter.rate() {
@@ -126,6 +127,7 @@ struct RateMeter {
     last: Reading,
 }
 
+/// How many bytes were sent by a certain time.
 #[derive(Clone, Copy, Default)]
 struct Reading {
     time: Duration,
@@ -143,7 +145,7 @@ impl RateMeter {
         }
     }
 
-    /// In MiB/s; `None` if the copy was too fast for two readings.
+    /// The rate in MiB/s. `None` if the copy was too fast for two readings.
     fn rate(&self) -> Option<String> {
         let first = self.first?;
         let seconds = self.last.time.saturating_sub(first.time).as_secs_f64();
@@ -151,14 +153,14 @@ impl RateMeter {
     }
 }
 
-/// In MiB/s.
+/// Formats a rate in MiB/s.
 pub(crate) fn rate(bytes: u64, seconds: f64) -> String {
     let rate = bytes as f64 / seconds.max(0.001) / 1_048_576.0;
     let digits = usize::from(rate < 9.95);
     format!("{rate:.digits$}")
 }
 
-/// `14 s` or `2 min 5 s`.
+/// Formats a time as `14 s` or `2 min 5 s`.
 pub(crate) fn time(time: Duration) -> Message {
     match (time.as_secs_f64().round() as u64).max(1) {
         seconds @ ..60 => msg!("{} s", seconds),

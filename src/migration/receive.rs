@@ -29,11 +29,11 @@ use crate::msg;
 use crate::system::{Call, ExitStatus, Flow, Input, LockError, LockGuard, StreamStage, System, To};
 use std::time::Duration;
 
-/// DRBD 9 promotes when the block backend opens the device, which may be some time after `xl` has
-/// attached the disk.
+/// How long to wait for a disk to become Primary. DRBD 9 promotes when the block backend opens the
+/// device, which may be some time after `xl` has attached the disk.
 const OPENING_TIME: Duration = Duration::from_secs(10);
 
-/// Returns the exit code: that of `xl`, if it ran.
+/// Receives a domU. Returns the exit code, which is that of `xl` if that ran.
 pub fn receive(
     context: Context<'_>,
     peer: Option<HostName>,
@@ -174,8 +174,8 @@ struct Receiver<'a> {
     context: Context<'a>,
     peer: HostName,
     coming: Coming,
-    /// As it was before the transfer. At its end the domU is suspended, so to save time only the
-    /// roles and connections are read again.
+    /// DRBD as it was before the transfer. At its end the domU is suspended, so to save time only
+    /// the roles and connections are read again.
     drbd: DrbdState,
     promoted: Vec<ResourceName>,
     /// The memory is complete, and the source has not given permission to run the domU. False if
@@ -195,7 +195,8 @@ impl Receiver<'_> {
             .any(|name| !checks.promote.contains(name))
     }
 
-    /// `block-drbd` runs while the domU is paused, and would spend much of that time on drbd.conf.
+    /// Saves drbd.conf for `block-drbd`. That runs while the domU is paused, and would spend much
+    /// of the pause on reading it.
     fn prepare_block_drbd(&self) {
         if self.has_script_disks()
             && let Some(major_version) = self.drbd.major_version

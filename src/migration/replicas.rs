@@ -23,7 +23,8 @@ use std::time::Duration;
 /// How long a command waits for resyncs.
 pub(crate) const LONGEST_RESYNC: Duration = Duration::from_secs(600);
 
-/// The resync that passes a forced generation on leaves marks, which a second one clears.
+/// How often a repair is tried. The resync that passes a forced generation on leaves marks, which a
+/// second one clears.
 const ATTEMPTS: usize = 2;
 
 /// What is repaired.
@@ -221,7 +222,8 @@ fn wait(
     Err(failed(text).advise(again))
 }
 
-/// A resync between two other hosts shows only as an Inconsistent disk.
+/// Whether any disk of the resource is being resynced. A resync between two other hosts shows only
+/// as an Inconsistent disk.
 fn shows_a_resync(replica: &Replica) -> bool {
     let mut volumes = replica.peers.iter().flat_map(|peer| &peer.volumes);
     is_resyncing(replica)

@@ -62,8 +62,8 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
     let hosts = hosts_to_ask(context, &host_state, &here)?;
     let found = find(context, &here, &hosts, early)?;
     let there = &found.there;
-    // The first look may have left out the disks, which matter only in these cases.
-    // Without a migration key the peer cannot look at this host, so both are checked from here.
+    // The first snapshot may have left out the disks, which matter only in these cases. Without a
+    // migration key the peer cannot look at this host, so both are checked from here.
     let is_checked_here = how.dry_run || there.contact().is_keyless();
     if there.running().is_none() || is_checked_here {
         here = session.snapshot_from(&host_state)?;
@@ -132,7 +132,7 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
     Ok(exit)
 }
 
-/// `reverse DOMU` without options, as a part of another command.
+/// Runs `reverse DOMU` without options, as a part of another command.
 pub(crate) fn without_options(context: Context<'_>, domu: &DomuName) -> CommandResult {
     verbosity::with(context, Verbosity::default(), &|context| {
         run(context, domu, &MigrateFlags::default())
@@ -152,8 +152,9 @@ pub(crate) fn refuse_while_closed(context: Context<'_>, how: &MigrateFlags) -> R
     Err(Failure::new(Exit::Refused, msg!("No changes made: {}", why)).advise(advice))
 }
 
-/// The hosts that had forwarded the domU still have that in their state files. After a recovery,
-/// the state file here need not lead to them.
+/// Clears the domU from the hosts through which it went. The hosts that had forwarded the domU
+/// still have that in their state files. After a recovery, the state file here need not lead to
+/// them.
 fn clear_trail(session: &mut Session<'_>, before: &DomuSnapshot, found: &Found<'_>) {
     let (context, domu) = (session.context, &before.domu);
     let mut hosts = match before.state_entry {
@@ -349,7 +350,7 @@ fn hosts_to_ask(
     Ok(hosts)
 }
 
-/// `Some` if the domU runs here already. Fails if it is here in another state.
+/// The exit code if the domU runs here already. Fails if it is here in another state.
 pub(crate) fn at_home(context: Context<'_>, here: &DomuSnapshot) -> Result<Option<Exit>, Failure> {
     let domu = &here.domu;
     if let Some(failure) = session::being_received(here) {
@@ -381,7 +382,7 @@ pub(crate) fn at_home(context: Context<'_>, here: &DomuSnapshot) -> Result<Optio
     Ok(Some(Exit::Done))
 }
 
-/// The domU was migrated to that host, and has stopped or is paused there.
+/// Whether the domU was migrated to that host, and has stopped or is paused there.
 pub(crate) fn has_ended_away(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
     let is_away = |entry: &StateEntry| {
         entry.state == MigrationState::Away

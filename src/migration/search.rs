@@ -15,6 +15,7 @@ pub(crate) struct PeerInspection<'a> {
     answer: Result<DomuSnapshot, PeerError>,
 }
 
+/// How much of a snapshot a search asks for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Depth {
     Everything,
@@ -40,6 +41,7 @@ impl<'a> PeerInspection<'a> {
     }
 }
 
+/// The result of a search for a domU.
 pub(crate) struct Found<'a> {
     pub peer: RemoteHost<'a>,
     pub there: DomuSnapshot,
@@ -102,7 +104,8 @@ pub(crate) fn find<'a>(
     })
 }
 
-/// The advice is for this host, also if a peer prints it.
+/// The failure for a host that does not answer. Its advice is for this host, even if a peer prints
+/// it.
 pub(crate) fn unreachable(context: Context<'_>, us: &HostName, error: &PeerError) -> Failure {
     let mut text = error.message();
     if let Some(advice) = error.advice.clone() {

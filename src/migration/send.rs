@@ -1,4 +1,4 @@
-//! The way of every migration on its source: lock, look, check, transfer, look again.
+//! The steps of every migration on its source: lock, inspect, check, transfer, inspect again.
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::exit::{CommandResult, Exit, Failure};
@@ -110,7 +110,7 @@ pub(super) fn inspect(
     Ok((here, there))
 }
 
-/// Migrates the domU after a [`look`].
+/// Migrates the domU after [`inspect`].
 pub(super) fn send_inspected(
     mut session: Session<'_>,
     (here, there): BothSnapshots,

@@ -1,5 +1,5 @@
 //! What every migration and every recovery has in common: the domU's lock, snapshots of both hosts,
-//! steps on either host, and the loop that looks, decides and acts until nothing is left to do.
+//! steps on either host, and the loop that inspects, decides and acts until nothing is left to do.
 
 use crate::core::action::{Action, Side, Step};
 use crate::core::advice::Advice;
@@ -29,7 +29,7 @@ use crate::system::{Holder, HolderState, LockError, LockGuard, SleepEnd, System,
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-/// A wait that takes longer is told.
+/// How long a wait may last before it is announced.
 const SILENCE: Duration = Duration::from_secs(2);
 
 /// How long to wait for a migration that is still moving, and for a peer that does not answer while
@@ -64,11 +64,11 @@ pub(crate) struct Session<'a> {
     pub domu: DomuName,
     /// This Dom0.
     pub us: HostName,
-    /// `None` without a migration key.
+    /// The connection to the peer. `None` without a migration key.
     pub peer: Option<RemoteHost<'a>>,
     has_key: bool,
     resources: Vec<ResourceName>,
-    /// What an earlier look found out about this host; the next one need not ask again.
+    /// What an earlier inspection found out about this host; the next one need not ask again.
     pub known: Option<KnownHost>,
     /// DRBD on this host, as last seen.
     drbd: Option<DrbdState>,
@@ -79,7 +79,7 @@ pub(crate) struct Session<'a> {
     pub last_there: Option<DomuSnapshot>,
     /// Something may have been changed. From then on no message may say "No changes made."
     pub changed: Cell<bool>,
-    /// The last look at the peer failed to reach it.
+    /// The last inspection of the peer failed to reach it.
     peer_unreachable: Cell<bool>,
     /// The person was told that the peer may not answer.
     is_announced: Cell<bool>,
@@ -185,7 +185,7 @@ impl<'a> Session<'a> {
             .advise(recover(&self.domu))
     }
 
-    /// From now on, both hosts show these resources as well.
+    /// Adds resources that the snapshots of both hosts are to show from now on.
     pub(crate) fn include<'r>(&mut self, resources: impl IntoIterator<Item = &'r ResourceName>) {
         for resource in resources {
             if !self.resources.contains(resource) {
@@ -244,7 +244,8 @@ impl<'a> Session<'a> {
         Ok((here, Some(there)))
     }
 
-    /// If DRBD has lost the peer, ssh may get no answer either, which takes time.
+    /// Says that the peer may take time to answer. If DRBD has lost it, ssh may get no answer
+    /// either.
     fn announce(&self, peer: &HostName) {
         let is_lost = |resource: &ResourceSnapshot| {
             resource.replica.is_up()
@@ -260,9 +261,9 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// After `xl` has reported success: writes the state file here, then asks the target to clean
-    /// up its own side. That saves a look at both hosts and a round of steps. Returns what both
-    /// hosts look like; `None`: they have to be looked at first.
+    /// Writes the state file here after `xl` has reported success, and asks the target to clean up
+    /// its own side. That saves an inspection of both hosts and a round of steps. Returns the
+    /// snapshots of both hosts; `None` if they still have to be taken.
     fn finish_there(&mut self, migration: &Migration) -> Result<Option<BothSnapshots>, Failure> {
         let Some(peer) = self
             .peer
@@ -293,7 +294,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// The peer could not be reached, and nothing was changed.
+    /// Whether the peer could not be reached, and nothing was changed.
     pub(crate) fn is_unreachable_and_unchanged(&self) -> bool {
         self.peer_unreachable.get() && !self.changed.get()
     }
@@ -339,8 +340,8 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// DRBD passes a change of `allow-two-primaries` on the peer to this host if the two are
-    /// connected, so `replicas` follows.
+    /// Updates `replicas` after an action on the peer. DRBD passes a change of
+    /// `allow-two-primaries` on to this host if the two are connected.
     fn note_options(&self, action: &Action) {
         let (name, allowed) = match action {
             Action::AllowTwoPrimaries(name) => (name, true),
@@ -373,7 +374,8 @@ impl<'a> Session<'a> {
         Ok(settled)
     }
 
-    /// `is_followed`: a takeover has followed the domU, if there is one.
+    /// The loop of [`Session::settle`]. `is_followed` says whether the domU's takeover, if it has
+    /// one, was moved to the host that runs it.
     fn inspect_and_act(
         &mut self,
         migration: &Migration,
@@ -468,7 +470,7 @@ impl<'a> Session<'a> {
     }
 
     /// Whether DRBD is still connected after the last steps. If all of them were on this host, the
-    /// look before them is recent enough.
+    /// snapshot before them is recent enough.
     fn is_connected_after(&self, verdict: &Settlement, here: &DomuSnapshot) -> bool {
         if verdict.steps.iter().all(|step| step.place == Side::Here) {
             here.replicas.iter().all(|r| r.replica.is_connected())
@@ -649,7 +651,8 @@ fn wait_for(
     }
 }
 
-/// What this host cannot finish, the peer's `recover` may.
+/// The message for a cleanup that makes no progress. What this host cannot finish, the peer's
+/// `recover` may.
 fn no_progress(peer: &HostName) -> Message {
     msg!(
         "no progress after {} attempts. Please report this, and run recover on {}",
@@ -685,7 +688,7 @@ pub(crate) fn host_state(context: Context<'_>) -> Result<HostState, Failure> {
     Ok(host_state)
 }
 
-/// Another command holds the domU's lock.
+/// The failure when another command holds the domU's lock.
 pub(crate) fn locked(domu: &DomuName, holder: &Holder) -> Failure {
     let text = if holder.was_killed_while_migrating() {
         msg!("{} is still migrating, its xen-migrate was killed.", domu)

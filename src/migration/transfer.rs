@@ -31,17 +31,19 @@ use crate::system::{Call, CallError, ExitStatus, Flow, Output, ProgramEvent, Sle
 use crate::xen;
 use std::time::Duration;
 
-/// `xl migrate` hangs when the target dies, and the migration of a large guest takes long. So the
-/// limit is on the time without progress, not on the whole time.
+/// How long a migration may go without progress. `xl migrate` hangs when the target dies, and the
+/// whole time cannot be limited, because a large guest takes long.
 const STALLED: Duration = Duration::from_secs(120);
 
-/// With autoballoon, `xl migrate-receive` holds a lock of its host for the whole transfer, so a
-/// target receives one domU after the other, and this one may wait that long. If the connection
-/// dies meanwhile, ssh notices it within 15 seconds.
+/// How long a migration may wait for its turn on the target. With autoballoon, `xl migrate-receive`
+/// holds a lock of its host for the whole transfer, so a target receives one domU after the other,
+/// and this one may wait that long. If the connection dies meanwhile, ssh notices it within 15
+/// seconds.
 const QUEUED: Duration = Duration::from_secs(4 * 3600);
 
-/// libxl waits 60 seconds for a guest to accept the request to suspend, and 60 more for it to do so. Only
-/// then does it withdraw the request, or resume the guest. Without `xl`, the guest would stay suspended.
+/// How long the suspend may take. libxl waits 60 seconds for a guest to accept the request to
+/// suspend, and 60 more for it to do so. Only then does it withdraw the request, or resume the
+/// guest. Without `xl`, the guest would stay suspended.
 const SUSPENDING: Duration = Duration::from_secs(140);
 
 /// One live migration, as it was planned and asked for.
@@ -57,7 +59,8 @@ pub(crate) struct TransferOrder<'o> {
 }
 
 /// Does the steps of the plan, the last of which is `xl migrate` or `xm migrate`. `Ok(true)`: it
-/// says that it succeeded. Where the domU is after a failure, only a look at both hosts can tell.
+/// says that it succeeded. Where the domU is after a failure, only an inspection of both hosts can
+/// tell.
 pub(crate) fn run<'a>(
     session: &Session<'a>,
     here: &DomuSnapshot,
@@ -223,8 +226,8 @@ impl From<Message> for TransferFailure {
     }
 }
 
-/// Seconds between two looks at DRBD 9, each of which has to start a program. DRBD itself takes up to ten
-/// seconds to notice a cut link.
+/// Seconds between two checks of DRBD 9, each of which has to start a program. DRBD itself takes up
+/// to ten seconds to notice a cut link.
 const CHECK_EVERY: u32 = 5;
 
 /// Follows a running migration.
@@ -232,7 +235,7 @@ struct TransferMonitor<'a, 'p> {
     context: Context<'a>,
     here: &'p DomuSnapshot,
     to: &'p HostName,
-    /// In bytes.
+    /// The domU's memory in bytes.
     memory: u64,
     /// Tenths of the memory that were printed.
     tenths: u64,
@@ -242,7 +245,7 @@ struct TransferMonitor<'a, 'p> {
     handed_over: bool,
     /// What the transport has reported at the end of the stream.
     totals: Option<WireTotals>,
-    /// In seconds.
+    /// The seconds since the migration began.
     ticks: u32,
     /// Why the migration was cancelled.
     stopped: Option<Message>,
@@ -340,9 +343,9 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             .is_some_and(|timeout| now >= self.progress.copying_since + timeout)
     }
 
-    /// Without its connection DRBD writes to this host only. On the target the domU would go on
-    /// with older data, or without its `phy:` disks, and `xl` would still say "Migration
-    /// successful". So the migration is cancelled.
+    /// The reason to cancel, if DRBD has lost its connection and writes to this host only. On the
+    /// target the domU would go on with older data, or without its `phy:` disks, and `xl` would
+    /// still say "Migration successful".
     fn lost_replication(&self) -> Option<Message> {
         let (system, version) = (self.context.system, self.here.major_version?);
         if version == DrbdVersion::V9 && !self.ticks.is_multiple_of(CHECK_EVERY) {

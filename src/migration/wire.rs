@@ -121,7 +121,7 @@ pub(super) fn warn_of_older_version(context: Context<'_>, host: &HostName, optio
     ));
 }
 
-/// Tells `-v` and `--json` what went over the wire.
+/// Reports to `-v` and `--json` what went over the wire.
 pub(super) fn print_totals(
     context: Context<'_>,
     us: &HostName,

@@ -5,6 +5,7 @@ use crate::core::names::HostName;
 use crate::host::observe::cluster_status::crm_mon;
 use crate::system::{CallError, System};
 
+/// The cluster as `crm_mon` shows it.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Cluster {
     has_quorum: bool,
@@ -41,7 +42,8 @@ pub(super) fn node_name(system: &dyn System, host: &HostName) -> Option<HostName
         .find(|name| name.same_host(host))
 }
 
-/// `None`: Pacemaker is not running, or its output is not understood.
+/// Asks Pacemaker for the cluster's state. `None`: it is not running, or its output is not
+/// understood.
 fn inspect(system: &dyn System) -> Result<Option<Cluster>, CallError> {
     let output = crm_mon(system)?;
     Ok(output.ok().then(|| parse(&output.stdout)).flatten())

@@ -15,7 +15,7 @@ use crate::peer::RemoteHost;
 use crate::system::{SleepEnd, To};
 use std::time::Duration;
 
-/// Returns the exit code, by which DRBD decides which host's data is used.
+/// Runs a handler. DRBD decides by its exit code which host's data is used.
 pub(crate) fn run(context: Context<'_>, event: DrbdEvent) -> i32 {
     let name = context.environment.drbd.get("DRBD_RESOURCE");
     let Some(resource) = name.and_then(|name| name.parse().ok()) else {
@@ -65,7 +65,7 @@ fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<Fe
                 Err(why) => system.log(&format!("{resource}: {}", why.english())),
             }
         }
-        // Without another look, which would keep the guest waiting for ssh to a dead host.
+        // Without another inspection, which would keep the guest waiting for ssh to a dead host.
         if let FenceStep::Answer(exit) = next_step(&lost) {
             let text = format!("{resource}: {peer} is lost: {exit:?} ({lost:?})");
             system.log(&text);
@@ -77,7 +77,7 @@ fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<Fe
     }
 }
 
-/// `None`: the peer is connected. `began` and `noted` are times of the monotonic clock.
+/// The lost peer, and what is known of it. `None`: the peer is connected.
 fn inspect(
     context: Context<'_>,
     us: &HostName,
@@ -130,7 +130,7 @@ fn inspect(
     Ok(Some((peer, lost)))
 }
 
-/// DRBD 9 gives the number of the lost peer, and DRBD 8 its name.
+/// The lost peer by DRBD's environment variables. DRBD 9 gives its number, and DRBD 8 its name.
 fn lost_host(environment: &Environment) -> Option<HostName> {
     let variable = |name: &str| environment.drbd.get(name);
     let by_number = variable("DRBD_PEER_NODE_ID").and_then(|id| {

@@ -33,10 +33,10 @@ const META_DATA: &str = include_str!("meta-data.xml");
 pub(crate) enum OcfExit {
     Success = 0,
     Failed = 1,
-    /// This host cannot run it.
+    /// This host cannot run the domU.
     Unusable = 2,
     NoSuchAction = 3,
-    /// No host can run it.
+    /// No host can run the domU.
     Misconfigured = 6,
     NotRunning = 7,
 }
@@ -44,7 +44,7 @@ pub(crate) enum OcfExit {
 /// The parameters of an action, from the environment.
 struct Resource {
     domu: DomuName,
-    /// Then Pacemaker kills the agent and its child processes.
+    /// The time after which Pacemaker kills the agent and its child processes.
     timeout: Duration,
     shutdown_timeout: Duration,
     /// The action is the regular `monitor` of a running domU, not a probe.
@@ -56,7 +56,7 @@ struct Resource {
 }
 
 impl Resource {
-    /// An error means that no host can run it.
+    /// Reads the parameters. An error means that no host can run the domU.
     fn of(environment: &Environment) -> Result<Resource, Message> {
         let word = |name: &str| environment.ocf.get(name).filter(|value| !value.is_empty());
         let name = word("OCF_RESKEY_domu").or_else(|| word("OCF_RESOURCE_INSTANCE"));
@@ -83,7 +83,7 @@ impl Resource {
     }
 }
 
-/// Returns the exit code.
+/// Runs an action of the agent, and returns the exit code.
 pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
     if action == "meta-data" {
         context.console.say(To::Machine, META_DATA.trim_end());

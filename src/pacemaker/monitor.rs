@@ -13,10 +13,11 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
-/// A domU that was running is looked for so often, once a second. When a guest reboots, `xl`
+/// How often a domU that was running is searched for, once a second. When a guest reboots, `xl`
 /// destroys its domain and waits two seconds before it creates the next one.
 pub(super) const REBOOT_CHECKS: u32 = 5;
 
+/// What one check has found of the domU on this host.
 enum Seen {
     Running,
     NotRunning,
@@ -25,7 +26,7 @@ enum Seen {
     Broken(String),
 }
 
-/// Whether it runs here.
+/// Whether the domU runs here.
 pub(super) fn monitor(context: Context<'_>, resource: &Resource) -> CommandResult<bool> {
     let system = context.system;
     let until = system.clock() + resource.timeout * 2 / 3;
@@ -109,7 +110,8 @@ fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<Seen> {
     })
 }
 
-/// `None` on a host without Xen: it was booted so, or is in the cluster only for its quorum vote.
+/// The toolstack and its domains. `None` on a host without Xen: it was booted so, or is in the
+/// cluster only for its quorum vote.
 pub(super) fn domains(
     system: &dyn System,
     wanted: Option<Toolstack>,
@@ -121,7 +123,8 @@ pub(super) fn domains(
     }
 }
 
-/// `/proc/xen` alone proves nothing: it is empty while xenfs is not mounted.
+/// Whether this host runs without Xen. `/proc/xen` alone proves nothing: it is empty while xenfs is
+/// not mounted.
 fn has_no_xen(system: &dyn System) -> bool {
     let capabilities = system.read(Path::new("/proc/xen/capabilities"));
     capabilities.is_err_and(|why| why.kind() == ErrorKind::NotFound)

@@ -15,12 +15,13 @@ use crate::pacemaker::cluster;
 use crate::system::{Call, Output, System};
 use std::time::Duration;
 
-/// The name of the attribute is this and the name of the resource.
+/// The beginning of the attribute's name. The name of the resource follows.
 const PREFIX: &str = "xen-drbd-old-data-";
 
-/// DRBD and its handlers wait for these calls.
+/// The time limit of the calls, for which DRBD and its handlers wait.
 const LIMIT: Duration = Duration::from_secs(10);
 
+/// The note that one host has old data of a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct OldDataNote {
     /// The host that has the old data.
@@ -32,7 +33,7 @@ pub(super) struct OldDataNote {
     pub by: String,
 }
 
-/// After an error, the caller must assume that any data is old.
+/// Reads all notes. After an error, the caller must assume that any data is old.
 pub(super) fn notes(system: &dyn System) -> Result<Vec<OldDataNote>, Message> {
     let text = run(system, "cibadmin", &["--query", "--scope", "nodes"])?.stdout;
     parse(&text).ok_or_else(|| msg!("cannot read the cluster's configuration"))
@@ -86,7 +87,8 @@ pub(super) fn remove_outlived(system: &dyn System) -> Result<(), Message> {
     })
 }
 
-/// `look` is called after the notes were read, so that its result is not older than a note.
+/// Removes the notes that DRBD contradicts. `inspect` is called after the notes were read, so that
+/// its result is not older than a note.
 fn remove_disproved(
     system: &dyn System,
     inspect: impl FnOnce() -> Vec<Replica>,

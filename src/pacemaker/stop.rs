@@ -23,7 +23,7 @@ const SECOND: Duration = Duration::from_secs(1);
 /// A process that was asked to end is killed after this time.
 const GENTLY: Duration = Duration::from_secs(20);
 
-/// One `xl list` that fails is no reason to have the host fenced.
+/// How often `xl list` is tried. One failure is no reason to have the host fenced.
 const LIST_ATTEMPTS: u32 = 3;
 
 pub(super) fn stop(context: Context<'_>, resource: &Resource) -> CommandResult<()> {
@@ -114,7 +114,7 @@ fn end_and_lock(context: Context<'_>, lock: &str) -> CommandResult<Box<dyn LockG
     }
 }
 
-/// The domU's DRBD resources, as far as the host's state or the diary shows them.
+/// The domU's DRBD resources, as far as the host's state or the boot state shows them.
 fn disks_of(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName> {
     let system = context.system;
     let known =

@@ -8,7 +8,7 @@ use crate::core::standby::list::{ListReceipt, ListTransfer};
 use crate::system::{Call, CallError, Input, Output};
 
 impl RemoteHost<'_> {
-    /// Sends a list of domUs.
+    /// The call that sends a list of domUs.
     pub(crate) fn list_call(&self, transfer: &ListTransfer) -> Call {
         Call {
             stdin: Input::Bytes(serde_json::to_vec(transfer).unwrap_or_default()),
@@ -16,7 +16,7 @@ impl RemoteHost<'_> {
         }
     }
 
-    /// `None`: the peer takes no lists.
+    /// Reads the peer's receipt for a list. `None`: it takes no lists.
     pub(crate) fn list_taken(
         &self,
         output: Result<Output, CallError>,
@@ -29,7 +29,7 @@ impl RemoteHost<'_> {
         }
     }
 
-    /// The list that the peer has of this host; `None` if it does not tell.
+    /// The list that the peer has of this host; `None` if it does not send it.
     pub(crate) fn stored_list(&self) -> Option<ListTransfer> {
         match self.ask(RequestKind::ReturnList, 30) {
             Ok(Answer::List(transfer)) => Some(*transfer),

@@ -1,4 +1,4 @@
-//! Requests to another Dom0, through ssh with the dedicated key.
+//! Requests to another Dom0, through ssh with the migration key.
 //!
 //! An answer is one line of standard output: the name of the protocol and JSON. Text for a person
 //! comes on standard error. Any other text on standard output (from a `.bashrc`, say) is an error,
@@ -49,32 +49,32 @@ pub enum Answer {
     Pong(Pong),
     #[serde(rename = "look")]
     Snapshot(Box<DomuSnapshot>),
-    /// To `looks`: one for each domU, in the order of the request.
+    /// The answer to `looks`: a snapshot for each domU, in the order of the request.
     #[serde(rename = "looks")]
     Snapshots(Vec<DomuSnapshot>),
     Survey(Box<Inventory>),
     Details(Details),
-    /// To `hear`, in the order of the request.
+    /// The answer to `hear`: whether each host can be reached, in the order of the request.
     #[serde(rename = "heard")]
     Probed(Vec<(HostName, Reachability)>),
-    /// To `absences`: the peer's own view of those resources.
+    /// The answer to `absences`: the peer's own view of those resources.
     Absences(Vec<PeerAbsence>),
-    /// To `outdate`: the state of the data afterwards.
+    /// The answer to `outdate`: the state of the data afterwards.
     Data(DataState),
-    /// To `take-list`. `None`: this host takes no lists.
+    /// The answer to `take-list`. `None`: this host takes no lists.
     ListReceipt(Option<ListReceipt>),
-    /// To `return-list`.
+    /// The answer to `return-list`.
     List(Box<ListTransfer>),
-    /// To `do`.
+    /// The answer to `do`.
     Done {
         /// The actions that were done.
         done: Vec<String>,
         /// Why the next one failed.
         failed: Option<String>,
     },
-    /// To `send`, `settle` and others: the exit code of the same command on the peer.
+    /// The answer to `send`, `settle` and others: the exit code of the same command on the peer.
     Ended(i32),
-    /// Nothing was changed.
+    /// The request was refused for this reason, and nothing was changed.
     Refused(String),
 }
 
@@ -112,11 +112,12 @@ pub struct PeerError {
     pub advice: Option<Advice>,
 }
 
+/// How a request has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PeerFault {
     /// ssh could not connect or log in. Nothing was changed on the peer.
     Unreachable(Trouble),
-    /// Nothing was changed on the peer.
+    /// The peer has refused the request, and changed nothing.
     Refused,
     /// An action failed, but it or others before may have changed something.
     Failed,
@@ -162,19 +163,19 @@ impl PeerError {
         }
     }
 
-    /// As a reason not to migrate to this host.
+    /// The error as a reason not to migrate to this host.
     pub(crate) fn objection(&self) -> Objection {
         let ping = OwnCommand::Ping(self.host.as_str()).see();
         Objection::unreachable(self.message(), self.advice.clone().unwrap_or(ping))
     }
 
-    /// The peer did not react at all, so it may be dead. Any other error comes from a host that is
-    /// up, or from this one.
+    /// Whether the peer did not react at all, so it may be dead. Any other error comes from a host
+    /// that is up, or from this one.
     pub(crate) fn is_silence(&self) -> bool {
         matches!(self.fault, PeerFault::Unreachable(trouble) if trouble.is_silence())
     }
 
-    /// The peer's sshd does not let the key in.
+    /// Whether the peer's sshd does not let the key in.
     pub(crate) fn is_denial(&self) -> bool {
         self.fault == PeerFault::Unreachable(Trouble::NotAuthorised)
     }
@@ -194,12 +195,12 @@ impl PeerError {
         }
     }
 
-    /// The request has certainly changed nothing on the peer.
+    /// Whether the request has certainly changed nothing on the peer.
     pub(crate) fn untouched(&self) -> bool {
         matches!(self.fault, PeerFault::Unreachable(_) | PeerFault::Refused)
     }
 
-    /// The peer has an older version, which does not know the request.
+    /// Whether the peer has an older version, which does not know the request.
     pub(crate) fn is_unknown_request(&self) -> bool {
         self.fault == PeerFault::Refused && protocol::is_not_understood(&self.detail)
     }
@@ -219,7 +220,7 @@ pub struct RemoteHost<'a> {
     pub host: HostName,
     /// ssh's control socket, if the requests share a connection.
     socket: Option<String>,
-    /// Known from its first snapshot on.
+    /// The peer's release, which is known from its first snapshot on.
     release: Cell<Option<Release>>,
 }
 
@@ -245,8 +246,8 @@ impl<'a> RemoteHost<'a> {
         }
     }
 
-    /// For several requests: ssh logs in once. This process must hold a lock, which has created the
-    /// folder of the control socket.
+    /// A peer for several requests, for which ssh logs in once. This process must hold a lock,
+    /// which has created the folder of the control socket.
     pub fn connected(system: &'a dyn System, us: &HostName, host: &HostName) -> RemoteHost<'a> {
         let mut peer = RemoteHost::new(system, us, host);
         peer.socket = ssh::new_socket(system);
@@ -272,7 +273,7 @@ impl<'a> RemoteHost<'a> {
         Call::new("ssh", args)
     }
 
-    /// A peer whose release is not known yet is tried.
+    /// Whether the peer may have an ability. It may as long as its release is not known.
     fn may_have(&self, ability: Ability) -> bool {
         self.release
             .get()
@@ -294,7 +295,7 @@ impl<'a> RemoteHost<'a> {
         }
     }
 
-    /// Asks which of these hosts the peer can reach.
+    /// The call that asks which of these hosts the peer can reach.
     pub(crate) fn hear_call(&self, hosts: &[HostName]) -> Call {
         let hosts = hosts.to_vec();
         self.call(RequestKind::Hear { hosts }, 60)
@@ -318,7 +319,7 @@ impl<'a> RemoteHost<'a> {
         self.inspect_while(domu, resources, &mut || ())
     }
 
-    /// Like `look`, while `work` goes on here.
+    /// Like `inspect`, while `work` goes on here.
     pub(crate) fn inspect_while(
         &self,
         domu: &DomuName,
@@ -332,7 +333,8 @@ impl<'a> RemoteHost<'a> {
         self.snapshot(domu, kind, work)
     }
 
-    /// Looks only as far as it takes to ask for the domU, while `work` goes on here.
+    /// A short snapshot, with only what it takes to ask for the domU. `work` goes on here
+    /// meanwhile.
     pub(crate) fn glance(
         &self,
         domu: &DomuName,
@@ -345,8 +347,8 @@ impl<'a> RemoteHost<'a> {
         }
     }
 
-    /// After a migration that `xl` calls successful: the peer cleans up while `work` goes on here,
-    /// and returns the state afterwards. An older version only returns the state.
+    /// Asks the peer to clean up after a migration that `xl` calls successful, while `work` goes on
+    /// here. Returns the state afterwards. An older version only returns the state.
     pub fn finish(
         &self,
         domu: &DomuName,
@@ -430,7 +432,7 @@ impl<'a> RemoteHost<'a> {
         }
     }
 
-    /// What the peer does not answer stays unknown.
+    /// Asks the peer an inquiry. What it does not answer stays unknown.
     pub fn details(&self, inquiry: &Inquiry) -> Details {
         let mut details = Details::default();
         for part in protocol::parts_of(inquiry) {
@@ -460,7 +462,8 @@ impl<'a> RemoteHost<'a> {
         }
     }
 
-    /// Ends the peer's word that a host is dead. Only a version that knows this request has one.
+    /// Ends the peer's declaration that a host is dead. Only a version that knows this request has
+    /// one.
     pub(crate) fn end_declaration(&self, host: &HostName) -> Result<(), PeerError> {
         match self.ask(RequestKind::NotDead { host: host.clone() }, 30)? {
             Answer::Ended(0) => Ok(()),
@@ -574,8 +577,8 @@ impl<'a> RemoteHost<'a> {
         self.ask_by(&self.call(kind, seconds), &mut || ())
     }
 
-    /// Repeats the request for 20 seconds if the connection is lost, which is safe for looks and
-    /// actions. If the peer then refuses it, it may have been done the first time, so the first
+    /// Repeats the request for 20 seconds if the connection is lost, which is safe for snapshots
+    /// and actions. If the peer then refuses it, it may have been done the first time, so the first
     /// error is returned. `work` goes on meanwhile.
     fn ask_by(&self, call: &Call, work: &mut dyn FnMut()) -> Result<Answer, PeerError> {
         let until = self.system.clock() + Duration::from_secs(20);

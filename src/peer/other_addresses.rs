@@ -13,10 +13,11 @@ use std::time::Duration;
 /// The configs of root's own ssh.
 pub(super) const ROOT_CONFIGS: [&str; 2] = ["/root/.ssh/config", "/etc/ssh/ssh_config"];
 
-/// The name server may have died with the host. A name that takes longer is left to ssh.
+/// How long a name may take to resolve, because the name server may have died with the host. One
+/// that takes longer is left to ssh.
 const LOOKUP_TIME: Duration = Duration::from_secs(1);
 
-/// With no host key known, ssh ends before the login.
+/// The options of a knock. With no host key known, ssh ends before the login.
 const KNOCK: &str = "-F none -T -o BatchMode=yes -o ConnectTimeout=10 -o ConnectionAttempts=1 \
     -o StrictHostKeyChecking=yes -o UserKnownHostsFile=/dev/null -o GlobalKnownHostsFile=/dev/null";
 
@@ -35,7 +36,8 @@ struct Endpoint {
 }
 
 impl<'a> Knocks<'a> {
-    /// `in_drbd_conf` has the names and addresses of all hosts.
+    /// Begins to knock at the other addresses of a host. `in_drbd_conf` has the names and addresses
+    /// of all hosts.
     pub(crate) fn start(
         system: &'a dyn System,
         host: &HostName,

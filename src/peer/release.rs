@@ -8,14 +8,14 @@ use serde_json::Value;
 
 const FIRST_VERSION: &str = "0.1.0";
 
-/// Before an answer is sent.
+/// Moves the true version to `release`, before an answer is sent.
 pub(crate) fn move_aside(answer: &mut Value) {
     if let Some(inventory) = answer.get_mut("survey") {
         inventory["release"] = std::mem::replace(&mut inventory["version"], FIRST_VERSION.into());
     }
 }
 
-/// After an answer was received.
+/// Moves the true version back to `version`, after an answer was received.
 pub(crate) fn put_back(answer: &mut Value) {
     if let Some(inventory) = answer.get_mut("survey").and_then(Value::as_object_mut)
         && let Some(release) = inventory.remove("release")

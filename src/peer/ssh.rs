@@ -20,7 +20,7 @@ fn has_config(system: &dyn System) -> bool {
     system.read(Path::new(CONFIG)).is_ok()
 }
 
-/// The dedicated key that a Dom0 logs in with.
+/// The path of the migration key with which a host logs in.
 pub(crate) fn key(host: &HostName) -> String {
     format!("/root/.ssh/xen-migrate-{host}")
 }
@@ -29,7 +29,7 @@ pub(crate) fn has_key(system: &dyn System, host: &HostName) -> bool {
     system.read(Path::new(&key(host))).is_ok()
 }
 
-/// Whether the dedicated key has a passphrase. Nobody could type it, and ssh would only say
+/// Whether the migration key has a passphrase. Nobody could type it, and ssh would only say
 /// "Permission denied".
 pub(crate) fn has_passphrase(system: &dyn System, host: &HostName) -> bool {
     system
@@ -37,8 +37,8 @@ pub(crate) fn has_passphrase(system: &dyn System, host: &HostName) -> bool {
         .is_ok_and(|bytes| is_encrypted(&String::from_utf8_lossy(&bytes)))
 }
 
-/// OpenSSH's own format begins with the name of the cipher (`PROTOCOL.key`). The older PEM formats
-/// have the word `ENCRYPTED`.
+/// Whether a private key has a passphrase. OpenSSH's own format begins with the name of the cipher
+/// (`PROTOCOL.key`). The older PEM formats have the word `ENCRYPTED`.
 fn is_encrypted(key: &str) -> bool {
     // "openssh-key-v1", the length of "none" and "none", in base64.
     const OPEN: &str = "b3BlbnNzaC1rZXktdjEAAAAABG5vbmU";
@@ -156,11 +156,12 @@ fn chooses_ciphers(system: &dyn System, peer: &HostName) -> bool {
     chosen.is_none() || chosen != ciphers("none")
 }
 
-/// With `LogLevel=ERROR` ssh does not say why the login failed (`log.c`, `sshlogdie`), and at the next
-/// level it prints the server's banner. So these messages are enabled alone.
+/// The options that make ssh say why a login has failed. With `LogLevel=ERROR` ssh does not say why
+/// the login failed (`log.c`, `sshlogdie`), and at the next level it prints the server's banner. So
+/// these messages are enabled alone.
 const WHY_NO_LOGIN: &str = "IgnoreUnknown=LogVerbose LogVerbose=packet.c:sshpkt_vfatal*";
 
-/// ssh_config(5) needs double quotes around a path with blanks.
+/// Puts a path with spaces into double quotes, as ssh_config(5) needs them.
 fn quoted(path: String) -> String {
     if path.contains(char::is_whitespace) {
         format!("\"{path}\"")
@@ -183,7 +184,8 @@ pub(crate) struct SshRoute {
     pub relayed: bool,
 }
 
-/// `None`: there is no [`CONFIG`], or ssh has no option `-G` (OpenSSH before 6.8).
+/// How ssh reaches a peer by [`CONFIG`]. `None`: there is no such file, or ssh has no option `-G`
+/// (OpenSSH before 6.8).
 pub(crate) fn route(system: &dyn System, peer: &HostName) -> Option<SshRoute> {
     route_in(system, CONFIG, peer)
 }
@@ -273,7 +275,7 @@ pub enum Trouble {
 }
 
 impl Trouble {
-    /// The peer did not react, so it may be dead.
+    /// Whether the peer did not react, so it may be dead.
     pub(crate) fn is_silence(self) -> bool {
         matches!(
             self,
@@ -337,7 +339,7 @@ impl Trouble {
         })
     }
 
-    /// `stderr`: the messages of ssh.
+    /// What helps against this trouble. `stderr` has the messages of ssh.
     pub fn advice(
         self,
         system: &dyn System,
@@ -423,7 +425,7 @@ pub(crate) fn why(text: &str) -> &str {
         .map_or(text, |(_, why)| why)
 }
 
-/// What stands between these in one of the lines.
+/// The text between `start` and `end` in one of the lines.
 fn between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
     let mut lines = text.lines();
     lines.find_map(|line| Some(line.split_once(start)?.1.rsplit_once(end)?.0))

@@ -91,7 +91,7 @@ pub(crate) fn send_to(
     Ok(())
 }
 
-/// Returns the config that was sent; `None` if it is gone since the snapshot.
+/// Sends the config, and returns it. `None` if it is gone since the snapshot.
 fn transmit<'a>(
     system: &dyn System,
     here: &'a DomuSnapshot,
@@ -108,8 +108,8 @@ fn transmit<'a>(
     Ok(Some(ours))
 }
 
-/// `check --sync` for one domU and one peer: its config, and whether it is kept off. Both snapshots
-/// follow the changes.
+/// Does `check --sync` for one domU and one peer: sends its config, and whether it is kept off.
+/// Both snapshots follow the changes.
 pub(crate) fn sync(
     system: &dyn System,
     here: &mut DomuSnapshot,

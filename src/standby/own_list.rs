@@ -73,8 +73,8 @@ fn entry(host_state: &HostState, domu: &DomuName) -> FileLookup<ListedEntry> {
     }
 }
 
-/// Adds the text to `texts`. `config` is the first file that the toolstack accepts, which can stand
-/// behind the right one while that has an error.
+/// Finds the config file of a domU, and adds its text to `texts`. `config` is the first file that
+/// the toolstack accepts, which can stand behind the right one while that has an error.
 fn config_file(
     system: &dyn System,
     host_state: &HostState,
@@ -107,7 +107,7 @@ fn config_file(
     })
 }
 
-/// The file from which the domU started at boot is still there, and defines no domU at all.
+/// Whether the file from which the domU started at boot is still there, and defines no domU at all.
 fn has_lost_its_file(
     system: &dyn System,
     host_state: &HostState,

@@ -135,7 +135,8 @@ impl Standby<'_> {
         Ok(receipt)
     }
 
-    /// A peer may describe only a domU whose disks it shares, by the list and by the config here.
+    /// Checks that the peer may describe this domU: it must share its disks, by the list and by the
+    /// config here.
     fn check_permission(&self, domu: &DomuName, listed: &ListedDomu) -> Result<(), Message> {
         if listed.resources.is_empty() {
             return Err(msg!("it has no DRBD disk"));
@@ -241,7 +242,7 @@ impl Standby<'_> {
         Ok(configs)
     }
 
-    /// The config must be what the list says that it is.
+    /// Checks that the config is what the list says that it is.
     fn check_config(&self, domu: &DomuName, config: &DomuConfig) -> Result<(), Message> {
         if config.name != domu.as_str() {
             return Err(msg!("the config is that of another domU"));
@@ -271,7 +272,8 @@ impl Standby<'_> {
         config_copies::save_copy(system, self.peer, domu, new.bytes)
     }
 
-    /// Beside a file of the operator, a config that differs waits for `check --replace-config`.
+    /// Saves a config beside the operator's file, if it differs from that. It waits there for
+    /// `check --replace-config`.
     fn offer(
         &self,
         domu: &DomuName,

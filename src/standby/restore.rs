@@ -132,7 +132,8 @@ impl Restoration {
         Ok(failures)
     }
 
-    /// The next list tells the standbys that the domU is no longer this host's.
+    /// Marks a domU as removed, so that the next list tells the standbys that it is no longer this
+    /// host's.
     fn give_up(&mut self, domu: &DomuName, listed: &ListedDomu, home: &HostName) {
         let removed = ListedDomu {
             is_removed: true,
@@ -180,7 +181,8 @@ impl Restoration {
         self.configs.entry(domu.clone()).or_insert(config);
     }
 
-    /// The home of a domU needs a file that the operator can edit.
+    /// Adds a config file for each domU of the table of which this host has only a copy. A home
+    /// needs a file that the operator can edit.
     fn add_copies_of_own_domus(&mut self, system: &dyn System, host_state: &HostState) {
         for entry in &host_state.table.entries {
             let domu = &entry.domu;

@@ -1,6 +1,6 @@
 //! Sends this host's list of domUs to its standbys.
 //!
-//! Only hosts that DRBD is connected to are called, so no time is lost on a dead one.
+//! Only hosts that DRBD is connected to are contacted, so no time is lost on a dead one.
 
 use super::{copies, own_list};
 use crate::core::drbd::Configured;
@@ -24,7 +24,8 @@ use crate::peer::{RemoteHost, ssh};
 use crate::system::{System, To};
 use sha2::{Digest, Sha256};
 
-/// `check --sync-only`. It runs every minute, so without a terminal it says a problem only once.
+/// Runs `check --sync-only`. That happens every minute, so without a terminal it reports a problem
+/// only once.
 pub(crate) fn by_timer(context: Context<'_>) -> CommandResult {
     let system = context.system;
     domu_lists::note_timer(system).map_err(failed)?;
@@ -45,7 +46,8 @@ pub(crate) fn by_timer(context: Context<'_>) -> CommandResult {
     })
 }
 
-/// After a command has done its work. A failure does not change its result; `status` reports it.
+/// Sends the list after a command has done its work. A failure does not change the command's
+/// result; `status` reports it.
 pub(crate) fn after_command(context: Context<'_>) {
     if !context.stopping()
         && let Err(why) = sync(context, &SyncCause::Command)

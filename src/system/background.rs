@@ -7,11 +7,12 @@ use crate::system::{Background, Call, CallError, Output};
 use rustix::process::Signal;
 use std::time::Instant;
 
+/// A program that runs in the background.
 pub(crate) struct BackgroundProgram<'a> {
     real: &'a RealSystem,
     call: Call,
     began: Instant,
-    /// `None`: its answer has been given.
+    /// The program, or why it did not start. `None` once its answer has been given.
     program: Option<Result<Running, CallError>>,
 }
 

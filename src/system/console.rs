@@ -11,6 +11,7 @@ use indicatif::ProgressDrawTarget;
 
 static ENGLISH: Language = Language::english();
 
+/// Where a command prints, and where it asks questions.
 pub trait Console {
     /// Writes a text as it is. It is no error if its reader has ended.
     fn say(&self, to: To, text: &str);
@@ -103,12 +104,13 @@ pub trait Console {
         }
     }
 
-    /// Nobody reads standard output any more: its pipe is closed, or the terminal has hung up.
+    /// Whether nobody reads standard output any more: its pipe is closed, or the terminal has hung
+    /// up.
     fn is_closed(&self) -> bool {
         false
     }
 
-    /// A person at a terminal can answer questions.
+    /// Whether a person at a terminal can answer questions.
     fn is_attended(&self) -> bool {
         false
     }

@@ -17,7 +17,7 @@ use std::path::Path;
 use std::process;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Larger files are not read: domU configs, tables and `/proc` files have a few KiB.
+/// The size of the largest file that is read. Configs, tables and `/proc` files have a few KiB.
 pub(crate) const LARGEST: u64 = 8 * 1024 * 1024;
 
 /// Reads a whole file. Symbolic links are followed: `/etc/xen/drbd-auto/web.cfg` may be one. Only
@@ -53,7 +53,8 @@ pub(crate) fn in_memory(bytes: &[u8]) -> io::Result<File> {
     Ok(file)
 }
 
-/// Opening another kind of device can act on it, so the kind is looked at first.
+/// Reads some bytes of a disk or a regular file. The kind of the file is checked first, because
+/// opening another kind of device can act on it.
 pub(crate) fn read_part(path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
     let kind = fs::metadata(path)?.file_type();
     if !kind.is_file() && !kind.is_block_device() {
@@ -66,7 +67,8 @@ pub(crate) fn read_part(path: &Path, offset: u64, length: usize) -> io::Result<V
     read_in_blocks(&file, offset, length)
 }
 
-/// `O_DIRECT` takes only whole blocks, into memory that is aligned like them.
+/// Reads some bytes by way of whole blocks. `O_DIRECT` takes only whole blocks, into memory that is
+/// aligned like them.
 fn read_in_blocks(file: &File, offset: u64, length: usize) -> io::Result<Vec<u8>> {
     const BLOCK: usize = 4096;
     let skipped = offset % BLOCK as u64;
@@ -82,7 +84,7 @@ fn read_in_blocks(file: &File, offset: u64, length: usize) -> io::Result<Vec<u8>
     }
 }
 
-/// The result is as seen from within `root`.
+/// The path without symbolic links, as seen from within `root`.
 pub(crate) fn resolve(path: &Path, root: Option<&Path>) -> io::Result<String> {
     let mut path = fs::canonicalize(path)?;
     if let Some(root) = root
@@ -102,8 +104,8 @@ pub(crate) fn access(path: &Path) -> io::Result<Access> {
     })
 }
 
-/// A name that is not UTF-8 gets replacement characters. So it is not hidden, and reading the file
-/// fails with an error.
+/// Lists a folder. A name that is not UTF-8 gets replacement characters. So it is not hidden, and
+/// reading the file fails with an error.
 pub(crate) fn list(folder: &Path) -> io::Result<Vec<String>> {
     let mut names = fs::read_dir(folder)?
         .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
@@ -120,8 +122,8 @@ pub(crate) struct OpenedFolder {
 }
 
 impl OpenedFolder {
-    /// Below `/run` and `/var` the folder must not be a symbolic link. Elsewhere the operator may
-    /// have made it one.
+    /// Opens the folder of a path. Below `/run` and `/var` the folder must not be a symbolic link.
+    /// Elsewhere the operator may have made it one.
     pub(crate) fn new(real: &RealSystem, path: &Path) -> io::Result<OpenedFolder> {
         let at = real.at(path);
         let (Some(parent), Some(name)) = (at.parent(), at.file_name()) else {
@@ -143,7 +145,7 @@ impl OpenedFolder {
         })
     }
 
-    /// Also creates a missing folder (mode 0700) below `/run` and `/var`.
+    /// Like `new`, but creates a missing folder (mode 0700) below `/run` and `/var`.
     pub(crate) fn made(real: &RealSystem, path: &Path) -> io::Result<OpenedFolder> {
         if let (true, Some(parent)) = (is_own(path), real.at(path).parent()) {
             DirBuilder::new()
@@ -256,7 +258,8 @@ fn new_name(name: &OsStr) -> OsString {
     new_name
 }
 
-/// Folders below `/run` and `/var` belong to programs, and those in `/etc` to the operator.
+/// Whether a path is below `/run` or `/var`. Those folders belong to programs, and those in `/etc`
+/// to the operator.
 fn is_own(path: &Path) -> bool {
     ["/run", "/var"].iter().any(|top| path.starts_with(top))
 }
@@ -265,7 +268,8 @@ const IS_LINK: &str =
     "a symbolic link stands in its place, and is not followed: put a plain file there";
 const NOT_REGULAR: &str = "something that is no plain file stands in its place";
 
-/// `InvalidInput` tells it from the errors of the kernel.
+/// The error for a file that this program refuses. Its kind `InvalidInput` tells it from the errors
+/// of the kernel.
 fn refused(why: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidInput, why)
 }

@@ -59,7 +59,7 @@ impl Locks {
 /// The lock is held as long as its file is open.
 impl LockGuard for Arc<File> {}
 
-/// Held by the daemon of `xen-drbd-auto` as long as it runs.
+/// The lock that the daemon of `xen-drbd-auto` holds as long as it runs.
 pub(crate) const DAEMON_LOCK: &str = "xen-drbd-auto-daemon";
 
 /// The time between two attempts to take a lock.
@@ -265,8 +265,9 @@ fn parse_holder(text: &str) -> Option<(u32, &str, &str)> {
     Some((pid.parse().ok()?, purpose, since))
 }
 
-/// A zombie holds no lock any more. A stopped process (SIGSTOP, or Ctrl-Z at a terminal) keeps its
-/// lock, and does nothing until it gets SIGCONT.
+/// The state of the process that has taken a lock. A zombie holds no lock any more. A stopped
+/// process (SIGSTOP, or Ctrl-Z at a terminal) keeps its lock, and does nothing until it gets
+/// SIGCONT.
 fn process_state(pid: u32) -> HolderState {
     match Process::read(pid).map(|process| process.state) {
         None | Some('Z' | 'X') => HolderState::Gone,

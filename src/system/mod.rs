@@ -144,12 +144,12 @@ pub trait System {
         None
     }
 
-    /// Writes keys and their values likewise, all or none. False: that has failed.
+    /// Writes keys of xenstore without starting a program, all or none. False: that has failed.
     fn write_xenstore(&self, _pairs: &[[String; 2]]) -> bool {
         false
     }
 
-    /// Whether the processor has instructions for AES-GCM.
+    /// Whether whether the processor has instructions for AES-GCM.
     fn has_aes(&self) -> bool {
         true
     }
@@ -227,10 +227,10 @@ pub trait System {
     /// Which process holds a lock. A lock file that cannot be read counts as held.
     fn lock_holder(&self, name: &str) -> Option<Holder>;
 
-    /// SIGINT or SIGTERM was received.
+    /// Whether SIGINT or SIGTERM was received.
     fn stopping(&self) -> bool;
 
-    /// SIGHUP was received since the last call.
+    /// Whether SIGHUP was received since the last call.
     fn reloading(&self) -> bool;
 
     /// Waits until `until` (of [`System::clock`]), until SIGINT, SIGTERM or SIGHUP is received, or
@@ -279,11 +279,11 @@ pub struct Access {
 
 /// A program of [`System::start`].
 pub trait Background {
-    /// `None` while it runs, and after the answer has been given.
+    /// The program's result. `None` while it runs, and after the answer has been given.
     fn answer(&mut self) -> Option<Result<Output, CallError>>;
 }
 
-/// One that has ended already.
+/// A program that has ended already.
 impl Background for Option<Result<Output, CallError>> {
     fn answer(&mut self) -> Option<Result<Output, CallError>> {
         self.take()
@@ -293,6 +293,7 @@ impl Background for Option<Result<Output, CallError>> {
 /// Holds a lock until it is dropped.
 pub trait LockGuard {}
 
+/// Why a lock could not be taken.
 #[derive(Debug, Error)]
 pub enum LockError {
     #[error("held by {0}")]
@@ -302,6 +303,7 @@ pub enum LockError {
     Io(#[from] io::Error),
 }
 
+/// Why a sleep has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SleepEnd {
     /// The time is over.
@@ -326,9 +328,9 @@ pub fn limit_of_silence(
 /// A program to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Call {
-    /// Found through PATH, to which the sbin folders are appended.
+    /// The program. It is found through PATH, to which the sbin folders are appended.
     pub program: String,
-    /// No shell sees them.
+    /// The arguments. No shell sees them.
     pub args: Vec<String>,
     pub stdin: Input,
     /// How long it may run.
@@ -348,8 +350,8 @@ pub struct Call {
     /// [`System::run`] only: the program's children do not keep the lock. For `xl create`, whose
     /// monitor runs as long as the domU.
     pub keeps_lock_alone: bool,
-    /// Not for a watched program: it is killed when this process dies, because it must not run
-    /// without the lock that this process holds.
+    /// The program is killed when this process dies, because it must not run without the lock that
+    /// this process holds. This does not apply to a watched program.
     pub dies_with_us: bool,
     /// The program changes something, so it keeps all locks of this process as long as it runs.
     /// Otherwise, if this process were killed, the next holder of the lock could look at the host
@@ -362,7 +364,8 @@ pub struct Call {
     /// [`System::watch`] only: another program that runs as long as this one at most. It is no
     /// error if it cannot be started.
     pub beside: Option<Box<Call>>,
-    /// For so long after that other program has succeeded, only the transport of this one is ended.
+    /// How long after the success of [`Call::beside`] a stop ends only the transport of this
+    /// program.
     pub spared_after_beside: Duration,
 }
 
@@ -440,7 +443,7 @@ pub(crate) fn shortened(text: &str, length: usize) -> String {
 }
 
 impl fmt::Display for Call {
-    /// The command, to be pasted into a shell.
+    /// Formats the command so that it can be pasted into a shell.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.program)?;
         self.args
@@ -457,6 +460,7 @@ pub struct Output {
     pub stderr: String,
 }
 
+/// How a program has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ExitStatus {
     Exit(i32),
@@ -464,7 +468,7 @@ pub enum ExitStatus {
 }
 
 impl Output {
-    /// Exit code 0.
+    /// Whether the exit code was 0.
     pub fn ok(&self) -> bool {
         self.ended == ExitStatus::Exit(0)
     }
@@ -500,13 +504,14 @@ pub enum ProgramEvent<'a> {
     Tick,
 }
 
-/// Is told of the rounds of a memory stream.
+/// The receiver of the events about the rounds of a memory stream.
 pub struct StreamFollower<'a> {
-    /// The end of each round waits for it, and it gets a tick often enough to keep a deadline.
+    /// The end of each round waits for the follower, which gets a tick often enough to keep a
+    /// deadline.
     pub steers: bool,
-    /// The end of the whole stream waits for it.
+    /// The end of the whole stream waits for the follower.
     pub guards_end: bool,
-    /// Only its answer to a tick counts.
+    /// Takes each event. Only its answer to a tick counts.
     pub on_event: &'a mut dyn FnMut(CopyEvent) -> Steering,
 }
 
@@ -563,7 +568,7 @@ pub enum CallError {
     NotFound(String),
     #[error("{call}: could not be started: {why}")]
     NotStarted { call: String, why: String },
-    /// `said`: what it had printed before it was ended.
+    /// The program broke its time limit. `detail` is what it had printed before it was ended.
     #[error("{call}: no answer within {} s, ended", .limit.as_secs())]
     TimedOut {
         call: String,

@@ -29,12 +29,12 @@ use std::time::Duration;
 /// `migrate ALL` keeps starting the version that it began with.
 pub(crate) const OURSELVES: &str = "/proc/self/exe";
 
-/// How often a program is looked at when it neither prints anything nor ends, and the watchdog is
+/// How often a program is checked when it neither prints anything nor ends, and the watchdog is
 /// told so.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Linux before 5.3 has no pidfd, and does not tell when a program has ended: it is looked at this
-/// often.
+/// How often a program is polled on Linux before 5.3, which has no pidfd and does not report its
+/// end.
 pub(crate) const POLL: Duration = Duration::from_millis(5);
 
 /// Runs a program until it ends or breaks its limit, see
@@ -199,7 +199,7 @@ pub(crate) fn spawn(
     start().map_err(|why| not_started(call, &why))
 }
 
-/// Held while a program is started; see the head of this file.
+/// Takes the mutex that is held while a program is started; see the head of this file.
 pub(crate) fn starting() -> impl Drop {
     static STARTING: Mutex<()> = Mutex::new(());
     STARTING.lock().unwrap_or_else(PoisonError::into_inner)
@@ -266,7 +266,7 @@ pub(crate) fn not_started(call: &Call, why: &dyn fmt::Display) -> CallError {
     }
 }
 
-/// A program that has broken its limit and still runs.
+/// The error for a program that has broken its limit and still runs.
 pub(crate) fn not_ended(call: &Call) -> CallError {
     CallError::Lost {
         call: call.to_string(),

@@ -8,13 +8,13 @@ use std::fmt;
 use std::io::{self, IsTerminal, Write};
 use std::sync::{Mutex, PoisonError};
 
-/// In columns, also on a wider terminal.
+/// The width of a bar's line in columns, also on a wider terminal.
 const MAX_WIDTH: u16 = 79;
 
 /// How often a bar is drawn at most.
 const FRAMES_PER_SECOND: u8 = 10;
 
-/// The environment has `NO_COLOR`, or a terminal that shows only text (`TERM=dumb`).
+/// Whether the environment has `NO_COLOR`, or a terminal that shows only text (`TERM=dumb`).
 pub(crate) fn wants_plain_text() -> bool {
     let set = |name| env::var_os(name).is_some_and(|value| !value.is_empty());
     set("NO_COLOR") || !set("TERM") || env::var_os("TERM").is_some_and(|it| it == "dumb")
@@ -55,8 +55,8 @@ fn mib(state: &ProgressState, out: &mut dyn fmt::Write) {
     let _ = out.write_str(&copied(state.pos(), state.len().unwrap_or_default()));
 }
 
-/// The guest goes on while its memory is copied, and what it changes is sent again. How much that
-/// will be is unknown.
+/// The figures beside the bar. The guest goes on while its memory is copied, and what it changes is
+/// sent again. How much that will be is unknown.
 fn copied(sent: u64, memory: u64) -> String {
     let (sent, all) = (sent >> 20, memory >> 20);
     if sent > all {
@@ -82,6 +82,7 @@ struct Terminal {
     frame: Mutex<Frame>,
 }
 
+/// The lines that are drawn on the terminal at one time.
 #[derive(Debug, Default)]
 struct Frame {
     lines: Vec<String>,
@@ -115,12 +116,12 @@ impl TermLike for Terminal {
         size().0.saturating_sub(1).clamp(1, MAX_WIDTH)
     }
 
-    /// The cursor needs a line, too.
+    /// The lines that bars may use. The cursor needs one, too.
     fn height(&self) -> u16 {
         size().1.saturating_sub(1).max(1)
     }
 
-    /// indicatif writes a line, or the blanks that fill it up.
+    /// Takes a line from indicatif, and ignores the spaces with which it fills that up.
     fn write_str(&self, text: &str) -> io::Result<()> {
         if !text.trim().is_empty() {
             let line = text.chars().take(self.width().into()).collect();
@@ -156,7 +157,7 @@ impl TermLike for Terminal {
     }
 }
 
-/// Columns and lines.
+/// The columns and lines of the terminal.
 fn size() -> (u16, u16) {
     rustix::termios::tcgetwinsize(io::stderr())
         .ok()

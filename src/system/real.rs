@@ -41,7 +41,7 @@ pub struct RealSystem {
     pub tag: String,
     pub language: Language,
     pub(crate) timeouts: Timeouts,
-    /// Put in front of every path.
+    /// The folder that is put in front of every path.
     pub(crate) root: Option<PathBuf>,
     pub(crate) signals: Signals,
     pub(crate) locks: lock::Locks,
@@ -76,7 +76,8 @@ impl RealSystem {
         self.output_error.get().map(String::as_str)
     }
 
-    /// An error does not end the program, which may be migrating a domU.
+    /// Writes a line to standard output. An error does not end the program, which may be migrating
+    /// a domU.
     fn print(&self, line: &str) {
         if let Err(why) = write_line(io::stdout().lock(), line)
             && why.kind() != io::ErrorKind::BrokenPipe
@@ -323,7 +324,7 @@ impl Console for RealSystem {
         }
     }
 
-    /// `03:12` today, `Dec 18 03:12` before.
+    /// Formats a local time: `03:12` today, `Dec 18 03:12` before.
     fn time(&self, at: Moment) -> String {
         let local = |seconds: u64| {
             let seconds = i64::try_from(seconds).ok()?;
@@ -384,22 +385,23 @@ impl Console for RealSystem {
     }
 }
 
-/// Tests use shorter ones.
+/// The time limits of [`RealSystem`]. Tests use shorter ones.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Timeouts {
-    /// From SIGTERM to SIGKILL for a program that broke its limit.
+    /// The time from SIGTERM to SIGKILL for a program that broke its limit.
     pub(crate) term: Duration,
-    /// From SIGKILL until the program is given up, because it hangs in the kernel (state D).
+    /// The time from SIGKILL until the program is given up, because it hangs in the kernel (state
+    /// D).
     pub(crate) kill: Duration,
     /// How long output is read after the end of a program. One of its children may keep the pipe
     /// open much longer (xl's monitor of a domU).
     pub(crate) late_output: Duration,
-    /// Between two ticks of a watched program.
+    /// The time between two ticks of a watched program.
     pub(crate) tick: Duration,
     /// How long a watched program may take to end after its transport was ended: xl resumes the
     /// domU, and says so.
     pub(crate) resume: Duration,
-    /// From SIGTERM to SIGKILL for a watched program.
+    /// The time from SIGTERM to SIGKILL for a watched program.
     pub(crate) watched_term: Duration,
     /// How long taking a lock is tried before the lock counts as held.
     pub(crate) lock: Duration,

@@ -19,20 +19,21 @@ use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-/// A program that prints more is ended, or only the end of its text is kept. `drbdsetup` or `xl list`
-/// on a large host print some hundred KiB.
+/// The most output that is kept, in bytes. A program that prints more is ended, or only the end of
+/// its text is kept. `drbdsetup` or `xl list` on a large host print some hundred KiB.
 pub(crate) const MOST_OUTPUT: usize = 16 * 1024 * 1024;
 
-/// What is longer and has no end yet counts as a line.
+/// The length at which a text without a line end counts as a line.
 const LONGEST_LINE: usize = 64 * 1024;
 
+/// A program that was started, and what it has printed so far.
 pub(crate) struct Running {
     call: Call,
     child: Child,
     /// See [`process::exit_fd`].
     exit: Option<OwnedFd>,
     pub(crate) out: Printed,
-    /// Or both outputs, if they go to a log.
+    /// Standard error, or both outputs if they go to a log.
     pub(crate) err: Printed,
     log: Option<LogFile>,
 }
@@ -165,7 +166,7 @@ pub(crate) fn wait_for<'a>(
 
 /// What a program has printed to one of its outputs.
 pub(crate) struct Printed {
-    /// `None`: it is closed, or was not a pipe.
+    /// The pipe. `None` if it is closed, or the output was no pipe.
     from: Option<OwnedFd>,
     pub(crate) text: Vec<u8>,
     /// How much of the text was returned as lines.

@@ -105,7 +105,8 @@ pub(crate) fn become_bound(parent: u32, program: &str, args: &[String]) -> io::E
     Command::new(program).args(args).exec()
 }
 
-/// For SIGTERM, SIGKILL and the time between them.
+/// The time that the helper gets beyond the call's limit: for SIGTERM, SIGKILL and the time between
+/// them.
 const KEEPER_EXTRA: Duration = Duration::from_secs(20);
 
 /// The exit code of `keep` when the program broke its limit. `xl` itself exits with at most 30

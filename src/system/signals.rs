@@ -21,7 +21,8 @@ pub(crate) struct Signals {
     stop: Arc<AtomicBool>,
     /// SIGHUP was received.
     reload: Arc<AtomicBool>,
-    /// `None`: this process had no file descriptors left. Waits then consist of short ones.
+    /// The socket that a signal writes to. `None`: this process had no file descriptors left, and
+    /// each wait then consists of short ones.
     wakeup: Option<UnixStream>,
     registered: Vec<SigId>,
     /// The caller had SIGHUP ignored, as `nohup` does.
@@ -62,17 +63,17 @@ impl Signals {
         self.stop.load(Ordering::SeqCst)
     }
 
-    /// SIGHUP was received since the last call.
+    /// Whether SIGHUP was received since the last call.
     pub(crate) fn reloading(&self) -> bool {
         self.reload.swap(false, Ordering::SeqCst)
     }
 
-    /// SIGHUP was received, and would have ended a program that does not catch it.
+    /// Whether SIGHUP was received, and would have ended a program that does not catch it.
     pub(crate) fn is_hung_up(&self) -> bool {
         !self.is_nohup && self.reload.load(Ordering::SeqCst)
     }
 
-    /// Any of the signals was received. This does not reset the flag of SIGHUP.
+    /// Whether any of the signals was received. This does not reset the flag of SIGHUP.
     pub(crate) fn is_called(&self) -> bool {
         self.stopping() || self.reload.load(Ordering::SeqCst)
     }
@@ -117,7 +118,8 @@ impl Drop for Signals {
     }
 }
 
-/// By proc_pid_status(5), because sigaction(2) needs `unsafe`.
+/// Whether this process ignores a signal. That is read from proc_pid_status(5), because
+/// sigaction(2) needs `unsafe`.
 fn is_ignored(signal: i32) -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     status

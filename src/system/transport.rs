@@ -14,6 +14,7 @@ use std::fs;
 /// xen-migrate` must leave it to that process whether it is safe to cancel.
 pub(crate) const SENDER: &CStr = c"xen-drbd-send";
 
+/// The transport of one watched program, once it has been found.
 pub(crate) struct Transport {
     /// The pid of the program.
     program: u32,
@@ -85,12 +86,13 @@ pub(crate) fn end_those(is_wanted: impl Fn(u32) -> bool) -> bool {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Process {
     pid: u32,
-    /// Up to 15 characters, which may be blanks and brackets.
+    /// The name of the program: up to 15 characters, which may be spaces and brackets.
     pub(crate) name: String,
-    /// `R`, `S`, `T`, `Z`…
+    /// The state letter: `R`, `S`, `T`, `Z`…
     pub(crate) state: char,
     pub(crate) parent: u32,
-    /// In clock ticks since the boot. Two processes with the same pid differ in it.
+    /// When it was started, in clock ticks since the boot. Two processes with the same pid differ
+    /// in that.
     pub(crate) started: u64,
 }
 
@@ -101,8 +103,8 @@ impl Process {
         Process::parse(&String::from_utf8_lossy(&line))
     }
 
-    /// proc(5): `pid (comm) state ppid …`, where `starttime` is the 22nd field. The name ends at
-    /// the last bracket.
+    /// Parses a line as in proc(5): `pid (comm) state ppid …`, where `starttime` is the 22nd field.
+    /// The name ends at the last bracket.
     pub(crate) fn parse(line: &str) -> Option<Process> {
         let (pid, rest) = line.split_once(" (")?;
         let (name, rest) = rest.rsplit_once(") ")?;
@@ -121,7 +123,7 @@ impl Process {
         self.name == "ssh" || self.name.as_bytes() == SENDER.to_bytes()
     }
 
-    /// False if it has ended, or has another parent because its own has ended.
+    /// Whether the process still runs, and has the same parent.
     fn is_there(&self) -> bool {
         Process::read(self.pid)
             .is_some_and(|now| now.parent == self.parent && now.started == self.started)
@@ -158,7 +160,7 @@ fn children(parent: u32) -> Vec<Process> {
     children
 }
 
-/// False if the kernel does not tell.
+/// Whether the kernel says that a process has no children.
 fn is_childless(pid: u32) -> bool {
     let Ok(threads) = fs::read_dir(format!("/proc/{pid}/task")) else {
         return false;

@@ -14,8 +14,8 @@ use rustix::process::Signal;
 use std::iter;
 use std::time::{Duration, Instant};
 
-/// Less than this through the transport is no progress: keepalives and progress messages are not
-/// memory.
+/// The least bytes through the transport that count as progress. Keepalives and progress messages
+/// are not memory.
 const PROGRESS: u64 = 64 * 1024;
 
 /// See [`System::watch`].
@@ -89,7 +89,7 @@ impl<'a> Beside<'a> {
         })
     }
 
-    /// False: it has ended.
+    /// Reports what this program has printed. Returns false once it has ended.
     fn follow(&mut self, watched: &mut Watched<'_>) -> bool {
         let status = self.program.status();
         if matches!(status, Ok(Some(status)) if status.success()) {
@@ -112,12 +112,13 @@ impl Drop for Beside<'_> {
     }
 }
 
+/// A watched program, with its progress and its limits.
 struct Watched<'a> {
     call: &'a Call,
     program: Running,
     transport: Transport,
     on_event: &'a mut dyn FnMut(ProgramEvent<'_>) -> Flow,
-    /// The caller can stop the program only once.
+    /// Whether the caller has stopped the program, which it can do only once.
     flow: Flow,
     started: Instant,
     /// When it last made progress, and how much had gone through the transport then.

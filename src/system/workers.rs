@@ -14,6 +14,7 @@ use std::time::Duration;
 
 type Handler<'a> = dyn FnMut(WorkerEvent<'_>) -> Option<Vec<String>> + 'a;
 
+/// One running worker.
 struct WorkerProcess {
     who: usize,
     program: Running,

@@ -15,7 +15,7 @@ const TRANSACTION_START: u32 = 6;
 const TRANSACTION_END: u32 = 7;
 const WRITE: u32 = 11;
 
-/// `XENSTORE_PAYLOAD_MAX`.
+/// The longest payload (`XENSTORE_PAYLOAD_MAX`).
 const LONGEST: usize = 4096;
 
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -42,7 +42,7 @@ pub(crate) fn write(socket: &Path, pairs: &[[String; 2]]) -> Option<()> {
     store.ask(TRANSACTION_END, "T\0").map(drop)
 }
 
-/// Closing it drops its transaction.
+/// A connection to xenstored. Closing it drops its transaction.
 struct Connection {
     stream: UnixStream,
     transaction: u32,
@@ -61,7 +61,8 @@ impl Connection {
         Some(store)
     }
 
-    /// A header has four words: the kind, an id, the transaction and the length of the payload.
+    /// Sends a request, and returns the answer. A header has four words: the kind, an id, the
+    /// transaction and the length of the payload.
     fn ask(&mut self, kind: u32, payload: &str) -> Option<String> {
         let length = u32::try_from(payload.len()).ok()?;
         let header = [kind, 0, self.transaction, length].map(u32::to_ne_bytes);

@@ -4,17 +4,17 @@ use crate::core::names::{DomuName, HostName};
 use crate::core::xen::Toolstack;
 use crate::system::{Call, quoted};
 
-/// The hypervisor's version and the host's memory.
+/// The call that prints the hypervisor's version and the host's memory.
 pub(crate) fn info(ts: Toolstack) -> Call {
     Call::new(ts.program(), ["info"])
 }
 
-/// A line for each domain.
+/// The call that prints a line for each domain.
 pub(crate) fn list(ts: Toolstack) -> Call {
     Call::new(ts.program(), ["list"])
 }
 
-/// The stored configuration of one domain, or of all of them.
+/// The call that prints the stored configuration of one domain, or of all of them.
 pub(crate) fn list_long(ts: Toolstack, domain: Option<&str>) -> Call {
     let long = match ts {
         Toolstack::Xl => "-l",
@@ -24,7 +24,7 @@ pub(crate) fn list_long(ts: Toolstack, domain: Option<&str>) -> Call {
     Call::new(ts.program(), ["list", long].into_iter().chain(domain))
 }
 
-/// Reads a config file and starts nothing. `xm` runs the file as a program for that.
+/// The call that reads a config file and starts nothing. `xm` runs the file as a program for that.
 pub(crate) fn create_dry_run(ts: Toolstack, config: &str) -> Call {
     Call::new(ts.program(), ["create", "-n", "-q", config])
 }
@@ -52,7 +52,7 @@ pub(crate) fn migrate(
     call
 }
 
-/// Prints a line at once, and a second one when `xl` asks the guest to suspend.
+/// The call that prints a line at once, and a second one when `xl` asks the guest to suspend.
 pub(crate) fn watch_for_suspend(id: u32) -> Call {
     let key = format!("/local/domain/{id}/control/shutdown");
     let mut call = Call::new("xenstore-watch", ["-n", "2", &key]);

@@ -8,14 +8,14 @@ use crate::system::System;
 use crate::xen::Info;
 use std::path::Path;
 
-/// xl would go on to 128 MiB, whatever Domain-0 uses. So only memory counts that Linux calls
-/// available, less this reserve, in MiB.
+/// How many MiB of what Linux calls available are not counted. xl itself would shrink Domain-0 to
+/// 128 MiB, whatever it uses.
 const RESERVE: u64 = 128;
 
 /// What Domain-0 keeps at least, in MiB.
 const FLOOR: u64 = 256;
 
-/// In MiB. `dom0`: the memory that Domain-0 has now.
+/// How many MiB Domain-0 can give up. `dom0` is the memory that it has now.
 pub(crate) fn spare_memory(
     system: &dyn System,
     toolstack: Toolstack,
@@ -41,7 +41,8 @@ pub(crate) fn spare_memory(
     unused.min(dom0.saturating_sub(floor))
 }
 
-/// `autoballoon` of xl.conf; by default it is on unless Domain-0 has a fixed size.
+/// Whether xl takes memory from Domain-0, by `autoballoon` in xl.conf. By default it does unless
+/// Domain-0 has a fixed size.
 fn xl_balloons(conf: &str, command_line: Option<&str>) -> bool {
     let setting = settings(conf).rev().find_map(|line| {
         let (key, value) = line.split_once('=')?;
@@ -82,7 +83,7 @@ fn settings(conf: &str) -> impl DoubleEndedIterator<Item = &str> {
         .map(|line| line.split('#').next().unwrap_or_default().trim())
 }
 
-/// In MiB. Before Linux 3.14 there is no `MemAvailable`.
+/// The MiB that Linux calls available. Before 3.14 there is no `MemAvailable`.
 fn available(meminfo: &str) -> Option<u64> {
     let kib = |key: &str| {
         let line = meminfo.lines().find_map(|line| line.strip_prefix(key))?;

@@ -10,7 +10,7 @@ use thiserror::Error;
 /// Why a query or a command of the toolstack failed, with the command and the end of its messages.
 #[derive(Debug, Clone, Error)]
 pub enum XenError {
-    /// Only this means that a domain does not exist. After any other error it may exist.
+    /// The domain does not exist. After any other error it may.
     #[error("{0}")]
     UnknownDomain(String),
     /// The hypervisor or xend cannot be reached.
@@ -36,7 +36,8 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
-    /// Where `xl` names the file and the line, its other messages add nothing and are left out.
+    /// The error for a config that the toolstack has refused. Where `xl` names the file and the
+    /// line, its other messages add nothing and are left out.
     pub fn refused(path: &str, stderr: &str) -> ConfigError {
         let lines = || stderr.lines().map(str::trim).filter(|l| !l.is_empty());
         let mut text: Vec<String> = lines()
@@ -91,7 +92,7 @@ fn secrets(config: &str) -> Vec<String> {
     found
 }
 
-/// Of messages about one file.
+/// The most lines of messages about one file.
 const MOST_LINES: usize = 20;
 
 impl From<CallError> for XenError {
@@ -141,8 +142,8 @@ pub(crate) fn names_no_domain(stderr: &str) -> bool {
     })
 }
 
-/// No Xen kernel, no permission, or `xm` without xend. `xl` then also says that there is no such
-/// domain.
+/// Whether the toolstack could not ask Xen at all: there is no Xen kernel, no permission, or `xm`
+/// without xend. `xl` then also says that there is no such domain.
 fn is_query_failure(stderr: &str) -> bool {
     [
         "cannot init xl context",

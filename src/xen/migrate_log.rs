@@ -14,7 +14,7 @@ pub(crate) mod tests;
 use crate::core::protocol::{REFUSAL, without_place};
 use crate::system::shortened;
 
-/// The domU runs on the target. Next, xl destroys the old domain.
+/// The line with which xl says that the domU runs on the target. Next, it destroys the old domain.
 pub(crate) const TARGET_RUNS: &str = "migration sender: Target reports successful startup.";
 
 /// Whether xl reports a success.
@@ -22,14 +22,15 @@ pub(crate) fn is_success(stderr: &str) -> bool {
     stderr.contains("Migration successful.")
 }
 
-/// From this line on the target may start its copy of the domU: it has all of the memory, and the
-/// source knows it.
+/// Whether this line means that the target may start the domU from now on: it has all of the
+/// memory, and the source knows it.
 pub(crate) fn hands_over(line: &str) -> bool {
     line.contains("migration sender: Target has acknowledged transfer.")
         || line.contains("migration sender: Giving target permission to start.")
 }
 
-/// The target has unpaused its copy. Its own line comes first, unless ssh holds it up.
+/// Whether this line means that the target has unpaused the domU. The target's own line comes
+/// first, unless ssh holds it up.
 pub(crate) fn runs_on_target(line: &str) -> bool {
     line.contains("migration target: Domain started success")
         || line.contains("migration sender: Target reports successful startup.")
@@ -42,15 +43,16 @@ pub(crate) fn was_turned_away(stderr: &str) -> bool {
     stderr.contains("banner") && hung_up.iter().any(|text| stderr.contains(text))
 }
 
-/// Some messages of xl, xm or ssh.
+/// One reason for a failure, and the messages of xl, xm or ssh that show it.
 struct Reason {
-    /// Empty where they say it themselves.
+    /// What the messages mean. Empty where they say it themselves.
     meaning: &'static str,
     /// A part of each message.
     parts: &'static [&'static str],
 }
 
-/// The first part that is found counts, so a cause comes before its consequences.
+/// The known reasons. The first part that is found counts, so a cause comes before its
+/// consequences.
 const REASONS: &[Reason] = &[
     Reason {
         meaning: "connection lost after the target was told to start",

@@ -38,8 +38,9 @@ use crate::xen::parse::list::Listing;
 use std::path::Path;
 use std::time::Duration;
 
-/// Each hotplug script may take 40 s (`LIBXL_HOTPLUG_TIMEOUT`; xend's `device-create-timeout` is
-/// 100 s), and with autoballoon `xl` waits on `/var/lock/xl` until another creation has ended.
+/// The time limit of a creation. Each hotplug script may take 40 s (`LIBXL_HOTPLUG_TIMEOUT`; xend's
+/// `device-create-timeout` is 100 s), and with autoballoon `xl` waits on `/var/lock/xl` until
+/// another creation has ended.
 const CREATE_LIMIT: Duration = Duration::from_secs(300);
 
 /// Added for each GiB of the domU: with autoballoon `xl` waits as long as Dom0 shrinks (`freemem`),
@@ -82,7 +83,7 @@ pub fn info(system: &dyn System, ts: Toolstack) -> Result<Info, XenError> {
     parse_info(ts, system.run(&argv::info(ts)))
 }
 
-/// [`info`], from the output of [`argv::info`].
+/// Parses the [`Info`] from the output of [`argv::info`].
 pub(crate) fn parse_info(ts: Toolstack, answer: ToolAnswer) -> Result<Info, XenError> {
     let call = argv::info(ts);
     let output = answered(ts, &call, answer)?;
@@ -118,7 +119,7 @@ pub fn domains(system: &dyn System, ts: Toolstack) -> Result<Vec<Domain>, XenErr
     parse_domains(ts, system.run(&argv::list(ts)))
 }
 
-/// [`domains`], from the output of [`argv::list`].
+/// Parses the [`domains`] from the output of [`argv::list`].
 pub(crate) fn parse_domains(ts: Toolstack, answer: ToolAnswer) -> Result<Vec<Domain>, XenError> {
     Ok(listing(ts, answer)?.domains)
 }
@@ -202,7 +203,7 @@ pub fn config(system: &dyn System, ts: Toolstack, path: &str) -> Result<DomuConf
     parse_config_output(ts, path, system.run(&argv::create_dry_run(ts, path)))
 }
 
-/// [`config`], from the output of [`argv::create_dry_run`].
+/// Parses the [`config`] from the output of [`argv::create_dry_run`].
 pub(crate) fn parse_config_output(
     ts: Toolstack,
     path: &str,
@@ -370,8 +371,8 @@ fn check_name(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Result
     }
 }
 
-/// Commands address a domain by its id. This fails if the id now belongs to another domain than the
-/// one that was meant. False: neither the id nor the name exists.
+/// Whether the domain with this id still has this name. Commands address a domain by its id, so it
+/// is an error if that now belongs to another domain. False: neither the id nor the name exists.
 fn is_there(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Result<bool, XenError> {
     let Listing { domains, halted } = listing(ts, system.run(&argv::list(ts)))?;
     let is_called = |name: &str| domains.iter().find(|domain| domain.name == name);
@@ -417,7 +418,7 @@ fn answered(ts: Toolstack, call: &Call, answer: ToolAnswer) -> Result<Output, Xe
     }
 }
 
-/// A domain may exist that was not seen.
+/// The error for output that was not understood. A domain may exist that was not seen.
 fn not_understood(call: &Call, what: Misread) -> XenError {
     XenError::Unclear(format!("{call}: not understood: {what}"))
 }

@@ -54,7 +54,7 @@ pub(crate) enum MonitorState {
     /// The monitor's domain is complete, and has not shut down.
     Waiting,
     /// The monitor has decided on a restart, and does not wait for the new domain yet. Nothing else
-    /// tells of `on_poweroff="restart"`, or of `rename-restart`.
+    /// shows `on_poweroff="restart"`, or of `rename-restart`.
     Restarting,
     /// The monitor's domain has shut down, and is not to be restarted.
     Other,
@@ -80,8 +80,8 @@ pub(crate) fn is_watched(system: &dyn System, name: &str) -> bool {
     })
 }
 
-/// `None`: this `xl` is no monitor, or its log cannot be read. The log is its standard error, so it
-/// is found without the domU's name, and after it has been rotated.
+/// What this `xl` is doing. `None`: it is no monitor, or its log cannot be read. The log is its
+/// standard error, so it is found without the domU's name, and after it has been rotated.
 pub(crate) fn monitor_state(system: &dyn System, pid: u32) -> Option<MonitorState> {
     let (writer, state) = last_state(&text(system, &format!("/proc/{pid}/fd/2")))?;
     (writer == pid).then_some(state)
@@ -102,7 +102,8 @@ fn last_state(log: &str) -> Option<(u32, MonitorState)> {
     Some((pid.parse().ok()?, state))
 }
 
-/// When a domU arrived by a migration, `xl` opened the log while it was called `web--incoming`.
+/// The two logs that a monitor may have. When a domU arrived by a migration, `xl` opened the log
+/// while it was called `web--incoming`.
 fn logs(system: &dyn System, name: &str) -> [String; 2] {
     ["", "--incoming"].map(|suffix| text(system, &format!("/var/log/xen/xl-{name}{suffix}.log")))
 }

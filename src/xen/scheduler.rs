@@ -5,7 +5,7 @@ use crate::core::pause::cap::Scheduler;
 use crate::core::xen::Toolstack;
 use crate::system::{Call, System};
 
-/// `xl_sched.c`, `sched_domain_get`.
+/// The message of `xl` for a pool with another scheduler (`xl_sched.c`, `sched_domain_get`).
 const OTHER_SCHEDULER: &str = "libxl_domain_sched_params_get returned";
 
 fn call(scheduler: Scheduler, id: u32) -> Call {
@@ -35,13 +35,14 @@ pub(crate) fn cap(system: &dyn System, scheduler: Scheduler, id: u32) -> Result<
     parse(&output.stdout).ok_or_else(|| XenError::Unclear(format!("{call}: shows no cap")))
 }
 
-/// `xl_sched.c`: a heading, and a line for the domain. Before Xen 4.10, credit2 has no caps.
+/// Parses the cap from a heading and a line for the domain (`xl_sched.c`). Before Xen 4.10, credit2
+/// has no caps.
 fn parse(text: &str) -> Option<u32> {
-    let mut output_tail = text.lines().map(|line| line.split_whitespace().last());
-    if output_tail.next()? != Some("Cap") {
+    let mut last_column = text.lines().map(|line| line.split_whitespace().last());
+    if last_column.next()? != Some("Cap") {
         return None;
     }
-    output_tail.next()??.parse().ok()
+    last_column.next()??.parse().ok()
 }
 
 pub(crate) fn set_cap(

@@ -6,16 +6,17 @@ use crate::core::start::hotplug::{DRBD_MAJOR, Mode};
 use crate::system::{Call, Output, System};
 use std::collections::BTreeMap;
 
-/// `xenstore-ls` of older Xen fails if any domain goes away while it lists.
+/// How often the backends are listed. `xenstore-ls` of older Xen fails if any domain goes away
+/// meanwhile.
 const LIST_ATTEMPTS: u32 = 3;
 
 /// Dom0's side of one disk of a domain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Backend {
-    /// `backend/vbd/DOMID/DEVID`.
+    /// The backend's folder in xenstore: `backend/vbd/DOMID/DEVID`.
     pub path: String,
     pub domid: u32,
-    /// As the config has it: `web`, `web/1`, `/dev/drbd1`.
+    /// The disk as the config has it: `web`, `web/1`, `/dev/drbd1`.
     pub target: String,
     pub mode: Mode,
     /// xend has made it for a `drbd:` disk.
@@ -81,7 +82,7 @@ fn name_key(domid: u32) -> String {
     format!("/local/domain/{domid}/name")
 }
 
-/// `None` if the domain is gone.
+/// The name of a domain. `None` if it is gone.
 pub(crate) fn domain_name(system: &dyn System, domid: u32) -> Result<Option<String>, Message> {
     let call = Call::new("xenstore-read", [name_key(domid)]);
     let output = system.run(&call)?;
@@ -111,7 +112,7 @@ fn list_once(system: &dyn System) -> Result<Vec<ListedBackend>, Message> {
     Ok(parse_list(&checked(&call, output)?))
 }
 
-/// Each line is `PATH/KEY = "VALUE"`.
+/// Parses the output of `xenstore-ls`, whose lines are `PATH/KEY = "VALUE"`.
 fn parse_list(text: &str) -> Vec<ListedBackend> {
     let mut folders: BTreeMap<&str, BTreeMap<&str, &str>> = BTreeMap::new();
     for line in text.lines() {

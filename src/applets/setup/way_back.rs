@@ -26,7 +26,7 @@ enum NoWayBack {
     Denied(String),
 }
 
-/// Installs the peer's key, or tells what is left to do.
+/// Installs the peer's key, or prints what is left to do.
 pub(super) fn install(context: Context<'_>, args: &Setup, root: &RootLogin<'_>, us: &HostName) {
     let peer = &args.host;
     let Err(why) = install_key_of_peer(context, args, root, us) else {

@@ -62,7 +62,7 @@ impl DrbdUse {
 }
 
 impl DomainDisk {
-    /// The error says why the disk cannot be used.
+    /// How this disk uses DRBD, by its name. The error says why the disk cannot be used.
     pub fn drbd_use(&self) -> Result<DrbdUse, String> {
         let used = classify(&self.target, self.script.as_deref(), self.cdrom)?;
         // This host cannot see or promote a resource of a driver domain.
@@ -76,9 +76,9 @@ impl DomainDisk {
         }
     }
 
-    /// The hotplug script `block-drbd` promotes the resource, in one attempt, and demotes it when the
-    /// domU ends. Without the script it must be promoted before the domU starts, unless DRBD 9 does
-    /// that itself (`auto-promote`).
+    /// Whether the disk uses the hotplug script `block-drbd`, which promotes the resource, in one
+    /// attempt, and demotes it when the domU ends. Without the script it must be promoted before
+    /// the domU starts, unless DRBD 9 does that itself (`auto-promote`).
     pub fn has_block_drbd(&self) -> bool {
         self.script.as_deref().map(base_name) == Some(BLOCK_DRBD)
     }
@@ -181,7 +181,7 @@ fn is_numbered(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_digit())
 }
 
-/// The path is a DRBD device, or may be one.
+/// Whether the path is a DRBD device, or may be one.
 pub(crate) fn is_drbd_device(path: &str) -> bool {
     of_path(path).map_or(true, |used| used.is_drbd())
 }
@@ -198,8 +198,8 @@ fn resource_name(name: &str) -> Result<ResourceName, String> {
     name.parse::<ResourceName>().map_err(|bad| bad.to_string())
 }
 
-/// A volume or minor number without leading zeros. DRBD has 20 bits for a minor and 16 for a
-/// volume.
+/// Parses a number. A volume or minor number without leading zeros. DRBD has 20 bits for a minor
+/// and 16 for a volume.
 fn number(text: &str) -> Option<u32> {
     let number = text.parse::<u32>().ok().filter(|number| *number < 1 << 20);
     number.filter(|number| number.to_string() == text)
@@ -282,7 +282,8 @@ pub fn resolve(used: &DrbdUse, configured: &[Configured]) -> Result<Option<Resou
     }
 }
 
-/// `by-res/RES` is a directory if the volumes are explicit, and always since drbd-utils 9.28.
+/// The error for a link that is no disk. `by-res/RES` is a directory if the volumes are explicit,
+/// and always since drbd-utils 9.28.
 pub(crate) fn is_directory(name: &ResourceName) -> String {
     format!("/dev/drbd/by-res/{name} is a directory; the disk in it is /dev/drbd/by-res/{name}/0")
 }
@@ -317,7 +318,7 @@ fn owner(
     }
 }
 
-/// Two paths are the same disk if they are equal, or if they are `/dev/VG/LV` and
+/// Whether two paths are the same disk: they are equal, or they are `/dev/VG/LV` and
 /// `/dev/mapper/VG-LV`.
 fn same_disk(a: &str, b: &str) -> bool {
     fn mapper(path: &str) -> Option<String> {

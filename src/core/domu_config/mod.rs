@@ -19,14 +19,15 @@ pub(crate) const BOOT_FOLDER: &str = "/etc/xen/drbd-auto";
 /// The configs that peers have sent.
 pub(crate) const COPIES: &str = "/var/lib/xen-migrate/configs";
 
+/// A domU's config, as its toolstack has parsed it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomuConfig {
-    /// Not checked yet.
+    /// The domU's name. It may be invalid.
     pub name: String,
-    /// In the order of the file.
+    /// The disks, in the order of the file.
     pub disks: Vec<DomainDisk>,
     pub settings: Settings,
-    /// Only `xl` tells these two.
+    /// The bridges of the network cards. Only `xl` reports this field and the next.
     pub bridges: Vec<String>,
     pub needs: Needs,
 }
@@ -68,7 +69,7 @@ pub(crate) fn is_config_file_name(name: &str) -> bool {
         && !lower.starts_with("readme.")
 }
 
-/// The name continues after `.cfg` or `.conf`, and not only with letters (`.config`).
+/// Whether the name continues after `.cfg` or `.conf`, and not only with letters (`.config`).
 fn goes_on(rest: &str) -> bool {
     rest.starts_with(|c: char| !c.is_alphanumeric()) && rest != ".cfg" && rest != ".conf"
 }

@@ -29,12 +29,13 @@ const SHOWN: [&str; 14] = [
     "on_crash",
 ];
 
-/// In front of a checksum.
+/// The character in front of a checksum.
 const HIDDEN: char = '#';
 
 /// How many differences a message lists.
 const MOST_LISTED: usize = 6;
 
+/// The settings of a config, by key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings(BTreeMap<String, String>);
 
@@ -53,7 +54,7 @@ impl Settings {
         self.0.insert(key.to_string(), value);
     }
 
-    /// In MiB.
+    /// The domU's memory in MiB.
     pub fn memory(&self) -> Option<u64> {
         self.0.get("memory")?.parse().ok()
     }
@@ -104,7 +105,7 @@ impl Settings {
     }
 }
 
-/// `memory: 1024 on dom0-alpha, 512 on dom0-beta; vncpasswd differs`.
+/// Lists the differences: `memory: 1024 on dom0-alpha, 512 on dom0-beta; vncpasswd differs`.
 pub(crate) fn describe_differences(
     one: (&HostName, &Settings),
     other: (&HostName, &Settings),

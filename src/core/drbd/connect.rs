@@ -20,7 +20,7 @@ use crate::msg;
 pub(crate) enum Intent {
     /// Both ends keep their changes.
     Join,
-    /// This end calls an absent host again, as it did until a migration stopped that.
+    /// This end tries to reach an absent host again, as it did until a migration stopped that.
     CallAgain,
     /// This end discards its data unasked, so it must have no changes.
     TakeData,
@@ -38,7 +38,8 @@ pub(crate) struct LinkEnd {
     written: Option<u64>,
     /// This end has no disk on purpose.
     is_diskless: bool,
-    /// `None`: the resource needs none, or the end was not seen.
+    /// Whether this end has a quorum. `None`: the resource needs none, or the end was not
+    /// inspected.
     quorum: Option<QuorumState>,
     /// This end's metadata shows that it has begun no data generation without an absent peer.
     has_only_waited: bool,
@@ -47,6 +48,7 @@ pub(crate) struct LinkEnd {
     policies: Vec<SplitBrainPolicies>,
 }
 
+/// Whether one end of a connection has a quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum QuorumState {
     Held,
@@ -69,6 +71,7 @@ pub(crate) struct ConnectRefusal {
     needs_quorum: bool,
 }
 
+/// What could make DRBD overwrite one side of a split brain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Danger {
     /// The option with its value.
@@ -144,8 +147,8 @@ fn check_quorum(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusal>
     Ok(())
 }
 
-/// Decides `drbdadm adjust` and `drbdadm up`, which connect to every peer that is not called yet,
-/// with the policies of drbd.conf. `replica`: `None` if the resource is down.
+/// Decides `drbdadm adjust` and `drbdadm up`, which connect to every peer that it does not try to
+/// reach yet, with the policies of drbd.conf. `replica`: `None` if the resource is down.
 pub(crate) fn may_adjust(
     file: &Configured,
     replica: Option<&Replica>,
@@ -234,7 +237,7 @@ impl LinkEnd {
         }
     }
 
-    /// The end on `host`, which shows `seen`, of its connection to `peer`.
+    /// The end on `host` of its connection to `peer`, from that host's snapshot of the resource.
     pub(crate) fn from_snapshot(
         host: &HostName,
         resource: &ResourceSnapshot,

@@ -117,7 +117,8 @@ impl<'a> ReplicaMismatch<'a> {
         is_known && has_right_generation && self.marks != Marks::Unexplained && !target.is_primary()
     }
 
-    /// Nothing would be copied, nobody writes, and no absent host depends on one of the generations.
+    /// Whether a resync is harmless in both directions: nothing would be copied, nobody writes, and
+    /// no absent host depends on one of the generations.
     fn is_either_generation_right(&self) -> bool {
         let is_idle = |end: &HostReplica<'_>| {
             end.replica.is_connected()

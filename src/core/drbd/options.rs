@@ -7,22 +7,23 @@ use crate::core::drbd::{Connection, Fencing, Options, Peer, Role};
 use crate::core::names::HostName;
 use crate::core::snapshot::ResourceSnapshot;
 
+/// A change of options, for a resource or one of its connections.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OptionChange {
-    /// `None`: the whole resource.
+    /// The connection whose options change. `None`: the whole resource.
     pub connection: Option<String>,
     pub now: Options,
     pub wanted: Options,
 }
 
 impl ResourceSnapshot {
-    /// The options in force differ from drbd.conf, or could not be read.
+    /// Whether the options in force differ from drbd.conf, or could not be read.
     pub(crate) fn is_changed(&self) -> bool {
         self.changes_to_restore()
             .is_none_or(|changes| !changes.is_empty())
     }
 
-    /// Dual-primary mode is enabled, and not by drbd.conf.
+    /// Whether dual-primary mode is enabled, and not by drbd.conf.
     pub fn is_open(&self) -> bool {
         self.changes_to_restore()
             .unwrap_or_default()
@@ -30,7 +31,8 @@ impl ResourceSnapshot {
             .any(|change| change.now.two_primaries && !change.wanted.two_primaries)
     }
 
-    /// The options of drbd.conf. A connection that it does not have is left alone.
+    /// The changes that restore the options of drbd.conf. A connection that it does not have is
+    /// left alone.
     pub(crate) fn changes_to_restore(&self) -> Option<Vec<OptionChange>> {
         self.changes(|connection, now| match connection {
             None => self.configured.options.clone(),
@@ -38,13 +40,13 @@ impl ResourceSnapshot {
         })
     }
 
-    /// Two Primaries with `partner`, and fencing, so that a host that is cut off cannot promote the
-    /// resource.
+    /// The changes for a migration: two Primaries with `partner`, and fencing, so that a host that
+    /// is cut off cannot promote the resource.
     ///
     /// DRBD needs the permission only between the two Primaries (`drbd_state.c`,
-    /// `check_primaries_distances`). A third host may not be able to give it (protocol A), and would
-    /// not connect again if it kept it after a crash. Fencing towards a third host that is away
-    /// would refuse the promotion, so a Secondary lifts it.
+    /// `check_primaries_distances`). A third host may not be able to give it (protocol A), and
+    /// would not connect again if it kept it after a crash. Fencing towards a third host that is
+    /// away would refuse the promotion, so a Secondary lifts it.
     pub(crate) fn changes_to_migrate(&self, partner: &HostName) -> Option<Vec<OptionChange>> {
         let partner = self.configured.peer_on(partner);
         self.changes(|connection, now| {
@@ -101,8 +103,9 @@ impl ResourceSnapshot {
         Some(changes)
     }
 
-    /// In DRBD 8 `fencing` is an option of the disk, and can be neither read nor set without one. It
-    /// is not needed then: such a host cannot be promoted without its peer.
+    /// Whether this is a replica of DRBD 8 without a disk. In DRBD 8 `fencing` is an option of the
+    /// disk, and can be neither read nor set without one. It is not needed then: such a host cannot
+    /// be promoted without its peer.
     fn has_lost_its_fencing(&self) -> bool {
         let replica = &self.replica;
         !replica.peers.iter().any(Peer::is_named)

@@ -9,8 +9,8 @@ use crate::core::names::HostName;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::msg;
 
-/// The blocks that differ between the disk of `end`, which shows `seen`, and that of `peer`.
-/// Which of the two disks is right, only a person can tell.
+/// The blocks that differ between the disk of `end`, and that of `peer`. Which of the two disks is
+/// right, only a person can tell.
 pub(crate) fn differences(
     end: &DomuSnapshot,
     resource: &ResourceSnapshot,

@@ -11,20 +11,21 @@ use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, add_host, has_host, join};
 use crate::msg;
 
+/// The hosts that must be dead for the failover of one domU.
 pub(super) struct DeadHosts<'a> {
     facts: &'a FailoverFacts<'a>,
     /// The disks that are not connected to all of their hosts.
     forced: Vec<&'a DiskOnHost<'a>>,
     /// The hosts that may run the domU, and have not answered.
     silent: Vec<HostName>,
-    /// The hosts that the operator calls dead.
+    /// The hosts that the operator declares dead.
     pub hosts: Vec<HostName>,
 }
 
 impl<'a> DeadHosts<'a> {
-    /// Beside those of `--dead`, the operator means the host that ran the domU, or else the only
-    /// silent one. A host without an address or a network here was not really asked, so `--dead`
-    /// must name it.
+    /// Finds the hosts that the operator means. Beside those of `--dead`, the operator means the
+    /// host that ran the domU, or else the only silent one. A host without an address or a network
+    /// here was not really asked, so `--dead` must name it.
     pub(super) fn new(facts: &'a FailoverFacts<'a>, by_force: &[ResourceName]) -> DeadHosts<'a> {
         let (fleet, here) = (facts.fleet, facts.domu.here());
         let forced: Vec<_> = by_force.iter().filter_map(|name| here.disk(name)).collect();
@@ -74,7 +75,7 @@ impl<'a> DeadHosts<'a> {
         self.check_all_could_be_asked()
     }
 
-    /// A host answers, but DRBD is not connected to it: its data may be newer.
+    /// Refuses if a host answers although DRBD is not connected to it. Its data may be newer.
     fn check_not_only_cut_off(&self) -> Result<(), FailoverRefusal> {
         for disk in &self.forced {
             let others = &self.facts.domu.hosts[1..];
@@ -102,7 +103,8 @@ impl<'a> DeadHosts<'a> {
         Ok(())
     }
 
-    /// A host that refuses the connection or the login, or gives an invalid answer, is up.
+    /// Refuses if a host that must be dead reacts. One that refuses the connection or the login, or
+    /// gives an invalid answer, is up.
     fn check_none_responds(&self) -> Result<(), FailoverRefusal> {
         for (host, no_answer) in self.facts.fleet.missing() {
             let is_connected = self
@@ -116,8 +118,9 @@ impl<'a> DeadHosts<'a> {
         Ok(())
     }
 
-    /// Of several lost connections, each must lead to a host with a name. For a single one of a
-    /// `floating` resource, the operator must mean a host that exists.
+    /// Refuses if a host that must be dead could not be asked at all. Of several lost connections,
+    /// each must lead to a host with a name. For a single one of a `floating` resource, the
+    /// operator must mean a host that exists.
     fn check_all_could_be_asked(&self) -> Result<(), FailoverRefusal> {
         let fleet = self.facts.fleet;
         let known = fleet.here.known_hosts();
@@ -213,14 +216,15 @@ pub(crate) fn doubts<'a>(fleet: &'a Fleet, dead: &[HostName]) -> Vec<(&'a HostNa
     doubts
 }
 
-/// For `failover ALL`, which names the host, so that [`doubts`] are only warnings.
+/// Refuses `failover ALL` if the host is up. That command names the host, so [`doubts`] are only
+/// warnings.
 pub(crate) fn check_whole_host(fleet: &Fleet, dead: &HostName) -> Result<(), FailoverRefusal> {
     check_silent(fleet, dead)?;
     check_unreached(fleet, dead)
 }
 
-/// Any DRBD connection counts, also that of another domU: the replication network may be up while
-/// that of ssh is down.
+/// Refuses if the host has answered, or DRBD is connected to it. Any DRBD connection counts, also
+/// that of another domU: the replication network may be up while that of ssh is down.
 fn check_silent(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal> {
     if fleet.has_answered(host) {
         return Err(FailoverRefusal::Answers(host.clone()));
@@ -242,8 +246,8 @@ fn check_unreached(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal
     }
 }
 
-/// DRBD here should be connected to that host, and is not. A host without a name in drbd.conf
-/// (`floating`) may be any that has the resource.
+/// Whether DRBD here should be connected to that host, and is not. A host without a name in
+/// drbd.conf (`floating`) may be any that has the resource.
 fn is_cut_off(disk: &DiskOnHost<'_>, there: &DomuOnHost<'_>) -> bool {
     match disk.link_to(there.host) {
         Some(link) => link.is_wanted && !link.is_connected(),

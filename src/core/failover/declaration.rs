@@ -1,4 +1,4 @@
-//! What `failover ALL` says about a dead host, beside starting its domUs.
+//! The declaration that hosts are dead, which `failover ALL` makes beside starting their domUs.
 
 use crate::core::domu_config::{BOOT_FOLDER, COPIES};
 use crate::core::fleet::{DiskOnHost, Domu, DrbdLink, Fleet, Orphans};
@@ -7,10 +7,11 @@ use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::placement::events::{PlacementChange, PlacementEvent, changes};
 use crate::core::status_file::StateEntry;
 
+/// What a failover records and reports when it declares hosts dead.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Declaration {
     pub hosts: Vec<HostName>,
-    /// The word is for those of them that are ahead of one of the hosts.
+    /// The disks to check. The declaration covers those of them that are ahead of one of the hosts.
     pub disks: Vec<ResourceName>,
     /// The domUs that have these disks.
     pub domus: Vec<DomuName>,
@@ -18,31 +19,35 @@ pub(crate) struct Declaration {
     pub owners: Vec<(ResourceName, DomuName)>,
     /// The running domUs that may be those of a dead host, and that no host would start at boot.
     pub not_at_boot: Vec<DomuName>,
-    /// The disks of the domUs that are down, and whose data here may be old. Only a failover of such
-    /// a domU may speak for them: the daemon would start it on the word alone.
+    /// The disks of the domUs that are down, and whose data here may be old. Only a failover of
+    /// such a domU may speak for them: the daemon would start it on the declaration alone.
     pub doubtful: Vec<ResourceName>,
-    /// For the domUs that run or are stopped on purpose, and whose homes are dead.
+    /// The takeovers of the domUs that run or are stopped on purpose, and whose homes are dead.
     pub takeovers: Vec<PlacementChange>,
     /// Each running domU whose migration waits for a dead host, with the host that has it.
     pub interrupted: Vec<(DomuName, HostName)>,
-    /// Stopped domUs. Their disks must begin a data generation before the word can count for them.
+    /// Stopped domUs. Their disks must begin a data generation before the declaration can count for
+    /// them.
     pub stopped: Vec<DomuName>,
     /// The stopped domUs for which the declaration is new. They may have run on the dead host while
     /// DRBD was disconnected.
     pub maybe_behind: Vec<DomuName>,
-    /// Further hosts for which the domUs would wait: they may be dead, and no host has that word.
+    /// Further hosts for which the domUs would wait: they may be dead, and no host has declared
+    /// that.
     pub also_absent: Vec<HostName>,
-    /// The other survivors that have not heard the word, and need it for a disk that this host lacks.
+    /// The other survivors that do not have the declaration, and need it for a disk that this host
+    /// lacks.
     pub also_to_notify: Vec<HostName>,
-    /// Each host without a disk, with a shared resource. No metadata shows whether it has been back and
-    /// runs a domU there, so the word cannot count.
+    /// Each host without a disk, with a shared resource. No metadata shows whether it has been back
+    /// and runs a domU there, so the declaration cannot count.
     pub without_metadata: Vec<(HostName, ResourceName)>,
-    /// The same command has called the hosts dead for another domU, and has said so.
+    /// The same command has declared the hosts dead for another domU, and has said so.
     pub is_addition: bool,
 }
 
 impl Declaration {
-    /// `domus`: all but those of `--except` and of a cluster. `orphans` are those among them.
+    /// The declaration for `failover ALL`. `domus` has all domUs but those of `--except` and of a
+    /// cluster, including the `orphans`.
     pub(crate) fn of_whole_hosts(
         fleet: &Fleet,
         hosts: Vec<HostName>,
@@ -79,7 +84,8 @@ impl Declaration {
                 let waits = |entry: &StateEntry| {
                     has_host(&hosts, &entry.host) || is_linked && !entry.state.in_flight()
                 };
-                // The word is not for a disk that is StandAlone, so nothing could be ended.
+                // The declaration does not cover a disk that is StandAlone, so nothing could be
+                // ended.
                 let is_parted = runner
                     .links()
                     .any(|link| link.is_standalone() && hosts.iter().any(|it| link.leads_to(it)));
@@ -152,7 +158,8 @@ fn survivors_to_notify<'a>(fleet: &Fleet, domu: &Domu<'a>, dead: &[HostName]) ->
             .iter()
             .any(|it| domu.here().disk(it.name()).is_none());
         let inventory = inventory_of(fleet, on.host);
-        // Asking again does not help a domU that is down, for which the word may be unable to count.
+        // Asking again does not help a domU that is down, for which the declaration may be unable
+        // to count.
         let is_news = |host: &HostName| {
             let mut words = inventory.iter().flat_map(|it| &it.dead_hosts);
             let word = words.find(|word| word.host.same_host(host));
@@ -166,7 +173,8 @@ fn survivors_to_notify<'a>(fleet: &Fleet, domu: &Domu<'a>, dead: &[HostName]) ->
     survivors
 }
 
-/// On any host that has answered. A start asks the others for their word.
+/// Whether any host that has answered has declared `host` dead for a disk of the domU. A start asks
+/// the others for their declarations.
 fn is_called_dead(domu: &Domu<'_>, host: &HostName) -> bool {
     let mut dead = domu.disks().flat_map(|disk| &disk.dead);
     dead.any(|dead| dead.same_host(host))
@@ -180,7 +188,7 @@ fn inventory_of<'a>(fleet: &'a Fleet, host: &HostName) -> Option<&'a Inventory> 
     fleet.inventories().into_iter().find(|it| it.host == *host)
 }
 
-/// Nothing here hints at newer data elsewhere, which a new generation would compete with.
+/// Whether nothing here hints at newer data elsewhere, which a new generation would compete with.
 fn is_newest_here(domu: &Domu<'_>, dead: &[HostName]) -> bool {
     let here = domu.here();
     let is_current = |disk: &DiskOnHost<'_>| {

@@ -10,6 +10,7 @@ use crate::core::start::Decision;
 use crate::core::start::{Permit, StartCause};
 use crate::msg;
 
+/// What this host knows about a domU that is to be failed over, without asking others.
 #[derive(Debug, Clone)]
 pub struct LocalFacts {
     /// The resources in the domU's config.
@@ -90,7 +91,7 @@ fn is_connected_to_all(disk: &DiskOnHost<'_>) -> bool {
     !disk.links.is_empty() && disk.links.iter().all(DrbdLink::is_connected)
 }
 
-/// The data that is lost if the domU is still running elsewhere.
+/// Warnings about the data that is lost if the domU is still running elsewhere.
 pub(super) fn losses(here: &DomuOnHost<'_>, local: &LocalFacts) -> Vec<Message> {
     let mut warnings = Vec::new();
     let own = local.disks.iter().filter_map(|name| here.disk(name));
@@ -107,7 +108,8 @@ pub(super) fn losses(here: &DomuOnHost<'_>, local: &LocalFacts) -> Vec<Message> 
     warnings
 }
 
-/// With a quorum, DRBD ends a split brain by itself, in favour of the side that has it.
+/// The warning that DRBD ends a split brain by itself if the resource has a quorum, in favour of
+/// the side that has it.
 pub(crate) fn quorum_warning<'a>(
     mut disks: impl Iterator<Item = &'a DiskOnHost<'a>>,
 ) -> Option<Message> {
@@ -117,14 +119,16 @@ pub(crate) fn quorum_warning<'a>(
     ))
 }
 
-/// For a host that was away while the others may have gone on. They may have called it dead.
+/// The warning for a host that was away while the others may have gone on. They may have declared
+/// it dead.
 pub(crate) fn mutual_warning() -> Message {
     msg!(
         "WARNING: the dead host may have gone on without this one. If it comes back\nand cannot reach this host, it may start its domUs again.\nKeep it off until the link works."
     )
 }
 
-/// A shared resource is not promoted, so a tiebreaker that still sees the dead host cannot object.
+/// Warns of tiebreakers that were not asked. A shared resource is not promoted, so a tiebreaker
+/// that still sees the dead host cannot object.
 pub(crate) fn unasked_tiebreakers(fleet: &Fleet, here: &DomuOnHost<'_>) -> Vec<Message> {
     let mut warnings = Vec::new();
     for disk in &here.disks {
@@ -145,7 +149,8 @@ pub(crate) fn unasked_tiebreakers(fleet: &Fleet, here: &DomuOnHost<'_>) -> Vec<M
     warnings
 }
 
-/// With protocol A or B a write is complete before the peer has it on its disk.
+/// The warning for protocol A or B, with which a write is complete before the peer has it on its
+/// disk.
 pub(crate) fn asynchronous_loss(disk: &DiskOnHost<'_>) -> Option<Message> {
     let file = disk.file?;
     let protocol = disk

@@ -1,8 +1,8 @@
 //! Whether a domU may be started here although DRBD cannot show that no other host runs it.
 //!
-//! The operator's word that a host is dead counts only for a host that does not react. A failover
-//! is refused if a host that answers has the domU or uses its disks, if a host that must be dead
-//! responds in any way, or if another host can reach it.
+//! The operator's declaration that a host is dead counts only for a host that does not react. A
+//! failover is refused if a host that answers has the domU or uses its disks, if a host that must
+//! be dead responds in any way, or if another host can reach it.
 
 mod dead_hosts;
 mod declaration;
@@ -30,6 +30,7 @@ use crate::core::status_file::MigrationState;
 use crate::msg;
 use dead_hosts::DeadHosts;
 
+/// Everything that a failover is decided by.
 pub struct FailoverFacts<'a> {
     pub fleet: &'a Fleet,
     /// The domU in that fleet.
@@ -39,6 +40,7 @@ pub struct FailoverFacts<'a> {
     pub named_dead: &'a [HostName],
 }
 
+/// What a failover does next, unless it is refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FailoverDecision {
     /// Ask the hosts that answer whether they can reach these, and decide again.
@@ -46,6 +48,7 @@ pub enum FailoverDecision {
     Start(FailoverPlan),
 }
 
+/// A failover that is permitted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailoverPlan {
     pub permit: Permit,
@@ -63,7 +66,8 @@ pub struct FailoverPlan {
 /// What is here of the domU before a failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LocalCopies {
-    /// Nothing, or a copy that a migration has left, which is removed when all checks have passed.
+    /// Nothing, or a domain that a migration has left, which is removed when all checks have
+    /// passed.
     NoneThatCounts,
     AlreadyRunning,
 }
@@ -120,8 +124,8 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     }))
 }
 
-/// A home that is up starts its domUs itself if it can, because only it can correct its state
-/// file.
+/// The host from which the domU returns, if this is its home. Elsewhere it refuses while the home
+/// is up and can start the domU itself, because only the home can correct its state file.
 fn returns_from(facts: &FailoverFacts<'_>) -> Result<Option<HostName>, FailoverRefusal> {
     let here = facts.domu.here();
     if here.is_home() {
@@ -145,8 +149,8 @@ fn returns_from(facts: &FailoverFacts<'_>) -> Result<Option<HostName>, FailoverR
     }
 }
 
-/// Asking the hosts takes time. If a connection has come up since, that host is alive, and a forced
-/// promotion would not be safe.
+/// Refuses if DRBD has changed since the plan was made. Asking the hosts takes time. If a
+/// connection has come up since, that host is alive, and a forced promotion would not be safe.
 pub fn check_unchanged(
     plan: &FailoverPlan,
     before: &DomuOnHost<'_>,
@@ -159,8 +163,8 @@ pub fn check_unchanged(
     Ok(())
 }
 
-/// While the operator thought about the question, another host may have gone silent. Nobody has said
-/// that this one is off.
+/// Refuses if the plan needs a dead host that the operator has not confirmed. Another host may have
+/// gone silent while the question was waiting.
 pub(crate) fn check_confirmed(
     plan: &FailoverPlan,
     confirmed: &[HostName],
@@ -198,7 +202,7 @@ impl FailoverFacts<'_> {
             .filter(|host| !host.same_host(here.host))
     }
 
-    /// The host may have a disk of the domU, or is named for it.
+    /// Whether the host may have a disk of the domU, or is named for it.
     fn may_have_domu(&self, host: &HostName) -> bool {
         let here = self.domu.here();
         here.disks.iter().any(|disk| disk.may_be_on(host))
@@ -219,7 +223,7 @@ fn named_hosts<'a>(on: &DomuOnHost<'a>) -> impl Iterator<Item = &'a HostName> {
     on.listed.into_iter().flatten().chain(in_entry)
 }
 
-/// The advice that starts the domU here if `host` is dead. Copies that `failover` does not remove
+/// The advice that starts the domU here if `host` is dead. Domains that `failover` does not remove
 /// are destroyed first.
 pub(crate) fn advice_if_dead(here: &DomuSnapshot, host: &HostName) -> Advice {
     let mut commands = Vec::new();

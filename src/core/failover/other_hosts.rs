@@ -8,7 +8,7 @@ use crate::core::snapshot::CopyName;
 use crate::core::start::Permit;
 use crate::core::status_file::StateEntry;
 
-/// Refuses if another host has a copy of the domU, uses its disks, has an unfinished migration of
+/// Refuses if another host has a domain of the domU, uses its disks, has an unfinished migration of
 /// it, or cannot tell.
 pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
     let here = facts.domu.here();
@@ -63,7 +63,7 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
     Ok(())
 }
 
-/// The domU shares this disk with other guests, so the start does not claim it.
+/// Whether the domU shares this disk with other guests, so the start does not claim it.
 fn is_only_read(local: &LocalFacts, name: &ResourceName) -> bool {
     let is_claimed = |permit: &Permit| permit.proofs().iter().any(|(claimed, _)| claimed == name);
     local.disks.contains(name)
@@ -99,7 +99,7 @@ fn check_disk(
     Ok(())
 }
 
-/// The Primary that the other host sees is this one, as after an interrupted failover.
+/// Whether the Primary that the other host sees is this one, as after an interrupted failover.
 fn leads_here(
     link: &DrbdLink<'_>,
     here: &DomuOnHost<'_>,

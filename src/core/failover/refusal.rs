@@ -1,4 +1,4 @@
-//! Why a failover is refused: the words for it, and the advice.
+//! Why a failover is refused: the message, and the advice.
 
 use crate::core::action::Side;
 use crate::core::advice::{self, Advice, Note};
@@ -11,6 +11,7 @@ use crate::core::status_file::StateEntry;
 use crate::core::xen::Domain;
 use crate::msg;
 
+/// Why a failover is refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FailoverRefusal {
     // This host.
@@ -46,12 +47,12 @@ pub enum FailoverRefusal {
     OnlyCutOff {
         host: HostName,
         resource: ResourceName,
-        /// The end that does not call the other, if there is one.
+        /// The end that does not try to reach the other, if there is one.
         standalone: Option<Side>,
     },
 
     // A host that must be dead.
-    /// Nothing says which host that is.
+    /// Nothing says which host has to be dead.
     NoDeadHost,
     Answers(HostName),
     StillConnected(HostName, ResourceName),
@@ -77,7 +78,7 @@ pub enum FailoverRefusal {
 }
 
 impl FailoverRefusal {
-    /// `named_dead`: the hosts of `--dead`, which the advice repeats.
+    /// The failure to print. The advice repeats `named_dead`, the hosts of `--dead`.
     pub fn failure(&self, domu: &DomuName, named_dead: &[HostName]) -> Failure {
         if *self == FailoverRefusal::NoDeadHost {
             return Failure::new(Exit::Usage, msg!("{}\nNo changes made.", self.why(domu)));
@@ -92,7 +93,7 @@ impl FailoverRefusal {
         Failure::new(Exit::Refused, text)
     }
 
-    /// For `failover ALL`, which [`super::check_whole_host`] has refused.
+    /// The failure to print when [`super::check_whole_host`] has refused `failover ALL`.
     pub(crate) fn failure_of_all(&self, dead: &HostName) -> Failure {
         let (text, advice) = match self {
             FailoverRefusal::StillConnected(host, name) => (

@@ -15,6 +15,7 @@ use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, add_host};
 use crate::msg;
 
+/// A domU on another host that needs this one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Dependent {
     /// The domU; or the resource, if no config names it.
@@ -27,6 +28,7 @@ pub(crate) struct Dependent {
     absent: Vec<(String, Absence)>,
 }
 
+/// What a domU on another host needs this one for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Dependency {
     OnlyDisk,
@@ -37,7 +39,8 @@ pub(crate) enum Dependency {
     Unknown,
 }
 
-/// Without a migration key, nothing shows whether a third host is about to go down, too.
+/// How certain a dependency is. Without a migration key, nothing shows whether a third host is
+/// about to go down, too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Certainty {
     Certain,
@@ -46,10 +49,12 @@ pub(crate) enum Certainty {
     /// The dependency rests on a tiebreaker that could not be asked. That need not be a Dom0, so it
     /// does not keep a host up.
     IfUnaskedTiebreakerGoes,
-    /// Nor does a host that may be dead.
+    /// The dependency exists only if a silent host is up. That host may be dead, so this does not
+    /// keep a host up.
     IfSilentHostIsUp,
 }
 
+/// Why a third host cannot stand in for this one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Absence {
     NotConnected,
@@ -66,7 +71,7 @@ pub(crate) struct DependencyFacts<'a> {
     pub files: &'a [Configured],
     /// For a dry run: the resources that will be in use on these hosts.
     pub planned: &'a [(ResourceName, HostName)],
-    /// `None`: no host was asked.
+    /// The answers of the other hosts. `None`: no host was asked.
     pub fleet: Option<&'a Fleet>,
 }
 
@@ -81,7 +86,7 @@ struct Use<'a> {
 }
 
 impl DependencyFacts<'_> {
-    /// Each domU once.
+    /// The domUs that depend on this host, each once.
     pub(crate) fn dependents(&self) -> Vec<Dependent> {
         let mut all = Vec::new();
         for replica in self.replicas {
@@ -128,7 +133,8 @@ impl DependencyFacts<'_> {
         found
     }
 
-    /// DRBD here does not show whether a host that is not connected runs a domU. Only that host does.
+    /// Whether a host that is not connected may run a domU that needs this one. Only that host can
+    /// tell.
     pub(crate) fn may_have_stranded(&self) -> bool {
         self.replicas.iter().any(|replica| {
             let file = self.files.iter().find(|it| it.resource == replica.resource);
@@ -250,7 +256,8 @@ impl DependencyFacts<'_> {
         })
     }
 
-    /// A host that only refuses the login, or gives an error, may be half way through its shutdown.
+    /// Whether the link's host was silent, or gave no usable answer. One that only refuses the
+    /// login, or gives an error, may be half way through its shutdown.
     fn is_unread(&self, link: &DrbdLink<'_>) -> bool {
         self.is_silent(link) || self.no_answer(link).is_some() && !self.is_unasked(link)
     }
@@ -277,7 +284,8 @@ impl DependencyFacts<'_> {
     }
 }
 
-/// While it is Primary here, another host can use it only as a shared resource.
+/// Whether another host may use this resource. While it is Primary here, that is only possible if
+/// it is shared.
 fn may_serve_others(replica: &Replica, file: Option<&Configured>) -> bool {
     let is_shared = file.is_some_and(|file| file.options.two_primaries);
     replica.is_up() && (replica.role != Role::Primary || is_shared)
@@ -291,7 +299,7 @@ impl Use<'_> {
         data.or((!self.keeps_quorum_with(staying)).then_some(Dependency::Quorum))
     }
 
-    /// The user's own disk is not UpToDate, and the one here is.
+    /// The dependency of a user whose own disk is not UpToDate, while the one here is.
     fn need_of_data(&self) -> Option<Dependency> {
         if let Some(theirs) = self.theirs {
             let has_data = !self.replica.volumes.iter().any(|it| it.disk.is_unusable());

@@ -106,7 +106,7 @@ impl<'a> Domu<'a> {
         snapshots.find_map(|snapshot| snapshot.old_data.first())
     }
 
-    /// Each shared resource whose sides have gone separate ways.
+    /// The split brains of the domU's shared resources.
     fn shared_splits(&self) -> Vec<DomuProblem> {
         let shared = self.disks().filter(|disk| disk.is_shared);
         let mut found = Vec::new();
@@ -123,7 +123,7 @@ impl<'a> Domu<'a> {
         found
     }
 
-    /// Both ends of a resync see it, and it is reported once.
+    /// A resync that makes no progress. It is reported once, although both of its ends see it.
     fn stalled_resync(&self) -> Option<DomuProblem> {
         for on in &self.hosts {
             for disk in &on.disks {
@@ -136,7 +136,8 @@ impl<'a> Domu<'a> {
         None
     }
 
-    /// The hosts that would go by a wrong mark at their boot, or in a failover.
+    /// The problems with stop marks: the hosts that would go by a wrong one at their boot, or in a
+    /// failover.
     fn of_marks(&self) -> Vec<DomuProblem> {
         let runner = self.runner().map(|on| on.host);
         let teller = runner.or(self.home()).unwrap_or(self.here().host);
@@ -195,7 +196,7 @@ impl<'a> Domu<'a> {
         }
     }
 
-    /// Two replicas are apart, and a failed disk may be connected to both.
+    /// Whether two replicas are disconnected, and a failed disk may be connected to both.
     fn has_failed_disk_between_sides(&self, name: &ResourceName) -> bool {
         let replicas = || self.disks().filter(|disk| disk.name() == name);
         let has_one_side = |disk: &DiskOnHost<'_>| {
@@ -252,7 +253,8 @@ impl<'a> Domu<'a> {
         problems
     }
 
-    /// Somebody has created the domU here although it runs on a host that was not seen.
+    /// The problem that somebody has created the domU here although it runs on a host that was not
+    /// inspected.
     fn probably_twice(&self, on: &DomuOnHost<'a>) -> Option<Problem> {
         if on.running().is_none() || on.is_in_migration() {
             return None;
@@ -270,7 +272,7 @@ impl<'a> Domu<'a> {
             .find(|link| link.is_primary() && self.is_hidden(disk, link))
     }
 
-    /// The state file has an unfinished migration, or cleanup is pending.
+    /// The problem of an unfinished migration in the state file, or of a pending cleanup.
     fn unfinished(&self, on: &DomuOnHost<'a>, entry: &StateEntry) -> Option<Problem> {
         let host = entry.host.clone();
         if entry.state.in_flight() {
@@ -292,7 +294,7 @@ impl<'a> Domu<'a> {
         (entry.state == MigrationState::Here && !is_split).then_some(Problem::PeerNotNotified(host))
     }
 
-    /// The domU is not where the state file says.
+    /// The problem of a domU that is not where the state file says.
     fn misplaced(&self, on: &DomuOnHost<'a>, entry: &StateEntry) -> Option<Problem> {
         let host = entry.host.clone();
         match entry.state {
@@ -335,7 +337,7 @@ impl<'a> Domu<'a> {
             && (self.is_stopped_for(home) || self.disks().next().is_none())
     }
 
-    /// The entry leads to a host that neither has the domU nor has forwarded it.
+    /// Whether the entry leads to a host that neither has the domU nor has forwarded it.
     pub(super) fn is_outdated(&self, on: &DomuOnHost<'a>, entry: &StateEntry) -> bool {
         let host = match &self.location {
             Location::On(host, _) => *host,
@@ -386,7 +388,7 @@ impl<'a> Domu<'a> {
                 .all(|other| other.host == on.host || other.copies.is_empty())
     }
 
-    /// Nothing but a lost connection keeps it from being known to be on this host alone.
+    /// Whether only a lost connection keeps the domU from being known to be on this host alone.
     fn is_only_cut_off(&self, on: &DomuOnHost<'a>) -> bool {
         let with_copies = self.hosts.iter().filter(|on| !on.copies.is_empty());
         with_copies.count() == 1
@@ -496,7 +498,8 @@ impl<'a> Domu<'a> {
         Some(Problem::DualPrimary(name, fix))
     }
 
-    /// A host that is StandAlone cannot see that the domU runs here, so it may have started it.
+    /// The problem of a StandAlone peer, which cannot see that the domU runs here, and so may have
+    /// started it.
     fn split_brain_suspect(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Option<Problem> {
         if on.running().is_none() || on.in_flight() || disk.is_shared {
             return None;
@@ -547,7 +550,8 @@ impl<'a> Domu<'a> {
         }
     }
 
-    /// For a lost connection to a host that has answered. `None`: it is reported for that host.
+    /// The fix for a lost connection to a host that has answered. `None`: it is reported for that
+    /// host.
     fn fix_between(
         &self,
         on: &DomuOnHost<'a>,
@@ -572,13 +576,14 @@ impl<'a> Domu<'a> {
         }
     }
 
-    /// Of two hosts with the same problem, the lower reports it.
+    /// Orders the hosts. Of two with the same problem, the one with the lower rank reports it.
     fn rank(&self, on: &DomuOnHost<'a>) -> (bool, bool, Option<usize>) {
         let position = self.hosts.iter().position(|it| it.host == on.host);
         (on.running().is_none(), !on.is_home(), position)
     }
 
-    /// No domain is on this host, and no state file there says where the domU is.
+    /// The problem of a domU that has no domain on this host, if no state file there says where it
+    /// is.
     fn absent(&self, on: &DomuOnHost<'a>) -> Option<Problem> {
         let is_recorded = on
             .state_entry
@@ -608,7 +613,7 @@ impl<'a> Domu<'a> {
         }
     }
 
-    /// All hosts are connected, and the best disk among them is Outdated.
+    /// The problem that all hosts are connected, and the best disk among them is Outdated.
     fn with_older_disk(&self) -> Option<Problem> {
         let is_best = |disk: &&DiskOnHost<'_>| {
             let peers = disk.replica.peers.iter();
@@ -647,7 +652,7 @@ impl<'a> Domu<'a> {
             && !self.may_be_elsewhere()
     }
 
-    /// A connected Primary that has not answered may run it.
+    /// Whether a connected Primary that has not answered may run the domU.
     fn may_be_elsewhere(&self) -> bool {
         let mut primaries = self.here().links().filter(|link| link.is_primary());
         primaries.any(|link| link.host().is_none_or(|host| self.on(host).is_none()))

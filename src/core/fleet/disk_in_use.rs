@@ -6,7 +6,7 @@ use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{DomuProblem, PeerName, Problem};
 use crate::core::drbd::{Disk, Replication};
 
-/// The domU runs on this disk, and not every replica gets what it writes. A resync is normal.
+/// The problems of a disk in use whose writes do not reach every replica. A resync is no problem.
 pub(super) fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
     let name = disk.name();
     let connected = disk
@@ -65,7 +65,7 @@ pub(super) fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
     problems
 }
 
-/// The domU runs on this disk, and the host that it would go to has not promoted it since its boot.
+/// The problem of a shared disk in use that the domU's next host has not promoted since its boot.
 pub(super) fn not_promoted(on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>) -> Option<Problem> {
     if !disk.is_shared || !disk.replica.is_connected() || disk.replica.peer_is_primary() {
         return None;
@@ -82,7 +82,8 @@ pub(super) fn not_promoted(on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>) -> Option
     Some(Problem::NotPromoted(disk.name().clone(), host.clone()))
 }
 
-/// DRBD calls a connected disk UpToDate if it has what the guest has seen, so any other is older.
+/// The problem of a domU that reaches no UpToDate disk. DRBD calls a connected disk UpToDate if it
+/// has what the guest has seen, so any other is older.
 fn without_good_disk(disk: &DiskOnHost<'_>) -> Problem {
     let name = disk.name().clone();
     let has_older_data = |link: &&DrbdLink<'_>| {
@@ -95,7 +96,7 @@ fn without_good_disk(disk: &DiskOnHost<'_>) -> Problem {
     }
 }
 
-/// The domU runs on this disk, and cannot write to it.
+/// The problem of a disk in use to which the domU cannot write.
 pub(super) fn blocked(disk: &DiskOnHost<'_>) -> Option<Problem> {
     let name = disk.name().clone();
     if disk.lacks_quorum() {
@@ -110,7 +111,8 @@ pub(super) fn blocked(disk: &DiskOnHost<'_>) -> Option<Problem> {
 }
 
 impl Domu<'_> {
-    /// Another domU destroys its data, as after an `xl create` of a copied config.
+    /// The problem that another domU writes to the same volume, as after an `xl create` of a copied
+    /// config.
     pub(super) fn second_writer(&self) -> Option<DomuProblem> {
         let mut users = Vec::new();
         for inventory in self.fleet?.inventories() {

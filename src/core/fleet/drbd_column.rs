@@ -8,7 +8,8 @@ use crate::core::drbd::{Disk, Role};
 use crate::core::table_cell::{Color, TableCell};
 use crate::msg;
 
-/// The best first: a domU is as healthy as its worst disk.
+/// The state of a domU's DRBD disks, ordered from best to worst. A domU is as healthy as its worst
+/// disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum DrbdHealth {
     /// No disk is on DRBD.
@@ -35,7 +36,8 @@ pub(crate) enum DrbdHealth {
 }
 
 impl<'a> Domu<'a> {
-    /// Each disk once: as the host sees it that has the domU, else as the first that has it up.
+    /// Each disk once, as the host that has the domU sees it, or else the first host on which it is
+    /// up.
     pub(crate) fn shown_disks(&self) -> Vec<(&DomuOnHost<'a>, &DiskOnHost<'a>)> {
         let its_host = match &self.location {
             Location::LeftOver(host) => self.on(host),
@@ -89,7 +91,8 @@ impl<'a> Domu<'a> {
         WriteReach::any_diverged(&primaries)
     }
 
-    /// For a migration, not by drbd.conf.
+    /// Whether a migration has enabled dual-primary mode on a host. A setting in drbd.conf does not
+    /// count.
     fn is_dual_primary_enabled(&self) -> bool {
         self.hosts.iter().any(|on| match on.snapshot {
             Some(snapshot) => snapshot.is_dual_primary_enabled(),
@@ -99,7 +102,7 @@ impl<'a> Domu<'a> {
 }
 
 impl DomuOnHost<'_> {
-    /// The domU runs here and writes to this disk, which is Secondary.
+    /// Whether the domU runs here and writes to this disk, which is Secondary.
     pub fn lacks(&self, disk: &DiskOnHost<'_>) -> bool {
         let is_written = self
             .snapshot

@@ -10,6 +10,7 @@ use crate::msg;
 use std::collections::HashSet;
 use std::fmt;
 
+/// The inventory of this host, and the answers of the other hosts that were asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fleet {
     pub here: Inventory,
@@ -30,6 +31,7 @@ pub struct HostAnswer {
     pub answer: Result<Inventory, NoAnswer>,
 }
 
+/// Why a host has not sent its inventory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NoAnswer {
     pub kind: NoAnswerKind,
@@ -38,9 +40,10 @@ pub struct NoAnswer {
     pub advice: Option<Advice>,
 }
 
+/// How a request to a host has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NoAnswerKind {
-    /// The host was called and did not react, so it may be dead.
+    /// The host was contacted and did not react, so it may be dead.
     NoReaction,
     /// This host has no network to it.
     NoNetwork,
@@ -50,7 +53,7 @@ pub enum NoAnswerKind {
     Mistyped,
     /// Something has responded: it refused the login, gave an error, or is another host.
     Responded,
-    /// The host was not called, because this host has no migration key.
+    /// The host was not contacted, because this host has no migration key.
     NoKey,
 }
 
@@ -62,6 +65,7 @@ pub struct ProbeResult {
     pub reachability: Reachability,
 }
 
+/// Whether a host has answered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reach<'a> {
     Answered,
@@ -73,7 +77,7 @@ pub enum Reach<'a> {
 }
 
 impl Fleet {
-    /// This host, with no other one asked.
+    /// A fleet of only this host, with no other one asked.
     pub fn local(here: Inventory) -> Fleet {
         Fleet::new(here, Vec::new())
     }
@@ -109,8 +113,8 @@ impl Fleet {
         }
     }
 
-    /// Of each host that has answered, this one first. A host that was asked under two names is
-    /// there once.
+    /// The inventory of each host that has answered, this one first. A host that was asked under
+    /// two names is there once.
     pub fn inventories(&self) -> Vec<&Inventory> {
         let mut inventories = vec![&self.here];
         for inventory in self.others.iter().flat_map(|other| &other.answer) {
@@ -206,7 +210,7 @@ impl Fleet {
     }
 }
 
-/// An inventory has only the resources that are up. The model needs the others, too.
+/// Adds the resources that are down to an inventory, which has only those that are up.
 fn with_down_replicas(mut inventory: Inventory) -> Inventory {
     let up: HashSet<_> = inventory.replicas.iter().map(|it| &it.resource).collect();
     let down: Vec<Replica> = inventory
@@ -253,7 +257,7 @@ fn wrong_host(host: HostName, detail: String) -> HostAnswer {
 }
 
 impl NoAnswer {
-    /// Nothing came back, so the host may be down.
+    /// Whether nothing came back, so the host may be down.
     pub(crate) fn is_silence(&self) -> bool {
         matches!(
             self.kind,
@@ -261,7 +265,7 @@ impl NoAnswer {
         )
     }
 
-    /// Nothing shows that the host is silent.
+    /// Whether nothing shows that the host is silent.
     pub(crate) fn may_have_responded(&self) -> bool {
         matches!(self.kind, NoAnswerKind::Responded | NoAnswerKind::NoKey)
     }
@@ -270,7 +274,7 @@ impl NoAnswer {
         join(self.detail.lines().map(str::trim), "; ")
     }
 
-    /// `unreachable (No route to host)`.
+    /// The reason in a few words: `unreachable (No route to host)`.
     pub fn describe(&self) -> Message {
         if self.is_silence() {
             msg!("unreachable ({})", self.in_one_line())
@@ -279,7 +283,7 @@ impl NoAnswer {
         }
     }
 
-    /// `dom0-beta is unreachable (No route to host)`.
+    /// The reason with the host's name: `dom0-beta is unreachable (No route to host)`.
     pub(crate) fn about(&self, host: &HostName) -> Message {
         if self.is_silence() {
             msg!("{} is unreachable ({})", host, self.in_one_line())
@@ -309,8 +313,8 @@ impl fmt::Display for NoAnswer {
     }
 }
 
-/// A name without an address that only the table has may be mistyped. Then nothing is known about a
-/// host, and there is no advice for a dead one.
+/// Marks the host names that may be mistyped: only the table has them, and they have no address.
+/// Nothing is known about such a host, so it gets no advice for a dead one.
 pub(crate) fn find_mistyped(here: &Inventory, answers: &mut [HostAnswer]) {
     let mut known = here.hosts_of_disks();
     known.extend(here.state_entries.iter().map(|entry| entry.host.clone()));

@@ -11,10 +11,10 @@ use std::collections::HashMap;
 /// Another host of a resource, as one host sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DrbdLink<'a> {
-    /// Mostly one. Several: a section `on alpha beta`, of which one has the disk. None: drbd.conf
-    /// names no host (`floating`), or is not known.
+    /// The hosts at the other end, usually one. There are several for a section `on alpha beta`, of
+    /// which one has the disk, and none if drbd.conf names no host (`floating`) or is not known.
     pub hosts: Vec<HostName>,
-    /// `None`: only drbd.conf has it.
+    /// The connection as the kernel shows it. `None`: only drbd.conf has it.
     pub peer: Option<&'a Peer>,
     /// The two should be connected. DRBD 9 allows replicas without a connection between them.
     pub is_wanted: bool,
@@ -79,7 +79,7 @@ fn all_links<'a>(
 }
 
 impl Inventory {
-    /// Of all its resources.
+    /// The links of all resources of this host.
     pub fn links(&self) -> impl Iterator<Item = DrbdLink<'_>> {
         let all = all_links(&self.replicas, &self.configured);
         all.into_iter().map(|(_, link)| link)
@@ -104,7 +104,7 @@ impl Inventory {
         found
     }
 
-    /// The other hosts of its resources.
+    /// The other hosts that drbd.conf names for the resources of this host.
     pub(crate) fn hosts_of_disks(&self) -> Vec<HostName> {
         let sections = self.configured.iter().flat_map(|file| &file.peers);
         let mut hosts = Vec::new();
@@ -169,17 +169,18 @@ impl<'a> DrbdLink<'a> {
         self.hosts.is_empty() || self.leads_to(host)
     }
 
-    /// The kernel has a name for the connection (DRBD 9).
+    /// Whether the kernel has a name for the connection (DRBD 9).
     pub(crate) fn is_named(&self) -> bool {
         self.peer.is_some_and(Peer::is_named)
     }
 
-    /// DRBD 8 has only one peer, so that is the host of any request or migration.
+    /// Whether this link leads to `partner`, the other host of a request or migration. With DRBD 8
+    /// it always does, because there is only one peer.
     pub(crate) fn is_to_partner(&self, partner: &HostName) -> bool {
         self.peer.is_some() && (!self.is_named() || self.leads_to(partner))
     }
 
-    /// For messages.
+    /// The peer's name in messages.
     pub fn called(&self) -> String {
         match (self.host(), self.peer) {
             (Some(host), _) => host.to_string(),
@@ -206,7 +207,7 @@ impl<'a> DrbdLink<'a> {
         self.connection() == Some(&Connection::StandAlone)
     }
 
-    /// DRBD tries to connect, in vain so far.
+    /// Whether DRBD tries to connect, in vain so far.
     pub fn is_lost(&self) -> bool {
         self.peer.is_some() && !self.is_connected() && !self.is_standalone()
     }
@@ -223,7 +224,7 @@ impl<'a> DrbdLink<'a> {
             && volumes.iter().all(|volume| volume.disk == Disk::UpToDate)
     }
 
-    /// This host shows every disk of the peer as Outdated.
+    /// Whether this host shows every disk of the peer as Outdated.
     pub(crate) fn is_outdated(&self) -> bool {
         self.peer.is_some_and(|peer| {
             !peer.volumes.is_empty() && peer.volumes.iter().all(|it| it.disk == Disk::Outdated)

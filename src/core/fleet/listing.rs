@@ -56,7 +56,7 @@ impl Fleet {
             .collect()
     }
 
-    /// For several, [`Fleet::named`] is faster.
+    /// The domU with this name. For several, [`Fleet::named`] is faster.
     pub fn domu(&self, name: &DomuName) -> Domu<'_> {
         self.assemble(name, &self.indexes())
     }
@@ -224,8 +224,8 @@ impl<'a> InventoryIndex<'a> {
         )
     }
 
-    /// One that is stopped and in no table would be missed by nobody: the table that had it may be
-    /// lost with its host.
+    /// The domUs whose config uses a resource that is up. They are listed even if they are stopped
+    /// and in no table, because the table that had them may be lost with its host.
     fn configs_on_drbd(&self) -> impl Iterator<Item = &DomuName> {
         let is_up = |name| self.replicas.get(name).is_some_and(|it| it.is_up());
         self.inventory

@@ -16,15 +16,16 @@ use crate::core::xen::Domain;
 #[derive(Debug, Clone)]
 pub struct Domu<'a> {
     pub name: DomuName,
-    /// This host first.
+    /// What each host has of the domU, this host first.
     pub hosts: Vec<DomuOnHost<'a>>,
     pub location: Location<'a>,
     /// Where it belongs, by the files of these hosts. Their lists are not part of it.
     pub placement: Placement,
-    /// `None`: there are only the snapshots in `hosts`.
+    /// The fleet that the domU is part of. `None`: there are only the snapshots in `hosts`.
     pub(super) fleet: Option<&'a Fleet>,
 }
 
+/// Where a domU is, as far as the answers show.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Location<'a> {
     /// A host that has answered has this domain. It need not run.
@@ -36,7 +37,7 @@ pub enum Location<'a> {
     Primary(Option<HostName>),
     /// A state file has it on a host that has not answered, or was not asked, and DRBD cannot tell.
     Recorded(&'a HostName),
-    /// There are only copies under other names, left by a migration. One is on this host, which is
+    /// There are only domains under other names, left by a migration. One is on this host, which is
     /// the source if that has one.
     LeftOver(&'a HostName),
     /// On none of the hosts that have answered. It may be on one of these, or, if there are none,
@@ -99,7 +100,7 @@ impl<'a> Domu<'a> {
         Domu::new(here.domu.clone(), hosts.collect(), None)
     }
 
-    /// The same domU, after a new look at this host.
+    /// This domU with a new snapshot of this host.
     pub(crate) fn with_here(&self, here: &'a DomuSnapshot) -> Domu<'a> {
         let mut hosts = self.hosts.clone();
         hosts[0] = DomuOnHost::of(here);
@@ -124,7 +125,7 @@ impl<'a> Domu<'a> {
         self.placement.mark.as_ref()
     }
 
-    /// `xen-migrate stop` has stopped it, and no `start` has followed.
+    /// Whether `xen-migrate stop` has stopped the domU, and no `start` has followed.
     pub(crate) fn is_kept_off(&self) -> bool {
         self.placement.is_stopped()
     }
@@ -176,8 +177,8 @@ impl<'a> Domu<'a> {
             .collect()
     }
 
-    /// The host that it was visiting has answered, and does not have it any more. Another host with its
-    /// disks may be absent, so this does not permit a start.
+    /// Whether the host that the domU was visiting has answered, and does not have it any more.
+    /// Another host with its disks may be absent, so this does not permit a start.
     pub(crate) fn has_ended_on_last_host(&self) -> bool {
         let here = self.here();
         let was_last = |on: &DomuOnHost<'_>| {
@@ -191,12 +192,12 @@ impl<'a> Domu<'a> {
             && self.hosts.iter().any(was_last)
     }
 
-    /// DRBD here shows that another host uses its disks.
+    /// Whether DRBD here shows that another host uses the domU's disks.
     pub(crate) fn is_used_elsewhere(&self) -> bool {
         self.here().own_links().any(DrbdLink::is_primary)
     }
 
-    /// DRBD shows its disks Primary on a host that has not answered.
+    /// Whether DRBD shows the domU's disks Primary on a host that has not answered.
     pub(crate) fn has_hidden_primary(&self) -> bool {
         self.hidden_user().is_some()
     }
@@ -219,7 +220,7 @@ impl<'a> Domu<'a> {
         }
     }
 
-    /// A host with its disks was asked in vain.
+    /// Whether a host with the domU's disks was asked in vain.
     pub(crate) fn has_silent_host(&self) -> bool {
         let links = self.hosts.iter().flat_map(DomuOnHost::links);
         let mut hosts = links
@@ -237,7 +238,7 @@ impl<'a> Domu<'a> {
         }
     }
 
-    /// A host or DRBD shows it on its home. A state file alone does not count.
+    /// Whether a host or DRBD shows the domU on its home. A state file alone does not count.
     pub(super) fn is_at_home(&self) -> bool {
         let is_seen = matches!(self.location, Location::On(..) | Location::Primary(_));
         match (self.location.host(), self.home()) {
@@ -246,7 +247,7 @@ impl<'a> Domu<'a> {
         }
     }
 
-    /// The hosts whose tables have it as their own.
+    /// The hosts whose tables have the domU as their own.
     pub(super) fn claimants(&self) -> Vec<&'a HostName> {
         self.hosts
             .iter()
@@ -255,7 +256,8 @@ impl<'a> Domu<'a> {
             .collect()
     }
 
-    /// The entry that tells since when it is where it is: that of the host that has sent it.
+    /// The state entry that says since when the domU is where it is: that of the host that has sent
+    /// it.
     pub fn state_entry(&self) -> Option<&'a StateEntry> {
         self.state_entries()
             .find(|entry| matches!(entry.state, MigrationState::Away | MigrationState::Leaving))
@@ -266,12 +268,12 @@ impl<'a> Domu<'a> {
         self.hosts.iter().filter_map(|on| on.state_entry)
     }
 
-    /// A migration has not ended, or has left a copy.
+    /// Whether a migration has not ended, or has left a copy.
     pub(crate) fn is_in_migration(&self) -> bool {
         self.hosts.iter().any(DomuOnHost::is_in_migration)
     }
 
-    /// A process migrates, recovers or starts it.
+    /// Whether a process migrates, recovers or starts the domU.
     pub fn is_busy(&self) -> bool {
         self.hosts.iter().any(|on| match on.activity {
             Activity::Idle => false,
@@ -280,7 +282,8 @@ impl<'a> Domu<'a> {
         })
     }
 
-    /// A receiver keeps waiting for a while after its sender has ended.
+    /// Whether the sender of this receiver has ended. A receiver keeps waiting for a while after
+    /// that.
     fn has_sender_ended(&self, receiver: &DomuOnHost<'_>) -> bool {
         let Some(sender) = receiver.state_entry.and_then(|entry| self.on(&entry.host)) else {
             return false;
@@ -290,7 +293,7 @@ impl<'a> Domu<'a> {
                 || sender.has_state(MigrationState::Here))
     }
 
-    /// The link leads to a host that has not answered, or was not asked.
+    /// Whether the link leads to a host that has not answered, or was not asked.
     pub(crate) fn is_hidden(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {
         if link.hosts.is_empty() {
             // Hosts without names can only be counted.
@@ -302,8 +305,8 @@ impl<'a> Domu<'a> {
             .all(|host| self.reach(host) != Reach::Answered)
     }
 
-    /// The links to hidden hosts that may use a disk: no host sees them Secondary, or has the
-    /// operator's word that they are dead.
+    /// The links to hidden hosts that may use a disk: no host sees them Secondary, or has declared
+    /// them dead.
     pub(super) fn suspect_links(&self) -> Vec<&DrbdLink<'a>> {
         let mut suspects = Vec::new();
         let is_shared_only = self.is_shared_only();
@@ -321,8 +324,8 @@ impl<'a> Domu<'a> {
         suspects
     }
 
-    /// This host has no domain of it, and sees that only hosts which count as dead could be using its
-    /// disks.
+    /// Whether this host has no domain of it, and sees that only hosts which count as dead could be
+    /// using its disks.
     pub(super) fn is_stopped_for(&self, on: &DomuOnHost<'_>) -> bool {
         let is_unused = |disk: &DiskOnHost<'_>| {
             disk.replica.role == Role::Secondary
@@ -365,7 +368,7 @@ impl<'a> Domu<'a> {
         suspects
     }
 
-    /// On all hosts.
+    /// The domU's disks on all hosts.
     pub fn disks(&self) -> impl Iterator<Item = &DiskOnHost<'a>> {
         self.hosts.iter().flat_map(|on| &on.disks)
     }
@@ -468,8 +471,7 @@ impl<'a> Domu<'a> {
                 .any(|link| link.is_primary() && link.is_connected())
     }
 
-    /// This host only has its disks: it runs on the one that is returned, and has its home
-    /// elsewhere.
+    /// The host that runs the domU, if this one only has its disks and is not its home.
     pub(crate) fn standby_for(&self) -> Option<String> {
         let here = self.here();
         if !here.copies.is_empty() || here.home().is_some() {

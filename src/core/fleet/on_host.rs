@@ -13,6 +13,7 @@ use crate::core::snapshot::{CopyName, DiskSnapshot, DomuSnapshot, ResourceSnapsh
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::xen::{Domain, Toolstack};
 
+/// One domU on one host: its domains, its disks, and what the host's files say about it.
 #[derive(Debug, Clone)]
 pub struct DomuOnHost<'a> {
     pub host: &'a HostName,
@@ -69,17 +70,19 @@ pub struct DiskOnHost<'a> {
     pub dead: Vec<&'a HostName>,
     /// The disk is only Consistent, although no absent host has newer data.
     pub is_ahead: bool,
-    /// It is StandAlone only towards third hosts that an unfinished migration has stopped calling.
+    /// The resource is StandAlone only towards third hosts that an unfinished migration has
+    /// disconnected.
     pub is_disconnected_for_move: bool,
     /// Other domUs may use it at the same time, so its roles do not tell where this one is: it is
     /// shared, or the domU only reads it and writes to another.
     pub is_shareable: bool,
-    /// The domU's volume or image lies on it, and it is Primary on two hosts for good.
+    /// The domU's volume or image lies on it, and it is Primary on two hosts permanently.
     pub is_shared: bool,
     /// All domUs that run on it here, if it is shared and not connected.
     pub guests: Option<&'a [DomuName]>,
 }
 
+/// What a process on the host is doing with the domU.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Activity {
     Idle,
@@ -145,7 +148,8 @@ impl<'a> DomuOnHost<'a> {
         on
     }
 
-    /// No migration begins beside a third host that is StandAlone, so the migration has made it so.
+    /// Marks the disks that an unfinished migration has disconnected from third hosts. No migration
+    /// begins beside a third host that is StandAlone, so only the migration can have caused it.
     pub(super) fn mark_disconnected_for_move(&mut self) {
         let Some(entry) = self.state_entry.filter(|entry| entry.state.in_flight()) else {
             return;
@@ -159,7 +163,8 @@ impl<'a> DomuOnHost<'a> {
         }
     }
 
-    /// If the domU writes to none of its disks, they all have to tell where it is.
+    /// Marks the disks that other domUs may use at the same time. A domU that writes to none of its
+    /// disks gets no such mark, because their roles have to show where it is.
     pub(super) fn mark_shareable(&mut self, read_only: &[&ResourceName]) {
         let is_written =
             |disk: &DiskOnHost<'_>| disk.is_shared || !read_only.contains(&disk.name());
@@ -169,7 +174,8 @@ impl<'a> DomuOnHost<'a> {
         }
     }
 
-    /// No role tells where the domU is, so only the answers of the other hosts do.
+    /// Whether the domU is only on shared resources. Then no role shows where it is, and only the
+    /// answers of the other hosts do.
     pub(crate) fn is_shared_only(&self) -> bool {
         self.disks.iter().any(|disk| disk.is_shared) && self.own_disks().next().is_none()
     }
@@ -188,7 +194,7 @@ impl<'a> DomuOnHost<'a> {
         self.snapshot.is_some_and(|it| it.is_rebooting)
     }
 
-    /// This host was told to keep the domU off. It may not have heard of a later `start`.
+    /// Whether this host was told to keep the domU off. It may not have heard of a later `start`.
     pub(crate) fn is_kept_off(&self) -> bool {
         self.mark.is_some_and(|mark| mark.off)
     }
@@ -208,7 +214,7 @@ impl<'a> DomuOnHost<'a> {
             .is_some_and(|entry| entry.state.in_flight())
     }
 
-    /// A migration has not ended, or has left a copy.
+    /// Whether a migration has not ended, or has left a copy.
     pub(crate) fn is_in_migration(&self) -> bool {
         self.in_flight() || self.copies.iter().any(|it| it.called != CopyName::Plain)
     }
@@ -287,7 +293,7 @@ impl<'a> DomuOnHost<'a> {
         disks.peek().is_some() && disks.all(is_said)
     }
 
-    /// Neither the table nor drbd.conf names the host any more.
+    /// Whether neither the table nor drbd.conf names the host any more.
     pub(crate) fn is_retired(&self, host: &HostName) -> bool {
         let mut listed = self.listed.into_iter().flatten();
         !host.same_host(self.host)
@@ -296,7 +302,7 @@ impl<'a> DomuOnHost<'a> {
             && self.disks.iter().all(|disk| !disk.may_be_on(host))
     }
 
-    /// This host has only forwarded the domU, for such a home.
+    /// Whether this host has only forwarded the domU, for such a home.
     pub(crate) fn has_forwarded_for_retired_home(&self) -> bool {
         self.has_state(MigrationState::Passed) && self.retired_home().is_some()
     }
@@ -309,12 +315,13 @@ impl<'a> DomuOnHost<'a> {
         self.disks.iter().find(|disk| disk.name() == name)
     }
 
-    /// Of all its disks.
+    /// The links of all disks of the domU.
     pub fn links(&self) -> impl Iterator<Item = &DrbdLink<'a>> {
         self.disks.iter().flat_map(|disk| &disk.links)
     }
 
-    /// The hosts with one of its disks that DRBD calls in vain, and that do not count as dead for it.
+    /// The hosts with one of its disks that DRBD tries in vain to reach, and that do not count as
+    /// dead for it.
     pub(crate) fn absent_and_not_dead(&self) -> Vec<HostName> {
         let mut hosts = Vec::new();
         for disk in &self.disks {
@@ -340,7 +347,7 @@ impl<'a> DomuOnHost<'a> {
         self.own_disks().flat_map(|disk| &disk.links)
     }
 
-    /// No domain is here, and DRBD shows that no host is Primary.
+    /// Whether no domain is here, and DRBD shows that no host is Primary.
     pub(crate) fn is_stopped_everywhere(&self) -> bool {
         let mut shared = self.disks.iter().filter(|disk| disk.is_shared);
         self.shows_no_trace()
@@ -356,12 +363,12 @@ impl<'a> DomuOnHost<'a> {
             && self.own_disks().all(DiskOnHost::is_secondary_everywhere)
     }
 
-    /// Something could not be found out, so there may be more of the domU than is shown.
+    /// Whether something could not be found out, so there may be more of the domU than is shown.
     pub(crate) fn has_read_errors(&self) -> bool {
         !self.read_errors.is_empty() || self.snapshot.is_some_and(|it| !it.read_errors.is_empty())
     }
 
-    /// The host has more of the domU than an entry in its table.
+    /// Whether the host has more of the domU than an entry in its table.
     pub(crate) fn has_any_part(&self) -> bool {
         !self.copies.is_empty()
             || self.state_entry.is_some()
@@ -407,17 +414,18 @@ impl<'a> DiskOnHost<'a> {
         self.links.iter().find(|link| link.leads_to(host))
     }
 
-    /// A resource of the same name can be another one: two pairs of hosts may each have an `r0`.
+    /// Whether `host` may have a replica of this disk. The name is not enough: two pairs of hosts
+    /// may each have an `r0`.
     pub(crate) fn may_be_on(&self, host: &HostName) -> bool {
         self.links.is_empty() || self.links.iter().any(|link| link.may_lead_to(host))
     }
 
-    /// With `disk none` in drbd.conf (DRBD 9), a host has no disk on purpose.
+    /// Whether this host has no disk on purpose, by `disk none` in drbd.conf (DRBD 9).
     pub(crate) fn is_diskless(&self) -> bool {
         self.file.is_some_and(Configured::is_diskless)
     }
 
-    /// A volume that should have a disk here has lost it.
+    /// Whether a volume that should have a disk here has lost it.
     pub(crate) fn has_failed(&self) -> bool {
         let volumes = self.file.iter().flat_map(|file| &file.volumes);
         let without_disk = volumes.filter(|it| it.disk == NO_DISK);
@@ -426,7 +434,7 @@ impl<'a> DiskOnHost<'a> {
         volumes.any(|volume| volume.disk.is_lost() && !clients.contains(&volume.number))
     }
 
-    /// A volume has no disk here on purpose, and no connected host has a good one for it.
+    /// Whether a volume has no disk here on purpose, and no connected host has a good one for it.
     pub(super) fn reaches_no_disk(&self) -> bool {
         let connected = self.links.iter().filter(|link| link.is_connected());
         let peers = connected.filter_map(|link| link.peer);
@@ -458,7 +466,7 @@ impl<'a> DiskOnHost<'a> {
         current.nth(usize::from(!self.replica.is_up_to_date()))
     }
 
-    /// DRBD's output was understood, and has every volume of drbd.conf.
+    /// Whether DRBD's output was understood, and has every volume of drbd.conf.
     pub(crate) fn is_fully_shown(&self) -> bool {
         self.replica.strange.is_none()
             && self
@@ -477,22 +485,22 @@ impl<'a> DiskOnHost<'a> {
     }
 }
 
-/// The copy is useless once the other host of that migration is dead, and `failover` removes it.
-/// The caller must hold the domU's lock, so that no `xl migrate` continues with it.
+/// Whether a domain is useless once the other host of its migration is dead, so that `failover`
+/// removes it. The caller must hold the domU's lock, so that no `xl migrate` continues with it.
 pub(crate) fn is_left_over(copy: &Domain, entry: &StateEntry) -> bool {
     entry.state.comes() && has_never_run(&entry.domu, copy) || has_left(copy, entry)
 }
 
-/// `xl` renames a copy and lets it run only when its memory is complete and the sender has
-/// permitted it.
+/// Whether this is an incoming domain that has never run. `xl` renames it and lets it run only when
+/// its memory is complete and the sender has permitted it.
 pub(super) fn has_never_run(domu: &DomuName, copy: &Domain) -> bool {
     let state = &copy.state;
     copy.name == domu.incoming() && state.paused && state.shutdown.is_none() && !state.dying
 }
 
-/// The copy that is left here when the target of a migration dies at the end. `xl` gives it this
-/// name when the target has received everything, and then the target runs: so this copy is older
-/// than the disks.
+/// Whether this is the domain that is left here when the target of a migration dies at the end.
+/// `xl` gives it this name when the target has received everything, and then the target runs. So
+/// this domain is older than the disks.
 pub(super) fn has_left(copy: &Domain, entry: &StateEntry) -> bool {
     entry.state == MigrationState::Leaving
         && copy.name == entry.domu.migrated_away()
@@ -520,7 +528,7 @@ impl DomuSnapshot {
         self.holder()
     }
 
-    /// Dual-primary mode is enabled for a migration, not by drbd.conf.
+    /// Whether dual-primary mode is enabled for a migration, not by drbd.conf.
     pub(crate) fn is_dual_primary_enabled(&self) -> bool {
         self.replicas.iter().any(ResourceSnapshot::is_open)
     }

@@ -21,21 +21,23 @@ use std::collections::BTreeSet;
 pub(crate) struct Orphans {
     /// The domUs that may have run there, and then those that a host waits to start.
     pub to_start: Vec<Orphan>,
-    /// Their home answers and does not wait to start them. They may have been stopped on purpose.
+    /// The domUs whose home answers and does not wait to start them. They may have been stopped on
+    /// purpose.
     pub stopped_at_home: Vec<Orphan>,
     /// The domUs that may be running on other hosts, which do not answer either.
     pub elsewhere: Vec<(DomuName, Vec<HostName>)>,
-    /// `xen-migrate stop` has stopped them, so they are not missed.
+    /// The domUs that `xen-migrate stop` has stopped, so that they are not missed.
     pub kept_off: Vec<(DomuName, StopMark)>,
     /// The domUs that may have been stopped on purpose: a host cannot read their mark, for this
     /// reason.
     pub maybe_kept_off: Vec<(Orphan, Message)>,
-    /// The lists of the dead hosts speak against starting them, or the gate does.
+    /// The domUs whose start the lists of the dead hosts speak against, or the gate.
     pub skipped: Vec<(Orphan, SkipReason)>,
     /// The domUs of `to_start` that are only there because a config names the disks of a dead host.
     pub guessed: Vec<DomuName>,
 }
 
+/// A domU that is down after a host's death, and where it can start.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Orphan {
     pub domu: DomuName,
@@ -158,7 +160,7 @@ impl Orphans {
             .chain(self.elsewhere.iter().map(|(domu, _)| domu))
     }
 
-    /// The domU is not started, because it was or may have been stopped on purpose.
+    /// Whether the domU is not started, because it was or may have been stopped on purpose.
     pub(crate) fn has_as_stopped(&self, domu: &DomuName) -> bool {
         self.kept_off.iter().any(|(name, _)| name == domu)
             || self.stopped_at_home.iter().any(|it| it.domu == *domu)
@@ -191,7 +193,7 @@ impl Fleet {
 }
 
 impl Orphan {
-    /// `failover ALL` starts it on this host.
+    /// Whether `failover ALL` on this host starts the domU.
     pub(crate) fn is_ready_on(&self, host: &HostName) -> bool {
         self.start_on.as_ref() == Some(host) && self.disk.is_none()
     }
@@ -210,7 +212,7 @@ impl Orphan {
 }
 
 impl Domu<'_> {
-    /// What the lists on a host say about it; `None`: on this host.
+    /// What the lists on a host say about starting the domU. `None` stands for this host.
     pub(crate) fn selection(&self, host: Option<&HostName>) -> Selection {
         let host = host.unwrap_or(self.here().host);
         let mut inventories = self.fleet.into_iter().flat_map(Fleet::inventories);
@@ -275,8 +277,8 @@ impl Domu<'_> {
         }
     }
 
-    /// A dead host has run it in place of its home. A list that is not kept current may be from before
-    /// the domU went home.
+    /// Whether a dead host has run the domU in place of its home. A list that is not kept current
+    /// may be from before the domU went home.
     fn was_kept_by_dead_host(&self) -> bool {
         let inventories = self.fleet.into_iter().flat_map(Fleet::inventories);
         let mut lists = inventories.flat_map(|inventory| &inventory.lists);
@@ -293,7 +295,8 @@ impl Domu<'_> {
             .any(|on| on.is_awaited && (on.is_home() || on.has_state(MigrationState::Visiting)))
     }
 
-    /// A state file names that host, or a disk has a replica there and is not connected to it.
+    /// Whether a state file names that host, or a disk has a replica there and is not connected to
+    /// it.
     fn depends_on(&self, dead: &HostName) -> bool {
         self.state_entries().any(|entry| entry.host.same_host(dead))
             || self
@@ -318,7 +321,7 @@ impl Domu<'_> {
             && !self.is_kept_off()
     }
 
-    /// Another host has a copy that runs or can go on, or is Primary.
+    /// Whether a host that is not dead has a domain that runs or can go on, or is Primary.
     fn is_alive_without(&self, dead: &[HostName]) -> bool {
         if self.is_rebooting() {
             return true;
@@ -335,7 +338,8 @@ impl Domu<'_> {
         })
     }
 
-    /// While a host has an interrupted migration of it, no other may start it.
+    /// The domU as an orphan, with the best host to start it on. While a host has an interrupted
+    /// migration of it, no other may start it.
     fn orphan(&self) -> Orphan {
         let best = self
             .hosts
@@ -372,7 +376,8 @@ impl DomuOnHost<'_> {
 }
 
 impl DiskOnHost<'_> {
-    /// Without fencing, DRBD calls it UpToDate however long another host has gone on without it.
+    /// Whether another host may have newer data than this disk. Without fencing, DRBD calls it
+    /// UpToDate however long another host has gone on without it.
     pub(crate) fn may_be_left_behind(&self) -> bool {
         !self.is_shared
             && !self.is_primary()

@@ -6,7 +6,8 @@ use super::on_host::DomuOnHost;
 use crate::core::names::HostName;
 use crate::core::status_file::{MigrationState, StateEntry};
 
-/// The domU was started on another host than the one to which it was migrated.
+/// What has to change when a domU was started on another host than the one to which it was
+/// migrated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct EntryCorrection {
     /// The entry of this host, as it should be.
@@ -21,8 +22,8 @@ fn is_standalone_towards(from: &DomuOnHost<'_>, to: &DomuOnHost<'_>) -> bool {
 }
 
 impl Domu<'_> {
-    /// The other host of an unfinished migration, else the one whose copy matters, else the one
-    /// that the domU went to or would go to.
+    /// The host with which `recover` works: the other host of an unfinished migration, else the one
+    /// whose domain matters, else the one that the domU went to or would go to.
     pub(crate) fn recovery_peer(&self) -> Option<HostName> {
         let (here, others) = (self.here(), &self.hosts[1..]);
         let recorded = here.state_entry.map(|entry| &entry.host);
@@ -63,8 +64,8 @@ impl Domu<'_> {
         })
     }
 
-    /// Two hosts can have a split brain between them, while a third is connected to one of them or
-    /// to both. A replica that is apart from all others is a stray one instead.
+    /// The host on the other side of a split brain, while a third is connected to one side or to
+    /// both. A replica that is disconnected from all others is a stray one instead.
     fn other_side_of_split(&self) -> Option<&HostName> {
         let here = self.here();
         let has_company = |on: &DomuOnHost<'_>| on.own_links().any(DrbdLink::is_connected);
@@ -75,7 +76,8 @@ impl Domu<'_> {
         Some(other.host)
     }
 
-    /// `None`: the entry of this host is right, or more is wrong than the host that it names.
+    /// The correction of this host's state entry. `None`: it is right, or more is wrong than the
+    /// host that it names.
     pub(crate) fn correction(&self) -> Option<EntryCorrection> {
         let here = self.here();
         let entry = here.state_entry.filter(|entry| !entry.is_unfinished())?;

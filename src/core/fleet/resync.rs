@@ -1,4 +1,4 @@
-//! Tells a resync that stands still from a slow one, by what earlier looks have seen.
+//! Tells a resync that stands still from a slow one, by what earlier checks have recorded.
 
 use crate::core::drbd::{PeerVolume, Replica, Replication};
 use crate::core::names::ResourceName;
@@ -17,6 +17,7 @@ pub(crate) struct ResyncProgress {
     since: Moment,
 }
 
+/// The volume and peer of a resync, and how far it has come.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Position {
     resource: ResourceName,
@@ -26,7 +27,7 @@ struct Position {
     done: Option<u16>,
 }
 
-/// The resyncs that are to be watched now. `before`: what this returned at the last look.
+/// The resyncs that are to be watched now. `before`: what this returned at the last check.
 pub(crate) fn resync_progress(
     replicas: &[Replica],
     before: &[ResyncProgress],

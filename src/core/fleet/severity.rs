@@ -25,11 +25,12 @@ impl DomuState {
 }
 
 impl Problem {
-    /// `state`: that of its domU. Every problem of a domU that may be down is critical.
+    /// How urgent the problem is, given the `state` of its domU. Every problem of a domU that may
+    /// be down is critical.
     pub(crate) fn severity(&self, state: &DomuState) -> Severity {
         match self {
             Problem::ReadError(_) => Severity::Unknown,
-            // The next look tells whether a migration has only ended between two answers.
+            // The next check tells whether a migration has only ended between two answers.
             Problem::SeenTwiceWhileMigrating(_) => Severity::Warning,
             Problem::RunningTwice(_)
             | Problem::ProbablyRunningTwice(_)

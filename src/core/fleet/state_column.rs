@@ -7,6 +7,7 @@ use crate::core::table_cell::{Color, TableCell};
 use crate::core::xen::DomainState;
 use crate::msg;
 
+/// The state of a domU in one word.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DomuState {
     Running,
@@ -97,8 +98,9 @@ impl Domu<'_> {
         }
     }
 
-    /// The hosts that may run it unseen have no disk of it, and neither its entry nor a state file
-    /// names one. That keeps it from starting, but is no reason to show it on such a host.
+    /// Whether the hosts that may run the domU unnoticed have no disk of it, and neither its entry
+    /// nor a state file names one. That keeps it from starting, but is no reason to show it on such
+    /// a host.
     pub(crate) fn misses_only_tiebreakers(&self) -> bool {
         let Some(entry) = self.home().and_then(|home| self.on(home)?.listed) else {
             return false;
@@ -134,7 +136,7 @@ impl Domu<'_> {
 }
 
 impl DomuState {
-    /// Alerts and scripts depend on the English words.
+    /// The text in the table. Alerts and scripts depend on the English words.
     pub fn cell(&self) -> TableCell {
         match self {
             DomuState::Running => Color::Green.cell(msg!("running")),

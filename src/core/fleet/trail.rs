@@ -19,6 +19,7 @@ pub(crate) enum Leads {
     StateFilesAndDrbd,
 }
 
+/// The hosts that are asked for a domU, and how far the search has come.
 #[derive(Debug, Clone)]
 pub(crate) struct Trail {
     leads: Leads,
@@ -47,7 +48,7 @@ impl Trail {
         }
     }
 
-    /// No host is returned twice.
+    /// The next host to ask. No host is returned twice.
     pub(crate) fn next_host(&mut self) -> Option<HostName> {
         let host = self.hosts.get(self.asked)?.clone();
         self.asked += 1;
@@ -73,7 +74,8 @@ impl Trail {
     }
 }
 
-/// A pair needs none: the table has its peer, perhaps under a name that drbd.conf does not have.
+/// The hosts that DRBD shows as Primary. A pair needs none: the table has its peer, perhaps under a
+/// name that drbd.conf does not have.
 fn primary_hosts(snapshot: &DomuSnapshot, leads: Leads) -> Vec<HostName> {
     if leads == Leads::StateFiles {
         return Vec::new();

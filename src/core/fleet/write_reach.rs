@@ -3,6 +3,7 @@
 use super::links::DrbdLink;
 use crate::core::names::{HostName, has_host};
 
+/// The hosts that get the writes of one host, and those that miss them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct WriteReach {
     host: HostName,
@@ -33,7 +34,7 @@ impl WriteReach {
         reach
     }
 
-    /// Two of these writers each have data that the other lacks.
+    /// Whether two of these writers each have data that the other lacks.
     pub(crate) fn any_diverged(writers: &[WriteReach]) -> bool {
         writers
             .iter()

@@ -11,7 +11,8 @@ use crate::core::storage::{DiskKind, only_in};
 use crate::core::xen::Toolstack;
 use crate::msg;
 
-/// `xl list` shows a few MiB more than the config has, for the video memory and the like.
+/// By how many MiB a domain may differ from its config. `xl list` shows a few MiB more than the
+/// config has, for the video memory and the like.
 const MEMORY_TOLERANCE: u64 = 32;
 
 /// How the configs on two hosts differ in meaning. `None`: they do not, or one host has none that
@@ -128,8 +129,8 @@ pub(crate) fn lost_at_start(
     (!lost.is_empty()).then(|| Message::join(lost, ", "))
 }
 
-/// `there` has taken the domU over, and its copy of the config names a disk that the home's lacks. That copy
-/// may be all that tells where the newest data is, so it is not replaced.
+/// Whether `there` has taken the domU over, and its copy of the config names a disk that the home's
+/// lacks. That copy may be all that shows where the newest data is, so it is not replaced.
 pub(crate) fn has_other_disks_in_copy(home: &DomuSnapshot, there: &DomuSnapshot) -> bool {
     let (Some(ours), Some(theirs)) = (config_disks(home), config_disks(there)) else {
         return false;
@@ -178,7 +179,7 @@ fn has_received(there: &DomuSnapshot, ours: &ConfigSnapshot) -> bool {
     received.is_some_and(|received| received.digest == ours.digest)
 }
 
-/// If only the operator knows which disks are the right ones.
+/// The advice to compare the configs, when only the operator knows which disks are the right ones.
 pub(crate) fn compare_them() -> Advice {
     Advice::Do(msg!(
         "Compare the two configs, and copy the right one to the other host."

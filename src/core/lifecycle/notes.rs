@@ -1,4 +1,4 @@
-//! What a host keeps of a domU beside the state file, whose words are fixed.
+//! What a host keeps of a domU beside the state file, whose format is fixed.
 
 use crate::core::dead_host::BitmapUuids;
 use crate::core::message::Message;
@@ -8,6 +8,7 @@ use crate::core::status_file::Moment;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 
+/// The notes that a host keeps about one domU.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomuNotes {
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -24,10 +25,10 @@ pub struct DomuNotes {
     pub abandoned: Vec<AbandonedData>,
 }
 
-/// The data generation that a host had of a disk when it was called dead.
+/// The data generation that a host had of a disk when it was declared dead.
 ///
-/// If the survivor's disk is replaced before that host returns, DRBD forgets that there was a newer one,
-/// and calls the old data UpToDate on both.
+/// If the survivor's disk is replaced before that host returns, DRBD forgets that there was a newer
+/// one, and calls the old data UpToDate on both.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AbandonedData {
     pub resource: ResourceName,
@@ -36,7 +37,7 @@ pub struct AbandonedData {
 }
 
 impl AbandonedData {
-    /// For a disk that has this data again.
+    /// The warning for a disk that has this data again.
     pub(crate) fn describe(&self) -> Message {
         msg!(
             "DRBD {} has the old data of {}, without what was written since that host was called dead",
@@ -55,19 +56,20 @@ impl DomuNotes {
     }
 }
 
-/// This host keeps the domU in place of its home.
+/// The record that this host keeps a domU in place of its home.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Takeover {
-    /// `None`: it is not known.
+    /// The domU's home. `None`: it is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub home: Option<HostName>,
 }
 
+/// A config that a peer has sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReceivedConfig {
     pub from: HostName,
     pub since: Moment,
-    /// As in [`crate::core::snapshot::ConfigSnapshot`].
+    /// Its checksum, as in [`crate::core::snapshot::ConfigSnapshot`].
     pub digest: String,
 }
 
@@ -85,7 +87,7 @@ pub struct StopMark {
     pub reason: Option<String>,
 }
 
-/// Of the texts in a mark, in characters: it has to fit into a request.
+/// The longest text in a mark, in characters. A mark has to fit into a request.
 const LONGEST_TEXT: usize = 200;
 
 impl StopMark {
@@ -109,7 +111,8 @@ impl StopMark {
         }
     }
 
-    /// Of two that were made in the same second, `stop` counts.
+    /// Whether this mark counts instead of `other`. Of two that were made in the same second,
+    /// `stop` counts.
     pub fn replaces(&self, other: Option<&StopMark>) -> bool {
         other.is_none_or(|other| self.rank() > other.rank())
     }
@@ -126,7 +129,7 @@ impl StopMark {
             .all(|text| text.chars().count() <= LONGEST_TEXT && !text.contains(char::is_control))
     }
 
-    /// `stopped by admin (sudo): disk check`.
+    /// Who has stopped the domU, and why: `stopped by admin (sudo): disk check`.
     pub fn describe(&self) -> Message {
         match &self.reason {
             Some(reason) => msg!("stopped by {}: {}", self.by, reason),
@@ -152,7 +155,7 @@ impl DomuSnapshot {
         self.notes.as_ref()?.takeover.as_ref()
     }
 
-    /// This host was told to keep the domU off.
+    /// Whether this host was told to keep the domU off.
     pub(crate) fn is_kept_off(&self) -> bool {
         self.mark().is_some_and(|mark| mark.off)
     }

@@ -65,8 +65,8 @@ pub(crate) fn permit(
     }
 }
 
-/// A copy of a config may come from any host with the domU's disks. Before the first one arrives,
-/// this host does not know which disks those are.
+/// Checks that the peer may send a config. A copy of a config may come from any host with the
+/// domU's disks. Before the first one arrives, this host does not know which disks those are.
 pub(crate) fn permit_config(here: &DomuSnapshot, peer: &HostName) -> Result<(), Message> {
     let mut links = here.all_replicas().flat_map(ResourceSnapshot::links);
     if here.all_replicas().next().is_none() || links.any(|link| link.may_lead_to(peer)) {
@@ -95,8 +95,8 @@ fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
     }
 }
 
-/// The peer has the domU's resources, and could have run it. If the domU comes to its home, the table
-/// must not send it elsewhere; the entry of a visitor only forwards it.
+/// Whether the domU may come from the peer, which must have its resources. If the domU comes to its home,
+/// the table must not send it elsewhere; the entry of a visitor only forwards it.
 fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
     let entry = here.state_entry.as_ref();
     let returns = entry.map(|entry| entry.state) == Some(MigrationState::Returning);
@@ -155,7 +155,7 @@ pub(crate) fn refusal_to_halt(source: &DomuSnapshot, target: &HostName) -> Optio
     ))
 }
 
-/// The table here has the domU as its own, and does not send it to the peer.
+/// Whether the table here has the domU as its own, and does not send it to the peer.
 fn lists_for_others(here: &DomuSnapshot, peer: &HostName) -> bool {
     let is_listed = here.listed.iter().flatten().any(|h| h.same_host(peer));
     DomuOnHost::of(here).lists_as_own() && !is_listed
@@ -166,7 +166,7 @@ fn has_disks(here: &DomuSnapshot, peer: &HostName) -> bool {
     hosts.iter().any(|host| host.same_host(peer))
 }
 
-/// With or without a disk of its own.
+/// Whether the peer has all resources of the domU, with or without a disk of its own.
 fn has_resources(here: &DomuSnapshot, peer: &HostName) -> bool {
     let mut files = here
         .all_replicas()
@@ -175,7 +175,7 @@ fn has_resources(here: &DomuSnapshot, peer: &HostName) -> bool {
     files.peek().is_some() && files.all(|file| file.has_host(peer))
 }
 
-/// DRBD shows that the peer is Primary. On a shared resource it can show no more than that.
+/// Whether DRBD shows that the peer is Primary. On a shared resource it can show no more than that.
 fn is_used_by(here: &DomuSnapshot, peer: &HostName) -> bool {
     let replicas = if here.is_shared_only() {
         &here.shared_replicas

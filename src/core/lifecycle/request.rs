@@ -1,4 +1,4 @@
-//! The requests to a peer for `stop`, `start`, `forget` and `--cold`, and their words. Released
+//! The requests to a peer for `stop`, `start`, `forget` and `--cold`, and their encoding. Released
 //! versions refuse them as unknown.
 
 use crate::core::lifecycle::notes::{StopMark, Takeover};
@@ -9,10 +9,10 @@ use std::time::Duration;
 /// How long a guest gets to shut down.
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// A longer time means this.
+/// The longest timeout of a request, in seconds. A longer one is shortened to it.
 const LONGEST_TIMEOUT: u64 = 86_400;
 
-/// Each can be repeated.
+/// A request to a peer about one domU. Each can be repeated without harm.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LifecycleRequest {
     /// Note a `stop` or a `start`, unless a later one is known.
@@ -23,7 +23,7 @@ pub enum LifecycleRequest {
     Forget,
     /// Hide the copy of its config: its home has none any more.
     HideConfig,
-    /// On the source of a cold move: save that the domU leaves, hold off the third hosts of these
+    /// On the source of a cold move: save that the domU leaves, disconnect the third hosts of these
     /// resources, and shut it down within this time.
     Halt(Duration, Vec<ResourceName>),
     /// On the target of a cold move, or on its source after a failure: start the domU, from a config
@@ -115,7 +115,7 @@ impl LifecycleRequest {
     }
 }
 
-/// At least one.
+/// Parses a list of at least one resource.
 fn resources(words: &[&str]) -> Option<Vec<ResourceName>> {
     let names: Option<Vec<_>> = words.iter().map(|word| word.parse().ok()).collect();
     names.filter(|names| !names.is_empty())

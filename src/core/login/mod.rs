@@ -45,7 +45,7 @@ pub(crate) enum LoginObstacle {
     AddressNotListed(IpAddr),
     /// sshd reads root's keys from this file instead.
     OtherKeyFile(String),
-    /// The same is true of this host, and the peer's settings are not known.
+    /// This host's sshd reads root's keys from this file, and the peer's settings are not known.
     OtherKeyFileHere(String),
 }
 
@@ -83,7 +83,7 @@ impl LoginObstacle {
         )
     }
 
-    /// `host` is the one that denies the login.
+    /// Explains the obstacle, with advice. `host` is the one that denies the login.
     pub(crate) fn note(&self, host: &HostName) -> Note {
         match self {
             LoginObstacle::RootForbidden => Note::new(
@@ -147,9 +147,9 @@ pub(crate) fn unexplained(peer: &HostName, source: Option<IpAddr>) -> Note {
 #[derive(Debug)]
 pub(crate) struct KnownPorts {
     pub tried: u16,
-    /// That of root's own ssh config for the peer.
+    /// The port in root's own ssh config for the peer.
     pub of_root: Option<u16>,
-    /// Those of this host's sshd.
+    /// The ports of this host's sshd.
     pub here: Vec<u16>,
 }
 

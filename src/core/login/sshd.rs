@@ -10,7 +10,7 @@ pub(crate) struct SshdSettings {
 }
 
 impl SshdSettings {
-    /// `home` is root's home directory on that host.
+    /// Parses the output of `sshd -T`. `home` is root's home directory on that host.
     pub(crate) fn read(shown: &str, home: &str) -> SshdSettings {
         let mut settings = SshdSettings::default();
         for line in shown.lines() {

@@ -5,12 +5,13 @@ use std::net::IpAddr;
 /// What sshd has made of the key.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum KeyVerdict {
-    /// It has no line for the key and this address, or was not reached.
+    /// sshd has no line for the key and this address, or was not reached.
     #[default]
     Unknown,
-    /// It has such a line. It looks at `PermitRootLogin` only afterwards.
+    /// sshd has a line for the key, and still denies it. It checks `PermitRootLogin` only
+    /// afterwards.
     KnownButDenied,
-    /// It wants a second key, a password or a code as well.
+    /// sshd wants a second key, a password or a code as well.
     NotEnough,
     Accepted,
 }

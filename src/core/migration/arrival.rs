@@ -1,6 +1,6 @@
 //! The steps with which the target cleans up its own side when the source reports success. That is
-//! one request instead of a look and two rounds of steps. If anything is not as it should be, the
-//! target does nothing, and the source decides from what both hosts show.
+//! one request instead of a snapshot and two rounds of steps. If anything is not as it should be,
+//! the target does nothing, and the source decides from what both hosts show.
 
 use crate::core::action::Action;
 use crate::core::drbd::Role;
@@ -47,8 +47,8 @@ pub(crate) fn steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
     steps
 }
 
-/// Whether the domU has crashed on the target between these two looks at it. By `on_crash` it may
-/// be gone or started again, and then only the log tells.
+/// Whether the domU has crashed on the target between these two snapshots. By `on_crash` it may be
+/// gone or started again, and then only the log tells.
 pub(crate) fn has_crashed(before: &DomuSnapshot, after: &DomuSnapshot) -> bool {
     let reason = after
         .copy(CopyName::Plain)

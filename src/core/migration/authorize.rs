@@ -12,7 +12,7 @@ use crate::core::snapshot::{CopyName, DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::{MigrationState, StateEntry};
 use crate::msg;
 
-/// The error says what is here instead.
+/// Checks that the peer may ask for this action. The error says what is here instead.
 pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> Result<(), Message> {
     if !matches!(action, Action::ExpectIncoming { .. }) {
         nobody_else_is_at_work(here)?;
@@ -133,8 +133,9 @@ fn is_primary(resource: &ResourceSnapshot) -> bool {
     resource.replica.role == Role::Primary
 }
 
-/// DRBD passes the options of a migration on to every replica. If a host of the migration boots
-/// with those of drbd.conf, a replica that took no part in it is left StandAlone.
+/// Whether this host is a third replica that a migration has left StandAlone. DRBD passes the
+/// options of a migration on to every replica. If a host of the migration boots with those of
+/// drbd.conf, a replica that took no part in it is left StandAlone.
 fn is_stranded_third_replica(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
     here.copies.is_empty()
         && !here
@@ -150,7 +151,7 @@ fn is_stranded_third_replica(here: &DomuSnapshot, name: &ResourceName, peer: &Ho
         })
 }
 
-/// This copy is paused, and is not being received any more.
+/// Whether this domain is paused, and is not being received any more.
 fn is_waiting(here: &DomuSnapshot, called: CopyName, id: u32) -> bool {
     let mut copies = here.copies.iter();
     let copy = copies.find(|copy| copy.called == called && copy.domain.id == id);
@@ -179,10 +180,10 @@ fn may_come(here: &DomuSnapshot, open: &[ResourceName], peer: &HostName) -> bool
     here.copies.is_empty() && open.iter().all(is_free) && is_right
 }
 
-/// The state file has the domU on another host than `peer`, and DRBD does not show that `peer` is
-/// Primary. A domU that was forwarded may come from a third host. Then there are at least three
-/// replicas, which only DRBD 9 has, and DRBD 9 names the Primary. If the row has an address instead
-/// of a name, or the domU has no resource here, this cannot be checked.
+/// Whether the state file has the domU on another host than `peer`, and DRBD does not show that
+/// `peer` is Primary. A domU that was forwarded may come from a third host. Then there are at least
+/// three replicas, which only DRBD 9 has, and DRBD 9 names the Primary. If the row has an address
+/// instead of a name, or the domU has no resource here, this cannot be checked.
 fn is_elsewhere(here: &DomuSnapshot, peer: &HostName) -> bool {
     let is_other = |host: &HostName| !host.same_host(peer) && !host.is_address();
     let mut links = here.replicas.iter().flat_map(ResourceSnapshot::links);
@@ -201,7 +202,7 @@ pub(crate) fn nobody_else_is_at_work(here: &DomuSnapshot) -> Result<(), Message>
     }
 }
 
-/// The domU came from that host or has its home there, and no migration is unfinished.
+/// Whether the domU came from that host or has its home there, and no migration is unfinished.
 fn is_guest_of(entry: &StateEntry, host: &HostName) -> bool {
     let is_home = entry.home.as_ref().is_some_and(|home| home.same_host(host));
     entry.visits_from(host) || entry.state == MigrationState::Passed && is_home

@@ -1,5 +1,5 @@
-//! The commands for what a person has to decide: there are two copies, or none that runs, or a disk
-//! may lack its last writes.
+//! The commands for what a person has to decide: there are two domains, or none that runs, or a
+//! disk may lack its last writes.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -10,13 +10,13 @@ use crate::core::snapshot::{CopyName, DomainSnapshot, DomuSnapshot, ResourceSnap
 use crate::core::xen::Toolstack;
 use crate::msg;
 
-/// `recover` can be typed on either host.
+/// The advice to run `recover` afterwards, on either host.
 pub(crate) fn recover(domu: &DomuName) -> Advice {
     Advice::recover(domu).when(msg!("that is resolved"))
 }
 
-/// The domU executes on each of these hosts. Both copies are paused first, so that nothing more is
-/// written. `recover` then says how to keep one of them.
+/// The advice for a domU that executes on each of these hosts. Both domains are paused first, so
+/// that nothing more is written. `recover` then says how to keep one of them.
 pub(crate) fn pause_all<'a>(
     domu: &DomuName,
     ends: impl Iterator<Item = (&'a HostName, Toolstack)>,
@@ -28,8 +28,8 @@ pub(crate) fn pause_all<'a>(
     advice
 }
 
-/// There is a copy under the plain name on both hosts, and one of them executes or none. Unpausing
-/// one could make the domU run twice.
+/// The advice when both hosts have a domain under the plain name, and at most one executes.
+/// Unpausing one could make the domU run twice.
 pub(super) fn choose_copy(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Advice> {
     let uptime = |end: &DomuSnapshot| {
         let command = format!("{} uptime {}", end.toolstack, end.domu);
@@ -53,8 +53,9 @@ pub(super) fn choose_copy(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Advi
     ]
 }
 
-/// The domU has gone on with a disk that may lack its last writes. The disk on the source is
-/// offered first, because the domU's memory knows of writes that the target's disk lacks.
+/// The advice for a domU that has gone on with a disk that may lack its last writes. The disk on
+/// the source is offered first, because the domU's memory knows of writes that the target's disk
+/// lacks.
 pub(super) fn choose_disk(
     here: &DomuSnapshot,
     there: &DomuSnapshot,
@@ -117,7 +118,7 @@ pub(super) fn choose_disk(
     ]
 }
 
-/// How a copy goes on that does not execute. It may have been paused on purpose.
+/// The advice that lets a domain go on that does not execute. It may have been paused on purpose.
 pub(crate) fn go_on(end: &DomuSnapshot, copy: &DomainSnapshot) -> Advice {
     let (tool, state) = (end.toolstack, &copy.domain.state);
     let (condition, command) = match state.shutdown {
@@ -139,7 +140,7 @@ pub(super) fn copy_id(end: &DomuSnapshot) -> String {
         .map_or("ID".to_string(), |c| c.domain.id.to_string())
 }
 
-/// Lets a suspended copy go on under the domU's name.
+/// The command that lets a suspended domain go on under the domU's name.
 pub(super) fn resume_command(here: &DomuSnapshot, copy: &DomainSnapshot) -> String {
     let (domu, tool, id) = (&here.domu, here.toolstack, copy.domain.id);
     let rename = match copy.called {
@@ -149,8 +150,8 @@ pub(super) fn resume_command(here: &DomuSnapshot, copy: &DomainSnapshot) -> Stri
     format!("{tool} save -c {id} /dev/null{rename}")
 }
 
-/// A suspended copy may only go on if the domU has certainly not run anywhere since: else its
-/// memory is older than the disk.
+/// The advice for a suspended domain. It may only go on if the domU has certainly not run anywhere
+/// since: else its memory is older than the disk.
 pub(super) fn resume_or_restart(here: &DomuSnapshot, copy: &DomainSnapshot) -> Vec<Advice> {
     let (domu, tool, id) = (&here.domu, here.toolstack, copy.domain.id);
     let restart = format!("{tool} destroy {id}; {}", OwnCommand::Recover(domu));
@@ -165,8 +166,8 @@ pub(super) fn resume_or_restart(here: &DomuSnapshot, copy: &DomainSnapshot) -> V
     ]
 }
 
-/// Starts the domU from its disk, then cleans up after the migration. Only if all replicas are
-/// connected it is known that this disk is the newest.
+/// The advice to start the domU from its disk, and then to clean up after the migration. Only if
+/// all replicas are connected it is known that this disk is the newest.
 pub(super) fn start_again(here: &DomuSnapshot) -> Vec<Advice> {
     let is_whole = |resource: &ResourceSnapshot| {
         let replica = &resource.replica;

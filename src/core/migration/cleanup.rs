@@ -1,4 +1,4 @@
-//! The steps that clean up when it is known where the domU is: stale copies, DRBD roles and
+//! The steps that clean up when it is known where the domU is: stale domains, DRBD roles and
 //! options, and the state files of both hosts.
 
 use crate::core::action::{Action, Side, Step};
@@ -75,6 +75,7 @@ pub(crate) fn without_peer(here: &DomuSnapshot, entry: &StateEntry, now: Moment)
     actions.into_iter().map(Step::here).collect()
 }
 
+/// The cleanup steps of one round, while they are being collected.
 struct Cleanup<'a> {
     here: &'a DomuSnapshot,
     peer: PeerView<'a>,
@@ -85,8 +86,8 @@ struct Cleanup<'a> {
 }
 
 impl Cleanup<'_> {
-    /// A standby, or a target at which the domU never arrived, has nothing to remember: it is not
-    /// the domU's home, and has not passed it on.
+    /// The state entry of this host when the domU is on the peer. A standby, or a target at which
+    /// the domU never arrived, needs none: it is not the domU's home, and has not passed it on.
     fn entry_when_arrived(&self) -> Option<StateEntry> {
         let has_left_from_here =
             self.here
@@ -150,7 +151,8 @@ impl Cleanup<'_> {
         self.write_last(entry);
     }
 
-    /// Without a key, only DRBD shows that the target has kept its copy.
+    /// Reports a target that is still Primary. Without a key, only that shows that it has kept its
+    /// domain.
     fn report_primary_target(&mut self) {
         let (to, tool) = (&self.migration.to, self.here.toolstack);
         let is_primary_there = |resource: &&ResourceSnapshot| {
@@ -171,11 +173,12 @@ impl Cleanup<'_> {
         });
     }
 
-    /// The domU executes nowhere, and a person is told how to start it. Before that, the DRBD
-    /// options are restored: while two Primaries are allowed, the domU could be started on two
-    /// hosts, and if the options differ, DRBD does not connect and cannot show which disk is newer.
-    /// They are not restored if the domU is in another migration, or if there is a copy on each
-    /// host and both are Primary. The state file keeps the migration until the domU runs again.
+    /// Cleans up while the domU executes nowhere, and a person is told how to start it.
+    ///
+    /// The DRBD options are restored first: while two Primaries are allowed, the domU could be
+    /// started on two hosts, and if the options differ, DRBD does not connect and cannot show which
+    /// disk is newer. They are not restored if the domU is in another migration, or if both hosts
+    /// have a domain and are Primary. The state file keeps the migration until the domU runs again.
     fn while_stopped(&mut self) {
         let here = self.here;
         let is_other_migration = |entry: &StateEntry| {
@@ -200,8 +203,8 @@ impl Cleanup<'_> {
         }
     }
 
-    /// The options stay as they are while the peer is away. But this host may need a third one for
-    /// its quorum, so that is called again at once.
+    /// Reconnects the third hosts while the peer is away, because this host may need them for its
+    /// quorum. The options stay as they are.
     fn call_thirds(&mut self) {
         let Some(entry) = &self.here.state_entry else {
             return;
@@ -389,7 +392,7 @@ impl Cleanup<'_> {
         resource.is_some_and(|resource| is_connected(resource, peer))
     }
 
-    /// StandAlone on either host, as far as they can be looked at.
+    /// Whether the resource is StandAlone on either host, as far as they could be inspected.
     fn is_standalone(&self, name: &ResourceName) -> bool {
         match self.there {
             Some(there) => is_either_standalone(name, self.here, there),
@@ -400,18 +403,19 @@ impl Cleanup<'_> {
         }
     }
 
-    /// The peer's state file does not have this migration any more.
+    /// Whether the peer's state file does not have this migration any more.
     fn is_forgotten(&self) -> bool {
         self.there.is_some_and(|there| there.state_entry.is_none())
     }
 
-    /// For something that a later `recover` can do.
+    /// Notes something that a later `recover` can do.
     fn wait_for(&mut self, what: Message) {
         self.settlement.pending.push(what);
         self.settlement.waits = true;
     }
 
-    /// Two Primaries that have lost each other are a split brain before DRBD says so.
+    /// Reports the split brains of shared resources. Two Primaries that have lost each other are
+    /// one before DRBD says so.
     fn report_shared(&mut self) {
         let splits = split_brain::of_shared(self.here, self.there);
         let has_arrived = matches!(self.settlement.ending, Outcome::Arrived(_));
@@ -439,8 +443,8 @@ impl Cleanup<'_> {
         self.settlement.commands.extend(split.commands);
     }
 
-    /// The peer's state file still has the migration, or waits for the connection: the target
-    /// restored its options while this host was away.
+    /// Tells the peer that the migration is over, if its state file still has it or waits for the
+    /// connection. That happens if the target restored its options while this host was away.
     fn notify_peer(&mut self) {
         let is_told = |there: &DomuSnapshot| {
             let is_open = there
@@ -485,7 +489,7 @@ fn destroy(copy: &DomainSnapshot) -> Action {
 
 /// The resources whose options a migration has changed on that host and not restored yet. Options
 /// that differ from drbd.conf but are not in the state file were changed by a person. DRBD 8.3
-/// cannot change them at run time. A third host that is no longer called counts as a change.
+/// cannot change them at run time. A third host that is disconnected counts as a change.
 pub(crate) fn changed_options(end: &DomuSnapshot) -> Vec<ResourceName> {
     let Some(entry) = end.state_entry.as_ref() else {
         return vec![];

@@ -8,7 +8,7 @@
 //! * [`outcome`] and [`cleanup`]: where the domU is after a success, a failure, a crash or a cut
 //!   link, and the steps that clean up. A successful migration and a recovery are the same
 //!   decision.
-//! * [`reunion`]: the split brains that need no person.
+//! * [`reconnect`]: the split brains that need no person.
 //! * [`split_brain`] and [`by_hand`]: the commands for what a person has to decide.
 //! * [`thirds`]: what changes while a third replica is away.
 //! * [`authorize`]: which steps a peer may request here.
@@ -73,7 +73,7 @@ pub struct Migration {
     /// The resources that were connected again. If one is StandAlone afterwards, it is a split
     /// brain.
     pub reconnected: Vec<ResourceName>,
-    /// The third hosts were called again while the peer could not be looked at, which is tried only
+    /// The third hosts were reconnected while the peer could not be looked at, which is tried only
     /// once.
     pub has_called_thirds: bool,
     /// The suspended copy was resumed, which is tried only once.
@@ -86,7 +86,7 @@ pub struct Migration {
 }
 
 impl Migration {
-    /// A migration from the domU's home.
+    /// A live migration from the domU's home to `host`.
     pub fn to(host: &HostName, now: Moment) -> Migration {
         Migration {
             to: host.clone(),
@@ -136,8 +136,8 @@ impl Migration {
         }
     }
 
-    /// The target gets a copy of the source's config before the transfer. A target that fetches a
-    /// domU cold asks for none.
+    /// Whether the target gets a copy of the source's config before the transfer. A target that
+    /// fetches a domU cold asks for none.
     pub(crate) fn copies_config(&self, source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
         let is_fetched_cold = self.is_fetched && self.transfer == Transfer::Cold;
         !is_fetched_cold && source.copies_config_to(target)

@@ -43,7 +43,7 @@ pub(crate) enum Outcome {
     Unwell(Message),
     /// On the source. The text is as for [`Outcome::Arrived`].
     Stayed(Option<Message>),
-    /// Something is still in progress. Look again later.
+    /// Something is still in progress. The hosts are inspected again later.
     Moving(Message),
     /// The domU executes on neither host, and it is unknown whether a copy can go on. A person must
     /// decide.
@@ -72,8 +72,8 @@ impl Settlement {
         matches!(self.ending, Outcome::Arrived(_) | Outcome::Stayed(_)) && self.pending.is_empty()
     }
 
-    /// The domU has arrived, and nothing is left to do after these steps. They only restore options
-    /// and write state files, so both hosts need not be looked at again.
+    /// Whether the domU has arrived, and nothing is left to do after these steps. They only restore
+    /// options and write state files, so both hosts need not be looked at again.
     pub(crate) fn is_last(&self) -> bool {
         let is_light = |step: &Step| {
             matches!(
@@ -104,14 +104,14 @@ impl Settlement {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum PeerView<'a> {
     Seen(&'a DomuSnapshot),
-    /// The peer could not be looked at just now: why.
+    /// The peer could not be inspected just now, for this reason.
     Hidden(&'a Message),
     /// There is no migration key, so it can never be looked at. Nothing was changed there either.
     Blind,
 }
 
-/// `reported`: `xl` has said that the target reported success. That counts only if the target
-/// cannot be looked at.
+/// Decides where the domU is, and which steps come next. `reported` is whether `xl` has said that
+/// the target reported success, which counts only if the target cannot be inspected.
 pub(crate) fn settle(
     here: &DomuSnapshot,
     there: PeerView<'_>,
@@ -155,6 +155,7 @@ pub(crate) fn settle(
     found
 }
 
+/// The state of a domain, as far as it matters for the outcome.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Is {
     Executing,
@@ -205,7 +206,7 @@ impl<'a> Copies<'a> {
     }
 }
 
-/// Both hosts were looked at.
+/// The snapshots of both hosts of a migration, with their domains sorted by name.
 struct BothHosts<'a> {
     here: &'a DomuSnapshot,
     there: &'a DomuSnapshot,
@@ -350,8 +351,8 @@ impl BothHosts<'_> {
         Settlement::new(Outcome::Undecided(what), commands)
     }
 
-    /// The domU ran twice, both copies were paused, and that on this host was destroyed. The other
-    /// one has kept its disks, so its memory fits them.
+    /// The advice to unpause the last domain. The domU ran twice, both domains were paused, and
+    /// that on this host was destroyed. The other one has kept its disks, so its memory fits them.
     fn unpause_last_copy(&self) -> Option<Advice> {
         let there = self.there;
         let is_last = self.here.copies.is_empty() && there.copies.len() == 1;
@@ -368,7 +369,7 @@ impl BothHosts<'_> {
         Some(Advice::If(keep, unpause).on(&there.host))
     }
 
-    /// Another process is still at work on the domU.
+    /// The outcome while another process is still at work on the domU.
     fn in_progress(&self) -> Option<Settlement> {
         let (here, there) = (self.here, self.there);
         if let Some(holder) = &here.busy {
@@ -388,7 +389,7 @@ impl BothHosts<'_> {
         is_only_one.then(|| moving(msg!("{} is being torn down", copy.domain.name)))
     }
 
-    /// Some of the copies do not belong to this migration.
+    /// Whether some of the copies do not belong to this migration.
     fn is_foreign(&self) -> bool {
         let (h, t) = (&self.h, &self.t);
         let is_other_domu = matches!((h.uuid(), t.uuid()), (Some(a), Some(b)) if a != b)
@@ -402,8 +403,8 @@ impl BothHosts<'_> {
         is_other_domu || is_other_way || was_started
     }
 
-    /// This host is the target, and the domU runs on the source, which does not know the migration
-    /// any more.
+    /// Whether this host is the target, and the domU runs on the source, which does not know the
+    /// migration any more.
     fn is_rolled_back(&self) -> bool {
         let comes = self
             .here
@@ -413,17 +414,17 @@ impl BothHosts<'_> {
         comes && matches!(self.t.plain, Some((_, Is::Executing)))
     }
 
-    /// The target's state file still expects the domU from this host. If it does not, the migration
-    /// was settled without this host, and the domU may have run elsewhere since: no copy may be
-    /// started.
+    /// Whether the target's state file still expects the domU from this host. If it does not, the
+    /// migration was settled without this host, and the domU may have run elsewhere since: no copy
+    /// may be started.
     fn is_expected(&self) -> bool {
         let expects =
             |entry: &StateEntry| entry.state.comes() && entry.host.same_host(&self.here.host);
         self.there.state_entry.as_ref().is_some_and(expects)
     }
 
-    /// The source has a suspended copy. It may be resumed only if the domU has not run anywhere
-    /// since: else its memory is older than the disk.
+    /// The outcome when the source has a suspended domain. That may be resumed only if the domU has
+    /// not run anywhere since: else its memory is older than the disk.
     fn suspended_here(
         &self,
         copy: &DomainSnapshot,
@@ -459,8 +460,8 @@ impl BothHosts<'_> {
         }
     }
 
-    /// The domU is on a third host, by the peer's state file or by DRBD. `stale`: its copy here,
-    /// which can never run again.
+    /// The outcome when the domU is on a third host, by the peer's state file or by DRBD. `stale`
+    /// is its domain here, which can never run again.
     fn passed_on(&self, stale: Option<&DomainSnapshot>) -> Option<Settlement> {
         let (here, there) = (self.here, self.there);
         let trail = there
@@ -483,7 +484,7 @@ impl BothHosts<'_> {
         Some(Settlement::new(Outcome::Undecided(what), commands))
     }
 
-    /// The domU executes on the target, or is paused there because of option `-p`.
+    /// The outcome when the domU executes on the target, or is paused there because of option `-p`.
     fn arrived(&self) -> Settlement {
         let (here, there) = (self.here, self.there);
         // Its start has checked the disks, and a guest that boots may take minutes to connect them.
@@ -527,7 +528,8 @@ fn moving(what: Message) -> Settlement {
     Settlement::new(Outcome::Moving(what), vec![])
 }
 
-/// xend can fail to give a domU its name back, if the guest reboots during the migration.
+/// The outcome when a domain still has its name for the migration. xend can fail to rename it back,
+/// if the guest reboots during the migration.
 fn still_sending(here: &DomuSnapshot, copy: &DomainSnapshot) -> Settlement {
     let domu = &here.domu;
     let rename = format!("xm rename {} {domu}", copy.domain.name);
@@ -541,7 +543,7 @@ fn still_sending(here: &DomuSnapshot, copy: &DomainSnapshot) -> Settlement {
     )
 }
 
-/// This step must be done before anything else can be decided.
+/// A round with one step, which must be done before anything else can be decided.
 fn first(here: &DomuSnapshot, step: Step) -> Settlement {
     Settlement {
         steps: vec![step],
@@ -549,20 +551,20 @@ fn first(here: &DomuSnapshot, step: Step) -> Settlement {
     }
 }
 
-/// `web is shut down on dom0-beta.`
+/// The state of a domain in a sentence: `web is shut down on dom0-beta.`
 fn state_of(end: &DomuSnapshot, copy: &DomainSnapshot) -> Message {
     let state = copy.domain.state.to_message();
     msg!("{} is {} on {}.", end.domu, state, end.host)
 }
 
-/// The only copy is on the source, and it is not suspended.
+/// The outcome when the only domain is on the source, and is not suspended.
 fn stayed(here: &DomuSnapshot, copy: &DomainSnapshot, is: Is) -> Settlement {
     let state = (is != Is::Executing).then(|| state_of(here, copy));
     Settlement::new(Outcome::Stayed(state), vec![])
 }
 
-/// By the state file the domU is on another host, and DRBD does not show the contrary. So it may
-/// have been started here as well.
+/// Whether by the state file the domU is on another host, and DRBD does not show the contrary. So
+/// it may have been started here as well.
 fn may_be_elsewhere(here: &DomuSnapshot) -> bool {
     let mut replicas = here.replicas.iter();
     let is_shown_here =
@@ -597,9 +599,9 @@ fn may_lack_writes<'a>(
         .collect()
 }
 
-/// `xm migrate` reports no success, so without a migration key only DRBD can show one: the target
-/// has taken over every disk, and would have given it up again if its copy had failed. A config may
-/// name further disks, which the guest does not use.
+/// Whether DRBD shows that `xm migrate` has succeeded, which it does not report itself. The target
+/// has then taken over every disk, and would have given it up again if its domain had failed. A
+/// config may name further disks, which the guest does not use.
 fn xend_has_handed_over(here: &DomuSnapshot, migration: &Migration) -> bool {
     let is_handed_over = |resource: &ResourceSnapshot| {
         let mut links = resource.links().into_iter();

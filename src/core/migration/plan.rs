@@ -10,7 +10,7 @@ use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, Promoter, ResourceSnapsh
 use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::Toolstack;
 
-/// Without a migration key `there` is `None`, and only this host is prepared.
+/// Plans the steps. Without a migration key `there` is `None`, and only this host is prepared.
 ///
 /// The order matters: the state files on both hosts come first, so that after a crash at any later
 /// point `recover` knows of the migration. Then the target gets its options, because with fencing
@@ -80,8 +80,8 @@ pub(crate) fn plan(
     steps
 }
 
-/// The steps before the shutdown of a cold move, for the resources of
-/// [`to_disconnect`](crate::core::migration::thirds::to_hold_off).
+/// The steps that disconnect the absent third hosts before the shutdown of a cold move. `held`
+/// comes from [`to_disconnect`](crate::core::migration::thirds::to_disconnect).
 pub(crate) fn holding_off(held: &[ResourceName]) -> Vec<Step> {
     let actions = held.iter().cloned().map(Action::DisconnectThirds);
     let there = actions.clone().map(Step::there);

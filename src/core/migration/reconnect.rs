@@ -1,5 +1,5 @@
-//! Two replicas that are apart, of which one provably has no changes. It can take the data of the
-//! other without a person.
+//! Two replicas that are disconnected, of which one provably has no changes. It can take the data
+//! of the other without a person.
 //!
 //! The only proof is DRBD's bitmap for the other host: empty, on an attached disk, and after the
 //! demotion. A crash marks blocks that were not written, so it leaves the choice to a person.
@@ -10,6 +10,7 @@ use crate::core::migration::split_brain::is_either_standalone;
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 
+/// A split brain that can be ended without a person.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Reconnect {
     pub resource: ResourceName,
@@ -19,7 +20,7 @@ pub(crate) struct Reconnect {
     pub taker: HostName,
 }
 
-/// For each two of these hosts that are apart. The first host has the resources.
+/// Finds such split brains between each two of these hosts. The first host has the resources.
 ///
 /// The disks of a guest belong together. So a host takes data only if it has no changes on any of
 /// them: else a person may still choose its disks, and needs them all.
@@ -47,7 +48,8 @@ pub(crate) fn find(ends: &[DomuSnapshot]) -> Vec<Reconnect> {
     found
 }
 
-/// A shared resource of only these two hosts is StandAlone. The bitmap covers all its guests.
+/// Whether a shared resource of only these two hosts is StandAlone. The bitmap covers all its
+/// guests.
 fn is_pair_disconnected(ours: &ResourceSnapshot, one: &DomuSnapshot, other: &DomuSnapshot) -> bool {
     let name = &ours.replica.resource;
     let mut sides = [one, other]
@@ -67,7 +69,7 @@ fn of_all(
         .collect()
 }
 
-/// The reunion for one resource, which this host shows as `ours`.
+/// The reconnect of one resource, which this host shows as `ours`, if it is safe.
 fn of(ours: &ResourceSnapshot, keeper: &DomuSnapshot, taker: &DomuSnapshot) -> Option<Reconnect> {
     let name = &ours.replica.resource;
     let (kept, taken) = (keeper.any_replica(name)?, taker.any_replica(name)?);
@@ -101,7 +103,7 @@ pub(crate) fn can_keep(resource: &ResourceSnapshot) -> bool {
         })
 }
 
-/// Neither a copy of the domU nor its disk here has anything that `keeper` lacks.
+/// Whether neither a domain of the domU nor its disk here has anything that `keeper` lacks.
 pub(crate) fn has_nothing_to_lose(
     end: &DomuSnapshot,
     resource: &ResourceSnapshot,

@@ -18,7 +18,7 @@ use crate::core::snapshot::{CopyName, DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::shared::SharedSplit;
 use crate::msg;
 
-/// One such resource.
+/// A resource that is StandAlone or may have a split brain, with the advice for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Split {
     pub resource: ResourceName,
@@ -26,7 +26,7 @@ pub(crate) struct Split {
     pub commands: Vec<Advice>,
 }
 
-/// `host`: as DRBD names it.
+/// Returns the advice to be typed on `host`, which is a name as DRBD has it.
 fn on(host: &str, advice: Advice) -> Advice {
     match host.parse() {
         Ok(host) => advice.on(&host),
@@ -40,14 +40,14 @@ fn towards<'a>(resource: &'a ResourceSnapshot, host: &HostName) -> Vec<&'a Peer>
     links.iter().filter_map(|link| link.peer).collect()
 }
 
-/// StandAlone towards that host.
+/// Whether the resource is StandAlone towards that host.
 pub(crate) fn is_standalone(resource: &ResourceSnapshot, host: &HostName) -> bool {
     towards(resource, host)
         .iter()
         .any(|p| p.connection == Connection::StandAlone)
 }
 
-/// StandAlone on one of the two hosts towards the other.
+/// Whether the resource is StandAlone on one of the two hosts towards the other.
 pub(crate) fn is_either_standalone(
     name: &ResourceName,
     here: &DomuSnapshot,
@@ -60,7 +60,7 @@ pub(crate) fn is_either_standalone(
     })
 }
 
-/// Connected to that host.
+/// Whether the resource is connected to that host.
 pub(crate) fn is_connected(resource: &ResourceSnapshot, host: &HostName) -> bool {
     let peers = towards(resource, host);
     !peers.is_empty() && peers.iter().all(|p| p.connection == Connection::Connected)
@@ -196,8 +196,8 @@ fn disconnected_from<'a>(
     })
 }
 
-/// Connecting does not help a third replica that has changes of its own. Only its own host shows
-/// them.
+/// The advice for a third replica that is StandAlone again after a connect. It may have changes of
+/// its own, which only its own host shows.
 fn if_standalone_again(
     resource: &ResourceSnapshot,
     host: &HostName,
@@ -429,7 +429,7 @@ pub(crate) fn of_two(
     }
 }
 
-/// The two ends of the connection from `end`, which shows `seen`, to the other host.
+/// The two ends of the connection from `end` to the other host.
 fn link_ends(
     resource: &ResourceSnapshot,
     end: &DomuSnapshot,
@@ -516,7 +516,8 @@ fn below_guests(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<Split> {
     SharedSplit::of(name, ends).map(Split::from)
 }
 
-/// A third replica may have the data of the host whose changes are discarded. `seen`: on that host.
+/// The commands that discard the same changes on third replicas, which may have them too.
+/// `resource` is from the host whose changes are discarded.
 fn discard_on_thirds(
     resource: &ResourceSnapshot,
     keeper: &HostName,
@@ -543,7 +544,7 @@ fn discard_on_thirds(
     commands
 }
 
-/// `other` has all that `end` has.
+/// Whether `other` has all data that `end` has.
 fn has_written_nothing(name: &ResourceName, end: &DomuSnapshot, other: &DomuSnapshot) -> bool {
     let is_whole = |resource: &ResourceSnapshot| resource.replica.is_up_to_date();
     other.replica(name).is_some_and(is_whole) && written_alone(end, name, &other.host) == Some(0)
@@ -570,18 +571,18 @@ fn diverged_writes(
     Some(Advice::Do(text))
 }
 
-/// In KiB.
+/// How many KiB a host has written without `peer`.
 fn written_alone(end: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> Option<u64> {
     end.replica(name)?.written_without(peer)
 }
 
-/// The target of a migration had all writes of the source when it took the domU over. DRBD 8.3
-/// cannot be told for the time of a migration to refuse a promotion without a connection.
+/// Whether the target of a migration had all writes of the source when it took the domU over. DRBD
+/// 8.3 cannot be told for the time of a migration to refuse a promotion without a connection.
 fn took_everything(name: &ResourceName, here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
     !promoted_early(here, there, name) && here.major_version != Some(DrbdVersion::V83)
 }
 
-/// What is left of the domU there has no writes of its own.
+/// Whether what is left of the domU there has no writes of its own.
 fn has_never_run(end: &DomuSnapshot) -> bool {
     let entry = end.state_entry.as_ref();
     let mut copies = end.copies.iter();
@@ -666,7 +667,7 @@ fn discard_on(
 /// The first disconnects, because DRBD accepts `--discard-my-data` only on a host that is
 /// StandAlone, and the other is often Connecting.
 ///
-/// With a third disk, only the keeper is called. The third may have the discarded changes, and
+/// With a third disk, only the keeper is connected. The third may have the discarded changes, and
 /// write them back if it connects first, or when it returns.
 pub(super) fn discarding(
     version: Option<DrbdVersion>,

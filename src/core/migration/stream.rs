@@ -20,13 +20,13 @@ const LIBXL_CHECKPOINT_END: u32 = 4;
 const LIBXC_END: u32 = 0;
 const LIBXC_PAGE_DATA: u32 = 1;
 
-/// A batch of pages begins with their count and the number of the first.
+/// The bytes with which a batch of pages begins: their count, and the number of the first.
 const BATCH_HEADER: u64 = 16;
 /// `MAX_BATCH_SIZE`. Only the last batch of a round has fewer pages.
 const FULL_BATCH: u64 = 1024;
 /// A page and its number.
 const PAGE_ENTRY: u64 = 4096 + 8;
-/// The bits above a page's number are its type.
+/// The mask for a page's number. The bits above it are the page's type.
 const PAGE_NUMBER: u64 = (1 << 52) - 1;
 
 /// A place in the stream at which the relay stops.
@@ -112,7 +112,7 @@ impl Stream {
         }
     }
 
-    /// So many bytes of the body were passed on without being fed.
+    /// Notes that `count` bytes of the body were passed on without being fed.
     pub fn skip(&mut self, count: u64) {
         self.skip = self.skip.saturating_sub(count);
     }
@@ -153,7 +153,7 @@ impl Stream {
         (at, None)
     }
 
-    /// A round goes through the pages in ascending order.
+    /// Counts the rounds by the page numbers, which ascend within a round.
     fn count_rounds(&mut self, header: &[u8]) {
         let CopyRound::Pages { number, bytes } = &mut self.round else {
             return;
@@ -175,7 +175,7 @@ impl Stream {
 }
 
 impl StreamPart {
-    /// In bytes.
+    /// The length of this header in bytes.
     fn length(self) -> usize {
         match self {
             StreamPart::SaveFile => 48,
@@ -228,7 +228,7 @@ impl StreamPart {
     }
 }
 
-/// Bodies are padded to eight bytes.
+/// The length of a body with its padding to eight bytes.
 fn padded(length: u32) -> u64 {
     u64::from(length).next_multiple_of(8)
 }

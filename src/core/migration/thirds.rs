@@ -1,13 +1,14 @@
 //! A migration between two hosts while a third replica or a tiebreaker is away (DRBD 9).
 //!
-//! The domU runs on the source, so moving it adds no copy, whatever the absent host does. But
-//! fencing towards that host would refuse the target's promotion, so the target lifts it. And a host
-//! that came back while two are Primary would go StandAlone and stay so. So both hosts stop calling
-//! it for the time of the migration, and it finds them again afterwards.
+//! The domU runs on the source, so moving it starts no second instance, whatever the absent host
+//! does. But fencing towards that host would refuse the target's promotion, so the target lifts it.
+//! And a host that came back while two are Primary would go StandAlone and stay so. So both hosts
+//! disconnect from it for the time of the migration, and reconnect afterwards.
 //!
-//! In a cold move there is a moment in which no host is Primary. A third host that connected then could
-//! start the domU, be cut off again, and look as before. So both hosts stop calling it while the guest
-//! still runs. As long as they are StandAlone it has not met them since, and cannot have started it.
+//! In a cold move there is a moment in which no host is Primary. A third host that connected then
+//! could start the domU, be cut off again, and look as before. So both hosts disconnect from it
+//! while the guest still runs. As long as they are StandAlone it has not met them since, and cannot
+//! have started the domU.
 
 use crate::core::contact::Ability;
 use crate::core::drbd::{Connection, Disk, Fencing, Peer, Replica};
@@ -24,14 +25,14 @@ impl ResourceSnapshot {
         links
     }
 
-    /// The third hosts that DRBD does not call.
+    /// The third hosts towards which this replica is StandAlone.
     pub(crate) fn standalone_thirds(&self, partner: &HostName) -> Vec<&Peer> {
         let thirds = self.thirds(partner).into_iter();
         let standalone = thirds.filter(DrbdLink::is_standalone);
         standalone.filter_map(|link| link.peer).collect()
     }
 
-    /// The third hosts that DRBD calls in vain.
+    /// The third hosts that DRBD tries in vain to reach.
     pub(crate) fn lost_thirds(&self, partner: &HostName) -> Vec<&Peer> {
         let lost = self.thirds(partner).into_iter().filter(DrbdLink::is_lost);
         lost.filter_map(|link| link.peer).collect()
@@ -44,7 +45,8 @@ impl ResourceSnapshot {
         thirds
     }
 
-    /// The resource as it will be when the third hosts that are away are no longer called.
+    /// Changes this snapshot to what it will be once the third hosts that are away are
+    /// disconnected.
     pub(crate) fn disconnect_absent_thirds(&mut self, partner: &HostName) {
         let lost = self.lost_thirds(partner).into_iter();
         let lost: Vec<String> = lost.map(|peer| peer.name.clone()).collect();
@@ -55,7 +57,8 @@ impl ResourceSnapshot {
         }
     }
 
-    /// The fencing of this connection can be set by itself, and no cluster has to fence the host.
+    /// Whether the fencing of this connection can be set by itself, and no cluster has to fence the
+    /// host.
     fn can_go_without(&self, peer: &Peer) -> bool {
         let is_outdated = peer.volumes.iter().all(|it| it.disk == Disk::Outdated);
         let options = self.connections.get(&peer.name);
@@ -98,8 +101,8 @@ pub(crate) fn without_absent(
     Some(both)
 }
 
-/// The resources for which a cold move has to hold off third hosts, and can. A third host with a disk
-/// that is connected could pass the data on to the absent one.
+/// The resources for which a cold move has to disconnect third hosts, and can. A third host with a
+/// disk that is connected could pass the data on to the absent one.
 pub(crate) fn to_disconnect(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<ResourceName> {
     if !source.contact().has(Ability::MigrationWithoutThirds) {
         return Vec::new();
@@ -113,7 +116,7 @@ pub(crate) fn to_disconnect(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec
     })
 }
 
-/// Whether `partner` is connected, and DRBD does not call any other host that has a disk.
+/// Whether `partner` is connected, and the link is StandAlone to every other host that has a disk.
 pub(crate) fn are_thirds_disconnected(links: &[DrbdLink<'_>], partner: &HostName) -> bool {
     let (towards, thirds): (Vec<_>, Vec<_>) = links.iter().partition(|it| it.leads_to(partner));
     towards.iter().any(|link| link.is_connected())

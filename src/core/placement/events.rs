@@ -53,6 +53,7 @@ pub(crate) enum PlacementWrite {
     EndVisit(StateEntry),
 }
 
+/// A change to the files of one host, and that host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct HostWrite {
     pub host: HostName,
@@ -94,7 +95,8 @@ pub(crate) fn changes(domu: &Domu<'_>, event: PlacementEvent<'_>) -> PlacementCh
     }
 }
 
-/// The host that runs the domU is told first: if it refuses, nothing has been changed.
+/// The writes for a `stop`. The host that runs the domU is told first: if it refuses, nothing has
+/// been changed.
 fn stopped(domu: &Domu<'_>, order: &Order) -> Vec<HostWrite> {
     let mark = match &domu.placement.wanted {
         Wanted::Stopped(mark) if order.reason.is_none() => mark.clone(),
@@ -108,8 +110,8 @@ fn stopped(domu: &Domu<'_>, order: &Order) -> Vec<HostWrite> {
     writes
 }
 
-/// A domU that was away is at home from now on. Another host ends the visit when it gets the mark
-/// again, and sees that the domU runs nowhere.
+/// The writes when a stopped domU has ended. A domU that was away is at home from now on. Another
+/// host ends the visit when it gets the mark again, and sees that the domU runs nowhere.
 fn ended(domu: &Domu<'_>) -> Vec<HostWrite> {
     let Wanted::Stopped(mark) = &domu.placement.wanted else {
         return Vec::new();
@@ -123,8 +125,8 @@ fn ended(domu: &Domu<'_>) -> Vec<HostWrite> {
     writes
 }
 
-/// A domU that has ended while it was away is taken out of the state files. The start would otherwise
-/// leave it to its last host.
+/// The writes before a start. A domU that has ended while it was away is taken out of the state
+/// files. The start would otherwise leave it to its last host.
 fn starting(domu: &Domu<'_>) -> Vec<HostWrite> {
     let here = domu.here();
     let is_down = domu.location == Location::Stopped && here.shows_no_trace();
@@ -156,8 +158,9 @@ fn starting(domu: &Domu<'_>) -> Vec<HostWrite> {
     writes
 }
 
-/// A host that could not be asked, or cannot read its mark, may know of a later `stop`. Only a new
-/// mark keeps that from turning the domU off when the host is back.
+/// The writes after a start by name. A host that could not be asked, or cannot read its mark, may
+/// know of a later `stop`. Only a new mark keeps that from turning the domU off when the host is
+/// back.
 fn started(domu: &Domu<'_>, order: &Order) -> Vec<HostWrite> {
     let mut links = domu.here().links();
     let misses_unnamed_host = links.any(|link| link.hosts.is_empty() && !link.is_connected());
@@ -183,7 +186,8 @@ fn notified(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
     writes
 }
 
-/// Only a host that has the newest mark itself passes it on.
+/// The writes that bring the newest mark to the hosts that have missed it. Only a host that has
+/// this mark itself passes it on.
 fn compared(domu: &Domu<'_>) -> Vec<HostWrite> {
     let mut writes = Vec::new();
     if let Some(mark) = domu.mark()
@@ -197,8 +201,9 @@ fn compared(domu: &Domu<'_>) -> Vec<HostWrite> {
     writes
 }
 
-/// A takeover passes to the host that runs the domU, and ends if that is the home. The old host keeps
-/// the domU unless the new one has saved that it does.
+/// The writes when the domU has come to run on `host`. A takeover passes to the host that runs the
+/// domU, and ends if that is the home. The old host keeps the domU unless the new one has saved
+/// that it does.
 fn runs_on(domu: &Domu<'_>, host: &HostName, lost: &[HostName]) -> Vec<HostWrite> {
     let Some(runner) = domu.on(host) else {
         return Vec::new();
@@ -221,8 +226,9 @@ fn runs_on(domu: &Domu<'_>, host: &HostName, lost: &[HostName]) -> Vec<HostWrite
     writes
 }
 
-/// A takeover cannot pass to a host that was not asked, but it ends if that is the home. Without its
-/// list, the name of the home has to do.
+/// The writes when the domU runs on a host that was not asked. A takeover cannot pass to a host
+/// that was not asked, but it ends if that is the home. Without its list, the name of the home has
+/// to do.
 fn runs_on_unasked(domu: &Domu<'_>, host: &HostName, has_entry: bool) -> Vec<HostWrite> {
     let here = domu.here();
     let Some(takeover) = here.takeover else {
@@ -257,7 +263,7 @@ fn mark_everywhere(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
     writes
 }
 
-/// For a domU that is stopped: ends its visit if it runs nowhere.
+/// The write that ends the visit of a stopped domU, if it runs nowhere.
 fn end_of_visit_here(domu: &Domu<'_>) -> Option<HostWrite> {
     let here = domu.here();
     let entry = here.entry_of_ended_visit()?;

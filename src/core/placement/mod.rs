@@ -74,8 +74,8 @@ pub enum Wanted {
 pub enum AtBoot {
     No,
     Yes,
-    /// Only because it is visiting. The visit may have ended while this host was down, so the home
-    /// has to confirm it.
+    /// The domU starts only because it is visiting. The visit may have ended while this host was
+    /// down, so the home has to confirm it.
     IfStillVisiting,
 }
 
@@ -96,7 +96,7 @@ impl Placement {
     /// A domU at its home.
     pub const AT_HOME: Placement = Placement::without_files(Home::Here);
 
-    /// For a start that reads none of these files.
+    /// The placement for a start that reads none of these files.
     pub const UNKNOWN: Placement = Placement::without_files(Home::Unknown);
 
     const fn without_files(home: Home) -> Placement {
@@ -232,7 +232,8 @@ fn stay_of(here: &HostRecords<'_>) -> Stay {
     }
 }
 
-/// `listed`: what the host whose config this is has said of the domU.
+/// Whether this host starts the domU at boot. `listed` is what the host whose config this is has
+/// said of it.
 fn at_boot(here: &HostRecords<'_>, stay: Stay, listed: Option<&ListedDomu>) -> AtBoot {
     if here.takeover.is_some() || here.has_config_in_boot_folder() {
         AtBoot::Yes

@@ -6,6 +6,7 @@ use crate::core::names::{HostName, has_host};
 use crate::core::standby::list::ListedDomu;
 use crate::core::status_file::StateEntry;
 
+/// What the files of one host say about one domU.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct HostRecords<'a> {
     pub host: &'a HostName,

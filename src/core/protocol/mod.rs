@@ -14,6 +14,7 @@ use std::fmt;
 use std::str::FromStr;
 use thiserror::Error;
 
+/// A request of a peer, as `migrate2` has parsed it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
     /// The host that asks, as it says itself; `migrate2` checks it against the key or the address.
@@ -24,9 +25,10 @@ pub struct Request {
     pub kind: RequestKind,
 }
 
-/// Stands before the verb.
+/// The word before the verb with which a caller asks for tagged lines.
 const TAGS: &str = "lines=tagged";
 
+/// What a peer asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RequestKind {
     Ping,
@@ -36,15 +38,16 @@ pub enum RequestKind {
         /// The domU's resources, as the peer knows them.
         resources: Vec<ResourceName>,
     },
-    /// Like `Look`, but before a `Send`, which looks at everything again. For a domU that runs here
-    /// and came from the peer, the reply leaves out DRBD, config and memory. Older versions refuse
-    /// this verb, and are sent `Look`.
+    /// Like `Snapshot`, but before a `Send`, which inspects everything again. For a domU that runs
+    /// here and came from the peer, the reply leaves out DRBD, config and memory. Older versions
+    /// refuse this verb, and are sent `Snapshot`.
     Glance {
         domu: DomuName,
     },
-    /// `Look` for several domUs, so that a plan for all of them costs one request for each peer.
+    /// `Snapshot` for several domUs, so that a plan for all of them costs one request for each
+    /// peer.
     Snapshots {
-        /// At least one.
+        /// The domUs, at least one, each with its resources as the peer knows them.
         domus: Vec<(DomuName, Vec<ResourceName>)>,
     },
     /// Reply with what a snapshot leaves out because it is seldom needed. Older versions refuse
@@ -69,11 +72,11 @@ pub enum RequestKind {
     /// Do these steps of a migration that the peer controls.
     Do {
         domu: DomuName,
-        /// In this order, up to the first that fails.
+        /// The actions, which are done in this order, up to the first that fails.
         actions: Vec<Action>,
     },
     /// The toolstack of the peer says that it has migrated the domU here. Clean up if that is so,
-    /// and reply like `Look`. Older versions refuse this verb, and are sent `Look`.
+    /// and reply with a snapshot. Older versions refuse this verb, and are sent `Snapshot`.
     Finish {
         domu: DomuName,
         resources: Vec<ResourceName>,
@@ -117,7 +120,7 @@ pub enum RequestKind {
     },
     /// Run the receiving side of `xl migrate`.
     Receive {
-        /// `None`: a plain `xl migrate`, which does not say it.
+        /// The domU that is sent. `None`: a plain `xl migrate`, which does not say.
         what: Option<Coming>,
         /// The arguments of `xl`: `-t migrate-receive -e`.
         words: Vec<String>,
@@ -178,7 +181,7 @@ pub enum BadRequest {
 }
 
 impl fmt::Display for Request {
-    /// As it is sent.
+    /// Formats the request as it is sent.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fn all<T: fmt::Display>(words: &[T]) -> String {
             words.iter().map(|word| format!(" {word}")).collect()
@@ -264,7 +267,7 @@ pub(crate) fn receive_words_before_the_host(
     request.split(' ').map(str::to_string).collect()
 }
 
-/// ` stream=frames promote=r0 primary=r0,r1 shared=big`.
+/// The options of a `receive` request: ` stream=frames promote=r0 primary=r0,r1 shared=big`.
 fn receive_options(has_frames: bool, checks: &ReceiveChecks) -> String {
     let word = |name: &str, resources: &[ResourceName]| match resources {
         [] => String::new(),
@@ -281,7 +284,7 @@ fn receive_options(has_frames: bool, checks: &ReceiveChecks) -> String {
         + &word("shared", &checks.shared)
 }
 
-/// `web=r0,r1`, or `web` if its resources are not known.
+/// Encodes a domU with its resources as `web=r0,r1`, or as `web` if they are not known.
 pub(crate) fn scope_word(domu: &DomuName, resources: &[ResourceName]) -> String {
     match resources {
         [] => domu.to_string(),
@@ -377,7 +380,7 @@ fn kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
     }
 }
 
-/// A request about one domU.
+/// Parses a request about one domU.
 fn of_domu(verb: &str, domu: DomuName, words: &[&str]) -> Option<RequestKind> {
     Some(match (verb, words) {
         ("look" | "finish", _) => {
@@ -421,12 +424,13 @@ fn parsed<T: FromStr>(words: &[&str]) -> Option<Vec<T>> {
     words.iter().map(|word| word.parse().ok()).collect()
 }
 
-/// `r0,r1`.
+/// Parses a list such as `r0,r1`.
 fn resources(list: &str) -> Option<Vec<ResourceName>> {
     parsed(&list.split(',').collect::<Vec<_>>())
 }
 
-/// Each is `web=r0,r1`; `web` or `web=` if its resources are not known.
+/// Parses domUs with their resources. Each is `web=r0,r1`; `web` or `web=` if its resources are not
+/// known.
 fn meant(words: &[&str]) -> Option<Vec<(DomuName, Vec<ResourceName>)>> {
     let domu = |word: &&str| {
         let (domu, list) = word.split_once('=').unwrap_or((word, ""));
@@ -439,7 +443,7 @@ fn meant(words: &[&str]) -> Option<Vec<(DomuName, Vec<ResourceName>)>> {
     words.iter().map(domu).collect()
 }
 
-/// The arguments of `receive` after the domU.
+/// Parses the arguments of `receive` after the domU.
 fn receive(domu: DomuName, words: &[&str]) -> Option<RequestKind> {
     let has_frames = words.first() == Some(&FRAMES);
     let mut words = &words[usize::from(has_frames)..];
@@ -514,7 +518,7 @@ fn inquiry(words: &[&str]) -> Option<Inquiry> {
     Some(inquiry)
 }
 
-/// An inquiry in parts, each of which fits into a request.
+/// Splits an inquiry into parts, each of which fits into a request.
 pub(crate) fn parts_of(whole: &Inquiry) -> Vec<Inquiry> {
     // The rest is for the version, the host's name and the verb.
     const ROOM: usize = LONGEST - 512;
@@ -550,7 +554,7 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Two hexadecimal digits for each byte.
+/// Decodes two hexadecimal digits for each byte.
 pub(crate) fn bytes(text: &str) -> Option<Vec<u8>> {
     let digits = text.as_bytes().chunks(2);
     let byte = |two: &[u8]| match two {
@@ -566,8 +570,8 @@ const LONGEST_WITH_CONFIG: usize = 100_000;
 /// The longest request without a config.
 pub(crate) const LONGEST: usize = 4096;
 
-/// `[-t] [-T] [-v…] migrate-receive [-e] [-d] [-p]`, as `xl_migrate.c` composes it, and nothing
-/// else.
+/// Accepts the arguments `[-t] [-T] [-v…] migrate-receive [-e] [-d] [-p]`, as `xl_migrate.c`
+/// composes them, and nothing else.
 fn receive_words(words: &[&str]) -> Option<Vec<String>> {
     let at = words.iter().position(|w| *w == "migrate-receive")?;
     let verbose = |w: &str| {

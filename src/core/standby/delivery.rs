@@ -46,6 +46,7 @@ pub(crate) struct Delivery {
     pub result: DeliveryResult,
 }
 
+/// How the last attempt to send the list has ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum DeliveryResult {

@@ -126,7 +126,8 @@ fn disks_in_use(kept: Option<&ListedDomu>, facts: &ListFacts) -> Vec<ResourceNam
     }
 }
 
-/// `listed` has the previous config, and the disks that are in use now.
+/// Updates the record from the config file. `listed` has the previous config, and the disks that
+/// are in use now.
 fn update_config(listed: &mut ListedDomu, facts: &ListFacts) {
     let FileLookup::Found(config) = &facts.config else {
         if listed.resources.is_empty() {
@@ -155,7 +156,8 @@ fn update_config(listed: &mut ListedDomu, facts: &ListFacts) {
     listed.config = is_passed_on.then_some(version);
 }
 
-/// The file has only some of the disks that it had, or none, and no start has confirmed that.
+/// Whether the file has only some of the disks that it had, or none, and no start has confirmed
+/// that.
 fn may_be_cut_short(config: &FoundFile, listed: &ListedDomu, presence: &Presence) -> bool {
     if config.resources.is_empty() {
         return *presence != Presence::Here(Some(Vec::new()));

@@ -14,7 +14,7 @@ pub(crate) const LONGEST_LIST: usize = 8 * 1024 * 1024;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomuList {
     pub domus: BTreeMap<DomuName, ListedDomu>,
-    /// The host looks for changes every minute. Otherwise it may have started a domU long after it
+    /// The host checks for changes every minute. Otherwise it may have started a domU long after it
     /// sent the list.
     #[serde(default)]
     pub is_kept_current: bool,
@@ -36,13 +36,13 @@ pub struct ListedDomu {
     pub was_in_boot_folder: bool,
     /// The domU runs, is away, or starts at boot. A `stop` is in `mark`.
     pub should_run: bool,
-    /// `None`: the host has no config to pass on.
+    /// The version of the domU's config. `None`: the host has no config to pass on.
     pub config: Option<ConfigVersion>,
     /// The DRBD resources in its config, shared ones included.
     pub resources: Vec<ResourceName>,
     /// The DRBD resources that it used when it last ran there; none if it has run elsewhere since.
     pub in_use: Vec<ResourceName>,
-    /// Its volumes on the shared ones among these.
+    /// The domU's volumes on the shared resources among `in_use`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub volumes_in_use: Vec<SharedVolume>,
     pub mark: Option<StopMark>,

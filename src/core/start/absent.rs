@@ -9,7 +9,8 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartFacts;
 use crate::core::start::claim::Proof;
 
-/// `None` if no peer is absent, or one of them may be using the resource.
+/// The proof that lets a domU start although peers are absent. `None` if no peer is absent, or one
+/// of them may be using the resource.
 pub(super) fn proof(facts: &StartFacts<'_>, replica: &Replica, file: &Configured) -> Option<Proof> {
     if is_disconnected_for_move(facts, replica, file) {
         return Some(Proof::DisconnectedForMove);
@@ -46,7 +47,7 @@ pub(super) fn proof(facts: &StartFacts<'_>, replica: &Replica, file: &Configured
         .then_some(Proof::PeersWithoutData)
 }
 
-/// Hosts with a disk are absent, and the operator's word holds for each of them.
+/// Whether hosts with a disk are absent, and each of them is validly declared dead.
 pub(super) fn are_called_dead(
     facts: &StartFacts<'_>,
     name: &ResourceName,
@@ -65,8 +66,8 @@ pub(super) fn are_called_dead(
     !facts.cause.is_for_cluster() && !absent.is_empty() && absent.iter().all(is_dead_everywhere)
 }
 
-/// [`thirds`] explains why the absent hosts cannot have started the domU. DRBD decides between the two
-/// ends of the move.
+/// Whether both ends of a cold move have disconnected the absent hosts. [`thirds`] explains why the
+/// absent hosts cannot have started the domU. DRBD decides between the two ends of the move.
 fn is_disconnected_for_move(facts: &StartFacts<'_>, replica: &Replica, file: &Configured) -> bool {
     let Some(entry) = facts.state_entry.filter(|_| facts.cause.is_cold_move()) else {
         return false;
@@ -83,7 +84,7 @@ fn is_disconnected_for_move(facts: &StartFacts<'_>, replica: &Replica, file: &Co
         && !file.lacks_quorum(replica)
 }
 
-/// For a peer that does not count as dead: why not, if it was called so.
+/// Why the declaration that a peer is dead no longer counts, if there is one.
 pub(super) fn lapsed_declaration(
     facts: &StartFacts<'_>,
     name: &ResourceName,
@@ -94,7 +95,8 @@ pub(super) fn lapsed_declaration(
     dead.check().err()
 }
 
-/// The replica with its Consistent volumes as UpToDate: it is ahead of the hosts that were called dead.
+/// The replica with its Consistent volumes as UpToDate: it is ahead of the hosts that were declared
+/// dead.
 pub(super) fn as_newest(mut replica: Replica) -> Replica {
     for volume in &mut replica.volumes {
         if volume.disk == Disk::Consistent {
@@ -104,7 +106,8 @@ pub(super) fn as_newest(mut replica: Replica) -> Replica {
     replica
 }
 
-/// DRBD calls the peer in vain. In the other states the two have met, or somebody has parted them.
+/// Whether DRBD tries in vain to reach the peer. In the other states the two have met, or somebody
+/// has disconnected them.
 fn is_awaited(link: &DrbdLink<'_>) -> bool {
     let state = link.connection();
     matches!(
@@ -123,7 +126,7 @@ pub(super) fn is_called_dead(
     })
 }
 
-/// The witness has answered that it shows the absent host as Outdated, too.
+/// Whether the witness has answered that it shows the absent host as Outdated, too.
 fn is_outdated_there(
     facts: &StartFacts<'_>,
     name: &ResourceName,
@@ -141,7 +144,7 @@ fn is_outdated_there(
         .any(|link| link.leads_only_to(host) && is_awaited(link) && link.is_outdated())
 }
 
-/// The witness has answered that its disk has gone on without the absent host, too.
+/// Whether the witness has answered that its disk has gone on without the absent host, too.
 fn is_ahead_there(
     facts: &StartFacts<'_>,
     name: &ResourceName,

@@ -1,10 +1,11 @@
 //! Why a domU is to be started, and what that changes for the decision.
 
+/// Who or what asks for the start of a domU.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StartCause {
     /// The boot, or `xen-drbd-auto start` or `reload`.
     Boot,
-    /// The daemon has waited for it, and nobody has asked since.
+    /// The daemon has waited to start the domU, and nobody has asked since.
     Waited,
     /// `xen-migrate start`.
     Operator,
@@ -28,12 +29,12 @@ pub enum StartCause {
 }
 
 impl StartCause {
-    /// Somebody vouches that the hosts to which DRBD is not connected are off.
+    /// Whether somebody vouches that the hosts to which DRBD is not connected are off.
     pub(crate) fn is_failover(self) -> bool {
         matches!(self, Self::Failover | Self::FailoverOfHost | Self::Fenced)
     }
 
-    /// The cluster has its own rules for hosts that are absent.
+    /// Whether Pacemaker asks for the start. It has its own rules for hosts that are absent.
     pub(crate) fn is_for_cluster(self) -> bool {
         matches!(
             self,
@@ -45,17 +46,20 @@ impl StartCause {
         matches!(self, Self::ColdArrival | Self::ColdRollback)
     }
 
-    /// Nobody has asked to take back a `stop`. `failover ALL` leaves out such domUs when it selects.
+    /// Whether a `stop` keeps the domU off, because nobody has asked to take it back. `failover
+    /// ALL` leaves out such domUs when it selects.
     pub(crate) fn heeds_stop(self) -> bool {
         matches!(self, Self::Boot | Self::Waited)
     }
 
-    /// A domU that was running until a moment ago is started also during a maintenance.
+    /// Whether a maintenance forbids the start. It does not for a domU that was running until a
+    /// moment ago.
     pub(crate) fn heeds_maintenance(self) -> bool {
         !self.is_failover() && !self.is_cold_move()
     }
 
-    /// SIGINT and SIGTERM do not keep a domU off that this command has shut down.
+    /// Whether SIGINT and SIGTERM may end the start. They must not keep a domU off that this
+    /// command has shut down.
     pub(crate) fn can_be_cancelled(self) -> bool {
         !self.is_cold_move()
     }

@@ -8,7 +8,7 @@
 //! `allow-two-primaries` is one flag for both ends of a connection. If drbd.conf turns it on
 //! permanently, the host that finishes its claim first turns it on again, and the other host may
 //! not have promoted yet. Both can then be Primary until each has checked DRBD after its promotion.
-//! That check prevents a second copy of the domU: each host would have to see the other one
+//! That check prevents the domU from running twice: each host would have to see the other one
 //! Secondary after its own promotion, so each promotion would have to be the later one. Keeping the
 //! flag off for longer is worse: a host that reboots meanwhile comes back with the flag of its
 //! drbd.conf, and two ends with different flags refuse to connect.
@@ -16,8 +16,8 @@
 //! A quorum (DRBD 9, if drbd.conf asks for one) replaces missing peers: at most one partition of a
 //! cluster has a majority, every connected node must agree to a promotion, and without the majority
 //! DRBD refuses it with `(-25) No quorum`. `fencing=resource-only` refuses a promotion next to a
-//! missing peer in spite of the majority (drbd_state.c, `is_valid_transition`), so a claim that has a
-//! proof for the missing peers lifts it towards them, and only towards them.
+//! missing peer in spite of the majority (drbd_state.c, `is_valid_transition`), so a claim that has
+//! a proof for the missing peers lifts it towards them, and only towards them.
 
 use crate::core::drbd::{
     Configured, Connection, Disk, DrbdVersion, Fencing, OptionChange, Options, Peer, Replica, Role,
@@ -43,7 +43,8 @@ pub enum Proof {
     OutdatedPeers,
     /// A person has confirmed that the missing peers are dead, or the cluster has fenced them.
     DeadPeers,
-    /// A person has done so earlier, and the metadata shows that they have not been connected since.
+    /// A person has declared the missing peers dead earlier, and the metadata shows that they have
+    /// not been connected since.
     CalledDead,
     /// The missing peers have no disk, or every host with a disk shows them as Outdated.
     PeersWithoutData,
@@ -52,7 +53,8 @@ pub enum Proof {
 }
 
 impl Proof {
-    /// The operator's word overrules DRBD's refusal to promote without the missing peers.
+    /// Whether this proof overrules DRBD's refusal to promote without the missing peers. Only an
+    /// operator's declaration does.
     pub(crate) fn allows_force(self) -> bool {
         matches!(self, Proof::DeadPeers | Proof::CalledDead)
     }
@@ -128,7 +130,7 @@ pub(crate) fn with_data_of_peers(replica: &Replica) -> Replica {
 /// One step of a claim. It is done for all resources of the domU before the next step begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ClaimStep {
-    /// Writes the resources to the diary, so that their options are restored after a crash.
+    /// Writes the resources to the boot state, so that their options are restored after a crash.
     SaveBootState,
     /// Sets the options of [`fenced`] on this host.
     SetFencing,
@@ -141,7 +143,7 @@ pub enum ClaimStep {
     /// Destroys the domU that this claim has created, and no other.
     Destroy,
     Demote,
-    /// Restores the options of drbd.conf and removes the resources from the diary.
+    /// Restores the options of drbd.conf and removes the resources from the boot state.
     RestoreOptions,
 }
 

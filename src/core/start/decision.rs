@@ -1,4 +1,4 @@
-//! What is decided about a domU, as the diary stores it.
+//! What is decided about a domU, as the boot state stores it.
 
 use crate::core::advice::Note;
 use crate::core::message::Message;
@@ -13,7 +13,7 @@ pub enum Decision {
     Fault(Message),
     /// The domU is on this host. `well`: it runs under its own name.
     Exists(LeftAlone),
-    /// According to the status file the domU is on another host. `well`: DRBD does not contradict
+    /// According to the state file the domU is on another host. `well`: DRBD does not contradict
     /// that.
     Migrated(LeftAlone),
     /// A disk of the domU is Primary on another host. `well`: it is not Primary here as well.
@@ -33,18 +33,18 @@ pub struct LeftAlone {
     /// As far as this host knows, the domU runs, and nothing needs to be repaired.
     pub well: bool,
     /// Somebody has stopped it, so it is left alone although it runs nowhere. Older versions read
-    /// the diary, too, so this is no decision of its own.
+    /// the boot state, too, so this is no decision of its own.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopped: bool,
 }
 
 impl Decision {
-    /// Waiting, without advice.
+    /// The decision to wait, without advice.
     pub fn wait(reason: Message) -> Decision {
         Decision::Wait(reason.into())
     }
 
-    /// Nothing shows that the domU runs on any host.
+    /// Whether nothing shows that the domU runs on any host.
     pub(crate) fn finds_no_domu(&self) -> bool {
         match self {
             Decision::Claim(_) | Decision::Wait(_) => true,

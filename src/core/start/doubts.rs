@@ -9,6 +9,7 @@ use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::MappingFault;
 use crate::msg;
 
+/// A reason not to trust a disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DiskDoubt {
     /// The mapping of a logical volume is stale, or may be.

@@ -14,7 +14,8 @@ use crate::core::start::{StartCause, StartFacts};
 use crate::core::xen::{Domain, ShutdownReason};
 use crate::msg;
 
-/// A host that did not answer forbids nothing: DRBD alone decides then.
+/// The decision that the answers of other hosts force, if any. A host that did not answer forbids
+/// nothing: DRBD alone decides then.
 pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     // The guest has just run, and both ends claim every disk that it has used, so DRBD decides. What
     // another host has under its name did not stop it before, and must not keep it down now.
@@ -27,7 +28,8 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     found.or_else(|| shut_down_at_home(others).filter(|_| facts.cause == StartCause::Waited))
 }
 
-/// `ours`: the resources in the domU's config on this host.
+/// The decision if another host has a domain of the domU. `ours` has the resources in its config on
+/// this host.
 fn has_it(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option<Decision> {
     for there in others {
         let Some(copy) = there.copies.iter().find(|copy| may_run(&copy.domain)) else {
@@ -83,7 +85,8 @@ pub(super) fn kept_off(facts: &StartFacts<'_>) -> Option<Decision> {
     }
 }
 
-/// A domU that somebody has shut down at its home is not for a daemon to start elsewhere.
+/// The decision about a domU that somebody has shut down at its home. A daemon must not start it
+/// elsewhere.
 fn shut_down_at_home(others: &[DomuSnapshot]) -> Option<Decision> {
     let home = others.iter().find(|there| there.was_shut_down)?;
     Some(Decision::Ignored(LeftAlone {
@@ -98,7 +101,7 @@ fn if_it_should_run(what: Message, domu: &DomuName) -> Note {
     Note::new(what, [start])
 }
 
-/// The guest runs, or can go on running.
+/// Whether the guest runs, or can go on running.
 fn may_run(domain: &Domain) -> bool {
     !domain.state.dying && domain.state.shutdown != Some(ShutdownReason::Poweroff)
 }

@@ -45,7 +45,7 @@ pub struct StartFacts<'a> {
     /// Whether a quorum may replace a missing peer. A quorum keeps the missing host from writing,
     /// but a domU there may still run. So an admin must allow it.
     pub trust_quorum: bool,
-    /// The peers of its disks that an operator has called dead.
+    /// The peers of its disks that an operator has declared dead.
     pub dead_peers: &'a [DeadPeer],
     /// The failed disks of peers that its guest has outlived here.
     pub outlived: &'a [OutlivedDisk],
@@ -63,10 +63,11 @@ pub struct StartFacts<'a> {
 /// What the other hosts have said about the domU over ssh. They can forbid a start that DRBD allows.
 #[derive(Debug, Clone, Default)]
 pub struct PeerAnswers {
-    /// False in a first look, which only finds out whether it is worth asking.
+    /// Whether the other hosts were asked. They are not for a first decision, which only finds out
+    /// whether it is worth asking.
     pub were_asked: bool,
     pub snapshots: Vec<DomuSnapshot>,
-    /// On a shared resource they are asked twice. These are their first answers.
+    /// The answers of the first round. On a shared resource the hosts are asked twice.
     pub earlier: Vec<DomuSnapshot>,
     pub silent: Vec<HostName>,
     /// The hosts that count as dead on one of those that have answered, and do not respond here either.
@@ -128,7 +129,7 @@ pub fn may_start(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     Ok(permit)
 }
 
-/// All but the answers that only count under the domU's lock.
+/// Checks everything but the answers that only count under the domU's lock.
 fn finds_nothing_against(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     let permit = by_this_host(facts);
     let finds_no_domu = permit.as_ref().err().is_none_or(Decision::finds_no_domu);
@@ -289,8 +290,9 @@ fn check_state_file(facts: &StartFacts<'_>, own: &Replicas<'_>) -> Result<(), De
     Ok(())
 }
 
-/// Only DRBD keeps the two ends of a cold move from both starting the domU, so each must claim every
-/// disk that the guest has used. The row of the move has them.
+/// Checks that a cold move claims all disks that the guest has used. Only DRBD keeps the two ends
+/// of a cold move from both starting the domU, so each must claim every disk that the guest has
+/// used. The row of the move has them.
 fn check_disks_in_use(facts: &StartFacts<'_>) -> Result<(), Decision> {
     let Some(entry) = facts.state_entry.filter(|entry| entry.state.in_flight()) else {
         let why = msg!("the state file has no migration of {}", facts.domu);
@@ -306,7 +308,8 @@ fn check_disks_in_use(facts: &StartFacts<'_>) -> Result<(), Decision> {
     Err(Decision::Fault(why))
 }
 
-/// For `xl create`, DRBD overrules the state file: the daemon leaves a domU alone that was stopped on
+/// Whether DRBD shows that the domU has ended on the host where the state file has it. For `xl
+/// create`, DRBD overrules the state file: the daemon leaves a domU alone that was stopped on
 /// another host or lost in a migration, but a person may start it. With two Primaries allowed, one
 /// that is away may be rebooting there, under a script that checks nothing.
 fn has_ended_elsewhere(facts: &StartFacts<'_>, entry: &StateEntry, own: &Replicas<'_>) -> bool {
@@ -322,8 +325,8 @@ fn has_ended_elsewhere(facts: &StartFacts<'_>, entry: &StateEntry, own: &Replica
         })
 }
 
-/// The daemon recovers an interrupted migration by itself. The advice is for an admin who does not
-/// want to wait.
+/// The reason to wait during an interrupted migration. The daemon recovers that by itself, so the
+/// advice is for an admin who does not want to wait.
 fn interrupted(entry: &StateEntry) -> Note {
     let what = match entry.state {
         MigrationState::Leaving => msg!("interrupted migration to {}", entry.host),
@@ -416,7 +419,8 @@ impl<'a> StartFacts<'a> {
         self.configured.iter().find(|c| c.resource == *name)
     }
 
-    /// `xen-migrate start` ends the visit of a domU that is down. If it has come this far, it could not.
+    /// The advice for a domU that has ended on the host that it was visiting. `xen-migrate start`
+    /// ends such a visit first, so if it has come this far, it could not.
     pub(super) fn how_to_start_after_end_on(&self, host: &HostName) -> Advice {
         let why = match self.cause {
             StartCause::Operator => WhyDown::UnconfirmedEndOn(host),
@@ -425,7 +429,7 @@ impl<'a> StartFacts<'a> {
         how_to_start(DownDomu::here(self.domu, why))
     }
 
-    /// `xl create` asks nobody.
+    /// Whether the other hosts must answer before the start. `xl create` asks nobody.
     fn needs_answers(&self) -> bool {
         self.cause != StartCause::Hotplug && storage::needs_answers(self.disks)
     }
@@ -434,7 +438,7 @@ impl<'a> StartFacts<'a> {
         storage::is_shared_only(self.disks)
     }
 
-    /// `None` if the resource is down.
+    /// The replica of a resource here. `None` if it is down.
     pub(super) fn replica(&self, name: &ResourceName) -> Option<&'a Replica> {
         let mut replicas = self.replicas.iter();
         replicas.find(|r| r.resource == *name && r.is_up())
@@ -461,14 +465,15 @@ impl<'a> StartFacts<'a> {
         }
     }
 
-    /// Other guests may use this resource too: the domU only reads it, and something else keeps it from
-    /// running twice.
+    /// Whether other guests may use this resource too: the domU only reads it, and something else
+    /// keeps it from running twice.
     fn may_share(&self, name: &ResourceName) -> bool {
         let written = resources_of(self.disks.iter().filter(|disk| disk.writable));
         (!written.is_empty() || self.is_shared_only()) && !written.contains(&name)
     }
 
-    /// Another guest has made it Primary, and this one can read it as it is. A claim would demote it.
+    /// Whether another guest has made the resource Primary, and this one can read it as it is. A
+    /// claim would demote it.
     fn is_in_shared_use(&self, name: &ResourceName) -> bool {
         let Some(replica) = self.replica(name).filter(|_| self.may_share(name)) else {
             return false;

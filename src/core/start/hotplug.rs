@@ -41,6 +41,7 @@ pub enum Occasion {
     Start,
 }
 
+/// What `block-drbd` knows when it is to attach a disk.
 #[derive(Debug, Clone)]
 pub struct AttachFacts<'a> {
     pub domu: &'a DomuName,
@@ -59,6 +60,7 @@ pub struct AttachFacts<'a> {
     pub errors: &'a [String],
 }
 
+/// How a disk is attached.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Attach {
     /// The resource is Primary here, and may be used.
@@ -90,7 +92,8 @@ pub fn attach(facts: &AttachFacts<'_>) -> Attach {
     }
 }
 
-/// DRBD 8 shows a StandAlone peer even if drbd.conf has none.
+/// Whether no other host has the resource. DRBD 8 shows a StandAlone peer even if drbd.conf has
+/// none.
 fn has_no_peers(facts: &AttachFacts<'_>) -> bool {
     let mut shown = facts.replica.peers.iter();
     facts.file.peers.is_empty() && shown.all(|peer| peer.connection == Connection::StandAlone)
@@ -137,7 +140,8 @@ fn start(facts: &AttachFacts<'_>) -> Attach {
     }
 }
 
-/// For the daemon a domU on another host needs no advice. Here a person wants it on this host.
+/// The message for a refused `xl create`. Unlike the daemon, it advises on a domU that is on
+/// another host, because a person wants it here.
 fn refusal(facts: &AttachFacts<'_>, decision: &Decision) -> Message {
     let domu = facts.domu;
     let evidence = decision.evidence();
@@ -203,8 +207,9 @@ impl Mode {
     }
 }
 
-/// Whether a new domain belongs to the guest that uses a disk: as its stub domain, or in a migration
-/// within one host. A new `web` beside `web--incoming` or `migrating-web` would be a second copy.
+/// Whether a new domain belongs to the guest that uses a disk: as its stub domain, or in a
+/// migration within one host. A new `web` beside `web--incoming` or `migrating-web` would run the
+/// domU twice.
 pub(crate) fn is_same_guest(user: &str, new: &str) -> bool {
     let [user, new] = [user, new].map(|name| name.strip_suffix("-dm").unwrap_or(name));
     user == new || new.strip_suffix("--incoming") == Some(user)

@@ -18,13 +18,14 @@ pub(crate) struct DownDomu<'a> {
     pub has_start_verb: bool,
 }
 
+/// What is known of why a domU is down.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum WhyDown<'a> {
     /// Nothing shows that it is meant to be down.
     Unexpected,
     /// Somebody may have stopped it on purpose.
     MaybeMeant,
-    /// It has ended on the host that it was visiting, and that host cannot confirm it.
+    /// The domU has ended on the host that it was visiting, and that host cannot confirm it.
     UnconfirmedEndOn(&'a HostName),
 }
 

@@ -66,7 +66,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
     is_standby.then(|| Note::new(msg!("{}, and this is not its home", what), [add_entry]))
 }
 
-/// For a failover by name, which starts the domU all the same.
+/// The warnings for a failover by name, which starts the domU all the same.
 pub(crate) fn warnings(disks: &[DiskSnapshot]) -> Vec<Message> {
     let mut warnings = Vec::new();
     for disk in disks.iter().filter(|disk| disk.is_local()) {

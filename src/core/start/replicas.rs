@@ -138,7 +138,7 @@ pub(super) fn describe(replica: &Replica, proof: Proof) -> Message {
     }
 }
 
-/// `drbdadm secondary` is safe advice: DRBD refuses it while the disk is in use.
+/// The advice to demote a resource. It is safe: DRBD refuses while the disk is in use.
 pub(super) fn demote(name: &ResourceName) -> Advice {
     Advice::Fix(format!("drbdadm secondary {name}"))
 }
@@ -153,8 +153,8 @@ fn missing_peers(replica: &Replica) -> String {
     join(missing.map(Peer::called), ", ")
 }
 
-/// The operator's word stands in for missing peers, but not for a usable disk, nor for a status of
-/// DRBD that is not understood or lacks volumes.
+/// The proof for a failover. The operator's declaration stands in for missing peers, but not for a
+/// usable disk, nor for a status of DRBD that is not understood or lacks volumes.
 fn proof_for_failover(
     facts: &StartFacts<'_>,
     replica: &Replica,
@@ -278,7 +278,8 @@ pub(super) fn objection_to_peer(facts: &StartFacts<'_>, file: &Configured, peer:
     }
 }
 
-/// The host answers over ssh, so `failover` would refuse to call it dead.
+/// The objection when a disconnected peer answers over ssh. `failover` would refuse to declare it
+/// dead.
 fn objection_to_answer(there: &DomuSnapshot, name: &ResourceName) -> Note {
     let host = &there.host;
     let what = msg!("{} is up, but DRBD {} is not connected to it", host, name);

@@ -1,12 +1,12 @@
 //! The start of a domU on a shared resource.
 //!
-//! DRBD only has to show that the data here is the current one. That no other host has the domU, each of
-//! them has to say itself, unless it is [idle](super::idle_peer). This host asks while it holds the domU's lock, and keeps the lock until the
-//! domain exists. So of two hosts that start it together, at least one finds the other's lock or its
-//! domain.
+//! DRBD only has to show that the data here is the current one. That no other host has the domU,
+//! each of them has to say itself, unless it is [idle](super::idle_peer). This host asks while it
+//! holds the domU's lock, and keeps the lock until the domain exists. So of two hosts that start it
+//! together, at least one finds the other's lock or its domain.
 //!
-//! A host lists its domains before it reads the lock, and a start there may end in between. So it is
-//! asked twice: the second list is younger than the first look at the lock.
+//! A host lists its domains before it reads the lock, and a start there may end in between. So it
+//! is asked twice: the second list is younger than the first reading of the lock.
 
 use crate::core::advice::Advice;
 use crate::core::advice::Note;
@@ -124,7 +124,8 @@ fn check_not_split(replica: &Replica, links: &[DrbdLink<'_>]) -> Result<(), Note
     Err(Note::new(what, Some(see)))
 }
 
-/// A thin volume may lie on a shared resource, too. After a split brain it may be the old one.
+/// Checks the shared resources below disks that only one host can use. A thin volume may lie on a
+/// shared resource, too. After a split brain it may be the old one.
 pub(super) fn check_below_one_host_disks(facts: &StartFacts<'_>) -> Result<(), Note> {
     if facts.cause == StartCause::ColdRollback {
         return Ok(());
@@ -170,7 +171,7 @@ pub(crate) fn still_holds(before: &Replica, now: &Replica) -> Result<(), Message
     Err(msg!("DRBD has changed meanwhile: {}", now.describe()))
 }
 
-/// Another host has said that it has the domU.
+/// The decision if another host has said that it has the domU.
 pub(super) fn found_elsewhere(facts: &StartFacts<'_>) -> Option<Decision> {
     for there in facts.answers.snapshots.iter().chain(&facts.answers.earlier) {
         if there.running().is_some() || there.is_rebooting {
@@ -188,7 +189,8 @@ pub(super) fn found_elsewhere(facts: &StartFacts<'_>) -> Option<Decision> {
     None
 }
 
-/// The state file has the domU on another host. Only the answer of that host can contradict it.
+/// The reason to leave a domU alone that the state file has on another host. Only the answer of
+/// that host can contradict it.
 pub(super) fn migrated(facts: &StartFacts<'_>, entry: &StateEntry) -> LeftAlone {
     let (domu, host) = (facts.domu, &entry.host);
     let answers = &facts.answers.snapshots;
@@ -264,7 +266,7 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Note> {
     Ok(())
 }
 
-/// The link leads to the target of a cold move that has failed.
+/// Whether the link leads to the target of a cold move that has failed.
 fn is_rollback_from(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
     facts.cause == StartCause::ColdRollback
         && facts
@@ -308,7 +310,8 @@ fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note>
     Ok(())
 }
 
-/// A Primary that has lost only this host goes on writing to that one, and the disk here stays UpToDate.
+/// Refuses if another host has marked writes that did not reach this one. A Primary that has lost
+/// only this host goes on writing to that one, and the disk here stays UpToDate.
 fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note> {
     let out_of_sync = |link: &DrbdLink<'_>| link.peer.map_or(0, Peer::differing_kib);
     let shared = shared_resources_of(facts.disks);
@@ -344,7 +347,7 @@ fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Resul
     Ok(())
 }
 
-/// This link of another host leads to no third host, so it leads here.
+/// Whether this link of another host leads to no third host, so it leads here.
 pub(super) fn leads_back(link: &DrbdLink<'_>, ours: &[DrbdLink<'_>]) -> bool {
     let is_third = |host: &HostName| ours.iter().any(|link| link.leads_to(host));
     !link.hosts.iter().any(is_third)
@@ -376,7 +379,8 @@ fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note>
     Ok(())
 }
 
-/// Xen notices that only for the very same device, and not at all for a disk that qemu serves.
+/// The objection if another domU on this host uses one of the disks. Xen notices that only for the
+/// very same device, and not at all for a disk that qemu serves.
 pub(super) fn used_here(facts: &StartFacts<'_>) -> Option<Note> {
     for user in facts.local_users {
         if let Some(disk) = taken_by(facts, user) {
@@ -390,8 +394,9 @@ pub(super) fn used_here(facts: &StartFacts<'_>) -> Option<Note> {
     None
 }
 
-/// Of two domUs that start together on one disk, at least one finds the other's lock. The guest of a cold
-/// move has held its lock since it last ran, so the other one is that which waits.
+/// The disk that another domU uses, or is about to. Of two domUs that start together on one disk,
+/// at least one finds the other's lock. The guest of a cold move has held its lock since it last
+/// ran, so the other one is that which waits.
 fn taken_by<'a>(facts: &StartFacts<'a>, user: &DiskUser) -> Option<&'a DiskSnapshot> {
     let gives_way = user.how == DiskUse::Locked && facts.cause.is_cold_move();
     if user.domu == *facts.domu || gives_way {
@@ -406,8 +411,8 @@ fn correct_copied_config() -> Advice {
     ))
 }
 
-/// Under the path of a written disk, another host has a shared one that is not the same. One of the two is
-/// a mapping from before a `pvmove`, or a file in the bare mount point.
+/// The objection if another host has a different shared disk under the path of a written one. One
+/// of the two is a mapping from before a `pvmove`, or a file in the bare mount point.
 pub(super) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
     if facts.cause == StartCause::ColdRollback {
         return None;
@@ -439,8 +444,9 @@ pub(super) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
     None
 }
 
-/// The config at its home, or on a host that keeps it, has another disk in the place of one here, as
-/// after a move to a resource of its own. One of the two has been left behind with old data.
+/// The objection if the config at the domU's home, or on a host that keeps it, has another disk in
+/// the place of one here, as after a move to a resource of its own. One of the two has been left
+/// behind with old data.
 pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
     if facts.cause.is_cold_move() {
         return None;
@@ -562,8 +568,9 @@ pub(crate) fn is_settled_by(
     })
 }
 
-/// Of hosts that start the domU together, one keeps its lock and asks again, and the others give up:
-/// that which the domU belongs on, else the first by name.
+/// Whether this host keeps its lock and asks again. Of hosts that start the domU together, one
+/// keeps its lock and asks again, and the others give up: that which the domU belongs on, else the
+/// first by name.
 pub(crate) fn asks_again(here: &DomuSnapshot, others: &[DomuSnapshot], cause: StartCause) -> bool {
     let rank = |end: &DomuSnapshot| {
         let belongs = end.is_visited() || DomuOnHost::of(end).lists_as_own();

@@ -40,7 +40,8 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     }))
 }
 
-/// The home may have started the domU on a new disk by hand, which leaves its state file as it was.
+/// The decision if the domU's config at its home has disks that the one here lacks. The home may
+/// have started it on a new disk by hand, which leaves its state file as it was.
 fn other_disks(facts: &StartFacts<'_>, home: &DomuSnapshot) -> Option<Decision> {
     let ours = all_resources_of(facts.disks);
     let mut missing = resources_of(home.disks.iter());
@@ -69,7 +70,8 @@ fn is_away_here(facts: &StartFacts<'_>, home: &DomuSnapshot) -> bool {
             .any(|there| has_state(there, MigrationState::Visiting) || there.takeover().is_some())
 }
 
-/// A new home has only a copy of the config, and its list has told the rest.
+/// Whether the home may start the domU at boot. A new home has only a copy of the config, and its
+/// list has said the rest.
 fn may_start_at_boot(home: &DomuSnapshot) -> bool {
     let is_for_boot = |config: &ConfigSnapshot| config.is_for_boot() || config.is_copy();
     home.config.found().is_some_and(is_for_boot)

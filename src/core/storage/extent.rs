@@ -49,6 +49,7 @@ pub struct DiskUser {
     pub how: DiskUse,
 }
 
+/// How far a domU is in using a disk.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DiskUse {
@@ -74,7 +75,8 @@ impl DiskUser {
         None
     }
 
-    /// Both run, and that cannot be meant: the disk is a further one for neither of them.
+    /// Whether two running domUs write to the same blocks by mistake: the disk is a further one for
+    /// neither of them.
     pub(crate) fn collides_with(&self, other: &DiskUser) -> bool {
         // Two Primaries for such disks are a problem of their own.
         let are_own = self.is_own && other.is_own;
@@ -84,8 +86,8 @@ impl DiskUser {
             && other.excludes(&self.extent, false)
     }
 
-    /// Another guest must not write to this disk. Two may have a further disk in common on purpose, but
-    /// only the very same one.
+    /// Whether this use keeps another guest from writing to `other`. Two guests may have a further
+    /// disk in common on purpose, but only the very same one.
     pub(crate) fn excludes(&self, other: &DiskExtent, is_first: bool) -> bool {
         let ours = &self.extent;
         if ours.name == other.name {

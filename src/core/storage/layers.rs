@@ -4,17 +4,17 @@ use super::{DiskExtent, Exclusive, Stack};
 use crate::core::drbd::Configured;
 use crate::core::names::{ResourceName, join, unique};
 
-/// Two hosts can have these mounted at the same time.
+/// The file systems that two hosts can have mounted at the same time.
 const CLUSTER_FILE_SYSTEMS: [&str; 2] = ["ocfs2", "gfs2"];
 
 /// The uuid of a logical volume is this, 32 letters for its group, and 32 for itself.
 pub(super) const LVM: &str = "LVM-";
 
-/// The uuids of LVM, kpartx, LUKS and multipath begin so. Any other device could be a cache or a snapshot
-/// that was made with `dmsetup`, or have a key that only this host knows.
+/// How the uuids of LVM, kpartx, LUKS and multipath begin. Any other device could be a cache or a
+/// snapshot that was made with `dmsetup`, or have a key that only this host knows.
 const KNOWN_MAPPINGS: [&str; 4] = [LVM, "part", "CRYPT-LUKS", "mpath-"];
 
-/// Their types begin so.
+/// How the types of network file systems begin.
 const NETWORK_FILE_SYSTEMS: [&str; 6] = ["nfs", "cifs", "smb", "ceph", "fuse.", "autofs"];
 
 /// A device or a file, and what it is made of.
@@ -25,12 +25,13 @@ pub(crate) struct Layer {
     pub lower: Vec<Layer>,
 }
 
+/// The kind of a device or file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum LayerKind {
     Drbd {
         minor: u32,
     },
-    /// By device-mapper.
+    /// A device of device-mapper.
     Mapped {
         uuid: String,
         name: String,
@@ -39,12 +40,12 @@ pub(crate) enum LayerKind {
         number: u32,
     },
     Loop,
-    /// `path` is from the root of its file system.
+    /// A file. Its `path` is from the root of its file system.
     File {
         file_system: String,
         path: String,
     },
-    /// By its name in the kernel.
+    /// Any other device, by its name in the kernel.
     Other(String),
 }
 
@@ -72,7 +73,7 @@ impl Layer {
         }
     }
 
-    /// `None`: no resource of drbd.conf is below it.
+    /// The way from this layer down to DRBD. `None`: no resource of drbd.conf is below it.
     pub(crate) fn stack(&self, configured: &[Configured]) -> Option<Stack> {
         let mut found = Findings::default();
         let identity = found.visit(self, configured);
@@ -152,10 +153,11 @@ impl Layer {
     }
 }
 
+/// What a walk through the layers has found so far.
 #[derive(Default)]
 struct Findings<'a> {
     resources: Vec<&'a Configured>,
-    /// The uppermost reason.
+    /// The uppermost reason why only one host can use the disk.
     exclusive: Option<Exclusive>,
     is_partly_outside: bool,
 }

@@ -40,7 +40,7 @@ pub enum MappingFault {
     Snapshot,
     /// The mapping or the metadata could not be read.
     Unread { why: String },
-    /// By a later version.
+    /// A fault that a later version has sent.
     #[serde(other)]
     Unknown,
 }

@@ -22,6 +22,7 @@ use crate::core::snapshot::DiskSnapshot;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 
+/// How a disk is related to DRBD.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DiskKind<'a> {
     /// A DRBD device.
@@ -55,16 +56,16 @@ pub enum Exclusive {
     FileSystem {
         name: String,
     },
-    /// LVM keeps the state of these in the memory of one host.
+    /// A pool of LVM, whose state is kept in the memory of one host.
     LvmPool,
-    /// Such as md or bcache.
+    /// A device such as md or bcache.
     Device {
         name: String,
     },
     PartlyOutside,
     /// drbd.conf has no `allow-two-primaries`.
     OnePrimary,
-    /// By a later version.
+    /// A reason that a later version has sent.
     #[serde(other)]
     Unknown,
 }
@@ -120,7 +121,7 @@ impl DiskSnapshot {
         self.kind() != DiskKind::Outside
     }
 
-    /// The guest writes to it, and no other host can go on with what it wrote.
+    /// Whether the guest writes to it, and no other host can go on with what it wrote.
     pub(crate) fn is_local(&self) -> bool {
         let is_elsewhere_too = matches!(self.kind(), DiskKind::Own(_) | DiskKind::Shared(_));
         !is_elsewhere_too && self.is_written()
@@ -134,7 +135,7 @@ impl DiskSnapshot {
         self.writable && !self.cdrom
     }
 
-    /// For a local disk.
+    /// Says why no other host can use this local disk.
     pub(crate) fn why_local(&self) -> Message {
         let (vdev, target) = (&self.vdev, &self.target);
         match self.kind() {
@@ -149,7 +150,7 @@ impl DiskSnapshot {
         }
     }
 
-    /// For a disk that is shared here, and not on that host.
+    /// The problem of a disk that is shared here, but usable by one host only on `host`.
     pub(crate) fn exclusive_on(&self, host: &HostName, why: &Exclusive) -> (Message, Advice) {
         let what = msg!(
             "on {}, {} is usable on one host at a time ({})",
@@ -161,7 +162,7 @@ impl DiskSnapshot {
         (what, Advice::Do(wait))
     }
 
-    /// For a disk that is there, and has missed an `lvextend` on another host.
+    /// The advice for a disk that is there, and has missed an `lvextend` on another host.
     pub(crate) fn how_to_refresh(&self) -> Advice {
         match self.volume_path() {
             Some(path) => Advice::Fix(format!("lvchange --refresh {path}")),
@@ -248,14 +249,14 @@ pub(crate) fn only_in<'a>(
     })
 }
 
-/// The resources of their own and the shared ones.
+/// The resources of these disks: their own, and the shared ones below them.
 pub(crate) fn all_resources_of(disks: &[DiskSnapshot]) -> Vec<&ResourceName> {
     let own = disks.iter().filter_map(|disk| disk.resource.as_ref());
     unique(own.chain(shared_resources_of(disks)))
 }
 
-/// The domU is on a shared resource, or may be, and writes to no resource of its own. Then DRBD cannot
-/// tell where it is, nor keep it from starting twice.
+/// Whether the domU is on a shared resource, or may be, and writes to no resource of its own. Then
+/// DRBD cannot tell where it is, nor keep it from starting twice.
 pub(crate) fn is_shared_only(disks: &[DiskSnapshot]) -> bool {
     let mut has_shared = false;
     for disk in disks {
@@ -268,8 +269,9 @@ pub(crate) fn is_shared_only(disks: &[DiskSnapshot]) -> bool {
     has_shared
 }
 
-/// Before the domU starts, every host of its shared resources has to say that it does not have it. A
-/// resource of its own does not replace that: it may run there from an older config without it.
+/// Whether every host of the domU's shared resources has to say that it does not have it, before it
+/// starts. A resource of its own does not replace that: it may run there from an older config
+/// without it.
 pub(crate) fn needs_answers(disks: &[DiskSnapshot]) -> bool {
     let written = disks.iter().filter(|disk| disk.is_written());
     is_shared_only(disks) || !shared_resources_of(written).is_empty()
@@ -284,7 +286,7 @@ pub(crate) fn why_left_out(disks: &[DiskSnapshot]) -> Option<Message> {
     Some(stacked.map_or_else(|| msg!("no disk is on DRBD"), DiskSnapshot::why_local))
 }
 
-/// For a disk that only one host can use.
+/// The advice for a disk that only one host can use.
 pub(crate) fn own_resource_advice() -> Advice {
     Advice::Do(msg!(
         "See \"Give a guest its own resource\" in docs/shared-storage.md."

@@ -31,7 +31,8 @@ pub(crate) fn check_handover(resource: &ResourceSnapshot, other: &HostName) -> R
     ))
 }
 
-/// A start needs the answer of every host of the resource, so drbd.conf has to tell which they are.
+/// The problem if drbd.conf does not say which hosts share a resource. A start needs the answer of
+/// each of them.
 pub(crate) fn unnamed_hosts(file: &Configured) -> Option<(Message, Advice)> {
     if file.peers.iter().all(ConfiguredPeer::is_one_host) {
         return None;
@@ -44,7 +45,7 @@ pub(crate) fn unnamed_hosts(file: &Configured) -> Option<(Message, Advice)> {
     Some((what, Advice::Do(advice)))
 }
 
-/// Without its peer, a promotion may begin a split brain.
+/// The advice to promote a shared resource. Without its peer, that may begin a split brain.
 pub(crate) fn how_to_promote(replica: &Replica, file: Option<&Configured>) -> Advice {
     let command = format!("drbdadm primary {}", replica.resource);
     let links = links(replica, file);
@@ -121,19 +122,20 @@ pub struct SharedSplit {
     pub sides: Vec<SplitSide>,
 }
 
+/// One host of a split brain on a shared resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SplitSide {
     pub host: HostName,
-    /// The domUs that run there on the resource. `None`: that host has not told.
+    /// The domUs that run there on the resource. `None`: that host has not reported them.
     pub guests: Option<Vec<DomuName>>,
     /// How to connect it, if it is StandAlone.
     reconnect: Option<Advice>,
-    /// `None`: that host has not told.
+    /// The hosts that get its writes. `None`: that host has not reported them.
     reach: Option<WriteReach>,
 }
 
 impl SharedSplit {
-    /// As these hosts show it.
+    /// The split brain of a resource as these hosts show it, if it has one.
     pub(crate) fn of(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<SharedSplit> {
         let mut split = SharedSplit::new(name);
         for end in ends {
@@ -197,7 +199,7 @@ impl SharedSplit {
         &mut self.sides[at]
     }
 
-    /// `None` if the sides may well join again.
+    /// Returns the split brain, or `None` if the sides may well join again.
     pub(crate) fn finish(mut self) -> Option<SharedSplit> {
         self.sides.sort_by(|a, b| a.host.cmp(&b.host));
         (self.is_standalone() || self.has_diverged()).then_some(self)
@@ -207,7 +209,8 @@ impl SharedSplit {
         self.sides.iter().any(|it| it.reconnect.is_some())
     }
 
-    /// DRBD finds such a split brain only when the link is back.
+    /// Whether two sides with guests each have data that the other lacks. DRBD finds such a split
+    /// brain only when the link is back.
     fn has_diverged(&self) -> bool {
         let writers: Vec<WriteReach> = self
             .sides

@@ -42,7 +42,7 @@ pub(crate) struct Cause {
     pub replicas: Vec<ResourceSnapshot>,
 }
 
-/// Does an action, but not `Send`: which `migration/transfer.rs` does.
+/// Does an action, except `Send`, which `migration/transfer.rs` does.
 pub(crate) fn act(system: &dyn System, cause: &Cause, action: &Action) -> Result<(), Message> {
     let domu = &cause.domu;
     match action {
@@ -298,8 +298,8 @@ enum WantedOptions<'a> {
     TwoPrimariesWith(&'a HostName),
 }
 
-/// Sets the options, and checks that they are in force. With a [`Cause`] that knows the options from
-/// an earlier look, they are not read before.
+/// Sets the options, and checks that they are in force. With a [`Cause`] that knows the options
+/// from an earlier inspection, they are not read before.
 fn change_options(
     system: &dyn System,
     cause: Option<&Cause>,
@@ -365,7 +365,8 @@ pub(crate) fn promote(system: &dyn System, resource: &ResourceName) -> Result<()
 }
 
 /// Demotes a resource. The block backend, udev or multipath can hold the device a moment longer, so
-/// it is tried for 30 seconds. The first look only waits: `block-drbd` may be demoting it already.
+/// it is tried for 30 seconds. The first attempt only waits: `block-drbd` may be demoting it
+/// already.
 pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
     let mut asked = false;
     let mut held_open = None;

@@ -15,7 +15,7 @@ pub(crate) struct Throttle<'a> {
     system: &'a dyn System,
     domu: DomuName,
     id: u32,
-    /// `None`: the domain has its own cap.
+    /// What was done to the cap. `None`: the domain has its own cap.
     record: Option<CapRecord>,
     /// The cap that was set last. `None`: that command has failed.
     last_set: Option<u32>,
@@ -60,7 +60,8 @@ impl<'a> Throttle<'a> {
         Ok((cap, share))
     }
 
-    /// The record stays for [`lift_if_left`]: a guest that reboots may have taken the cap along.
+    /// Gives the domain its own cap back. The record stays for [`lift_if_left`]: a guest that
+    /// reboots may have taken the cap along.
     pub(crate) fn lift(&mut self) -> Result<(), Message> {
         // Ours must go in any case.
         if let Err(why) = self.adopt_operators_cap() {
@@ -88,7 +89,7 @@ impl<'a> Throttle<'a> {
         }
     }
 
-    /// A cap that somebody else has set meanwhile is the domain's own from now on.
+    /// Takes a cap that somebody else has set meanwhile as the domain's own from now on.
     fn adopt_operators_cap(&mut self) -> Result<(), Message> {
         let (Some(record), Some(last_set)) = (&mut self.record, self.last_set) else {
             return Ok(());

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 const CONNECT_ATTEMPTS: u32 = 5;
 
-/// Stops calling the third hosts that are away, for the time of a migration.
+/// Disconnects from the third hosts that are away, for the time of a migration.
 pub(super) fn disconnect_absent_thirds(
     system: &dyn System,
     cause: &Cause,
@@ -52,7 +52,8 @@ pub(super) fn disconnect_all_absent_thirds(
     ))
 }
 
-/// Calls them again. No migration begins beside a third host that a person has disconnected.
+/// Reconnects to the third hosts. No migration begins beside a third host that a person has
+/// disconnected.
 pub(super) fn call_thirds(
     system: &dyn System,
     cause: &Cause,
@@ -84,7 +85,7 @@ fn partner_in_migration(
     Ok(entry.map(|entry| entry.host.clone()))
 }
 
-/// Connects each peer that is StandAlone. One that fails does not keep the others apart.
+/// Connects each peer that is StandAlone. One that fails does not keep the others from connecting.
 pub(super) fn connect_all(
     system: &dyn System,
     cause: &Cause,
@@ -125,7 +126,8 @@ fn connect(
     Ok(connection(resource, peer).connect(system, permit)?)
 }
 
-/// Looks once more that nothing was written here. A promotion after that takes the option back.
+/// Connects to `host` and discards the data here, after checking once more that nothing was
+/// written. A promotion after that takes the option back.
 pub(super) fn take_data_of(
     system: &dyn System,
     cause: &Cause,
@@ -244,7 +246,7 @@ fn connection<'a>(resource: &'a ResourceSnapshot, peer: &'a Peer) -> PeerConnect
     PeerConnection { file, peer }
 }
 
-/// Whether drbd.conf has only one peer for the resource, which saves a look at DRBD.
+/// Whether drbd.conf has only one peer for the resource, which saves a query of DRBD.
 fn has_one_peer(cause: &Cause, resource: &ResourceName) -> bool {
     let file = cause.drbd.as_ref().and_then(|drbd| drbd.file(resource));
     file.is_some_and(|file| file.peers.len() < 2)

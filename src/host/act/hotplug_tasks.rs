@@ -15,8 +15,9 @@ pub(crate) fn spawn(
     context.system.spawn_daemon(&argv)
 }
 
-/// Before `xl migrate`, which goes on if this process is killed. No script would demote the domU's
-/// `phy:` disks here after that. If the task cannot be started, the migration is no worse for it.
+/// Starts a task that demotes the domU's `phy:` disks once it has left. `xl migrate` goes on if
+/// this process is killed, and no script would demote them then. If the task cannot be started, the
+/// migration is no worse for it.
 pub(crate) fn watch_migration(context: Context<'_>, here: &DomuSnapshot) {
     let phy = here.disks.iter().filter(|d| d.promoter != Promoter::Script);
     let resources = resources_of(phy);

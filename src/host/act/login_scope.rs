@@ -20,7 +20,7 @@ const STOPPED_FIRST: [&str; 4] = [
     "pacemaker.service",
 ];
 
-/// systemd moves the processes in a job, after it has answered.
+/// How long to wait for the processes to move. systemd does that in a job, after it has answered.
 const MOVING_TIME: Duration = Duration::from_secs(5);
 
 /// Moves this process out of a login session, before it starts an `xl` that creates a domain.
@@ -39,7 +39,7 @@ pub(crate) fn take_out(system: &dyn System, domu: &DomuName, domain: &Domain) {
     }
 }
 
-/// A failure is only logged: the domU runs all the same.
+/// Moves processes to a scope of their own. A failure is only logged: the domU runs all the same.
 fn move_to_new_scope(system: &dyn System, pids: &[u32], description: &str) {
     let failure = match system.run(&start_scope(pids, description)) {
         Ok(output) if output.ok() => None,
@@ -57,8 +57,8 @@ fn move_to_new_scope(system: &dyn System, pids: &[u32], description: &str) {
     }
 }
 
-/// `systemd-run --scope` cannot take a process that is running already, and if it failed, `xl`
-/// would not run at all.
+/// The call that makes systemd create the scope. `systemd-run --scope` cannot take a process that
+/// is running already, and if it failed, `xl` would not run at all.
 fn start_scope(pids: &[u32], description: &str) -> Call {
     let mut words: Vec<String> = [
         "call",

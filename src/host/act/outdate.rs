@@ -11,10 +11,11 @@ use crate::msg;
 use crate::system::{SleepEnd, System};
 use std::time::Duration;
 
-/// DRBD may notice here that the connection is lost later than the peer does.
+/// How long to wait until DRBD here notices the lost connection. That may be later than on the
+/// peer.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// Returns what the data is now.
+/// Marks the data as outdated, if it may be, and returns its state afterwards.
 pub(crate) fn outdate(
     system: &dyn System,
     resource: &ResourceName,

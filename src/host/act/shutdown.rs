@@ -10,8 +10,8 @@ use crate::host::outlived_disks;
 use crate::{msg, xen};
 use std::time::Duration;
 
-/// A domain that was powered off and is still there after this time is kept by its config
-/// (`on_poweroff = "preserve"`), or has lost its monitor.
+/// How long a domain may linger. One that was powered off and is still there after this time is
+/// kept by its config (`on_poweroff = "preserve"`), or has lost its monitor.
 const LINGERING: Duration = Duration::from_secs(10);
 
 /// What SIGINT or SIGTERM does while the guest shuts down, which cannot be called off.
@@ -22,7 +22,8 @@ pub(crate) enum OnSignal {
     KeepWaiting,
 }
 
-/// The caller holds the domU's lock. A guest that does not shut down is left running.
+/// Shuts the domU down, and demotes its disks. The caller holds the domU's lock. A guest that does
+/// not shut down is left running.
 pub(crate) fn shut_down(
     context: Context<'_>,
     here: &DomuSnapshot,

@@ -16,14 +16,14 @@ use crate::host::store::status_file;
 use crate::system::System;
 
 impl DrbdState {
-    /// The hosts that were called dead here, and that DRBD does not show to be up.
+    /// The hosts that were declared dead here, and that DRBD does not show to be up.
     pub(crate) fn called_dead(&self, system: &dyn System) -> Vec<DeadHost> {
         let mut declared = dead_hosts::read(system);
         declared.retain(|dead| self.sign_of_life(system, dead).is_none());
         declared
     }
 
-    /// How DRBD shows that it has met a host that was called dead.
+    /// How DRBD shows that it has met a host that was declared dead.
     pub(crate) fn sign_of_life(&self, system: &dyn System, dead: &DeadHost) -> Option<String> {
         if let Some(name) = connected_to(&self.replicas, &self.files.resources, &dead.host) {
             return Some(format!("DRBD {name} is connected to it"));
@@ -32,8 +32,9 @@ impl DrbdState {
         Some(format!("DRBD {name} has become StandAlone"))
     }
 
-    /// A Secondary is also StandAlone for a moment when it goes up or down, and a migration makes an
-    /// absent host StandAlone while it lasts.
+    /// A resource whose connection to the dead host has failed in the handshake, so that host was
+    /// up. A Secondary is also StandAlone for a moment when it goes up or down, and a migration
+    /// makes an absent host StandAlone while it lasts.
     fn failed_handshake<'a>(
         &self,
         system: &dyn System,
@@ -50,8 +51,8 @@ impl DrbdState {
         (!is_migrating).then_some(name)
     }
 
-    /// The hosts that were called dead, each with those of the wanted disks for which the word still counts. A host is left
-    /// out if it counts for none of them any more.
+    /// The hosts that were declared dead, each with those of the wanted disks for which the
+    /// declaration still counts. A host is left out if it counts for none of them any more.
     pub(crate) fn still_dead(
         &self,
         system: &dyn System,
@@ -72,7 +73,7 @@ impl DrbdState {
         found
     }
 
-    /// What was said about these resources, with their metadata as it is now.
+    /// The declarations for these resources, with their metadata as it is now.
     pub(crate) fn dead_peers(
         &self,
         system: &dyn System,
@@ -105,7 +106,8 @@ impl DrbdState {
         absent
     }
 
-    /// `None` unless the host is absent, and the metadata shows that the disk here is ahead of it.
+    /// The bitmap UUIDs for a host. `None` unless it is absent, and the metadata shows that the
+    /// disk here is ahead of it.
     pub(crate) fn bitmap_uuids(
         &self,
         system: &dyn System,
@@ -115,7 +117,7 @@ impl DrbdState {
         self.absent_peer(system, name, host)?.since()
     }
 
-    /// What the metadata has about each host with a disk that DRBD calls in vain.
+    /// What the metadata has about each host with a disk that DRBD tries in vain to reach.
     pub(crate) fn absent_peers(&self, system: &dyn System, name: &ResourceName) -> Vec<AbsentPeer> {
         self.absent_disks(name)
             .iter()
@@ -154,8 +156,8 @@ impl DrbdState {
         }
     }
 
-    /// DRBD calls the disk only Consistent, as after a boot without a peer. But it has gone on without
-    /// each absent host. In a split brain, both sides have.
+    /// Whether the disk has gone on without each absent host, although DRBD calls it only
+    /// Consistent, as after a boot without a peer. In a split brain, both sides have.
     pub(crate) fn is_ahead(&self, system: &dyn System, name: &ResourceName) -> bool {
         let mut volumes = self.shown(name).into_iter().flat_map(|it| &it.volumes);
         if !volumes.clone().any(|it| it.disk == Disk::Consistent)
@@ -167,8 +169,8 @@ impl DrbdState {
         absent > 0 && self.hosts_behind(system, name).len() == absent
     }
 
-    /// Whether the disk is ahead of the absent hosts, and each of them was called dead and has not
-    /// been connected since. Only then are the data here known to be the ones that count.
+    /// Whether the disk is ahead of the absent hosts, and each of them was declared dead and has
+    /// not been connected since. Only then are the data here known to be the ones that count.
     pub(crate) fn is_newest(&self, system: &dyn System, name: &ResourceName) -> bool {
         if !self.is_ahead(system, name) {
             return false;

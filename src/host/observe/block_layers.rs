@@ -7,7 +7,8 @@ use std::path::Path;
 
 const BLOCK: &str = "/sys/class/block";
 
-/// Real stacks have less than half as many layers. An image that was replaced could lead in a circle.
+/// How many layers are followed. Real stacks have less than half as many layers. An image that was
+/// replaced could lead in a circle.
 const DEEPEST: usize = 16;
 
 /// An offset, and the bytes that are expected there.
@@ -26,7 +27,7 @@ const LVM_LABEL: Signature<'_> = (512, b"LABELONE");
 const LVM_METADATA: u64 = 4096;
 const LVM_TEXT_OFFSET: u64 = LVM_METADATA + 40;
 
-/// What cannot be read further down ends in a layer that is not DRBD.
+/// The layers below a path. What cannot be read further down ends in a layer that is not DRBD.
 pub(super) fn below(system: &dyn System, path: &str) -> io::Result<Layer> {
     at_path(system, path, 0)
 }
@@ -63,7 +64,8 @@ pub(super) fn neighbour(system: &dyn System, path: &str) -> Option<String> {
     Some(format!("/dev/{folder}/{}", names.into_iter().min()?))
 }
 
-/// Without them this host has no cluster file system that could be mounted later.
+/// Whether the tools of a cluster file system are installed. Without them this host has none that
+/// could be mounted later.
 pub(super) fn has_cluster_tools(system: &dyn System) -> bool {
     let tools = ["/sbin/fsck.ocfs2", "/sbin/fsck.gfs2"];
     tools
@@ -71,13 +73,14 @@ pub(super) fn has_cluster_tools(system: &dyn System) -> bool {
         .any(|tool| system.access(Path::new(tool)).is_ok())
 }
 
-/// In `/dev/mapper`, one hyphen ends the name of the group, and two stand for a hyphen in it.
+/// The volume group in the name of a mapping. In `/dev/mapper`, one hyphen ends the name of the
+/// group, and two stand for a hyphen in it.
 fn mapped_group(name: &str) -> Option<String> {
     let name = name.replace("--", "/");
     Some(name.split_once('-')?.0.to_string())
 }
 
-/// A volume on this DRBD device is active, or a file system on it is mounted.
+/// Whether a volume on this DRBD device is active, or a file system on it is mounted.
 pub(super) fn is_built_on(system: &dyn System, minor: u32) -> bool {
     let is_on_it = |mount: &Mount| {
         let source = Some(&mount.source).filter(|source| source.starts_with("/dev/"));
@@ -104,8 +107,8 @@ fn holders(system: &dyn System, minor: u32) -> Vec<String> {
     system.list(Path::new(&folder)).unwrap_or_default()
 }
 
-/// `lower` has the volume group of the disk `path`, or for an image a cluster file system. It is the disk
-/// below DRBD, which can be read in any role.
+/// Whether `lower` has the volume group of the disk `path`, or for an image a cluster file system.
+/// `lower` is the disk below DRBD, which can be read in any role.
 pub(super) fn may_hold(system: &dyn System, lower: &str, path: &str) -> bool {
     if !lower.starts_with('/') {
         return false;
@@ -121,7 +124,7 @@ pub(super) fn may_hold(system: &dyn System, lower: &str, path: &str) -> bool {
     has_signature(system, lower, LVM_LABEL) && has_volume_group(system, lower, &group)
 }
 
-/// The text of the metadata begins with the name of the group.
+/// Whether LVM's metadata on this disk is that of the group. Its text begins with the group's name.
 fn has_volume_group(system: &dyn System, lower: &str, group: &str) -> bool {
     let offset = system.read_part(Path::new(lower), LVM_TEXT_OFFSET, 8);
     let Some(offset) = offset.ok().and_then(|bytes| bytes.try_into().ok()) else {
@@ -199,7 +202,7 @@ fn drbd_minor(name: &str) -> Option<u32> {
     name.strip_prefix("drbd")?.parse().ok()
 }
 
-/// In sysfs, a partition is a folder of its device.
+/// The device that a partition belongs to. In sysfs, the partition is a folder of it.
 fn whole_device(system: &dyn System, partition: &str) -> Option<String> {
     let folder = system.resolve(&Path::new(BLOCK).join(partition)).ok()?;
     let whole = Path::new(&folder).parent()?.file_name()?;
@@ -239,8 +242,8 @@ fn file(system: &dyn System, path: &str, depth: usize) -> Layer {
     }
 }
 
-/// Follows the path from the root, as the kernel does. The order of the table does not tell which mount
-/// hides another.
+/// The mount that has this path. Follows the path from the root, as the kernel does. The order of
+/// the table does not tell which mount hides another.
 fn mount_of<'m>(mounts: &'m [Mount], path: &Path) -> Option<&'m Mount> {
     let mut mount = mounts.iter().find(|mount| mount.at == "/")?;
     for _ in mounts {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 pub(super) const FOLDER: &str = "/sys/class/net";
 
-/// The kernel stacks interfaces no deeper (`MAX_NEST_DEV`).
+/// How deep the kernel stacks interfaces (`MAX_NEST_DEV`).
 const DEEPEST: usize = 8;
 
 /// `IFF_NOARP`, in the file `flags`.
@@ -54,7 +54,7 @@ fn interface(system: &dyn System, name: &str, depth: usize) -> Interface {
     }
 }
 
-/// `vif3.0`, qemu's `vif3.0-emu`, and xend's `tap3.0`.
+/// Whether this is a name like `vif3.0`, qemu's `vif3.0-emu`, or xend's `tap3.0`.
 fn is_named_by_xen(name: &str) -> bool {
     let numbers = name.strip_prefix("vif").or(name.strip_prefix("tap"));
     let numbers = numbers.and_then(|numbers| numbers.split_once('.'));
@@ -63,12 +63,13 @@ fn is_named_by_xen(name: &str) -> bool {
         || numbers.is_some_and(|(domid, card)| is_number(domid) && is_number(card))
 }
 
-/// With `vifname=`, the port of a guest can have any name.
+/// Whether the interface is the port of a guest, which can have any name with `vifname=`.
 fn is_xen_backend(system: &dyn System, name: &str) -> bool {
     text(system, name, "device/nodename").is_some_and(|node| node.starts_with("backend/vif/"))
 }
 
-/// A driver that does not report its link, such as that of a tunnel, says `unknown`.
+/// Whether a network card has a link. A driver that does not report its link, such as that of a
+/// tunnel, says `unknown`.
 fn has_link(system: &dyn System, name: &str) -> Option<bool> {
     match text(system, name, "operstate")?.as_str() {
         "up" | "unknown" => Some(true),
@@ -82,8 +83,9 @@ fn has_no_arp(system: &dyn System, name: &str) -> bool {
     u32::from_str_radix(flags.trim_start_matches("0x"), 16).is_ok_and(|flags| flags & NO_ARP != 0)
 }
 
-/// With the kernel's STP, a new port listens and then learns, each for the forward delay. That is in
-/// hundredths of a second. A daemon's STP (state 2) has rules of its own.
+/// How many seconds STP keeps a new port from forwarding. With the kernel's STP, a new port listens
+/// and then learns, each for the forward delay. That is in hundredths of a second. A daemon's STP
+/// (state 2) has rules of its own.
 fn stp_delay(system: &dyn System, name: &str) -> u32 {
     if number(system, name, "bridge/stp_state") != Some(1) {
         return 0;

@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
-/// The second path is that of versions before 1.1.
+/// Where the CIB is stored. The second path is that of versions before 1.1.
 const PATHS: [&str; 2] = [
     "/var/lib/pacemaker/cib/cib.xml",
     "/var/lib/heartbeat/crm/cib.xml",
@@ -16,7 +16,7 @@ const PATHS: [&str; 2] = [
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct PacemakerResource {
     pub id: String,
-    /// `ocf:xen-drbd:domu`
+    /// The resource agent, such as `ocf:xen-drbd:domu`.
     pub agent: String,
     /// The name of the domU, or of its config file.
     pub words: Vec<String>,

@@ -7,7 +7,7 @@ pub(crate) fn is_running(system: &dyn System) -> bool {
     crm_mon(system).is_ok_and(|output| output.ok())
 }
 
-/// Fails if Pacemaker is not running.
+/// Runs `crm_mon`, which fails if Pacemaker is not running.
 pub(crate) fn crm_mon(system: &dyn System) -> Result<Output, CallError> {
     system.run(&Call::new("crm_mon", ["--output-as=xml"]).within(Duration::from_secs(20)))
 }

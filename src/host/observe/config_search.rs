@@ -20,7 +20,8 @@ type FoundConfig = (ConfigSnapshot, Vec<DiskSnapshot>);
 
 const ENDINGS: [&str; 3] = ["", ".cfg", ".conf"];
 
-/// `web.cfg`, or `10-web.cfg` for its place in the order of the boot.
+/// Whether a file has the domU's name: `web.cfg`, or `10-web.cfg` for its place in the order of the
+/// boot.
 pub(crate) fn is_named_after(path: &str, domu: &DomuName) -> bool {
     let unnumbered = stem(path).trim_start_matches(|c: char| c.is_ascii_digit());
     stem(path) == domu.as_str() || unnumbered.strip_prefix(['-', '_']) == Some(domu.as_str())
@@ -61,8 +62,9 @@ impl HostState {
         (broken, Vec::new())
     }
 
-    /// If all configs were read and none defines the domU, only a file with its name is left to try.
-    /// Otherwise every entry without a config would open all the files again.
+    /// The files in which to search for a domU's config. If all configs were read and none defines
+    /// the domU, only a file with its name is left to try. Otherwise every entry without a config
+    /// would open all the files again.
     fn paths_to_search(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
         let configs = self.all_configs.get();
         if configs.is_none_or(|configs| configs.iter().any(|config| config.domu == *domu)) {
@@ -122,7 +124,7 @@ impl HostState {
             .any(|name| is_named_after(name, domu) && format!("{BOOT_FOLDER}/{name}") != path)
     }
 
-    /// `None` if this file defines another domU.
+    /// Reads one file as the domU's config. `None` if it defines another domU.
     fn config_in(
         &self,
         system: &dyn System,
@@ -266,7 +268,7 @@ impl HostState {
     }
 }
 
-/// `web` for `/etc/xen/web.cfg`.
+/// The file name without its extension: `web` for `/etc/xen/web.cfg`.
 pub(super) fn stem(path: &str) -> &str {
     let name = path.rsplit('/').next().unwrap_or(path);
     name.strip_suffix(".cfg")

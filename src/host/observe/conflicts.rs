@@ -16,10 +16,10 @@ use crate::msg;
 use crate::system::{System, quoted};
 use std::path::Path;
 
-/// Has a link for each service that systemd starts at boot.
+/// The folder with a link for each service that systemd starts at boot.
 const ENABLED: &str = "/etc/systemd/system/multi-user.target.wants";
 
-/// libvirt keeps `NAME.xml` here as long as it runs that domain (`LIBXL_STATE_DIR`).
+/// The folder in which libvirt keeps `NAME.xml` as long as it runs that domain (`LIBXL_STATE_DIR`).
 const LIBVIRT_RUNNING: &str = "/run/libvirt/libxl";
 
 /// What these services do on this host.
@@ -162,7 +162,7 @@ impl ClusterDomus {
         self.refusal(domu).is_some()
     }
 
-    /// The name of the resource.
+    /// The name of the Pacemaker resource that runs the domU.
     fn resource(&self, domu: &DomuName) -> Option<&str> {
         self.resources
             .iter()

@@ -72,7 +72,7 @@ fn cpu_digest(system: &dyn System) -> Option<String> {
     Some(hex(&digest.finalize()[..8]))
 }
 
-/// `None`: it cannot be told.
+/// Whether a file exists. `None` if that cannot be found out.
 fn exists(system: &dyn System, path: &str) -> Option<bool> {
     match system.access(Path::new(path)) {
         Ok(_) => Some(true),
@@ -111,7 +111,7 @@ pub(crate) fn answer(system: &dyn System, inquiry: &Inquiry, asker: &HostName) -
     details
 }
 
-/// A disk that cannot be looked at is left out.
+/// Adds what lies below the disks of an inquiry. One that cannot be inspected is left out.
 fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
     let drbd = LazyCell::new(|| {
         let us = hostname::host(system).ok()?;
@@ -238,7 +238,7 @@ impl Inquiries {
             .1
     }
 
-    /// `connected`: a peer to which there is a connection already.
+    /// Asks each host its inquiry. `connected` is a peer to which there is a connection already.
     pub(crate) fn ask(
         self,
         system: &dyn System,
@@ -263,7 +263,7 @@ impl Inquiries {
 }
 
 impl InquiryAnswers {
-    /// Adds them to the two snapshots of a migration.
+    /// Adds the answers to the two snapshots of a migration.
     pub(crate) fn fill(&self, source: &mut DomuSnapshot, target: &mut DomuSnapshot) {
         if let Some(details) = self.0.get(&source.host) {
             source.needs.cpuid = details.domus.get(&source.domu).cloned();

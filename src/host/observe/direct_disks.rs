@@ -11,7 +11,8 @@ use crate::system::System;
 use std::collections::BTreeSet;
 
 impl HostState {
-    /// For a disk that is a device of this resource. `None`: no other domU lies on top of it.
+    /// The stack of a disk that is a device of this resource. `None`: no other domU lies on top of
+    /// the resource.
     pub(super) fn part_of_shared(
         &self,
         system: &dyn System,
@@ -47,7 +48,8 @@ impl HostState {
         })
     }
 
-    /// By the configs and the domains here. What Dom0 has mounted or activated for itself does not count.
+    /// The resources on which a config or a domain here has a volume or an image. What Dom0 has
+    /// mounted or activated for itself does not count.
     fn resources_with_guests_on_top(&self, system: &dyn System) -> &BTreeSet<ResourceName> {
         self.with_guests_on_top.get_or_init(|| {
             let configured = &self.drbd.files.resources;

@@ -89,7 +89,7 @@ impl HostState {
         users
     }
 
-    /// For a domU of which the toolstack shows no disks.
+    /// How a domU is about to use its disks, while the toolstack shows none of them.
     fn coming_use(&self, system: &dyn System, domu: &DomuName) -> Option<DiskUse> {
         let mut names = self.domains.iter().map(|domain| domu_of(&domain.name));
         let is_held = |lock: String| system.lock_holder(&lock).is_some();

@@ -20,6 +20,7 @@ pub(crate) const FOLDERS: [&str; 4] = ["/etc/xen/drbd-auto", "/etc/xen/auto", "/
 /// How many processes of the toolstack run at the same time.
 const AT_ONCE: usize = 8;
 
+/// The path and the bytes of a config file.
 #[derive(Debug, Clone)]
 pub(crate) struct ConfigText {
     pub path: String,
@@ -38,12 +39,12 @@ impl ConfigText {
         })
     }
 
-    /// The command that reads it.
+    /// The command with which the toolstack parses the file.
     pub(super) fn dry_run(&self, system: &dyn System, toolstack: Toolstack) -> Call {
         xen::argv::create_dry_run(toolstack, &system.real_path(&self.path))
     }
 
-    /// SHA-256 in hex.
+    /// The SHA-256 of the file, in hex.
     pub(crate) fn digest(&self) -> String {
         hex(&Sha256::digest(&self.bytes))
     }

@@ -17,7 +17,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 
 impl HostState {
-    /// The disks of a running domain. What cannot be told of them goes into `unseen`.
+    /// The disks of a running domain. What cannot be told of them goes into `read_errors`.
     pub(super) fn running_disks(
         &self,
         system: &dyn System,
@@ -76,8 +76,8 @@ impl HostState {
         disks.iter().filter_map(observed).collect()
     }
 
-    /// A volume that is not active does not show what it lies on. That may be a shared resource, and then
-    /// the domU has to wait for it.
+    /// Notes for each disk that is not there on which shared resources it may appear. A volume that
+    /// is not active does not show what it lies on, and the domU may have to wait for it.
     pub(crate) fn mark_missing(&self, system: &dyn System, disks: &mut [DiskSnapshot]) {
         for disk in disks {
             if self.is_absent(system, disk) {
@@ -215,7 +215,7 @@ impl HostState {
         }
     }
 
-    /// For a disk below which no resource was found: why it may have one all the same.
+    /// Why a disk may be on DRBD although no resource was found below it.
     fn why_not_outside(&self, system: &dyn System, disk: &DomainDisk) -> Option<String> {
         match self.layers(system, disk)? {
             Ok(top) if top.has_drbd() && self.drbd.read_errors.is_empty() => {
@@ -228,7 +228,8 @@ impl HostState {
         }
     }
 
-    /// `resource`: by its name. Only a disk without one is looked up in the kernel.
+    /// The snapshot of a disk. `resource` is the one that its name gives; only a disk without one
+    /// is looked up in the kernel.
     fn disk(
         &self,
         system: &dyn System,
@@ -265,7 +266,8 @@ impl HostState {
         }
     }
 
-    /// DRBD 9 promotes a resource when its device is opened, unless drbd.conf forbids it.
+    /// Whether DRBD 9 promotes the resource when its device is opened, as it does unless drbd.conf
+    /// forbids it.
     fn promotes_itself(&self, resource: Option<&ResourceName>) -> bool {
         let file = resource.and_then(|name| self.drbd.file(name));
         self.drbd.major_version == Some(DrbdVersion::V9)

@@ -1,4 +1,4 @@
-//! Looks at one domU on this host: a [`DomuSnapshot`].
+//! Takes the [`DomuSnapshot`] of one domU on this host.
 
 use crate::core::asked::Asked;
 use crate::core::drbd::{DrbdVersion, Role};
@@ -42,7 +42,8 @@ fn has_third_host(resource: &ResourceSnapshot) -> bool {
 }
 
 impl HostState {
-    /// Everything about one domU. `known`: resources that it has by what another host says.
+    /// The full snapshot of one domU. `known` has the resources that it has by what another host
+    /// says.
     pub(crate) fn snapshot(
         &self,
         system: &dyn System,
@@ -315,7 +316,7 @@ impl HostState {
         }
     }
 
-    /// An entry with an error has no options.
+    /// The options of the domU's entry in the table. An entry with an error has none.
     fn entry_options(&self, domu: &DomuName) -> Option<Checked> {
         migrate_options::check(self.toolstack, &self.table.entry(domu)?.options).ok()
     }
@@ -397,7 +398,8 @@ impl HostState {
         shared
     }
 
-    /// Up to Xen 4.4, `xl list -l` prints the name that a domain was created with, so they go by their ids.
+    /// Each domain with its disks. They are matched by id, because up to Xen 4.4 `xl list -l`
+    /// prints the name that a domain was created with.
     pub(crate) fn domains_with_disks(
         &self,
         system: &dyn System,

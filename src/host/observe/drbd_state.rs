@@ -8,11 +8,12 @@ use crate::host::store::arrival::Prepared;
 use crate::system::{CallError, Output, System};
 use std::collections::BTreeMap;
 
+/// DRBD on this host: drbd.conf, and the resources in the kernel.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DrbdState {
     /// `None` if the kernel module is not loaded.
     pub major_version: Option<DrbdVersion>,
-    /// drbd.conf.
+    /// The parsed drbd.conf.
     pub files: Configuration,
     /// The resources in the kernel.
     pub replicas: Vec<Replica>,
@@ -61,7 +62,8 @@ pub(super) fn parse_drbd_files(
 }
 
 impl DrbdState {
-    /// For a caller that does not need DRBD. It counts as unseen, not as a host without resources.
+    /// The state for a caller that does not need DRBD. It counts as unreadable, not as a host
+    /// without resources.
     pub(super) fn unread() -> DrbdState {
         DrbdState {
             read_errors: vec!["drbd.conf was not read".to_string()],

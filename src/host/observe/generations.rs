@@ -53,8 +53,8 @@ pub(crate) fn old_data<'a>(
         .find(|old| old.uuids.is_current_in(&volumes)))
 }
 
-/// The old data for all disks of a domU that has no domain here, by the notes of this host. A start
-/// reports what cannot be read.
+/// The old data on any disk of a domU that has no domain here, by the notes of this host. What
+/// cannot be read is left for a start to report.
 pub(super) fn old_data_of_domu(
     system: &dyn System,
     snapshots: &DomuSnapshot,

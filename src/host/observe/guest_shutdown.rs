@@ -9,10 +9,10 @@ use std::path::Path;
 
 const SERVICE: &str = "xendomains";
 
-/// Only Debian's script uses this program. That script shuts all domUs down, whatever is set.
+/// A program that only Debian's script uses. That script shuts all domUs down, whatever is set.
 const DEBIAN_HELPER: &str = "xen-init-list";
 
-/// `None`: they are shut down, or this host does not show how.
+/// Why nothing shuts the domUs down. `None`: something does, or this host does not show how.
 pub(super) fn why_none(system: &dyn System) -> Option<NoShutdown> {
     // Pacemaker stops its own domUs.
     if starts_at_boot(system, &["pacemaker"]) == Some(true) {
@@ -39,7 +39,7 @@ pub(super) fn why_none(system: &dyn System) -> Option<NoShutdown> {
     None
 }
 
-/// `None`: the service is enabled, or the init system is not known.
+/// The command that enables xendomains. `None`: it is enabled, or the init system is not known.
 fn command_to_enable(system: &dyn System) -> Option<String> {
     let mut links = Vec::new();
     for folder in ["/etc/rc2.d", "/etc/rc3.d"] {

@@ -22,7 +22,7 @@ const SENDPAGE: &str = "/sys/module/drbd/parameters/disable_sendpage";
 
 const HELPER: &str = "/sys/module/drbd/parameters/usermode_helper";
 
-/// `scope`: the domUs that are checked.
+/// Gathers the facts for `check`. `scope` has the domUs that are checked.
 pub(super) fn inspect(
     context: Context<'_>,
     host_state: &HostState,

@@ -4,10 +4,11 @@ use crate::host::observe::inventory::BLOCK_DRBD;
 use crate::system::System;
 use std::path::Path;
 
-/// `symlinks.sh` writes this line. The executable contains it too, so a link to it counts.
+/// The line by which our script is recognised. `symlinks.sh` writes it, and the executable contains
+/// it too, so a link to it counts.
 const MARK: &[u8] = b"# block-drbd of xen-drbd.";
 
-/// Whether it runs xen-drbd's `block-drbd`. `None` if there is no such file.
+/// Whether the script is xen-drbd's `block-drbd`. `None` if there is no such file.
 pub(crate) fn is_ours(system: &dyn System) -> Option<bool> {
     let script = system.read(Path::new(BLOCK_DRBD)).ok()?;
     Some(script.windows(MARK.len()).any(|part| part == MARK))

@@ -1,7 +1,7 @@
-//! Looks at this host: [`host_state`] reads what is the same for all domUs, with one call of each
-//! program. [`HostState::snapshot`] then looks at one domU.
+//! Inspects this host. [`host_state`] reads what is the same for all domUs, with one call of each
+//! program, and [`HostState::snapshot`] then inspects one domU.
 //!
-//! DRBD can be missing or broken: that is noted in [`DrbdState::unseen`]. Without the list of
+//! DRBD can be missing or broken: that is noted in [`DrbdState::read_errors`]. Without the list of
 //! domains, the table or the state file there is no [`HostState`].
 
 use crate::core::advice::Advice;
@@ -46,11 +46,11 @@ pub enum InspectError {
     Here(String),
     #[error(transparent)]
     Xen(#[from] XenError),
-    /// In the table or the state file. A file with an error is not used at all: a wrong row could
-    /// start a domU twice.
+    /// The table or the state file has an error. Such a file is not used at all: a wrong entry
+    /// could start a domU twice.
     #[error("{why}\nNo changes made.\n  {advice}")]
     Faulty { why: String, advice: String },
-    /// The state file is unchanged.
+    /// The state file could not be written, and is unchanged.
     #[error("cannot write {PATH}: {0}")]
     Unwritable(String),
 }
@@ -89,7 +89,7 @@ impl From<InspectError> for Failure {
     }
 }
 
-/// What is the same for all domUs of this host.
+/// The state of this host that is the same for all its domUs.
 #[derive(Debug, Clone)]
 pub(crate) struct HostState {
     pub host: HostName,
@@ -114,7 +114,7 @@ pub(crate) struct HostState {
     bridges: Rc<OnceCell<Bridges>>,
     /// What Domain-0 can give up, in MiB.
     pub(super) balloon: OnceCell<u64>,
-    /// `xl list -l`.
+    /// The output of `xl list -l`.
     pub(super) longs: Rc<OnceCell<Vec<xen::Long>>>,
     /// The disks of the domains in `xl list -l`.
     pub(super) domain_disks: Rc<OnceCell<Vec<DisksOfDomain>>>,
@@ -127,13 +127,15 @@ pub(crate) struct HostState {
     pub(super) is_for_many: bool,
 }
 
+/// The disks of the domain with this id.
 #[derive(Debug)]
 pub(super) struct DisksOfDomain {
     pub id: u32,
     pub disks: Vec<DiskSnapshot>,
 }
 
-/// What hardly ever changes of a [`HostState`], so that the next look need not ask for it again.
+/// What hardly ever changes of a [`HostState`], so that the next inspection need not ask for it
+/// again.
 #[derive(Debug, Clone)]
 pub(crate) struct KnownHost {
     pub host: HostName,
@@ -144,7 +146,7 @@ pub(crate) struct KnownHost {
     configs: ConfigReader,
 }
 
-/// Looks at this host. `wanted`: the toolstack of `--toolstack`.
+/// Inspects this host. `wanted` is the toolstack of `--toolstack`.
 pub(crate) fn host_state(
     system: &dyn System,
     wanted: Option<Toolstack>,
@@ -178,8 +180,8 @@ impl KnownHost {
         }
     }
 
-    /// Looks at everything else. Fails if the toolstack has been replaced meanwhile: it lists no
-    /// domains then.
+    /// Inspects the parts of this host that do change. Fails if the toolstack has been replaced
+    /// meanwhile: it lists no domains then.
     pub(crate) fn inspect(self, system: &dyn System) -> Result<HostState, InspectError> {
         let ts = self.toolstack;
         let Some(drbd) = self.drbd.clone() else {
@@ -197,7 +199,8 @@ impl KnownHost {
         })
     }
 
-    /// Like `look`, for a caller that needs no options of DRBD. They are read if it asks for them.
+    /// Like `inspect`, for a caller that needs no options of DRBD. They are read if it asks for
+    /// them.
     pub(crate) fn inspect_domains(self, system: &dyn System) -> Result<HostState, InspectError> {
         let Some(drbd) = self.drbd.clone() else {
             return self.inspect(system);
@@ -206,7 +209,7 @@ impl KnownHost {
         self.with(system, domains, drbd)
     }
 
-    /// Runs both programs beside each other.
+    /// Lists the domains and reads drbd.conf, with both programs running at the same time.
     fn domains_and_drbd(&self, system: &dyn System) -> Result<(Vec<Domain>, DrbdState), XenError> {
         let ts = self.toolstack;
         // Mostly it is tried and not there.
@@ -281,7 +284,7 @@ impl HostState {
         }
     }
 
-    /// `xl info`.
+    /// The output of `xl info`, which is run only once.
     pub(crate) fn info(&self, system: &dyn System) -> Result<&xen::Info, InspectError> {
         if let Some(info) = self.info.get() {
             return Ok(info);

@@ -1,4 +1,4 @@
-//! Looks at all domUs of this host, as an [`Inventory`].
+//! Builds the [`Inventory`] of this host.
 
 use crate::core::drbd::{Configured, Peer, Replica, Role};
 use crate::core::inventory::*;

@@ -8,7 +8,7 @@ use crate::system::System;
 use crate::xen;
 use std::path::Path;
 
-/// `process`: a pid, or `self`.
+/// Whether a process belongs to a login session. `process` is a pid, or `self`.
 pub(crate) fn is_in_login(system: &dyn System, process: &str) -> bool {
     let groups = system.read(Path::new(&format!("/proc/{process}/cgroup")));
     groups.is_ok_and(|groups| String::from_utf8_lossy(&groups).contains(":/user.slice/"))

@@ -4,7 +4,8 @@ use crate::core::storage::{Layer, LayerKind, LogicalVolume, MappingFault, Volume
 use crate::system::{Call, System};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// `--readonly` reads the disks themselves, and waits for no lock that a dead host may hold.
+/// The options of `pvs`. With `--readonly` it reads the disks themselves, and waits for no lock
+/// that a dead host may hold.
 const OPTIONS: &str = "--readonly --segments --noheadings --nosuffix --units s --separator ,";
 
 const COLUMNS: &str = "vg_uuid,lv_uuid,vg_name,lv_name,lv_attr,seg_start,seg_size,\
@@ -16,7 +17,7 @@ type VolumesByUuid = BTreeMap<String, LogicalVolume>;
 /// Compares mappings with the metadata, which it reads once.
 pub(crate) struct MappingCheck<'a> {
     system: &'a dyn System,
-    /// By the filter with which it was read.
+    /// LVM's metadata, by the filter with which it was read.
     metadata: BTreeMap<Option<String>, Result<VolumesByUuid, String>>,
 }
 

@@ -88,7 +88,8 @@ impl HostState {
         })
     }
 
-    /// DRBD shows that only another host uses its disks, and no migration is going on.
+    /// Whether DRBD shows that only another host uses the domU's disks, and no migration is going
+    /// on.
     pub(crate) fn has_left(&self, system: &dyn System, domu: &DomuName) -> bool {
         !self.has_domain(domu)
             && !self.is_moving(system, domu)
@@ -112,7 +113,8 @@ impl HostState {
         hosts
     }
 
-    /// The move may fail, and otherwise passes the note on.
+    /// Whether the domU is being moved. Its takeover stays meanwhile: the move may fail, and
+    /// otherwise passes it on.
     pub(crate) fn is_moving(&self, system: &dyn System, domu: &DomuName) -> bool {
         self.status_file
             .state_entry(domu)

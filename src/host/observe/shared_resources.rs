@@ -58,7 +58,8 @@ impl HostState {
         names
     }
 
-    /// One host at a time can use it, and the other Primary of its resource may be that host.
+    /// Whether only one host at a time can use the disk, and the other Primary of its resource may
+    /// be that host.
     pub(super) fn is_pinned(&self, disk: &DiskSnapshot) -> bool {
         let DiskKind::OneHost(stack, _) = disk.kind() else {
             return false;
@@ -67,7 +68,7 @@ impl HostState {
         disk.is_written() && resources.any(|name| self.allows_two_primaries(name))
     }
 
-    /// Some domU has a volume or an image on it.
+    /// Whether some domU has a volume or an image on this resource.
     pub(crate) fn is_below_a_guest(&self, system: &dyn System, name: &ResourceName) -> bool {
         // One Primary can have guests on it too, and the advice for a split brain must spare them.
         let is_apart = |it: &Replica| it.role == Role::Primary && !it.is_connected();
@@ -95,7 +96,7 @@ impl HostState {
         advice
     }
 
-    /// By the configs here.
+    /// Whether a config here has a disk on a shared resource.
     pub(crate) fn has_shared_guests(&self, system: &dyn System) -> bool {
         self.may_share_a_resource()
             && self
@@ -104,7 +105,8 @@ impl HostState {
                 .any(|it| !it.shared.is_empty())
     }
 
-    /// Also for a disk that only one host can use: it must not cross a split brain either.
+    /// The resources with two Primaries below these disks. A disk that only one host can use counts
+    /// too, because it must not cross a split brain either.
     pub(super) fn shared_replicas<'d>(
         &self,
         disks: impl IntoIterator<Item = &'d DiskSnapshot>,
@@ -142,8 +144,8 @@ impl HostState {
         found
     }
 
-    /// The domU had no domain when they were listed, and has ended its reboot since. On a shared
-    /// resource, nothing else would keep another host from starting it.
+    /// Whether the domU had no domain when they were listed, and has ended its reboot since. On a
+    /// shared resource, nothing else would keep another host from starting it.
     pub(super) fn is_back(&self, system: &dyn System, snapshot: &DomuSnapshot) -> bool {
         snapshot.copies.is_empty()
             && self.may_share_a_resource()
@@ -166,7 +168,8 @@ impl HostState {
     }
 }
 
-/// `None` for the copies of a migration, which write nothing.
+/// The domU that writes through this domain. `None` for the extra domains of a migration, which
+/// write nothing.
 pub(super) fn writer(domain: &Domain) -> Option<DomuName> {
     domu_of(&domain.name).filter(|domu| domu.as_str() == domain.name)
 }

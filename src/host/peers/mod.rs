@@ -45,9 +45,10 @@ pub(crate) struct Peers {
     hosts: Vec<KnownPeer>,
 }
 
+/// Another host, and what it has shown so far.
 #[derive(Debug)]
 struct KnownPeer {
-    /// The name under which the host is called. A table may have an address.
+    /// The name under which the host is contacted. A table may have an address.
     address: HostName,
     /// The host's own name, once it has answered.
     name: Option<HostName>,
@@ -174,8 +175,9 @@ impl Peers {
         }
     }
 
-    /// Asks these hosts for their inventories, with one request for each scope. Without a migration key
-    /// they are called too: a host that is up refuses the login, and a dead one does not react.
+    /// Asks these hosts for their inventories, with one request for each scope. Without a migration
+    /// key they are contacted too: a host that is up refuses the login, and a dead one does not
+    /// react.
     pub(crate) fn inventories(
         &mut self,
         system: &dyn System,
@@ -204,7 +206,7 @@ impl Peers {
         answers
     }
 
-    /// Calls hosts that count as dead, and has the witnesses call them.
+    /// Tries to reach hosts that count as dead, from here and from the witnesses.
     pub(crate) fn probe(
         &mut self,
         system: &dyn System,

@@ -31,6 +31,7 @@ pub(crate) struct Unsaved {
     pub error: SaveError,
 }
 
+/// Why a write has failed.
 pub(crate) enum SaveError {
     Here(Message),
     OnPeer(PeerError),

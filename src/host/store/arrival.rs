@@ -11,6 +11,7 @@ use crate::system::System;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
+/// The parts of drbd.conf that `block-drbd` needs for an arriving domU.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Prepared {
     #[serde(rename = "generation")]
@@ -18,9 +19,10 @@ pub(crate) struct Prepared {
     pub resources: Vec<Configured>,
 }
 
+/// The stored form of [`Prepared`].
 #[derive(Serialize, Deserialize)]
 struct ArrivalFile {
-    /// An upgrade may replace `block-drbd` during the migration.
+    /// The version of the writer. An upgrade may replace `block-drbd` during the migration.
     version: String,
     /// The holder of the lock, with its pid and since when it holds it.
     receiver: String,
@@ -38,7 +40,8 @@ fn receiver(system: &dyn System, domu: &DomuName) -> Option<String> {
     (holder.state == HolderState::Awake).then(|| holder.to_string())
 }
 
-/// For the holder of the lock. If it fails, `block-drbd` reads drbd.conf itself.
+/// Writes the file. The caller holds the lock for receiving. If it fails, `block-drbd` reads
+/// drbd.conf itself.
 pub(crate) fn write(system: &dyn System, domu: &DomuName, prepared: Prepared) {
     let Some(receiver) = receiver(system, domu) else {
         return;
@@ -61,7 +64,7 @@ pub(crate) fn read(system: &dyn System, domu: &DomuName) -> Option<Prepared> {
     is_valid.then_some(file.prepared)
 }
 
-/// A file that is left does no harm.
+/// Removes the file. One that is left does no harm.
 pub(crate) fn remove(system: &dyn System, domu: &DomuName) {
     let _ = system.remove(Path::new(&path(domu)));
 }

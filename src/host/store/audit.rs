@@ -1,7 +1,7 @@
 //! Reads every file that this host keeps, to find the damaged ones.
 //!
 //! The readers of these files go on without them, so that a damaged one prevents no failover. Only
-//! this module tells of the damage. A module that adds a file adds its `audit` to [`all`].
+//! this module reports the damage. A module that adds a file adds its `audit` to [`all`].
 
 use crate::core::damage::OwnFile;
 use crate::core::message::Message;

@@ -24,7 +24,7 @@ use std::path::Path;
 
 pub(crate) const FOLDER: &str = domu_config::BOOT_FOLDER;
 
-/// The decisions since boot.
+/// The file with the decisions since boot.
 pub(crate) const BOOT_STATE_FILE: &str = "/run/xen-drbd-auto/diary.json";
 
 /// The lock for a round, in which domUs are checked and started.
@@ -45,7 +45,7 @@ pub(crate) struct PlannedStart {
 }
 
 impl PlannedStart {
-    /// The config's name in the diary; `None` if it is not in [`FOLDER`].
+    /// The config's name in the boot state; `None` if it is not in [`FOLDER`].
     pub(crate) fn file(&self) -> Option<&str> {
         self.path.strip_prefix(FOLDER)?.strip_prefix('/')
     }
@@ -219,7 +219,7 @@ fn all_planned(
     files.into_iter().map(checked).collect()
 }
 
-/// The config may be right.
+/// The error for a config that could not be checked, and may be right.
 fn unknown(why: impl Into<String>) -> ConfigError {
     ConfigError::ReadError(XenError::Unclear(why.into()))
 }
@@ -266,8 +266,8 @@ fn plan(
     })
 }
 
-/// Reads the diary. If the file is damaged, this reports it and returns an empty diary, because
-/// new checks give the same decisions again.
+/// Reads the boot state. If the file is damaged, this reports it and returns an empty state,
+/// because new checks give the same decisions again.
 pub(crate) fn boot_state(system: &dyn System, console: &dyn Console) -> BootState {
     try_boot_state(system).unwrap_or_else(|damage| {
         console.say(To::Err, &damage);
@@ -275,8 +275,8 @@ pub(crate) fn boot_state(system: &dyn System, console: &dyn Console) -> BootStat
     })
 }
 
-/// Like [`diary`], for callers that write the file again. A damaged file is copied first, because
-/// it may show which DRBD options must be restored.
+/// Like [`boot_state`], for callers that write the file again. A damaged file is copied first,
+/// because it may show which DRBD options must be restored.
 pub(crate) fn boot_state_to_continue(system: &dyn System, console: &dyn Console) -> BootState {
     try_boot_state(system).unwrap_or_else(|damage| {
         let aside = format!("{BOOT_STATE_FILE}.damaged");
@@ -297,7 +297,7 @@ pub(crate) fn boot_state_to_continue(system: &dyn System, console: &dyn Console)
     })
 }
 
-/// Like [`diary`], but returns the error. Some callers must not take an unreadable diary for an
+/// Like [`boot_state`], but returns the error. Some callers must not take an unreadable file for an
 /// empty one.
 pub(crate) fn try_boot_state(system: &dyn System) -> Result<BootState, String> {
     let bytes = match system.read(Path::new(BOOT_STATE_FILE)) {
@@ -318,7 +318,7 @@ pub(crate) fn save(system: &dyn System, boot_state: &BootState) -> Result<(), Me
         .map_err(|why| msg!("{}: {}", BOOT_STATE_FILE, why))
 }
 
-/// Removes a decision that no longer holds. A round that is running writes the diary itself.
+/// Removes a decision that no longer holds. A round that is running writes the boot state itself.
 pub(crate) fn forget_if(
     system: &dyn System,
     domu: &DomuName,

@@ -20,7 +20,8 @@ pub(crate) fn copy_path(domu: &DomuName) -> String {
     format!("{COPIES}/{domu}.cfg")
 }
 
-/// No file with this ending counts as a config.
+/// The path at which a config waits for `check --replace-config`. No file with this ending counts
+/// as a config.
 fn offer_path(domu: &DomuName) -> String {
     format!("{}.new", copy_path(domu))
 }

@@ -1,4 +1,4 @@
-//! The hosts that an operator has called dead on this one.
+//! The hosts that an operator has declared dead on this one.
 
 use crate::core::damage::OwnFile;
 use crate::core::dead_host::DeadHost;
@@ -13,13 +13,13 @@ use std::time::Duration;
 
 const PATH: &str = "/var/lib/xen-migrate/dead-hosts.json";
 
-/// If the file cannot be read, no host counts as dead.
+/// Reads the declarations. If the file cannot be read, no host counts as dead.
 pub(crate) fn read(system: &dyn System) -> Vec<DeadHost> {
     let bytes = system.read(Path::new(PATH)).unwrap_or_default();
     serde_json::from_str(&String::from_utf8_lossy(&bytes)).unwrap_or_default()
 }
 
-/// Adds to what was said of that host before.
+/// Adds a declaration to the earlier ones about that host.
 pub(crate) fn add(system: &dyn System, new: DeadHost) -> Result<(), Message> {
     update(system, |all| {
         match all.iter_mut().find(|known| known.host.same_host(&new.host)) {
@@ -33,7 +33,7 @@ pub(crate) fn add(system: &dyn System, new: DeadHost) -> Result<(), Message> {
     })
 }
 
-/// Returns whether the host counted as dead. `why` is for the log.
+/// Ends the declaration about a host, and returns whether there was one. `why` is for the log.
 pub(crate) fn remove(system: &dyn System, host: &HostName, why: &str) -> Result<bool, Message> {
     if !read(system).iter().any(|dead| dead.host.same_host(host)) {
         return Ok(false);

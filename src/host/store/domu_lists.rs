@@ -21,13 +21,15 @@ use std::time::Duration;
 
 const OWN: &str = "/var/lib/xen-migrate/own-list.json";
 
-/// For each host, `HOST.list` and `HOST.configs`. The texts are apart, because few commands need them.
+/// The folder with `HOST.list` and `HOST.configs` for each host. The texts of the configs have a
+/// file of their own, because few commands need them.
 const RECEIVED: &str = "/var/lib/xen-migrate/lists";
 
-/// When `check --sync-only` ran last.
+/// The file that says when `check --sync-only` ran last.
 const TIMER: &str = "/run/xen-migrate/sync-timer";
 
-/// Why its last run has failed. `/var` may be the reason.
+/// The file that says why its last run has failed. It is in `/run`, because `/var` may be the
+/// reason.
 const FAILURE: &str = "/run/xen-migrate/sync-failure";
 
 /// Within so many seconds of its last run, the timer counts as running.
@@ -131,7 +133,7 @@ pub(crate) fn received_configs(system: &dyn System, host: &HostName) -> ConfigTe
     read(system, &configs_path(host)).unwrap_or_default()
 }
 
-/// The caller holds [`lock_received`].
+/// Saves the list that a host has sent. The caller holds [`lock_received`].
 pub(crate) fn save_received(
     system: &dyn System,
     host: &HostName,

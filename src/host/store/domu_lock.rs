@@ -2,12 +2,12 @@
 
 use crate::core::names::DomuName;
 
-/// Held by the process that migrates, recovers or starts a domU.
+/// The name of the lock of the process that migrates, recovers or starts a domU.
 pub(crate) fn lock_name(domu: &DomuName) -> String {
     format!("domu-{domu}")
 }
 
-/// Held by the process that receives a domU.
+/// The name of the lock of the process that receives a domU.
 pub(crate) fn receive_lock_name(domu: &DomuName) -> String {
     format!("receive-{domu}")
 }

@@ -135,7 +135,7 @@ pub(crate) fn keep_only(
     update(system, domu, |notes| *notes = kept)
 }
 
-/// Keeps what another host has told of old data. That host may not answer at the next start.
+/// Keeps what another host has reported of old data. That host may not answer at the next start.
 pub(crate) fn note_old_data(system: &dyn System, domu: &DomuName, old: &AbandonedData) {
     if let Err(why) = abandon(system, domu, old.clone()) {
         system.log(&why.english());
@@ -157,7 +157,7 @@ pub(crate) fn damaged<'a>(
         .collect()
 }
 
-/// Also notes that cannot be read.
+/// Removes the notes of a domU, even if they cannot be read.
 pub(crate) fn remove(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
     let path = path(domu);
     match system.remove(&path) {

@@ -58,26 +58,26 @@ impl<'a> Recording<'a> {
         }
     }
 
-    /// The host on which the domU ran before.
+    /// Sets the host on which the domU ran before.
     pub(crate) fn source(mut self, host: &HostName) -> Self {
         self.record.from = Some(host.clone());
         self
     }
 
-    /// The host on which it is to run.
+    /// Sets the host on which the domU is to run.
     pub(crate) fn target(mut self, host: &HostName) -> Self {
         self.record.to = Some(host.clone());
         self
     }
 
-    /// For an operation that another process has begun.
+    /// Sets the beginning, for an operation that another process has begun.
     pub(crate) fn since(mut self, time: Moment) -> Self {
         self.record.seconds = self.record.time.0.saturating_sub(time.0);
         self.record.time = self.record.time.min(time);
         self
     }
 
-    /// For a start by the service `xen-drbd-auto`.
+    /// Marks the operation as a start by the service `xen-drbd-auto`.
     pub(crate) fn at_boot(mut self, context: Context<'_>) -> Self {
         self.record.who = who(context).unwrap_or_else(|| "boot".to_string());
         self
@@ -91,7 +91,7 @@ impl<'a> Recording<'a> {
         self.record.copy = Some(copy);
     }
 
-    /// A failure is a cancellation, although there was no signal.
+    /// Records a failure as a cancellation, although there was no signal.
     pub(crate) fn note_cancelled(&mut self) {
         self.is_cancelled = true;
     }

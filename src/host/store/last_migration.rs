@@ -48,7 +48,7 @@ pub(crate) fn note(
     }
 }
 
-/// How much of a domU's memory has been copied, for `status` in another terminal.
+/// Saves how much of a domU's memory has been copied, for `status` in another terminal.
 pub(crate) fn note_percent(system: &dyn System, domu: &DomuName, percent: u64) {
     let _ = system.replace(&percent_path(domu), format!("{percent}\n").as_bytes());
 }

@@ -14,11 +14,11 @@ use std::io;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-/// Contains `2026-12-21T18:00:00Z new fan`, or nothing.
+/// The file of the maintenance. It contains `2026-12-21T18:00:00Z new fan`, or nothing.
 const PATH: &str = "/var/lib/xen-migrate/maintenance";
 
-/// `in maintenance until 2026-12-21T18:00:00Z (new fan)`. If the file cannot be read, the host
-/// counts as in maintenance.
+/// The maintenance, if there is one: `in maintenance until 2026-12-21T18:00:00Z (new fan)`. If the
+/// file cannot be read, the host counts as in maintenance.
 pub(crate) fn mark(system: &dyn System) -> Option<String> {
     let text = match system.read(Path::new(PATH)) {
         Err(why) if why.kind() == io::ErrorKind::NotFound => return None,

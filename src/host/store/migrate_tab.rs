@@ -14,7 +14,8 @@ pub(crate) fn meant_host(system: &dyn System, typed: &HostName) -> Option<Advice
     read(system).ok()?.meant_host(typed)
 }
 
-/// A missing table is empty. Entries with errors are left out, and listed in `faults`.
+/// Reads the table. A missing table is empty. Entries with errors are left out, and listed in
+/// `faults`.
 pub(crate) fn read(system: &dyn System) -> Result<Table, InspectError> {
     match system.read(Path::new(migrate_tab::PATH)) {
         Ok(bytes) => {

@@ -23,10 +23,11 @@ impl ConfigCache {
     }
 }
 
-/// By the digests of their files, so an entry does not apply to a file that was edited since.
+/// Parsed configs by the digests of their files, so an entry does not apply to a file that was
+/// edited since.
 pub(crate) type ParsedConfigs = BTreeMap<String, DomuConfig>;
 
-/// Without the file, its readers only take longer.
+/// Saves the configs. An error is ignored: without the file, its readers only take longer.
 pub(crate) fn save(system: &dyn System, cache: ConfigCache, configs: &ParsedConfigs) {
     if let Ok(text) = serde_json::to_vec(configs)
         && !system.read(cache.path()).is_ok_and(|old| old == text)

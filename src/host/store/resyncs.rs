@@ -1,4 +1,4 @@
-//! How far each resync had come at the last look.
+//! How far each resync had come at the last check.
 
 use crate::core::drbd::Replica;
 use crate::core::fleet::{ResyncProgress, resync_progress, stalled_resyncs};
@@ -27,7 +27,7 @@ pub(crate) fn note_progress(system: &dyn System, replicas: &[Replica]) {
     }
 }
 
-/// Without a readable file, the watch begins again.
+/// Reads the last progress. Without a readable file, the watch begins again.
 fn read(system: &dyn System) -> Vec<ResyncProgress> {
     let bytes = system.read(Path::new(PATH)).unwrap_or_default();
     serde_json::from_slice(&bytes).unwrap_or_default()

@@ -41,7 +41,8 @@ fn replace(system: &dyn System, new: RewrittenUuids) -> Result<(), Message> {
         .map_err(|why| msg!("{}: {}", PATH, why))
 }
 
-/// A file that cannot be read proves nothing, and is written anew from what the other hosts know.
+/// Reads the notes. A file that cannot be read proves nothing, and is written anew from what the
+/// other hosts know.
 fn read(system: &dyn System) -> Vec<RewrittenUuids> {
     let bytes = system.read(Path::new(PATH)).unwrap_or_default();
     serde_json::from_slice(&bytes).unwrap_or_default()

@@ -13,10 +13,12 @@ use crate::system::System;
 use std::io;
 use std::path::Path;
 
-/// More would hide the output of the command. `check` lists them all.
+/// How many wrong settings get a warning. More would hide the output of the command, and `check`
+/// lists them all.
 const MOST_WARNINGS: usize = 3;
 
-/// An error is only a warning: it must not stop an evacuation, or the starts at boot.
+/// Reads the settings of a file. An error is only a warning: it must not stop an evacuation, or the
+/// starts at boot.
 pub(crate) fn read(context: Context<'_>, file: SettingsFile) -> HostSettings {
     let path = file.path();
     let (settings, warnings) = match text(context.system, file) {
@@ -69,7 +71,7 @@ pub(crate) fn errors(system: &dyn System) -> Vec<Message> {
     found
 }
 
-/// A missing file is an empty one.
+/// The text of a file. A missing one counts as empty.
 fn text(system: &dyn System, file: SettingsFile) -> io::Result<String> {
     match system.read(Path::new(file.path())) {
         Ok(bytes) => Ok(plain_text::read(&bytes)),

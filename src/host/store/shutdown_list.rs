@@ -26,13 +26,14 @@ use std::time::Duration;
 
 const PATH: &str = "/var/lib/xen-migrate/sent-at-shutdown";
 
+/// The domUs that a shutdown has sent away.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Sent {
-    /// Each with the time since which it is away. `None`: it is of the last shutdown, which was killed,
-    /// or its migration was interrupted.
+    /// The domUs, each with the time since which it is away. `None`: it is of the last shutdown,
+    /// which was killed, or its migration was interrupted.
     domus: Vec<(DomuName, Option<Moment>)>,
     begun: Option<Moment>,
-    /// `None` if that run was killed, or if some migrations ended after it.
+    /// When the evacuation ended. `None` if it was killed, or if some migrations ended after it.
     ended: Option<Moment>,
 }
 
@@ -48,8 +49,8 @@ impl Sent {
         }
     }
 
-    /// A shutdown begins to migrate these domUs. `rows`: the state file, which shows what is still
-    /// away since an earlier shutdown.
+    /// Notes that a shutdown begins to migrate these domUs. The `entries` of the state file show
+    /// what is still away since an earlier shutdown.
     pub(crate) fn begin(
         &mut self,
         system: &dyn System,
@@ -98,8 +99,9 @@ impl Sent {
         self.write(system)
     }
 
-    /// The shutdown has migrated what it could. Notes the time of each domU that is away, keeps
-    /// those whose migrations were interrupted, and removes those that are still here.
+    /// Ends the list when the shutdown has migrated what it could. Notes the time of each domU that
+    /// is away, keeps those whose migrations were interrupted, and removes those that are still
+    /// here.
     pub(crate) fn end(
         &mut self,
         system: &dyn System,
@@ -189,7 +191,8 @@ impl Sent {
     }
 }
 
-/// Removes the others from the file. It is read again, because another process can have changed it.
+/// Removes the domUs from the file for which `stays` is false. It is read again, because another
+/// process can have changed it.
 pub(crate) fn keep(system: &dyn System, stays: impl Fn(&DomuName) -> bool) -> Result<(), Failure> {
     // After the time limit, the list is changed without the lock.
     let limit = Duration::from_millis(2500);

@@ -19,16 +19,17 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-/// Contains the time at which the shutdown began, or nothing.
+/// The mark of a shutdown. It contains the time at which that began, or nothing.
 const MARK: &str = "/run/xen-migrate/going-down";
 
-/// Exists from the success of `migrate ALL` until a reboot or a `reverse`, and contains that time.
+/// The mark of an emptied host. It exists from the success of `migrate ALL` until a reboot or a
+/// `reverse`, and contains that time.
 const EMPTIED: &str = "/run/xen-migrate/emptied";
 
-/// For so long, the operator is taken to be about to reboot an emptied host.
+/// For how long the operator is taken to be about to reboot an emptied host.
 const JUST_EMPTIED: Duration = Duration::from_secs(15 * 60);
 
-/// Held by the process that migrates several domUs.
+/// The lock of the process that migrates several domUs.
 pub(crate) const BATCH_LOCK: &str = "all";
 
 /// How long to wait for incoming migrations without `--deadline`.
@@ -56,7 +57,8 @@ pub(crate) fn goes_down(system: &dyn System) -> Option<String> {
     }
 }
 
-/// Other hosts must not count on this one for a disk or a quorum.
+/// Whether this host shuts down or was emptied, so that others must not count on it for a disk or a
+/// quorum.
 pub(crate) fn may_go_down(system: &dyn System) -> bool {
     let emptied = system.read(Path::new(EMPTIED));
     goes_down(system).is_some() || !emptied.is_err_and(|why| why.kind() == io::ErrorKind::NotFound)
@@ -67,14 +69,15 @@ pub(crate) fn mark_emptied(system: &dyn System) -> io::Result<()> {
     system.replace(Path::new(EMPTIED), now.as_bytes())
 }
 
-/// The `migrate ALL` of another host must not send its domUs here.
+/// Whether this host was emptied only minutes ago, so that the `migrate ALL` of another host must
+/// not send its domUs here.
 pub(crate) fn was_just_emptied(system: &dyn System) -> bool {
     let text = system.read(Path::new(EMPTIED)).unwrap_or_default();
     let then = humantime::parse_rfc3339(String::from_utf8_lossy(&text).trim());
     then.is_ok_and(|then| system.now() < then + JUST_EMPTIED)
 }
 
-/// If this fails, other hosts are only more careful.
+/// Removes the mark "emptied". If this fails, other hosts are only more careful.
 pub(crate) fn clear_emptied(system: &dyn System) {
     let _ = system.remove(Path::new(EMPTIED));
 }

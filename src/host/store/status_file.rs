@@ -18,8 +18,9 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-/// Takes the place of the state file while a host whose `/etc` is full or read-only shuts down. The
-/// boot loses it; DRBD then keeps the domUs from being started here, as on any standby.
+/// The file that takes the place of the state file while a host whose `/etc` is full or read-only
+/// shuts down. The boot loses it; DRBD then keeps the domUs from being started here, as on any
+/// standby.
 const IN_MEMORY: &str = "/run/xen-migrate/migrate-status.txt";
 
 /// Whether the last change could not be written to `/etc/xen`.
@@ -30,7 +31,7 @@ pub(crate) fn is_only_in_memory(system: &dyn System) -> bool {
 }
 
 /// Reads the state file. If the file in `/etc/xen` is missing, or was copied from another host, its
-/// copy in `/var` counts. If both are missing, the state file is empty.
+/// duplicate in `/var` counts. If both are missing, the state file is empty.
 pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, InspectError> {
     let mut strange = Vec::new();
     for path in paths(system) {
@@ -76,7 +77,7 @@ pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, Ins
     })
 }
 
-/// The state file and its copy, in the order in which they count.
+/// The state file and its duplicate, in the order in which they count.
 fn paths(system: &dyn System) -> [&'static str; 2] {
     if is_only_in_memory(system) {
         [IN_MEMORY, COPY]
@@ -120,8 +121,8 @@ fn under_old_name(
     Ok(files.into_iter().find(|file| rename.is_own(file)))
 }
 
-/// Whether the copy in `/var` is the same. It differs if it could not be written, or if a person
-/// has edited one of the files.
+/// Whether the duplicate in `/var` is the same. It differs if it could not be written, or if a
+/// person has edited one of the files.
 pub(crate) fn is_copied(system: &dyn System) -> bool {
     let state_entries = |path| {
         let file = read_file(system, path).ok();
@@ -167,8 +168,8 @@ pub(crate) fn update(
     })
 }
 
-/// Writes the copy in `/var` if there is none. It names this host, so that a state file which is
-/// copied to `/etc/xen` from another host is recognised.
+/// Writes the duplicate in `/var` if there is none. It names this host, so that a state file which
+/// is copied to `/etc/xen` from another host is recognised.
 pub(crate) fn begin(system: &dyn System) -> Result<(), InspectError> {
     locked(system, |us| match read_file(system, COPY)? {
         Some(_) => Ok(None),
@@ -215,7 +216,7 @@ fn write(system: &dyn System, text: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// Only the copy: no command goes on without the state file itself.
+/// Audits the duplicate of the state file. No command goes on without the state file itself.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
     audit.text(OwnFile::StateFileCopy, COPY, |text| {
         let faults = status_file::parse(&plain_text::read(text.as_bytes())).err()?;

@@ -68,7 +68,8 @@ pub(super) fn correct(session: &mut Session<'_>, correction: &EntryCorrection) -
     Ok(exit)
 }
 
-/// A domU that was renamed looks as if it had gone and left its disks Primary.
+/// Refuses if another domU runs on the disks. One that was renamed looks as if it had gone and left
+/// its disks Primary.
 pub(super) fn refuse_if_disks_are_taken(
     context: Context<'_>,
     here: &DomuSnapshot,

@@ -23,7 +23,7 @@ pub(super) enum Loss {
     Retired,
 }
 
-/// `None`: nothing was done.
+/// Ends the migration if its other host is lost, and returns how. `None`: nothing was done.
 pub(super) fn end_migration(
     session: &mut Session<'_>,
     here: &DomuSnapshot,
@@ -63,7 +63,7 @@ pub(super) fn end_migration(
     Ok(Some(loss))
 }
 
-/// The operator may have said so on a third host.
+/// Whether the peer was declared dead, here or on a third host.
 fn counts_as_dead(context: Context<'_>, here: &DomuSnapshot, peer: &HostName) -> bool {
     let (system, on) = (context.system, DomuOnHost::of(here));
     if on.links().any(|it| it.leads_to(peer) && it.is_connected()) {

@@ -124,7 +124,8 @@ fn all(context: Context<'_>, host_state: &HostState) -> CommandResult {
     Ok(of_several(&exits))
 }
 
-/// If `xen-migrate migrate` was killed, `xl` continues, and nothing can be recovered before it ends.
+/// Waits for the `xl` of a `xen-migrate migrate` that was killed. Nothing can be recovered before
+/// it ends.
 fn wait_for_xl(context: Context<'_>, domu: &DomuName) {
     let lock = domu_lock::lock_name(domu);
     let is_migrating = || {
@@ -165,12 +166,12 @@ pub(crate) fn of_several(exits: &[Exit]) -> Exit {
     }
 }
 
-/// What is put in order.
+/// How much a recovery repairs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Extent {
     /// Only what a migration has left behind.
     Migration,
-    /// Also replicas that are apart for any other reason.
+    /// Also replicas that are disconnected for any other reason.
     Everything,
 }
 
@@ -276,7 +277,8 @@ fn in_session(mut session: Session<'_>, here: DomuSnapshot, extent: Extent) -> C
         .end_with(settle(session, &here, migration, extent))
 }
 
-/// A visitor still names its retired home, which only `reverse` ends.
+/// Recovers the domU once more after a migration was ended without a retired host, unless it still
+/// has a state entry. A visitor keeps naming its retired home, which only `reverse` ends.
 fn after_retirement(mut session: Session<'_>, extent: Extent) -> CommandResult {
     let here = session.inspect_here()?;
     if here.state_entry.is_some() {
@@ -285,7 +287,8 @@ fn after_retirement(mut session: Session<'_>, extent: Extent) -> CommandResult {
     in_session(session, here, extent)
 }
 
-/// Looks at the peer, which may be the source. `None`: this host has to settle something.
+/// Inspects the peer, and leaves the recovery to it if it is the source. `None`: this host has to
+/// settle something.
 fn ask_peer(
     session: &mut Session<'_>,
     here: &DomuSnapshot,
@@ -363,8 +366,8 @@ fn ask_peer(
     }
 }
 
-/// The peer has the unfinished migration of the domU to this host, or its options, or it waits for
-/// this host since a failover.
+/// Whether the peer has the unfinished migration of the domU to this host, or its options, or it
+/// waits for this host since a failover.
 fn is_source(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
     let entry = here.state_entry.as_ref();
     let comes = entry.is_some_and(|entry| entry.state.comes());
@@ -377,14 +380,15 @@ fn is_source(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
         })
 }
 
-/// The domU was started there while `host` was dead, and the state file there still has that.
+/// Whether the domU was started there while `host` was dead, and the state file there still has
+/// that.
 fn waits_for(there: &DomuSnapshot, host: &HostName) -> bool {
     let waits =
         |entry: &StateEntry| entry.state == MigrationState::Here && entry.host.same_host(host);
     there.state_entry.as_ref().is_some_and(waits)
 }
 
-/// The domU is where the state file here says, and nothing is left of a migration.
+/// Whether the domU is where the state file here says, and nothing is left of a migration.
 fn is_in_order(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> bool {
     let is_true = here
         .state_entry
@@ -462,8 +466,8 @@ fn nothing_to_recover(
     Ok(exit)
 }
 
-/// The only copy of the domU, if that is paused and can be unpaused. After a split brain both copies
-/// were paused, and one of them was destroyed.
+/// The only domain of the domU, if that is paused and can be unpaused. After a split brain both
+/// copies were paused, and one of them was destroyed.
 fn only_paused<'a>(
     here: &'a DomuSnapshot,
     there: Option<&'a DomuSnapshot>,
@@ -542,8 +546,8 @@ fn settle(
     if has_stayed {
         session::warn_if_unwatched(context, &session.inspect_here()?);
     }
-    // Replicas that are StandAlone for another reason are reported, too. A failed look does not
-    // matter here.
+    // Replicas that are StandAlone for another reason are reported, too. A failed inspection does
+    // not matter here.
     let is_undecided = matches!(outcome.0.ending, Outcome::Undecided(_));
     let is_empty = |end: &DomuSnapshot| end.copies.is_empty() && !end.is_in_migration();
     let has_left_nothing = is_empty(here) && session.last_there.as_ref().is_some_and(is_empty);
@@ -569,7 +573,7 @@ fn settle(
     })
 }
 
-/// Both hosts of the migration have their options back.
+/// Whether both hosts of the migration have their options back.
 fn is_cleaned_up((settlement, _): &Settled) -> bool {
     let is_known = matches!(
         settlement.ending,
@@ -625,8 +629,8 @@ fn ask_source(session: &mut Session<'_>, source: &HostName) -> CommandResult {
     Ok(exit)
 }
 
-/// The domU had come home before this host lost its power. The source has closed the migration, and
-/// does not have the domU as a visitor any more.
+/// Whether the domU had come home before this host lost its power. The source has closed the
+/// migration, and does not have the domU as a visitor any more.
 fn has_ended_at_home(session: &Session<'_>, here: &DomuSnapshot) -> bool {
     let is_away =
         |entry: &StateEntry| entry.state == MigrationState::Away && !entry.is_unfinished();

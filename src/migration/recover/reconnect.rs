@@ -1,7 +1,8 @@
 //! Brings replicas together again if one of them provably has no changes.
 //!
-//! They are first connected as they are. Only if both have connected, and DRBD has parted them again,
-//! is the unchanged one told to discard its data: DRBD 9 keeps that order until the next handshake.
+//! They are first connected as they are. Only if both have connected, and DRBD has disconnected
+//! them again, is the unchanged one told to discard its data: DRBD 9 keeps that order until the
+//! next handshake.
 
 use crate::core::action::{Action, Step};
 use crate::core::exit::CommandResult;
@@ -16,7 +17,8 @@ use crate::migration::session::Session;
 use crate::msg;
 use crate::peer::RemoteHost;
 
-/// Returns whether it has tried anything. What is still apart afterwards is for the caller to report.
+/// Reconnects what it safely can, and returns whether it has tried anything. The caller reports
+/// what is still disconnected afterwards.
 pub(super) fn attempt(session: &mut Session<'_>) -> CommandResult<bool> {
     let mut disconnected = reconnect::find(&inspect(session)?);
     if disconnected.is_empty() {
@@ -56,7 +58,7 @@ fn inspect_after_handshake(session: &mut Session<'_>) -> CommandResult<Vec<DomuS
     inspect(session)
 }
 
-/// This host, and the other hosts of the disks that answer.
+/// The snapshots of this host, and of the other hosts of the disks that answer.
 fn inspect(session: &mut Session<'_>) -> CommandResult<Vec<DomuSnapshot>> {
     let here = session.inspect_here()?;
     let mut others = hosts::inspect_replicas(session.context, &here);
@@ -67,7 +69,8 @@ fn inspect(session: &mut Session<'_>) -> CommandResult<Vec<DomuSnapshot>> {
     Ok([here].into_iter().chain(others).collect())
 }
 
-/// Returns whether it is done. An older version refuses these actions.
+/// Does an action on a host, and returns whether it is done. An older version refuses these
+/// actions.
 fn act(session: &Session<'_>, host: &HostName, action: Action) -> bool {
     let context = session.context;
     let peer = session.peer.as_ref();

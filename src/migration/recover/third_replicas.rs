@@ -16,11 +16,12 @@ use crate::peer::RemoteHost;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// DRBD needs a moment for its handshake.
+/// How long DRBD gets for its handshake.
 pub(super) const HANDSHAKE: Duration = Duration::from_secs(5);
 
-/// Call this when both hosts of the migration have their options back. Returns whether a host has
-/// connected. One that refuses or does not answer is reported with the outcome.
+/// Connects the third replicas. Call this when both hosts of the migration have their options back.
+/// Returns whether a host has connected. One that refuses or does not answer is reported with the
+/// outcome.
 pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> CommandResult<bool> {
     let here = session.inspect_here()?;
     if here

@@ -3,10 +3,10 @@
 use crate::core::xen::{BlockDevice, Toolstack};
 use crate::xen::parse::{Misread, misread};
 
-/// Both programs print the same seven columns: `xl` 4.1 to 4.22 as `%-5d %-3d %-6d …`
-/// (`xl_block.c`, `main_blocklist`), `xm` in two spacings (`main.py`, `xm_block_list`, up to 3.2
-/// and from 3.3). `xl` always prints the header, `xm` only if there is a device. `xm` prints -1 for
-/// a state that it cannot read. This becomes 0, which is unknown in xenbus.
+/// Parses the block devices. Both programs print the same seven columns: `xl` 4.1 to 4.22 as `%-5d
+/// %-3d %-6d …` (`xl_block.c`, `main_blocklist`), `xm` in two spacings (`main.py`, `xm_block_list`,
+/// up to 3.2 and from 3.3). `xl` always prints the header, `xm` only if there is a device. `xm`
+/// prints -1 for a state that it cannot read. This becomes 0, which is unknown in xenbus.
 pub(crate) fn block_list(ts: Toolstack, text: &str) -> Result<Vec<BlockDevice>, Misread> {
     let mut lines = text.lines().filter(|line| !line.trim().is_empty());
     match lines.next() {

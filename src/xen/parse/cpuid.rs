@@ -32,7 +32,7 @@ fn leaf(line: &str) -> Option<Leaf> {
     })
 }
 
-/// A line of the policy's registers: `0000010a -> 400000000c000000`.
+/// Parses a line of the policy's registers: `0000010a -> 400000000c000000`.
 fn arch_caps(line: &str) -> Option<Leaf> {
     let (index, value) = line.split_once("->")?;
     let (high, low) = value.trim().split_at_checked(8)?;

@@ -7,9 +7,11 @@ use crate::xen::parse::Misread;
 pub struct Info {
     /// The full version of the hypervisor: `4.17.7`. (The line `version` is that of the kernel.)
     pub xen: String,
-    /// Outstanding claims are subtracted. With autoballoon `xl` can get more from Domain-0.
+    /// The free memory in MiB, less outstanding claims. With autoballoon `xl` can get more from
+    /// Domain-0.
     pub free_memory_mib: Option<u64>,
-    /// Since 4.13 it has `shadow`, without which a PV guest cannot be migrated live.
+    /// The kinds of virtualisation that Xen supports. Since 4.13 they include `shadow`, without
+    /// which a PV guest cannot be migrated live.
     pub virt_caps: Option<Vec<String>>,
     /// The command line of the hypervisor.
     pub command_line: Option<String>,

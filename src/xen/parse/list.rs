@@ -47,8 +47,8 @@ pub(crate) fn uuid(vm_list: &str, id: u32) -> Option<String> {
     })
 }
 
-/// The columns are read from the right, because a long name is not truncated and shifts the others
-/// (`xl_info.c`, `list_domains`; `main.py`, `xm_brief_list`).
+/// Parses the line of one domain. The columns are read from the right, because a long name is not
+/// truncated and shifts the others (`xl_info.c`, `list_domains`; `main.py`, `xm_brief_list`).
 fn domain(ts: Toolstack, line: &str) -> Option<Domain> {
     let mut rest = line;
     let mut last = || {
@@ -90,7 +90,7 @@ fn halted(line: &str) -> Option<String> {
     (!name.is_empty() && numbers && id_is_blank && state >= 11).then(|| name.to_string())
 }
 
-/// `%8.1f`.
+/// Whether a word is a time in the format `%8.1f`.
 fn is_seconds(word: &str) -> bool {
     let (whole, tenths) = word.split_once('.').unwrap_or((word, "0"));
     [whole, tenths]

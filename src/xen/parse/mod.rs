@@ -22,7 +22,8 @@ use crate::system::shortened;
 /// What was not understood, for a message.
 pub type Misread = String;
 
-/// Ends before a password, which a domU's config may have.
+/// Quotes what was not understood. The quote ends before a password, which a domU's config may
+/// have.
 pub(crate) fn misread(part: &str) -> Misread {
     let harmless = part.split_inclusive("passw").next().unwrap_or_default();
     format!("{:?}", shortened(harmless, 200))
@@ -31,12 +32,13 @@ pub(crate) fn misread(part: &str) -> Misread {
 /// The stored configuration of a domain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Long {
-    /// `xl` 4.2 to 4.4 prints the name at the creation, even after a rename, so identify the domain
-    /// by its id.
+    /// The domain's name. `xl` 4.2 to 4.4 prints the name at the creation, even after a rename, so
+    /// identify the domain by its id.
     pub name: String,
-    /// `None` for a managed `xm` domain that is halted.
+    /// The domain's id. `None` for a managed `xm` domain that is halted.
     pub id: Option<u32>,
-    /// `xl` 4.2 to 4.4 may print a random one (`xl_sxp.c`); see [`crate::xen::uuid`].
+    /// The domain's UUID. `xl` 4.2 to 4.4 may print a random one (`xl_sxp.c`); see
+    /// [`crate::xen::uuid`].
     pub uuid: Option<String>,
     /// `pv`, `pvh`, `hvm`, or a word of a later version.
     pub kind: Option<String>,

@@ -17,7 +17,8 @@ const USUAL_SCRIPTS: [&str; 6] = [
     "vif-route",
 ];
 
-/// `config` is that of one domain, whose `kind` and `disks` were read already.
+/// What a domain needs on another host. `config` is that of one domain, whose `kind` and `disks`
+/// were read already.
 pub(super) fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) -> Needs {
     let build = &config["b_info"];
     let has_stub_domain = is_true(&build["device_model_stubdomain"]);
@@ -46,7 +47,7 @@ pub(super) fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) ->
     }
 }
 
-/// Without `mac=`, `xl create -n` prints no address, or zeros up to Xen 4.4.
+/// The MAC address of a card. Without `mac=`, `xl create -n` prints none, or zeros up to Xen 4.4.
 fn mac(card: &Value) -> Option<String> {
     let mac = card["mac"].as_str()?;
     (mac != "00:00:00:00:00:00").then(|| mac.to_string())
@@ -75,9 +76,9 @@ fn cached_disks(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) -> Vec
         .collect()
 }
 
-/// Unless the config names a backend, blkback gets a raw disk and qemu any other
-/// (`libxl__device_disk_set_backend`). `direct-io-safe` bypasses the page cache, but qemu still keeps the
-/// tables of an image.
+/// Whether qemu caches a disk. Unless the config names a backend, blkback gets a raw disk and qemu
+/// any other (`libxl__device_disk_set_backend`). `direct-io-safe` bypasses the page cache, but qemu
+/// still keeps the tables of an image.
 fn is_cached_by_qemu(disk: &Value) -> bool {
     let is_raw = matches!(
         disk["format"].as_str(),
@@ -90,8 +91,8 @@ fn is_cached_by_qemu(disk: &Value) -> bool {
     }
 }
 
-/// In MiB, as `libxl__domain_need_memory_calculate` has it. Defaults are not stored.
-/// `pages_per_mib`: of page tables, for each MiB of the guest.
+/// Xen's own memory for a domain in MiB, as `libxl__domain_need_memory_calculate` has it. Defaults
+/// are not stored. `pages_per_mib` is the number of page tables for each MiB of the guest.
 fn overhead(build: &Value, has_stub_domain: bool, pages_per_mib: u64) -> u64 {
     let kib = |key: &str| build[key].as_u64().filter(|kib| *kib < u64::from(u32::MAX));
     let vcpus = kib("max_vcpus").unwrap_or(1).max(1);
@@ -155,7 +156,8 @@ fn scripts(config: &Value) -> Vec<String> {
     found
 }
 
-/// A vCPU needs only one of its CPUs.
+/// The CPU number that a host must reach to run every pinned vCPU. Each needs only the lowest of
+/// its CPUs.
 fn pinned_from(build: &Value) -> u32 {
     items(&build["vcpu_hard_affinity"])
         .filter_map(|cpus| items(cpus).filter_map(Value::as_u64).min())
@@ -164,13 +166,14 @@ fn pinned_from(build: &Value) -> u32 {
         .unwrap_or(0)
 }
 
-/// `03:00.0`. Parts that are zero are not stored.
+/// The address of a PCI device, such as `03:00.0`. Parts that are zero are not stored.
 fn pci_address(device: &Value) -> String {
     let [bus, slot, function] = ["bus", "dev", "func"].map(|key| device[key].as_u64().unwrap_or(0));
     format!("{bus:02x}:{slot:02x}.{function:x}")
 }
 
-/// A name without a directory is looked up in Xen's own, which may differ between hosts.
+/// An absolute path. A name without a directory is left out: it is looked up in Xen's own, which
+/// may differ between hosts.
 fn path(value: &Value) -> Option<String> {
     value
         .as_str()

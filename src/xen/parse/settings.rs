@@ -6,8 +6,8 @@ use crate::core::xen::DomainDisk;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// What `xl` draws at random, takes from `xl.conf`, or computes from other keys; and the keys that
-/// [`of_xl`] reads itself.
+/// The keys that are not compared: what `xl` draws at random, takes from `xl.conf`, or computes
+/// from other keys; and the keys that [`of_xl`] reads itself.
 const LEFT_OUT: [&str; 13] = [
     "uuid",
     "ms_vm_genid",
@@ -99,7 +99,7 @@ fn key(path: &str, name: &str) -> String {
     renamed.map_or(key, |(_, in_config)| in_config.to_string())
 }
 
-/// By their names in the guest: the order in the file means nothing.
+/// Adds the disks under their names in the guest. The order in the file means nothing.
 fn add_disks(settings: &mut Settings, disks: &[DomainDisk], printed: &Value) {
     for (index, disk) in disks.iter().enumerate() {
         let mut words = vec![disk.target.as_str(), if disk.writable { "w" } else { "r" }];
@@ -112,8 +112,9 @@ fn add_disks(settings: &mut Settings, disks: &[DomainDisk], printed: &Value) {
     }
 }
 
-/// The file is a program and is not run, so this compares its assignments as they are written,
-/// without comments, spaces and quotes. Any other line counts for the assignment before it.
+/// The settings of a config for `xm`. The file is a program and is not run, so this compares its
+/// assignments as they are written, without comments, spaces and quotes. Any other line counts for
+/// the assignment before it.
 pub(crate) fn of_xm(text: &str) -> Settings {
     let mut values: BTreeMap<&str, String> = BTreeMap::new();
     let mut key = "code";

@@ -96,15 +96,15 @@ fn needs(domain: &Value, disks: &[DomainDisk]) -> Needs {
     }
 }
 
-/// `(dev (bus 0x03) (slot 0x00) (func 0x0) …)`.
+/// Reads the address in `(dev (bus 0x03) (slot 0x00) (func 0x0) …)`.
 fn pci_address(device: &Value) -> String {
     let [bus, slot, function] = ["bus", "slot", "func"]
         .map(|key| value(device, key).unwrap_or("0").trim_start_matches("0x"));
     format!("{bus}:{slot}.{function}")
 }
 
-/// `(vbd (uname drbd:web) (dev xvda:disk) (mode w) …)`. `None`: it is no disk. `Some(None)`: it is not
-/// understood.
+/// Reads a disk like `(vbd (uname drbd:web) (dev xvda:disk) (mode w) …)`. `None`: it is no disk.
+/// `Some(None)`: it is not understood.
 fn disk(device: &Value) -> Option<Option<DomainDisk>> {
     let is_disk = matches!(head(device), Some("vbd" | "tap" | "tap2"));
     let uname = value(device, "uname").filter(|uname| *uname != "None");

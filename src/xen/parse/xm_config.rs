@@ -8,7 +8,8 @@ use crate::core::domu_config::DomuConfig;
 use crate::xen::parse::settings;
 use crate::xen::parse::sxp::disk_of;
 
-/// The program may compute another name or other disks, so no domU may be started on this alone.
+/// Finds the name and the disks. The program may compute others, so no domU may be started on this
+/// alone.
 pub fn config(text: &str) -> Option<DomuConfig> {
     let mut name = None;
     let mut disks = Vec::new();

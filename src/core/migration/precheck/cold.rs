@@ -106,8 +106,8 @@ pub(crate) fn note_if_cold_works(
     }
 }
 
-/// The config may ask for more memory than the guest has. That does not refuse the move, for which it
-/// may be the very reason.
+/// The warning that the source could not start the domU again, because its config asks for more
+/// memory than the guest has. That does not refuse the move, for which it may be the very reason.
 pub(crate) fn no_room_for_rollback(source: &DomuSnapshot) -> Option<Message> {
     let wanted = source.config.found()?.settings.as_ref()?.memory()?;
     let freed = source.running()?.domain.memory;
@@ -186,7 +186,7 @@ fn config_owner<'a>(
 }
 
 impl Checks<'_> {
-    /// Both hosts will do what the other one asks of them.
+    /// Checks that both hosts will do what the other one asks of them.
     fn knows_cold_moves(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         let domu = &source.domu;
         for host in [source, target] {
@@ -203,8 +203,9 @@ impl Checks<'_> {
         }
     }
 
-    /// Only a start asks every host whether another domU uses a shared disk. The start after a failed
-    /// move must not wait for that, so the guest has to have all such disks already.
+    /// Checks that the config has no shared disk that the guest does not use yet. Only a start asks
+    /// every host whether another domU uses a shared disk. The start after a failed move must not
+    /// wait for that, so the guest has to have all such disks already.
     fn no_shared_disk_is_new(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         let written = || source.disks.iter().filter(|disk| disk.is_written());
         let in_use: Vec<&str> = written().filter_map(shared_identity).collect();
@@ -232,8 +233,9 @@ impl Checks<'_> {
         }
     }
 
-    /// Only DRBD keeps the two hosts from both starting the domU, so each config needs all disks in
-    /// use. Without one it would also boot on old data. That cannot be ignored.
+    /// Checks that both hosts have a config that can start the domU. Only DRBD keeps the two hosts
+    /// from both starting the domU, so each config needs all disks in use. Without one it would
+    /// also boot on old data. That cannot be ignored.
     fn configs_can_boot(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         if source.config.is_missing() {
             let what = msg!("{} has no config file for {}", source.host, source.domu);
@@ -279,8 +281,9 @@ impl Checks<'_> {
         }
     }
 
-    /// Any other start without a host that has a disk depends on answers over ssh, which may fail or
-    /// change once the guest is down.
+    /// Checks that each absent host with a disk can be disconnected for the move. Any other start
+    /// without a host that has a disk depends on answers over ssh, which may fail or change once
+    /// the guest is down.
     fn absent_disks_can_be_held_off(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         let held = thirds::to_disconnect(source, target);
         for resource in &source.replicas {
@@ -410,7 +413,7 @@ impl Checks<'_> {
             evidence.what
         );
         let advice = match evidence.advice.into_iter().next() {
-            // An absent host that shares the resource cannot be held off.
+            // An absent host that shares the resource cannot be disconnected for the move.
             Some(_) if storage::needs_answers(disks) => {
                 Advice::Do(msg!("Migrate it live, or wait until that host is back."))
             }

@@ -16,7 +16,7 @@ use crate::msg;
 const MOST_FEATURES: usize = 6;
 
 impl Checks<'_> {
-    /// What keeps the domU from migrating to any host.
+    /// Checks what keeps the domU from migrating to any host.
     pub(super) fn can_migrate(&mut self) {
         let (here, domu) = (self.here, &self.here.domu);
         if here.offers.as_ref().is_some_and(|offers| offers.is_arm) {
@@ -50,7 +50,8 @@ impl Checks<'_> {
         self.cached_disks();
     }
 
-    /// The source's qemu writes its cache only when the guest already runs on the target.
+    /// Checks for disks with a write cache in qemu. The source writes that only when the guest
+    /// already runs on the target.
     fn cached_disks(&mut self) {
         let here = self.here;
         if here.running().is_none() {
@@ -157,7 +158,8 @@ impl Checks<'_> {
         }
     }
 
-    /// Xen cannot build a domain with a vCPU that has no CPU to run on (`libxl__build_pre`).
+    /// Checks that the target has the CPUs to which the domU is pinned. Xen cannot build a domain
+    /// with a vCPU that has no CPU to run on (`libxl__build_pre`).
     fn pinning(&mut self, there: &DomuSnapshot) {
         let (domu, to) = (&self.here.domu, &there.host);
         let first = self.here.needs.pinned_from;

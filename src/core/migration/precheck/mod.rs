@@ -24,7 +24,8 @@ use crate::msg;
 use std::fmt;
 use std::str::FromStr;
 
-/// `--json` and `--ignore` use these names ([`fmt::Display`]).
+/// One of the checks before a migration. `--json` and `--ignore` use their names
+/// ([`fmt::Display`]).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Check {
     Domu,
@@ -50,7 +51,8 @@ pub enum Check {
 }
 
 impl Check {
-    /// With what `--json` calls expected, and whether the target has to be looked at.
+    /// Each check, with the text that `--json` calls `expected`, and whether it needs the target's
+    /// snapshot.
     const ALL: [(Check, &str, bool); 17] = [
         (
             Check::Domu,
@@ -102,7 +104,7 @@ impl Check {
         Check::Cpu,
     ];
 
-    /// For `--json`.
+    /// What the check expects, for `--json`.
     pub fn expected(self) -> &'static str {
         let mut all = Check::ALL.into_iter();
         all.find(|(check, ..)| *check == self)
@@ -189,7 +191,7 @@ impl Objection {
         Check::IGNORABLE.contains(&self.check) && !self.is_certain
     }
 
-    /// `--ignore` ignores it.
+    /// Whether `--ignore` ignores it.
     pub(crate) fn is_ignored(&self, ignored: &[Check]) -> bool {
         ignored.contains(&self.check) && self.can_be_ignored()
     }
@@ -351,7 +353,7 @@ pub(crate) fn no_config(here: &DomuSnapshot, ours: &ConfigSnapshot, to: &HostNam
     )
 }
 
-/// `migrate2` on the host that has the domU sends it only to a host that may have it.
+/// The objection that `migrate2` on the host that has the domU would not send it to `us`.
 pub(crate) fn would_not_send(there: &DomuSnapshot, us: &HostName) -> Option<Objection> {
     if there.in_flight() || there.may_be_fetched_by(us) {
         return None;
@@ -379,7 +381,8 @@ pub(crate) fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool
     there.contact().is_keyless() && (needs_migrate2 || has_no_root_ssh)
 }
 
-/// After a cut link the receiver may wait for ever, until `recover` ends it.
+/// The advice for a migration that does not arrive. After a cut link the receiver may wait for
+/// ever, until `recover` ends it.
 pub(crate) fn does_not_end(domu: &DomuName) -> Advice {
     Advice::recover(domu).when(msg!("it does not arrive"))
 }

@@ -24,8 +24,8 @@ pub(super) type DiskProblem = (Message, Advice);
 impl Checks<'_> {
     pub(super) fn replicas(&mut self) {
         let here = self.here;
-        // The check of the source reports that the look was incomplete. The disks may be unknown
-        // then.
+        // The check of the source reports that the snapshot was incomplete. The disks may be
+        // unknown then.
         if !here.read_errors.is_empty() {
             return;
         }
@@ -141,7 +141,8 @@ impl Checks<'_> {
         }
     }
 
-    /// Without a migration key, migrate2 cannot promote `phy:` disks on the target.
+    /// Checks for `phy:` disks, which migrate2 cannot promote on the target without a migration
+    /// key.
     pub(super) fn without_the_key(&mut self) {
         let is_phy = |d: &&DiskSnapshot| d.promoter == Promoter::Nobody && d.resource.is_some();
         if let Some(phy) = self.here.disks.iter().find(is_phy) {
@@ -152,7 +153,8 @@ impl Checks<'_> {
     }
 }
 
-/// A source without a disk has no bitmap, so only these third hosts know what the target has missed.
+/// The third hosts that have to be asked what the target has missed. A source without a disk has no
+/// bitmap that would show it.
 pub(crate) fn thirds_to_ask<'a>(
     source: &'a DomuSnapshot,
     to: &HostName,
@@ -230,14 +232,16 @@ fn as_pair(
     }
 }
 
-/// Only the target needs a disk. The check of that one proves that it has the data.
+/// Treats the lost disks of a peer as UpToDate. Only the target needs a disk, and the check of that
+/// one proves that it has the data.
 fn overlook_lost_disks(peer: &mut Peer) {
     for volume in peer.volumes.iter_mut().filter(|v| v.disk.is_lost()) {
         volume.disk = Disk::UpToDate;
     }
 }
 
-/// DRBD would let the target work on the disk of the source, and so depend on that host.
+/// The problem of a target whose disk has failed. DRBD would let it work on the disk of the source,
+/// and so depend on that host.
 pub(super) fn failed_disk(resource: &ResourceSnapshot, to: &HostName) -> Option<DiskProblem> {
     let name = &resource.replica.resource;
     let mut volumes = resource.peer_towards(to)?.volumes.iter();
@@ -264,7 +268,7 @@ fn no_disk(name: &ResourceName, host: &HostName) -> DiskProblem {
     (what, only_with_disks())
 }
 
-/// drbd.conf has `allow-two-primaries` for the connection to this host.
+/// Whether drbd.conf has `allow-two-primaries` for the connection to this host.
 fn always_allows_two(resource: &ResourceSnapshot, host: &HostName) -> bool {
     let file = &resource.configured;
     file.peer_on(host)
@@ -273,8 +277,8 @@ fn always_allows_two(resource: &ResourceSnapshot, host: &HostName) -> bool {
         .two_primaries
 }
 
-/// DRBD allows two Primaries only with protocol C, and `on-congestion` only with protocol A
-/// (`drbd_nl.c`, `_check_net_options`).
+/// The problem of a connection with another protocol than C. DRBD allows two Primaries only with
+/// protocol C, and `on-congestion` only with protocol A (`drbd_nl.c`, `_check_net_options`).
 fn protocol(resource: &ResourceSnapshot, to: &HostName) -> Option<DiskProblem> {
     let protocol = resource.configured.peer_towards(to)?.protocol.as_ref()?;
     let name = &resource.replica.resource;
@@ -296,7 +300,8 @@ fn adjust_both(resource: &ResourceSnapshot, advice: Advice) -> Advice {
     connect::checked(advice, Some(&resource.configured), connected)
 }
 
-/// On the target the guest would read other data than it does here.
+/// The problem of blocks that differ between the two disks. On the target the guest would read
+/// other data than it does here.
 pub(super) fn differences(
     end: &DomuSnapshot,
     resource: &ResourceSnapshot,
@@ -311,8 +316,9 @@ pub(super) fn differences(
         .find_map(|peer| verify::differences(end, resource, peer))
 }
 
-/// If the config names a disk as `/dev/drbd7`, that must be the same resource on the target:
-/// drbd.conf can set another `device` for each host.
+/// The problem of a device that is another one on the target. If the config names a disk as
+/// `/dev/drbd7`, that must be the same resource on the target: drbd.conf can set another `device`
+/// for each host.
 fn device(
     here: &DomuSnapshot,
     to: &HostName,
@@ -416,7 +422,7 @@ pub(super) fn condition(
     Some((what, advice))
 }
 
-/// DRBD does not serve the guest there.
+/// The problem of a replica on which DRBD does not serve the guest.
 fn standstill(replica: &Replica, host: &HostName) -> Option<DiskProblem> {
     let name = &replica.resource;
     if replica.volumes.iter().any(|v| v.quorum == Some(false)) {

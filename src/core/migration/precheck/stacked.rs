@@ -51,7 +51,8 @@ impl<'a> Checks<'a> {
         }
     }
 
-    /// A source of an older version does not tell what lies below its disks. The config on the target does.
+    /// Checks the shared resources by the config on the target, if the source has an older version
+    /// that does not report what lies below its disks.
     fn resources_of_target(&mut self) {
         let is_older = !self.here.contact().has(Ability::SharedDisks);
         let Some(there) = self.there.filter(|_| is_older) else {
@@ -68,7 +69,7 @@ impl<'a> Checks<'a> {
         }
     }
 
-    /// Nothing of this can be ignored.
+    /// Checks a shared resource on both hosts. None of these checks can be ignored.
     fn shared_resource(&mut self, resource: &ResourceSnapshot) {
         let (here, to) = (self.here, &self.migration.to);
         let name = &resource.replica.resource;
@@ -186,7 +187,8 @@ impl<'a> Checks<'a> {
             .is_some_and(|there| there.contact().has(Ability::SharedDisks))
     }
 
-    /// `--ignore disks` is for a target that gets the same disk from this host, over NFS or iSCSI.
+    /// Objects to a disk that only one host can use. `--ignore disks` is for a target that gets the
+    /// same disk from this host, over NFS or iSCSI.
     fn one_host_disk(&mut self, disk: &DiskSnapshot, stack: &Stack, why: &Exclusive) {
         let objection = Objection::new(Check::Disks, disk.why_local(), own_resource_advice());
         let may_be_exported = match self.disk_there(disk) {
@@ -231,7 +233,7 @@ impl<'a> Checks<'a> {
         disk_at(self.there?, disk)
     }
 
-    /// Both ends of the memory stream check the resource after the suspend.
+    /// Checks that both ends of the memory stream can check the shared resources after the suspend.
     fn handover_can_be_guarded(&mut self) {
         let here = self.here;
         let Some(there) = self.there.filter(|_| here.running().is_some()) else {
@@ -269,7 +271,7 @@ fn unguarded() -> Message {
     )
 }
 
-/// drbd.conf names its hosts, and the target is not among them.
+/// Whether drbd.conf names its hosts, and the target is not among them.
 fn lacks_target(resource: &ResourceSnapshot, checks: &Checks<'_>) -> bool {
     let file = &resource.configured;
     let is_other = |there: &DomuSnapshot| !file.has_host(&there.host);

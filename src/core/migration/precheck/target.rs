@@ -1,4 +1,4 @@
-//! Checks of the target: it is the right host, has no copy of the domU, and has the same config.
+//! Checks of the target: it is the right host, has no domain of the domU, and has the same config.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -23,7 +23,7 @@ impl Checks<'_> {
         self.configs(there);
     }
 
-    /// What the disks need beside DRBD.
+    /// Checks what the disks need beside DRBD.
     fn disks(&mut self, there: &DomuSnapshot) {
         let here = self.here;
         let disk = |promoter| here.disks.iter().find(|disk| disk.promoter == promoter);
@@ -100,7 +100,8 @@ impl Checks<'_> {
         }
     }
 
-    /// The target has no copy of the domU, and no other command works on it there.
+    /// Checks that the target has no domain of the domU, and that no other command works on it
+    /// there.
     fn other_copies(&mut self, there: &DomuSnapshot) {
         let (here, domu, to) = (self.here, &self.here.domu, &there.host);
         let is_twice = here.is_twice_with(there);
@@ -179,8 +180,9 @@ impl Checks<'_> {
         }
     }
 
-    /// A running domU takes its configuration along, so the file on the target counts only for its
-    /// next start. The file at its home is the one that is meant, unless it lacks a disk.
+    /// Compares the configs of the two hosts. A running domU takes its configuration along, so the
+    /// file on the target counts only for its next start. The file at its home is the one that is
+    /// meant, unless it lacks a disk.
     pub(super) fn differences(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &there.host);
         let Some(how) = configs::difference(here, there) else {
