@@ -1,8 +1,10 @@
-//! Moves Xen domUs whose disks are DRBD between Dom0s, and starts them at boot only when no other host runs them.
+//! Moves Xen domUs whose disks are DRBD between Dom0s, and starts them at boot only when no other
+//! host runs them.
 //!
 //! How the folders fit together: docs/architecture.md.
 
-// Only what the executable and the test crates use is exported, so that the compiler finds dead code.
+// Only what the executable and the test crates use is exported, so that the compiler finds dead
+// code.
 #![warn(unreachable_pub)]
 #![warn(clippy::match_bool)]
 

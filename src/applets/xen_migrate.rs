@@ -61,8 +61,8 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
     Ok(exit.code())
 }
 
-/// Whether the verb can change which domUs this host keeps. A migration does not: a domU that is away
-/// stays in the list of its home. `forget` changes the standbys' lists by itself.
+/// Whether the verb can change which domUs this host keeps. A migration does not: a domU that is
+/// away stays in the list of its home. `forget` changes the standbys' lists by itself.
 fn changes_the_list(verb: &XenMigrateVerb) -> bool {
     match verb {
         XenMigrateVerb::Start(_) | XenMigrateVerb::Stop(_) => true,

@@ -1,4 +1,5 @@
-//! `xen-drbd-auto`: starts the domUs of its folder at boot, and waits for those that cannot start yet.
+//! `xen-drbd-auto`: starts the domUs of its folder at boot, and waits for those that cannot start
+//! yet.
 
 pub(crate) mod metrics;
 pub(crate) mod pause;

@@ -60,7 +60,8 @@ pub struct Daemon {
     lock: Option<Box<dyn LockGuard>>,
     /// The next turn first recovers the migrations of these domUs. `None` before the first turn.
     interrupted: Option<Vec<DomuName>>,
-    /// The next pause by [`EARLY_PAUSE`], and the state of the watched resources for which it counts.
+    /// The next pause by [`EARLY_PAUSE`], and the state of the watched resources for which it
+    /// counts.
     early: Option<(Duration, Option<Vec<Replica>>)>,
 }
 
@@ -344,16 +345,16 @@ fn wait(
     };
     let start = system.clock();
     let waited = system.wait(call.as_ref(), until, &mut on_line);
-    // If `drbdsetup events2` has ended, the next turn starts it again, and sees the missed changes. If
-    // it ended at once, for example because this DRBD 8.4 has none, that would be a busy loop.
+    // If `drbdsetup events2` has ended, the next turn starts it again, and sees the missed changes.
+    // If it ended at once, for example because this DRBD 8.4 has none, that would be a busy loop.
     if waited.is_err() && system.clock().saturating_sub(start) <= Duration::from_secs(10) {
         let _ = system.wait(None, until, &mut |_| Flow::On);
     }
 }
 
-/// Sleeps if the last turn began less than a second ago. A connection that comes back causes several
-/// events within a moment, and one that keeps failing causes them for ever. The next turn sees what
-/// they have changed.
+/// Sleeps if the last turn began less than a second ago. A connection that comes back causes
+/// several events within a moment, and one that keeps failing causes them for ever. The next turn
+/// sees what they have changed.
 fn rest(system: &dyn System, began: Duration) {
     let next = began + Duration::from_secs(1);
     system.sleep(next.saturating_sub(system.clock()));

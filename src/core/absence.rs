@@ -1,9 +1,10 @@
 //! Keeps the proof of [`crate::core::dead_host`] across resyncs between the surviving hosts.
 //!
-//! On the target of a resync, DRBD 9 replaces the bitmap UUID of every absent peer with the target's
-//! own last generation. On that host alone, this looks as if the peer had been back. The source keeps
-//! its value, though. So survivors with the same data generation compare their values, and the target
-//! notes what its new one stands for. It can then vouch for the source after a resync the other way.
+//! On the target of a resync, DRBD 9 replaces the bitmap UUID of every absent peer with the
+//! target's own last generation. On that host alone, this looks as if the peer had been back. The
+//! source keeps its value, though. So survivors with the same data generation compare their values,
+//! and the target notes what its new one stands for. It can then vouch for the source after a
+//! resync the other way.
 //!
 //! A return of the dead host clears the bitmap UUID on all of them, and no such note matches again.
 
@@ -99,8 +100,9 @@ impl AbsentPeer {
 
     fn original(&self) -> Option<&BitmapUuids> {
         let noted = self.rewritten.as_ref()?;
-        // A peer that returns and is lost again leaves the generation of that time as its bitmap UUID.
-        // So a bitmap UUID that was also the current one proves nothing in a later generation.
+        // A peer that returns and is lost again leaves the generation of that time as its bitmap
+        // UUID. So a bitmap UUID that was also the current one proves nothing in a later
+        // generation.
         let could_recur = noted.bitmap.iter().any(|uuid| noted.current.contains(uuid));
         let holds =
             noted.bitmap == self.bitmap() && (!could_recur || noted.current == self.current());

@@ -52,8 +52,8 @@ const EXTENDED: u32 = 0x8000_0000;
 /// The leaves whose eax is the highest basic leaf, subleaf of 7, and extended leaf.
 const LIMITS: [u32; 3] = [0, 7, EXTENDED];
 
-/// The register `IA32_ARCH_CAPABILITIES`. It is kept like a leaf, of which none has this number: the
-/// low half in eax, the high half in edx.
+/// The register `IA32_ARCH_CAPABILITIES`. It is kept like a leaf, of which none has this number:
+/// the low half in eax, the high half in edx.
 pub(crate) const ARCH_CAPS: u32 = 0x10a;
 
 /// Leaves and subleaves that older versions do not send. They are kept even if they are all zeros,
@@ -107,8 +107,8 @@ const INSTRUCTIONS: &[Features] = &[
     Features { leaf: EXTENDED + 8, subleaf: 0, register: EBX, bits: &[(0, "clzero")] },
 ];
 
-/// Defences against speculative execution that a guest turns on in a register. They mostly depend on
-/// the microcode. Without one, Xen refuses the saved register during the pause
+/// Defences against speculative execution that a guest turns on in a register. They mostly depend
+/// on the microcode. Without one, Xen refuses the saved register during the pause
 /// (`hvm_load_cpu_msrs`), or the guest's next write to it faults (`guest_wrmsr`).
 #[rustfmt::skip]
 const CONTROLS: &[Features] = &[

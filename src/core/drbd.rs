@@ -248,8 +248,8 @@ impl Peer {
         !self.volumes.is_empty() && self.volumes.iter().all(|volume| volume.client)
     }
 
-    /// How many KiB are marked as out of sync although the peer's disk is UpToDate. An online verify
-    /// marks such blocks, and DRBD does not copy them by itself.
+    /// How many KiB are marked as out of sync although the peer's disk is UpToDate. An online
+    /// verify marks such blocks, and DRBD does not copy them by itself.
     pub(crate) fn differing_kib(&self) -> u64 {
         self.volumes
             .iter()
@@ -258,7 +258,8 @@ impl Peer {
             .sum()
     }
 
-    /// Whether the peer is connected, needs no resync, and has a disk that DRBD does not call older.
+    /// Whether the peer is connected, needs no resync, and has a disk that DRBD does not call
+    /// older.
     pub(crate) fn is_in_step(&self) -> bool {
         !self.volumes.is_empty()
             && self.volumes.iter().all(|volume| {
@@ -374,8 +375,8 @@ impl Replica {
         volumes.any(|volume| volume.replication.is_resync_target())
     }
 
-    /// A connected peer that is Inconsistent and gets no resync, although only the disk here is good.
-    /// Two disks that return together can wait for each other for ever.
+    /// A connected peer that is Inconsistent and gets no resync, although only the disk here is
+    /// good. Two disks that return together can wait for each other for ever.
     pub(crate) fn peer_without_resync(&self) -> Option<&Peer> {
         let mut volumes = self.peers.iter().flat_map(|peer| &peer.volumes);
         let is_idle =
@@ -566,8 +567,8 @@ impl Configured {
         Some(peer.options.as_ref().unwrap_or(&self.options))
     }
 
-    /// `RESOURCE:HOST`, by which drbdadm finds a connection of DRBD 9. It crashes if it is given the
-    /// name of the connection, and that is not the name of a host (`ctx_by_name`).
+    /// `RESOURCE:HOST`, by which drbdadm finds a connection of DRBD 9. It crashes if it is given
+    /// the name of the connection, and that is not the name of a host (`ctx_by_name`).
     pub(crate) fn operand_for(&self, connection: &str) -> String {
         let mut peers = self.peers.iter();
         let peer = peers.find(|peer| peer.name.as_deref() == Some(connection));

@@ -93,7 +93,8 @@ pub struct Inventory {
     /// The other hosts of the table, the state file and drbd.conf, whichever domUs were asked for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub peers: Vec<HostName>,
-    /// The addresses of other hosts in drbd.conf. They are not sent: elsewhere they may mean other machines.
+    /// The addresses of other hosts in drbd.conf. They are not sent: elsewhere they may mean other
+    /// machines.
     #[serde(skip)]
     pub drbd_addresses: Vec<(HostName, IpAddr)>,
     /// `in maintenance until …`: no domU is migrated to this host.
@@ -120,12 +121,13 @@ pub struct Inventory {
     /// The resources that are only Consistent, although no absent host has newer data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ahead: Vec<ResourceName>,
-    /// For each resource with two Primaries that is not connected: the domUs that run on top of it here.
+    /// For each resource with two Primaries that is not connected: the domUs that run on top of it
+    /// here.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "guests_apart")]
     pub guests_while_disconnected: BTreeMap<ResourceName, Vec<DomuName>>,
-    /// Why the gate would refuse to start a domU here in a `failover ALL`. It is asked about those that
-    /// are down while a host with their disks is absent. Releases before 0.4.0 do not send it.
+    /// Why the gate would refuse to start a domU here in a `failover ALL`. It is asked about those
+    /// that are down while a host with their disks is absent. Releases before 0.4.0 do not send it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub failover_refusals: BTreeMap<DomuName, SentNote>,
     /// The domains here that `status` does not list.
@@ -234,7 +236,8 @@ pub struct Health {
     /// The script is xen-drbd's. `None`: it is missing, or the host has a version without one.
     #[serde(default)]
     pub block_drbd_is_ours: Option<bool>,
-    /// DRBD's `disable_sendpage`; `None`: the module has no such parameter, or it could not be read.
+    /// DRBD's `disable_sendpage`; `None`: the module has no such parameter, or it could not be
+    /// read.
     pub disable_sendpage: Option<bool>,
     /// DRBD's module has `usermode_helper=disabled`, so it calls no handlers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

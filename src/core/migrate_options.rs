@@ -114,7 +114,8 @@ const XM: &[KnownOption] = &[
     },
 ];
 
-/// The options where no entry gives any. Without `--live`, `xm` freezes the domU for the whole copy.
+/// The options where no entry gives any. Without `--live`, `xm` freezes the domU for the whole
+/// copy.
 pub(crate) fn live(toolstack: Toolstack) -> Vec<String> {
     match toolstack {
         Toolstack::Xl => vec![],
@@ -227,7 +228,8 @@ fn own_option<'a>(name: &str, word: &'a str) -> Option<Option<&'a str>> {
     }
 }
 
-/// The last value of `--max-pause` as it is written, whatever is wrong with it or the other options.
+/// The last value of `--max-pause` as it is written, whatever is wrong with it or the other
+/// options.
 pub(crate) fn written_max_pause(words: &[String]) -> Option<&str> {
     let mut written = None;
     for (place, word) in words.iter().enumerate() {

@@ -95,18 +95,18 @@ name_type!(
 );
 
 impl DomuName {
-    /// The name of the copy that `xl migrate-receive` builds on the target.
+    /// The name of the domain that `xl migrate-receive` builds on the target.
     pub fn incoming(&self) -> String {
         format!("{self}--incoming")
     }
 
-    /// The name of the suspended copy on the source when the target has received everything (`xl
+    /// The name of the suspended domain on the source when the target has received everything (`xl
     /// migrate`).
     pub(crate) fn migrated_away(&self) -> String {
         format!("{self}--migratedaway")
     }
 
-    /// The name of the source's copy during `xm migrate` (`XendCheckpoint.py`).
+    /// The name of the source's domain during `xm migrate` (`XendCheckpoint.py`).
     pub fn migrating(&self) -> String {
         format!("migrating-{self}")
     }

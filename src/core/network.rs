@@ -181,8 +181,8 @@ pub(crate) fn warnings(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<Note
     notes
 }
 
-/// A warning for each card of a running domU whose config has no `mac=`. `xl` draws another address at
-/// each start, and a router goes on sending to the old one.
+/// A warning for each card of a running domU whose config has no `mac=`. `xl` draws another address
+/// at each start, and a router goes on sending to the old one.
 pub(crate) fn cards_without_mac(running: &DomuSnapshot, with_config: &DomuSnapshot) -> Vec<Note> {
     let (Some(config), Some(boot)) = (with_config.config.found(), with_config.boot()) else {
         return Vec::new();

@@ -13,8 +13,9 @@ pub(crate) struct HostRename<'a> {
 }
 
 impl HostRename<'_> {
-    /// What shows that these are two hosts. `configured`: the hosts of drbd.conf, which has no names
-    /// if its sections are `floating`. `keyless`: those of them that have a disk and no key here.
+    /// What shows that these are two hosts. `configured`: the hosts of drbd.conf, which has no
+    /// names if its sections are `floating`. `keyless`: those of them that have a disk and no key
+    /// here.
     pub(crate) fn objection(
         self,
         us: &HostName,

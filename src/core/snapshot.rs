@@ -65,14 +65,15 @@ pub struct DomuSnapshot {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "guests_apart")]
     pub guests_while_disconnected: BTreeMap<ResourceName, Vec<DomuName>>,
-    /// The domUs here that may write to its shared disks. A host that is about to start it gets all.
+    /// The domUs here that may write to its shared disks. A host that is about to start it gets
+    /// all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disk_users: Vec<storage::DiskUser>,
     /// The toolstack has not reported the disks of some domU.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unread_disks: bool,
-    /// For a host that is about to start it: the resources with two Primaries that have blocks out of
-    /// sync. Without the domU's config, this host cannot tell which of them matter.
+    /// For a host that is about to start it: the resources with two Primaries that have blocks out
+    /// of sync. Without the domU's config, this host cannot tell which of them matter.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differing_replicas: Vec<ResourceSnapshot>,
     #[serde(rename = "generation")]
@@ -82,7 +83,7 @@ pub struct DomuSnapshot {
     /// Resources of the domU that another running domU uses, by that domU's config.
     #[serde(default)]
     pub shared: Asked<Vec<(ResourceName, DomuName)>>,
-    /// The bridges of the running copy.
+    /// The bridges of the running domain.
     pub bridges_used: Asked<Vec<String>>,
     /// All network interfaces of the host.
     pub interfaces: Vec<String>,
@@ -136,7 +137,7 @@ pub struct DomuSnapshot {
     /// This host is its home and has run it since the boot, and it has ended without a migration.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_shut_down: bool,
-    /// What the running copy needs on another host.
+    /// What the running domain needs on another host.
     #[serde(default, skip_serializing_if = "Needs::is_empty")]
     pub needs: Needs,
     /// What the host offers to a domU. `None`: an older version.
@@ -148,7 +149,7 @@ pub struct DomuSnapshot {
     /// The `--max-pause` of that entry, which may be invalid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_pause: Option<String>,
-    /// The copy that last arrived here has crashed, by the log of its `xl`.
+    /// The domain that last arrived here has crashed, by the log of its `xl`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crash: Option<Crash>,
     /// The guest reboots: its `xl` is about to replace its domain, or to unpause the new one.
@@ -172,9 +173,10 @@ pub enum CopyName {
     Plain,
     /// `NAME--incoming`: `xl` is receiving it, and it has never run.
     Incoming,
-    /// `NAME--migratedaway`: the sender's copy under `xl` when the target has received everything.
+    /// `NAME--migratedaway`: the sender's domain under `xl` when the target has received
+    /// everything.
     MigratedAway,
-    /// `migrating-NAME`: the sender's copy under `xm`.
+    /// `migrating-NAME`: the sender's domain under `xm`.
     Migrating,
 }
 
@@ -320,7 +322,7 @@ pub fn resources_of<'a>(
     unique(disks.into_iter().filter_map(|disk| disk.resource.as_ref()))
 }
 
-/// [`DomuSnapshot::may_be_fetched_by`] as far as the domU's entry in the table and its row in the
+/// [`DomuSnapshot::may_be_fetched_by`] as far as the domU's entry in the table and its entry in the
 /// state file tell. `None`: there is neither.
 pub(crate) fn may_fetch_by_files(
     listed: Option<&[HostName]>,
@@ -372,7 +374,7 @@ impl DomuSnapshot {
         self.state_entry.as_ref().is_some_and(visits)
     }
 
-    /// Whether a copy has a cap that a migration has set.
+    /// Whether a domain has a cap that a migration has set.
     pub(crate) fn is_slowed(&self) -> bool {
         self.copies.iter().any(|copy| copy.slowed)
     }
@@ -413,7 +415,7 @@ impl DomuSnapshot {
         unique(all.cloned())
     }
 
-    /// The copy under the domU's own name, if it is running.
+    /// The domain under the domU's own name, if it is running.
     pub fn running(&self) -> Option<&DomainSnapshot> {
         self.copy(CopyName::Plain)
             .filter(|c| c.domain.state.executes())

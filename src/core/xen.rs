@@ -63,7 +63,7 @@ pub struct DomainState {
 pub enum ShutdownReason {
     Poweroff,
     Reboot,
-    /// The source's copy in the last step of a migration.
+    /// The source's domain in the last step of a migration.
     Suspend,
     Crash,
     Watchdog,

@@ -65,8 +65,8 @@ pub struct Configuration {
 ///
 /// `Configured::auto_promote` only has a meaning on DRBD 9.
 pub(crate) fn configuration(text: &str, host: &str) -> Result<Configuration, String> {
-    // drbdadm 9 opens `<template file="…">` and never closes it (`adm_dump_xml`), which is no XML. The
-    // resource has the template's options already.
+    // drbdadm 9 opens `<template file="…">` and never closes it (`adm_dump_xml`), which is no XML.
+    // The resource has the template's options already.
     let is_template = |line: &&str| {
         let line = line.trim_start();
         line.starts_with("<template ") || line.starts_with("</template>")

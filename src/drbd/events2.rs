@@ -23,8 +23,9 @@ const NOT_REPORTED: &str = "(not said)";
 /// The key of a line of an unknown kind among the words of its resource. DRBD's keys have no blank.
 const STRANGE: &str = "strange line";
 
-/// The words of a resource's objects, each by its key: of the resource itself, of its volumes, of its
-/// peers by node id (always 0 on 8.4; a connection may have no name yet), and of a peer's volumes.
+/// The words of a resource's objects, each by its key: of the resource itself, of its volumes, of
+/// its peers by node id (always 0 on 8.4; a connection may have no name yet), and of a peer's
+/// volumes.
 type Objects = BTreeMap<(Option<String>, Option<u32>), BTreeMap<String, String>>;
 
 /// All resources that are up on this host, by the lines read so far. Those whose name

@@ -71,8 +71,8 @@ fn generation(call: &Call, output: Result<Output, CallError>) -> Result<DataGene
     }
 }
 
-/// Reads a line, without the bitmap UUID if the peer is connected. After a cut between two Primaries,
-/// a third host has the newer generation there.
+/// Reads a line, without the bitmap UUID if the peer is connected. After a cut between two
+/// Primaries, a third host has the newer generation there.
 fn volume_for_generation(line: &str) -> Option<VolumeUuids> {
     let mut volume = volume(line)?;
     if line.split(':').nth(PEER_CONNECTED) == Some("1") {
@@ -105,8 +105,8 @@ fn uuid(field: &str) -> Option<u64> {
     u64::from_str_radix(field, 16).ok()
 }
 
-/// Reads a block of each volume of a Primary. DRBD 9 begins a data generation without an absent peer
-/// only at the first request.
+/// Reads a block of each volume of a Primary. DRBD 9 begins a data generation without an absent
+/// peer only at the first request.
 pub(crate) fn begin_generation(system: &dyn System, file: &Configured) -> Result<(), DrbdError> {
     for volume in &file.volumes {
         let input = format!("if=/dev/drbd{}", volume.minor);

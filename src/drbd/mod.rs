@@ -92,8 +92,8 @@ fn hundredths(percent: &str) -> Option<u16> {
 
 /// Every resource that is up.
 ///
-/// On 8.x they come from `/proc/drbd`, which costs no process. It has only minors; `configured` tells
-/// to which resource a minor belongs.
+/// On 8.x they come from `/proc/drbd`, which costs no process. It has only minors; `configured`
+/// tells to which resource a minor belongs.
 pub fn replicas(
     system: &dyn System,
     version: DrbdVersion,
@@ -272,8 +272,8 @@ pub fn outdate(
 /// Changes the options from `present` to `wanted`, if they differ.
 ///
 /// On 8.4 this may take two calls, and when the second fails, the first is in force: check the
-/// options again. On 8.3 it fails with the lines for drbd.conf. `fencing` must be set on both hosts;
-/// DRBD applies `allow-two-primaries` to a connected peer itself.
+/// options again. On 8.3 it fails with the lines for drbd.conf. `fencing` must be set on both
+/// hosts; DRBD applies `allow-two-primaries` to a connected peer itself.
 fn set_options(
     system: &dyn System,
     version: DrbdVersion,

@@ -29,8 +29,8 @@ impl Shown {
     /// The options of one resource. Of several connections (9) or volumes (8.4) the weakest
     /// `fencing` counts, and two Primaries are allowed if any connection allows them.
     ///
-    /// `by_file`: whether drbd.conf allows them. DRBD 8.x drops that option with the connection, and
-    /// reads drbd.conf again when it connects.
+    /// `by_file`: whether drbd.conf allows them. DRBD 8.x drops that option with the connection,
+    /// and reads drbd.conf again when it connects.
     pub fn resource(&self, resource: &str, by_file: bool) -> Option<Options> {
         let resource = self.section(resource)?;
         let connections: Vec<&Section> = resource.inner("connection").collect();
@@ -170,7 +170,8 @@ impl Section {
 /// growing the stack without end.
 const DEEPEST: usize = 20;
 
-/// The outermost sections. `None` if the text ends inside a section, because an option may be missing.
+/// The outermost sections. `None` if the text ends inside a section, because an option may be
+/// missing.
 fn sections(text: &str) -> Option<Vec<Section>> {
     let mut open = vec![Section::default()];
     let mut words = vec![];

@@ -36,8 +36,8 @@ pub(super) fn missed(
     domus
 }
 
-/// The configs that `xen-drbd-auto` has met, and from which it can start nothing. `shown`: the domUs that
-/// have their own problems.
+/// The configs that `xen-drbd-auto` has met, and from which it can start nothing. `shown`: the
+/// domUs that have their own problems.
 pub(super) fn unusable_configs(
     system: &dyn System,
     host_state: &HostState,

@@ -31,14 +31,14 @@ use std::time::Duration;
 pub(crate) struct LocalStatus {
     pub host_state: HostState,
     pub fleet: Fleet,
-    /// The domUs that were looked at.
+    /// The domUs that were inspected.
     names: Vec<DomuName>,
-    /// Why a domU could not be looked at closely. The inventory tells the rest.
+    /// Why a domU could not be inspected closely. The inventory tells the rest.
     error: Option<InspectError>,
 }
 
 impl LocalStatus {
-    /// Looks at these domUs, or at all that `status` lists if there are no names.
+    /// Inspects these domUs, or at all that `status` lists if there are no names.
     pub(crate) fn inspect(
         context: Context<'_>,
         named: &[DomuName],
@@ -214,8 +214,9 @@ impl LocalStatus {
             .collect()
     }
 
-    /// The problems of this host that are neither in DRBD nor in the table: configs from which nothing
-    /// can start at boot or that a standby lacks, damaged files, and domUs in login sessions.
+    /// The problems of this host that are neither in DRBD nor in the table: configs from which
+    /// nothing can start at boot or that a standby lacks, damaged files, and domUs in login
+    /// sessions.
     pub(crate) fn config_problems(&self, system: &dyn System) -> Vec<HostProblem> {
         let mut problems = boot_domus::unusable_configs(system, &self.host_state, &self.names);
         problems.extend(domu_lists::problems(system));
@@ -379,7 +380,7 @@ fn shown_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
     domus
 }
 
-/// The domUs of the table and of the state file, every stale copy, and
+/// The domUs of the table and of the state file, every stale domain, and
 /// every domU on DRBD that runs here.
 pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
     let HostState {

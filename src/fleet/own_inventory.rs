@@ -12,7 +12,7 @@ use crate::host::start_facts::WantedStart;
 use crate::host::store::{autostart_files, resyncs};
 use crate::system::System;
 
-/// Looks at this host. `asker`: the peer that has asked for this.
+/// Inspects this host. `asker`: the peer that has asked for this.
 pub(crate) fn inspect(
     context: Context<'_>,
     scope: &Scope,
@@ -51,8 +51,8 @@ fn remember(system: &dyn System, host_state: &HostState) {
     resyncs::note_progress(system, &host_state.drbd.replicas);
 }
 
-/// Asks the gate about each domU that `failover ALL` might start here: it is down, and a host with its
-/// disks is absent. While all hosts are connected, no program is run.
+/// Asks the gate about each domU that `failover ALL` might start here: it is down, and a host with
+/// its disks is absent. While all hosts are connected, no program is run.
 pub(crate) fn add_failover_refusals(
     system: &dyn System,
     host_state: &HostState,

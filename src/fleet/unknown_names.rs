@@ -22,8 +22,8 @@ pub(crate) enum KnownNames<'a> {
     InFleet(&'a Fleet),
 }
 
-/// Refuses an `--except` that names no domU: after a typing error, the domU that was meant would not
-/// be left out. Warns of one that the command would leave alone anyway.
+/// Refuses an `--except` that names no domU: after a typing error, the domU that was meant would
+/// not be left out. Warns of one that the command would leave alone anyway.
 pub(crate) fn check_except(
     context: Context<'_>,
     except: &[DomuName],

@@ -58,7 +58,8 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
     let may_connect = matches!(decision, Attach::Refuse(_))
         && hotplug::is_connecting(&resource.replica)
         && !name.ends_with("--incoming");
-    // Before the wait, so that the two overlap: the other volumes wait for the lock of this resource.
+    // Before the wait, so that the two overlap: the other volumes wait for the lock of this
+    // resource.
     if relies_on_declaration {
         let hosts = unique(dead.iter().map(|peer| peer.host.clone()));
         let mut peers = Peers::new(system, &hostname::host(system)?);

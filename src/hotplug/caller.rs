@@ -32,7 +32,8 @@ impl XlProcess {
         xen::monitor_state(system, self.pid) == Some(MonitorState::Restarting)
     }
 
-    /// Whether it may still attach a disk. After a reboot it lives on, and waits for the new domain.
+    /// Whether it may still attach a disk. After a reboot it lives on, and waits for the new
+    /// domain.
     pub(super) fn is_at_work(self, system: &dyn System) -> bool {
         XlProcess::with_pid(system, self.pid) == Some(self)
             && xen::monitor_state(system, self.pid) != Some(MonitorState::Waiting)

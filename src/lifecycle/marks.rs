@@ -22,7 +22,8 @@ pub(super) enum MarkOf {
     Start,
 }
 
-/// Warns of each host that has not got the mark: it did not answer, has not saved it, or knows no marks.
+/// Warns of each host that has not got the mark: it did not answer, has not saved it, or knows no
+/// marks.
 pub(super) fn warn_of_untold(
     context: Context<'_>,
     domu: &Domu<'_>,

@@ -75,7 +75,7 @@ impl LockedDomu {
     }
 }
 
-/// Looks at the domU on this host again, after a change.
+/// Inspects the domU on this host again, after a change.
 fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<DomuSnapshot> {
     let host_state = session::host_state(context)?;
     Ok(host_state.snapshot(context.system, domu, &[], Purpose::Sending)?)

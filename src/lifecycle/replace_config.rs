@@ -1,5 +1,5 @@
-//! `xen-migrate check DOMU --replace-config`: replaces the operator's config on this host by the one
-//! that the domU's home has sent. Nothing else ever writes such a file.
+//! `xen-migrate check DOMU --replace-config`: replaces the operator's config on this host by the
+//! one that the domU's home has sent. Nothing else ever writes such a file.
 
 use crate::core::command::OwnCommand;
 use crate::core::domu_config::settings::describe_differences;

@@ -26,7 +26,8 @@ pub(crate) fn answer(
 ) -> Result<Answer, Message> {
     let text = |failure: Failure| failure.text;
     let done = if let LifecycleRequest::Mark(mark) = request {
-        // Without the lock: a daemon that is about to start the domU holds it, and must see the mark.
+        // Without the lock: a daemon that is about to start the domU holds it, and must see the
+        // mark.
         let here = inspect(context, domu).map_err(text)?;
         if could_start(&here) {
             permit(request, &here, peer)?;
@@ -35,7 +36,8 @@ pub(crate) fn answer(
             Ok(())
         }
     } else if let LifecycleRequest::TakeOver(takeover) = request {
-        // Without the lock, too: a `reverse` or a `recover` here holds it while the source cleans up.
+        // Without the lock, too: a `reverse` or a `recover` here holds it while the source cleans
+        // up.
         permit(request, &inspect(context, domu).map_err(text)?, peer)?;
         let write = PlacementWrite::TakeOver(takeover.clone());
         placement::save_here(context.system, domu, &write)

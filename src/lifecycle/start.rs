@@ -1,5 +1,5 @@
-//! `xen-migrate start DOMU`: starts the domU here with the checks of a start at boot, and takes back
-//! a `stop`.
+//! `xen-migrate start DOMU`: starts the domU here with the checks of a start at boot, and takes
+//! back a `stop`.
 
 use crate::cli::lifecycle::StartArgs;
 use crate::core::command::OwnCommand;

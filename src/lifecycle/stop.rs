@@ -212,7 +212,8 @@ fn not_stopped(domu: &Domu<'_>, runner: &DomuOnHost<'_>, why: Message) -> Failur
         .advise(OwnCommand::Start(name).when(msg!("it should run")))
 }
 
-/// Saves that a domU that was away is at home from now on. What fails here is made up for by `start`.
+/// Saves that a domU that was away is at home from now on. What fails here is made up for by
+/// `start`.
 fn record_end(context: Context<'_>, before: &Domu<'_>) {
     if before.state_entry().is_none() {
         return;

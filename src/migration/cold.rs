@@ -1,5 +1,5 @@
-//! The transfer of a cold move: shuts the domU down on one host and starts it on the other. All checks
-//! have passed, and the session holds the domU's lock.
+//! The transfer of a cold move: shuts the domU down on one host and starts it on the other. All
+//! checks have passed, and the session holds the domU's lock.
 //!
 //! The host on which it is typed does its own steps and asks the other one for the rest, so one
 //! migration key is enough for both directions.

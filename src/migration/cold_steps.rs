@@ -1,5 +1,5 @@
-//! The steps of a cold move on this host. The caller holds the domU's lock. The state files have the
-//! move like a live migration, so `recover` ends it if it is interrupted.
+//! The steps of a cold move on this host. The caller holds the domU's lock. The state files have
+//! the move like a live migration, so `recover` ends it if it is interrupted.
 
 use crate::core::action::Action;
 use crate::core::autostart::boot_state::StartOutcome;
@@ -154,9 +154,10 @@ pub(crate) fn write_state_entry(
     })?)
 }
 
-/// Starts the domU unless it is here, and returns the row of the move. As at boot, DRBD has to confirm
-/// that no other host uses the disks. So it is safe to try this on the source without knowing what
-/// became of the start on the target. `used`: the resources that the guest had before its shutdown.
+/// Starts the domU unless it is here, and returns the entry of the move. As at boot, DRBD has to
+/// confirm that no other host uses the disks. So it is safe to try this on the source without
+/// knowing what became of the start on the target. `used`: the resources that the guest had before
+/// its shutdown.
 fn start(
     context: Context<'_>,
     domu: &DomuName,
@@ -183,8 +184,8 @@ fn start(
         cause,
         trust_quorum: false,
     };
-    // So far the row has the resources that are disconnected for the move. The gate reads the disks
-    // in use from it.
+    // So far the entry has the resources that are disconnected for the move. The gate reads the
+    // disks in use from it.
     let inquiry = &mut StartInquiry::new(system, &host_state).holding_off(&host_state, &entry.open);
     let mut claiming = StateEntry {
         open: used.to_vec(),

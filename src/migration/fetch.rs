@@ -167,8 +167,8 @@ pub(super) fn live(
     }))
 }
 
-/// The steps on this host before the peer is asked. A peer without a migration key cannot set DRBD's
-/// options here, and without fencing this host could be promoted after the link was cut.
+/// The steps on this host before the peer is asked. A peer without a migration key cannot set
+/// DRBD's options here, and without fencing this host could be promoted after the link was cut.
 fn prepare(
     session: &Session<'_>,
     sending: Sending,

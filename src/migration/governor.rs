@@ -72,7 +72,8 @@ impl<'a> Governor<'a> {
             self.answer_doubt();
         }
         let steering = self.controller.on_event(self.system.clock(), event);
-        // To wait for the answer would lengthen the round, and the guest would seem busier than it is.
+        // To wait for the answer would lengthen the round, and the guest would seem busier than it
+        // is.
         if event == CopyEvent::Tick && self.listing.is_none() && self.controller.take_doubt() {
             self.listing = Some(self.system.start(&argv::list(Toolstack::Xl)));
         }

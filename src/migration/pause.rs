@@ -152,8 +152,8 @@ pub(super) fn lift_left_cap(context: Context<'_>, domu: &DomuName) -> Result<(),
     Ok(())
 }
 
-/// The limit in the table of that host. The migration was asked for without that entry, so an error in
-/// it is only a warning.
+/// The limit in the table of that host. The migration was asked for without that entry, so an error
+/// in it is only a warning.
 pub(super) fn limit_in_entry(context: Context<'_>, host: &DomuSnapshot) -> Option<MaxPause> {
     let limit = host.max_pause.as_ref()?.parse().ok();
     if limit.is_none() {

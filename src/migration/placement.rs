@@ -44,7 +44,7 @@ pub(super) fn record_outcome(
     true
 }
 
-/// Records that the domU has arrived on a host that could not be looked at.
+/// Records that the domU has arrived on a host that could not be inspected.
 pub(super) fn record_unconfirmed_arrival(session: &mut Session<'_>, migration: &Migration) {
     let (context, domu, to) = (session.context, session.domu.clone(), &migration.to);
     // A host that has fetched the domU records that by itself.

@@ -89,9 +89,9 @@ fn admit<'a>(
         LockError::Held(holder) => msg!("{} is being received already: {}", domu, holder),
         LockError::Io(why) => msg!("the lock of {}: {}", domu, why),
     })?;
-    // An earlier transfer may have written the row until it released the lock.
+    // An earlier transfer may have written the entry until it released the lock.
     let entry = expected_entry()?;
-    // The mark of an earlier transfer under the same row ([`Leftovers::note_never_ran`]).
+    // The mark of an earlier transfer under the same entry ([`Leftovers::note_never_ran`]).
     if entry.never {
         let never = false;
         status_file::update(system, |file| file.put(StateEntry { never, ..entry }))?;
@@ -155,8 +155,8 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, words: &[Stri
         Ok(ExitStatus::Signal(signal)) => 128 + signal,
         Err(error) => refuse(context, &error.into()),
     };
-    // `xl` also exits with 0 after it was not given permission to run the domU and has destroyed its
-    // copy (`xl_migrate.c`, `migrate_receive`).
+    // `xl` also exits with 0 after it was not given permission to run the domU and has destroyed
+    // its domain (`xl_migrate.c`, `migrate_receive`).
     if let Some(receiver) = receiver.filter(|receiver| code != 0 || receiver.never_ran) {
         let leftovers = Leftovers {
             domu: receiver.coming.domu.clone(),
@@ -327,7 +327,7 @@ pub struct Leftovers {
 
 impl Leftovers {
     /// After a migration that failed, demotes the disks at once: if the link were cut now, a second
-    /// Primary would cause a split brain. If a copy of the domU is left here, `recover` on the
+    /// Primary would cause a split brain. If a domain of the domU is left here, `recover` on the
     /// source demotes them.
     pub fn clean_up(self, context: Context<'_>) {
         if self.promoted.is_empty() && !self.never_ran {
@@ -367,7 +367,7 @@ impl Leftovers {
     }
 
     /// Marks in the state file that the domU never ran here. The source cannot know that if the
-    /// connection was lost, and may resume its own copy only then.
+    /// connection was lost, and may resume its own domain only then.
     fn note_never_ran(&self, system: &dyn System) {
         let domu = &self.domu;
         let noted = status_file::update(system, |status_file| {

@@ -53,7 +53,8 @@ pub(crate) fn repair(context: Context<'_>, us: &HostName, domu: &DomuName, what:
     })
 }
 
-/// [`repair`] for the generations of the domUs on these disks. The hosts are asked about all of them at once.
+/// [`repair`] for the generations of the domUs on these disks. The hosts are asked about all of
+/// them at once.
 pub(crate) fn repair_generations(
     context: Context<'_>,
     us: &HostName,
@@ -231,8 +232,8 @@ fn shows_a_resync(replica: &Replica) -> bool {
             .any(|volume| volume.replication.is_established() && volume.disk == Disk::Inconsistent)
 }
 
-/// Names the connected disks whose generations are unknown. That is a failure unless their host has an
-/// older release or does not answer.
+/// Names the connected disks whose generations are unknown. That is a failure unless their host has
+/// an older release or does not answer.
 fn report_uncompared(context: Context<'_>, domu: &Domu<'_>) -> Exit {
     let mut exit = Exit::Done;
     for (resource, host) in domu.uncompared_disks() {

@@ -8,8 +8,8 @@ use crate::host::observe::inspect::HostState;
 use crate::migration::session::Session;
 use crate::msg;
 
-/// Makes this host the home of a visitor that its table lists, if the former home has been retired. That
-/// host cannot fetch the domU any more, and nothing else would end the visit.
+/// Makes this host the home of a visitor that its table lists, if the former home has been retired.
+/// That host cannot fetch the domU any more, and nothing else would end the visit.
 pub(super) fn adopt(
     session: &mut Session<'_>,
     host_state: &HostState,

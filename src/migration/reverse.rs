@@ -187,7 +187,7 @@ fn clear_trail(session: &mut Session<'_>, before: &DomuSnapshot, found: &Found<'
     }
 }
 
-/// Looks at this host. If the state file has the domU on another one, that is asked meanwhile.
+/// Inspects this host. If the state file has the domU on another one, that is asked meanwhile.
 fn inspect_while_asking<'a>(
     session: &mut Session<'a>,
     depth: Depth,

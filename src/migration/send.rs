@@ -88,7 +88,7 @@ pub(super) fn session_to<'a>(
     Ok(session)
 }
 
-/// Looks at both hosts, with all that the checks need.
+/// Inspects both hosts, with all that the checks need.
 pub(super) fn inspect(
     session: &mut Session<'_>,
     transfer: Transfer,
@@ -292,7 +292,7 @@ fn after_crash(
     Ok(exit.max(Exit::Failed))
 }
 
-/// The failure when the target cannot be looked at.
+/// The failure when the target cannot be inspected.
 fn target_unreachable(
     session: &Session<'_>,
     here: &DomuSnapshot,

@@ -121,7 +121,7 @@ impl<'a> Session<'a> {
         self.has_key
     }
 
-    /// Sets the peer. Without a migration key there is none, and only this host can be looked at.
+    /// Sets the peer. Without a migration key there is none, and only this host can be inspected.
     pub(crate) fn connect_peer(&mut self, host: &HostName) {
         if self.peer.as_ref().is_some_and(|peer| peer.host == *host) {
             return;
@@ -131,7 +131,7 @@ impl<'a> Session<'a> {
             .then(|| RemoteHost::connected(self.context.system, &self.us, host));
     }
 
-    /// Looks at the domU on this host.
+    /// Inspects the domU on this host.
     pub(crate) fn inspect_here(&mut self) -> Result<DomuSnapshot, Failure> {
         let host_state = self.inspect_host(KnownHost::inspect)?;
         self.snapshot_from(&host_state)
@@ -143,7 +143,7 @@ impl<'a> Session<'a> {
         Ok(self.domains_in(&host_state))
     }
 
-    /// Like `inspect_domains`, if this host has just been looked at.
+    /// Like `inspect_domains`, if this host has just been inspected.
     pub(crate) fn domains_in(&mut self, host_state: &HostState) -> DomuSnapshot {
         self.known = Some(host_state.known_with_drbd());
         host_state.snapshot_of_domains(self.context.system, &self.domu)
@@ -161,7 +161,7 @@ impl<'a> Session<'a> {
         host_state.map_err(|error| self.inspection_failure(error))
     }
 
-    /// [`Session::inspect_here`], if this host has just been looked at.
+    /// [`Session::inspect_here`], if this host has just been inspected.
     pub(crate) fn snapshot_from(
         &mut self,
         host_state: &HostState,
@@ -194,7 +194,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Looks at the domU on the peer. `None` without a migration key.
+    /// Inspects the domU on the peer. `None` without a migration key.
     pub(crate) fn inspect_peer(&self) -> Option<Result<DomuSnapshot, PeerError>> {
         let peer = self.peer.as_ref()?;
         self.announce(&peer.host);
@@ -203,7 +203,7 @@ impl<'a> Session<'a> {
         Some(there)
     }
 
-    /// Looks at the domU on both hosts at the same time.
+    /// Inspects the domU on both hosts at the same time.
     pub(crate) fn inspect_both(&mut self) -> Result<BothSnapshots, Failure> {
         let (here, there) = self.inspect_here_while(RemoteHost::inspect_while)?;
         // The peer knows only the resources of its own config of the domU.
@@ -219,7 +219,7 @@ impl<'a> Session<'a> {
         })
     }
 
-    /// Looks at the domU on this host while the peer answers a request.
+    /// Inspects the domU on this host while the peer answers a request.
     fn inspect_here_while(
         &mut self,
         request: impl FnOnce(
@@ -359,7 +359,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Looks at both hosts, decides, does the steps, and starts again, until nothing is left to do
+    /// Inspects both hosts, decides, does the steps, and starts again, until nothing is left to do
     /// or to wait for. `reported`: `xl` has said that the target reported success.
     pub(crate) fn settle(
         &mut self,
@@ -592,7 +592,7 @@ impl<'a> Session<'a> {
     }
 }
 
-/// The decision from both snapshots. If anything is left to do and the peer could not be looked at,
+/// The decision from both snapshots. If anything is left to do and the peer could not be inspected,
 /// the first advice says how to reach it.
 fn decide(
     here: &DomuSnapshot,

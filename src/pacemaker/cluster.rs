@@ -31,8 +31,8 @@ pub(super) fn view(system: &dyn System, host: &HostName) -> ClusterView {
     }
 }
 
-/// The name of a host in the cluster. corosync.conf may have it with a domain and drbd.conf without,
-/// or the other way round.
+/// The name of a host in the cluster. corosync.conf may have it with a domain and drbd.conf
+/// without, or the other way round.
 pub(super) fn node_name(system: &dyn System, host: &HostName) -> Option<HostName> {
     let cluster = inspect(system).ok()??;
     cluster

@@ -45,7 +45,8 @@ pub(super) fn stop(context: Context<'_>, resource: &Resource) -> CommandResult<(
     Ok(())
 }
 
-/// Destroys the domains of the domU until none comes back. A guest has none for a part of its reboot.
+/// Destroys the domains of the domU until none comes back. A guest has none for a part of its
+/// reboot.
 fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandResult<()> {
     let system = context.system;
     let mut looks_left = monitor::REBOOT_CHECKS;

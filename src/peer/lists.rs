@@ -1,4 +1,5 @@
-//! The requests that carry configs. They go through standard input, where no other process sees them.
+//! The requests that carry configs. They go through standard input, where no other process sees
+//! them.
 
 use super::{Answer, PeerError, RemoteHost};
 use crate::core::contact::{Ability, Contact};

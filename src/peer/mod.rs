@@ -525,8 +525,8 @@ impl<'a> RemoteHost<'a> {
         Err(self.error(PeerFault::Failed, why))
     }
 
-    /// Migrates the domU from the peer to this host. Returns the exit code. `meanwhile` is called at
-    /// least once a second.
+    /// Migrates the domU from the peer to this host. Returns the exit code. `meanwhile` is called
+    /// at least once a second.
     pub fn send(
         &self,
         console: &dyn Console,

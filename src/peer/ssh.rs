@@ -323,7 +323,8 @@ impl Trouble {
             }
             _ if begins("ssh: Could not resolve hostname ") => Trouble::NoSuchHost,
             "Network is unreachable" | "Network is down" if connects => Trouble::NoNetwork,
-            // strerror(3) if there was no reply. `Connection refused` is one, from the peer's kernel.
+            // strerror(3) if there was no reply. `Connection refused` is one, from the peer's
+            // kernel.
             "Connection timed out" | "Operation timed out" if connects => Trouble::Unreachable,
             "No route to host" | "Host is down" if connects => Trouble::Unreachable,
             _ if connects => Trouble::NoSession,

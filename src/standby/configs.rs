@@ -35,7 +35,8 @@ pub(crate) fn keep_from_input(
     keep(context, peer, domu, bytes)
 }
 
-/// Keeps the config that an older release has sent. A list from before its downgrade is out of date.
+/// Keeps the config that an older release has sent. A list from before its downgrade is out of
+/// date.
 pub(crate) fn keep_from_older_peer(
     context: Context<'_>,
     peer: &HostName,

@@ -1,4 +1,5 @@
-//! Makes the copies of configs follow the operator's files, which may come and go between two lists.
+//! Makes the copies of configs follow the operator's files, which may come and go between two
+//! lists.
 
 use crate::core::message::Message;
 use crate::core::names::DomuName;
@@ -47,8 +48,8 @@ pub(crate) fn make_if_missing(
     saved.inspect_err(|why| system.log(&why.english())).is_ok()
 }
 
-/// Hides the copies of the domUs whose only home this host has become, once they have a file here. A copy
-/// would start the domU again after the operator has removed that file.
+/// Hides the copies of the domUs whose only home this host has become, once they have a file here.
+/// A copy would start the domU again after the operator has removed that file.
 pub(super) fn hide_replaced(
     system: &dyn System,
     host_state: &HostState,

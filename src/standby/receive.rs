@@ -166,7 +166,8 @@ impl Standby<'_> {
         Ok(())
     }
 
-    /// Ends the takeover of a domU that runs at its home again. On other disks, only the list shows that.
+    /// Ends the takeover of a domU that runs at its home again. On other disks, only the list shows
+    /// that.
     fn end_takeover_if_home(&self, domu: &DomuName, listed: &ListedDomu) {
         let (system, host_state) = (self.system, self.host_state);
         let is_used_by_peer = |name: &ResourceName| {
@@ -286,7 +287,8 @@ impl Standby<'_> {
         config_copies::save_offer(self.system, self.peer, domu, new.bytes)
     }
 
-    /// Hides the copy that the peer had sent of a domU that it no longer keeps, unless a host needs it.
+    /// Hides the copy that the peer had sent of a domU that it no longer keeps, unless a host needs
+    /// it.
     fn hide_copy(&self, domu: &DomuName) -> Result<(), Message> {
         let (system, host_state) = (self.system, self.host_state);
         let placement = host_state.placement(system, domu, None);

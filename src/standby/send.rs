@@ -70,7 +70,8 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     }
     let _lock = domu_lists::lock_own(system)?;
     let host_state = inspect::host_state(system, context.toolstack)?;
-    // A host that DRBD has met no longer counts as dead. Without the timer, that waits for a command.
+    // A host that DRBD has met no longer counts as dead. Without the timer, that waits for a
+    // command.
     signs_of_life::note_from_drbd(system, &host_state.drbd);
     // `xm` runs a config as a program, so none is sent or taken.
     if host_state.toolstack == Toolstack::Xm {

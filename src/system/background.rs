@@ -1,4 +1,5 @@
-//! A program that runs while its caller goes on, see [`System::start`](crate::system::System::start).
+//! A program that runs while its caller goes on, see
+//! [`System::start`](crate::system::System::start).
 
 use crate::system::process;
 use crate::system::real::{RealSystem, now};

@@ -145,7 +145,8 @@ pub enum To {
     Step,
     /// Standard error: how much of a domU's memory has been copied.
     Progress { sent_bytes: u64, memory_bytes: u64 },
-    /// A step that tells how much memory a migration has sent, and how much of that was on the wire.
+    /// A step that tells how much memory a migration has sent, and how much of that was on the
+    /// wire.
     Copied { sent_mib: u64, wire_mib: u64 },
     /// A step that tells how long the guest has stood still.
     Paused { pause_ms: u32 },

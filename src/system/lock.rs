@@ -30,9 +30,9 @@ pub(crate) struct Locks {
 }
 
 impl Locks {
-    /// Second descriptors of the locks that a program keeps, which it inherits. They must be dropped
-    /// as soon as it has been started. The daemon's lock tells others that the daemon runs, so it is
-    /// not handed on with the others.
+    /// Second descriptors of the locks that a program keeps, which it inherits. They must be
+    /// dropped as soon as it has been started. The daemon's lock tells others that the daemon runs,
+    /// so it is not handed on with the others.
     pub(crate) fn kept_by(&self, call: &Call) -> io::Result<Vec<OwnedFd>> {
         let held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
         let wanted = call.keeps_lock.as_ref();
@@ -221,7 +221,8 @@ fn read_holder(file: &mut File) -> Holder {
         state: process_state(pid),
         ..Holder::awake(purpose)
     });
-    // The text of an earlier holder: this one was stopped before it wrote its own, or `/run` is full.
+    // The text of an earlier holder: this one was stopped before it wrote its own, or `/run` is
+    // full.
     let is_gone = |holder: &Holder| holder.state == HolderState::Gone;
     let unnamed = Holder::awake("somebody who has not written who it is");
     if written.as_ref().is_none_or(is_gone)

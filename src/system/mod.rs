@@ -97,9 +97,9 @@ pub trait System {
     /// to it, and its answers go back. Its messages go to standard error.
     ///
     /// The stream waits at each [`StreamStage`] until `gate` has answered. [`Flow::Stop`] closes
-    /// both streams of xl, and so does the end of the memory stream: xl then destroys its copy of
+    /// both streams of xl, and so does the end of the memory stream: xl then destroys its domain of
     /// the domU. Answers that the sender no longer reads are discarded, because an xl that cannot
-    /// write its report leaves the copy behind (`xl_migrate.c`, `migrate_receive`). The stream
+    /// write its report leaves the domain behind (`xl_migrate.c`, `migrate_receive`). The stream
     /// also ends when the sender has been silent for [`SENDER_SILENCE`].
     fn relay(
         &self,

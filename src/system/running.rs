@@ -199,9 +199,9 @@ impl Printed {
         true
     }
 
-    /// The lines that are new and complete; `is_ended`: also the last one without an end. A carriage
-    /// return ends a line too: xl and ssh show progress that way. Of the text before them at least
-    /// `kept` bytes stay.
+    /// The lines that are new and complete; `is_ended`: also the last one without an end. A
+    /// carriage return ends a line too: xl and ssh show progress that way. Of the text before them
+    /// at least `kept` bytes stay.
     pub(crate) fn lines(&mut self, is_ended: bool, kept: usize) -> Vec<String> {
         let is_end = |byte: &u8| matches!(byte, b'\n' | b'\r');
         let new = &self.text[self.returned..];

@@ -78,8 +78,8 @@ impl Signals {
         self.stopping() || self.reload.load(Ordering::SeqCst)
     }
 
-    /// Waits until one of these can be read or is closed, a signal arrives, or the time is over. Look
-    /// at the flags first: an earlier signal does not always end the wait.
+    /// Waits until one of these can be read or is closed, a signal arrives, or the time is over.
+    /// Look at the flags first: an earlier signal does not always end the wait.
     pub(crate) fn wait_for<'a>(
         &'a self,
         fds: impl Iterator<Item = BorrowedFd<'a>>,

@@ -31,9 +31,9 @@ pub(crate) fn create_dry_run(ts: Toolstack, config: &str) -> Call {
 
 /// `xl migrate [options] [-s TRANSPORT] DOMU HOST`, or `xm migrate [options] DOMU HOST`.
 ///
-/// The options are those in migrate-tab.txt, checked by [`crate::core::migrate_options::check`]. The
-/// transport replaces `ssh`; `xm` has no such option. There is no time limit, because only the caller
-/// knows how long the memory may take.
+/// The options are those in migrate-tab.txt, checked by [`crate::core::migrate_options::check`].
+/// The transport replaces `ssh`; `xm` has no such option. There is no time limit, because only the
+/// caller knows how long the memory may take.
 pub(crate) fn migrate(
     ts: Toolstack,
     options: &[String],

@@ -1,7 +1,8 @@
 //! How much memory the toolstack can take from Domain-0 for another domain.
 //!
-//! Without `dom0_mem=` on Xen's command line, Domain-0 begins with nearly all memory, and shrinks on
-//! demand (`xl_vmcontrol.c`, `freemem`). Then `free_memory` of `xl info` is always close to nothing.
+//! Without `dom0_mem=` on Xen's command line, Domain-0 begins with nearly all memory, and shrinks
+//! on demand (`xl_vmcontrol.c`, `freemem`). Then `free_memory` of `xl info` is always close to
+//! nothing.
 
 use crate::core::xen::Toolstack;
 use crate::system::System;

@@ -141,8 +141,8 @@ pub fn long(system: &dyn System, ts: Toolstack, id: u32) -> Result<Long, XenErro
     let mut found = longs(ts, &call, system.run(&call))?;
     match (found.pop(), found.is_empty()) {
         (Some(long), true) if long.id == Some(id) => Ok(long),
-        // `xl list -l` prints `[]` and exits 0 if it cannot read the configuration. `xm` first looks
-        // for a domain with this name, even if it is a number.
+        // `xl list -l` prints `[]` and exits 0 if it cannot read the configuration. `xm` first
+        // looks for a domain with this name, even if it is a number.
         _ => Err(not_understood(&call, format!("no configuration of {id}"))),
     }
 }
@@ -230,9 +230,9 @@ pub(crate) fn parse_config_output(
     Ok(read.map_err(|misread| not_understood(&call, misread))?)
 }
 
-/// The command that starts a domain from a config file, which must be a full path (`xl` does not look
-/// in `/etc/xen`, and `xm` looks there first) without `=` (both programs take such a word for an
-/// assignment). Read its output with [`created`].
+/// The command that starts a domain from a config file, which must be a full path (`xl` does not
+/// look in `/etc/xen`, and `xm` looks there first) without `=` (both programs take such a word for
+/// an assignment). Read its output with [`created`].
 ///
 /// Exit 0 does not prove that the domU works: with `phy:` on a Secondary resource `xl` reports
 /// nothing, and the disk is dead (measured). After a failure the toolstack destroys the domain, but
@@ -315,11 +315,12 @@ pub fn unpause(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Resul
 
 /// Resumes a suspended domain, if it still has this name. `xm` has no command for this.
 ///
-/// `xl resume` exists since 4.20, and always exits 0. Where it is missing, writing a checkpoint does
-/// it: afterwards `xl` lets the domain go on. With Xen 4.17 this takes 60 s, because `xl` first waits
-/// for a guest to suspend that is suspended already.
+/// `xl resume` exists since 4.20, and always exits 0. Where it is missing, writing a checkpoint
+/// does it: afterwards `xl` lets the domain go on. With Xen 4.17 this takes 60 s, because `xl`
+/// first waits for a guest to suspend that is suspended already.
 ///
-/// Afterwards the domain may have no monitor (see [`is_unwatched`]), which the caller should report.
+/// Afterwards the domain may have no monitor (see [`is_unwatched`]), which the caller should
+/// report.
 pub(crate) fn wake(system: &dyn System, id: u32, name: &str) -> Result<(), XenError> {
     let ts = Toolstack::Xl;
     check_name(system, ts, id, name)?;

@@ -69,8 +69,8 @@ pub(crate) fn is_restarting(system: &dyn System, name: &str) -> bool {
         .any(|(pid, state)| state == MonitorState::Restarting && is_xl(system, pid))
 }
 
-/// Whether a monitor waits for a domain of this domU. After a boot its pid may be that of another `xl`,
-/// which has another log.
+/// Whether a monitor waits for a domain of this domU. After a boot its pid may be that of another
+/// `xl`, which has another log.
 pub(crate) fn is_watched(system: &dyn System, name: &str) -> bool {
     logs(system, name).iter().any(|log| {
         let Some((pid, MonitorState::Waiting)) = last_state(log) else {

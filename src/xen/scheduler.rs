@@ -16,8 +16,8 @@ fn call(scheduler: Scheduler, id: u32) -> Call {
     Call::new("xl", [command, "-d", &id.to_string()])
 }
 
-/// The scheduler of the domain's CPU pool, and its cap. `None`: `xl` says that the pool has neither of
-/// the two. Each command fails for any other scheduler.
+/// The scheduler of the domain's CPU pool, and its cap. `None`: `xl` says that the pool has neither
+/// of the two. Each command fails for any other scheduler.
 pub(crate) fn find(system: &dyn System, id: u32) -> Result<Option<(Scheduler, u32)>, XenError> {
     for scheduler in [Scheduler::Credit2, Scheduler::Credit] {
         match cap(system, scheduler, id) {

@@ -46,10 +46,10 @@ impl DrbdUse {
         !matches!(self, DrbdUse::Plain(_) | DrbdUse::None)
     }
 
-    /// Why the hotplug script of drbd-utils fails with this version of DRBD although the resource exists.
+    /// Why the hotplug script of drbd-utils fails with this version of DRBD although the resource
+    /// exists.
     ///
-    /// It passes the name to `drbdadm role|primary`: 8.3 has no volumes, and 9 refuses
-    /// them there.
+    /// It passes the name to `drbdadm role|primary`: 8.3 has no volumes, and 9 refuses them there.
     pub(crate) fn objection(&self, version: DrbdVersion) -> Option<&'static str> {
         match (self, version) {
             (DrbdUse::ResourceVolume(..), DrbdVersion::V83) => Some("DRBD 8.3 knows no volumes"),

@@ -1,7 +1,7 @@
 //! What a config means to the toolstack, key by key, so that two of them can be compared.
 //!
-//! Settings are sent to peers and printed. So only the values of a few keys are kept; of all others,
-//! which may be passwords, there is only a checksum.
+//! Settings are sent to peers and printed. So only the values of a few keys are kept; of all
+//! others, which may be passwords, there is only a checksum.
 
 use crate::core::message::Message;
 use crate::core::names::HostName;
@@ -75,7 +75,8 @@ impl Settings {
             .collect();
         cards.iter().any(|card| {
             let named = self.0.get(&format!("vif {card} bridge"));
-            // xl.conf may choose the script, so the config does not show whether it is Open vSwitch's.
+            // xl.conf may choose the script, so the config does not show whether it is Open
+            // vSwitch's.
             named.is_none_or(|named| named == bridge || open_vswitch_bridge(named) == bridge)
         })
     }

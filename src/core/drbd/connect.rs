@@ -1,10 +1,11 @@
 //! Whether two replicas may be connected. [`may_connect`] decides every connect and every discard,
 //! whether this program does it or advises it.
 //!
-//! A connect can destroy data. If DRBD finds a split brain, it overwrites the side without a quorum,
-//! else the side that an `after-sb` policy chooses, and only then the side that was told to discard
-//! its data (`drbd_receiver.c`, `drbd_sync_handshake`). Only that handshake tells whether there is a
-//! split brain, so the decision assumes one. It also assumes that the other end is already waiting.
+//! A connect can destroy data. If DRBD finds a split brain, it overwrites the side without a
+//! quorum, else the side that an `after-sb` policy chooses, and only then the side that was told to
+//! discard its data (`drbd_receiver.c`, `drbd_sync_handshake`). Only that handshake tells whether
+//! there is a split brain, so the decision assumes one. It also assumes that the other end is
+//! already waiting.
 
 use crate::core::advice::Advice;
 use crate::core::drbd::policies::{AFTER_SB, SplitBrainPolicies};
@@ -80,7 +81,8 @@ enum Danger {
     Discard,
 }
 
-/// Permits `ours` to connect to `theirs`, unless DRBD could overwrite changes that nobody has given up.
+/// Permits `ours` to connect to `theirs`, unless DRBD could overwrite changes that nobody has given
+/// up.
 pub(crate) fn may_connect(
     ours: &LinkEnd,
     theirs: &LinkEnd,
@@ -252,7 +254,7 @@ impl LinkEnd {
         .with_policies_of(resource)
     }
 
-    /// The far end of a link, on a host that was not looked at.
+    /// The far end of a link, on a host that was not inspected.
     pub(crate) fn behind(name: &ResourceName, link: &DrbdLink<'_>) -> LinkEnd {
         LinkEnd {
             is_diskless: link.is_diskless,

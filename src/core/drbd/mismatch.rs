@@ -30,8 +30,8 @@ pub(crate) struct HostReplica<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Marks {
     None,
-    /// A disk that returns begins a resync from each peer. When the first one ends, DRBD cancels the
-    /// others and keeps their marks. A third disk agrees with both.
+    /// A disk that returns begins a resync from each peer. When the first one ends, DRBD cancels
+    /// the others and keeps their marks. A third disk agrees with both.
     LeftOver,
     /// Only one disk has marks, so it may have got writes that did not reach the other.
     MissedWrites,

@@ -80,7 +80,8 @@ impl Declaration {
                 let is_linked = runner
                     .links()
                     .any(|link| hosts.iter().any(|it| link.leads_to(it)));
-                // The entry of a visitor names the host that it came from, also after a failed migration.
+                // The entry of a visitor names the host that it came from, also after a failed
+                // migration.
                 let waits = |entry: &StateEntry| {
                     has_host(&hosts, &entry.host) || is_linked && !entry.state.in_flight()
                 };

@@ -51,7 +51,8 @@ pub(super) fn permit<'a>(
     Ok(permit)
 }
 
-/// Warns of writes that only another survivor may have. They are given up only for a domU that is named.
+/// Warns of writes that only another survivor may have. They are given up only for a domU that is
+/// named.
 pub(super) fn missed_writes(
     domu: &Domu<'_>,
     permit: &Permit,

@@ -121,7 +121,7 @@ impl DependencyFacts<'_> {
         all.sort_by_key(|dependent| dependent.certainty);
         let mut found: Vec<Dependent> = Vec::new();
         for dependent in all {
-            // One is enough to tell of a host that could not be looked at.
+            // One is enough to tell of a host that could not be inspected.
             let is_same = |it: &Dependent| {
                 let are_unseen = [it.need, dependent.need] == [Dependency::Unknown; 2];
                 it.name == dependent.name || are_unseen && it.host == dependent.host
@@ -142,7 +142,7 @@ impl DependencyFacts<'_> {
         })
     }
 
-    /// The dependency of a host that is neither connected nor could be looked at. If it has
+    /// The dependency of a host that is neither connected nor could be inspected. If it has
     /// reacted, it is up.
     fn unconfirmed_user(&self, name: &ResourceName, link: &DrbdLink<'_>) -> Option<Dependent> {
         let mut dead = self.fleet?.here.dead_hosts.iter();

@@ -152,7 +152,8 @@ impl<'a> Domu<'a> {
         if self.runner().is_some_and(DomuOnHost::is_kept_off) {
             return found;
         }
-        // Where nothing is to be started, this host can tell them. Another may have no key for that.
+        // Where nothing is to be started, this host can tell them. Another may have no key for
+        // that.
         let here = self.here();
         let messenger = if here.has_config { here.host } else { teller };
         for on in self.misinformed() {
@@ -366,7 +367,7 @@ impl<'a> Domu<'a> {
             _ if state.dying => None,
             Some(ShutdownReason::Suspend) if !self.is_in_migration() => Some(Problem::Frozen),
             Some(_) => None,
-            // xend gives an incoming copy its final name before it has all of its memory.
+            // xend gives an incoming domain its final name before it has all of its memory.
             None if state.paused && self.is_only_on(on) && !self.is_in_migration() => {
                 Some(Problem::Paused)
             }
@@ -492,7 +493,7 @@ impl<'a> Domu<'a> {
         if is_dual && on.is_in_migration() {
             return Some(Problem::DualPrimary(name, PrimaryFix::Recover));
         }
-        // A peer that has answered has its own problem: a second copy, or a Primary without one.
+        // A peer that has answered has its own problem: a second domain, or a Primary without one.
         let link = self.hidden_primary(disk)?;
         let fix = PrimaryFix::Inspect(PeerName::of(link));
         Some(Problem::DualPrimary(name, fix))

@@ -268,7 +268,7 @@ impl<'a> Domu<'a> {
         self.hosts.iter().filter_map(|on| on.state_entry)
     }
 
-    /// Whether a migration has not ended, or has left a copy.
+    /// Whether a migration has not ended, or has left a domain.
     pub(crate) fn is_in_migration(&self) -> bool {
         self.hosts.iter().any(DomuOnHost::is_in_migration)
     }
@@ -401,7 +401,7 @@ impl<'a> Domu<'a> {
             .filter(|on| !on.copies.is_empty())
             .min_by_key(|on| (!on.has_state(MigrationState::Leaving), on.host));
         let primary = self.hidden_user();
-        // Beside a copy here, a Primary may be the other half of that migration.
+        // Beside a domain here, a Primary may be the other half of that migration.
         if let (Some(link), None) = (primary, left_over) {
             let host = link.host().or(recorded).or_else(|| self.only_missing());
             return Location::Primary(host.cloned());

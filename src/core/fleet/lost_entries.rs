@@ -7,7 +7,8 @@ use crate::core::names::{DomuName, join};
 use crate::msg;
 
 impl Fleet {
-    /// The problem of a host that is back without the entries of the domUs that were taken over from it.
+    /// The problem of a host that is back without the entries of the domUs that were taken over
+    /// from it.
     pub(crate) fn lost_entries(&self, home: &Inventory) -> Option<HostProblem> {
         let init = OwnCommand::Init;
         // The host finds that out itself when it sends its list.

@@ -214,7 +214,7 @@ impl<'a> DomuOnHost<'a> {
             .is_some_and(|entry| entry.state.in_flight())
     }
 
-    /// Whether a migration has not ended, or has left a copy.
+    /// Whether a migration has not ended, or has left a domain.
     pub(crate) fn is_in_migration(&self) -> bool {
         self.in_flight() || self.copies.iter().any(|it| it.called != CopyName::Plain)
     }
@@ -242,8 +242,8 @@ impl<'a> DomuOnHost<'a> {
         self.records().home()
     }
 
-    /// Whether the table has the domU as its own, and does not just forward a visitor. The state file
-    /// alone does not tell: a domU whose home is unknown arrives as if it came home.
+    /// Whether the table has the domU as its own, and does not just forward a visitor. The state
+    /// file alone does not tell: a domU whose home is unknown arrives as if it came home.
     pub(crate) fn is_home_by_table(&self) -> bool {
         self.lists_as_own() && self.is_home()
     }

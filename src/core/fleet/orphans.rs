@@ -173,8 +173,8 @@ impl Orphans {
 }
 
 impl Fleet {
-    /// The domUs that were running on these hosts by their lists, and of which no host that answers has
-    /// a usable config.
+    /// The domUs that were running on these hosts by their lists, and of which no host that answers
+    /// has a usable config.
     pub(crate) fn listed_without_config(&self, dead: &[HostName]) -> Vec<DomuName> {
         let mut wanted = BTreeSet::new();
         for (_, list) in self
@@ -245,8 +245,8 @@ impl Domu<'_> {
         })
     }
 
-    /// Why the config on a host contradicts the disks last in use. After a takeover the lists are older
-    /// than that config.
+    /// Why the config on a host contradicts the disks last in use. After a takeover the lists are
+    /// older than that config.
     pub(crate) fn other_disks(&self, host: Option<&HostName>) -> Option<SkipReason> {
         match self.selection(host) {
             Selection::Skip(reason @ SkipReason::OtherDisks(_)) if !self.is_taken_over() => {

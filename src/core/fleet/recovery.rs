@@ -31,7 +31,7 @@ impl Domu<'_> {
             return recorded.cloned();
         }
         let with_copy = others.iter().find(|on| !on.copies.is_empty());
-        // Two copies come before everything else: one of them must not be unpaused.
+        // Two domains come before everything else: one of them must not be unpaused.
         let second_copy = with_copy.filter(|_| here.domain().is_some());
         let waiting = others.iter().find(|on| {
             on.state_entry

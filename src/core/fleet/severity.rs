@@ -62,8 +62,8 @@ impl Problem {
 }
 
 impl Domu<'_> {
-    /// The diagnostic for a domU that is or may be down, if none of its problems says so: a host that
-    /// does not answer is reported once for all its domUs, and another problem may come first.
+    /// The diagnostic for a domU that is or may be down, if none of its problems says so: a host
+    /// that does not answer is reported once for all its domUs, and another problem may come first.
     /// Monitoring names the domU all the same.
     pub(crate) fn outage(&self) -> Option<Diagnostic> {
         let what = match self.state() {

@@ -66,7 +66,7 @@ impl Domu<'_> {
             Location::On(_, domain) if domain.state.executes() => {
                 DomuState::RunningAfterInterruption
             }
-            // A source gives up its copy only when the target runs. But a source that is still
+            // A source gives up its domain only when the target runs. But a source that is still
             // Primary may have a frozen one.
             Location::Primary(host) if !self.state_entries().any(|entry| entry.state.comes()) => {
                 self.state_on_primary(host.as_ref())

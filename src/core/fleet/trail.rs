@@ -92,8 +92,8 @@ fn primary_hosts(snapshot: &DomuSnapshot, leads: Leads) -> Vec<HostName> {
         .collect()
 }
 
-/// The link to a Primary that is neither of these two hosts. Only DRBD 9 has more than two replicas,
-/// and it names its connections.
+/// The link to a Primary that is neither of these two hosts. Only DRBD 9 has more than two
+/// replicas, and it names its connections.
 pub(crate) fn third_primary<'a>(
     here: &'a DomuSnapshot,
     there: &'a DomuSnapshot,

@@ -1,5 +1,5 @@
-//! Which [`LifecycleRequest`] a peer may make here. It is judged by what this host shows, and not by
-//! what the peer says.
+//! Which [`LifecycleRequest`] a peer may make here. It is judged by what this host shows, and not
+//! by what the peer says.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -95,8 +95,8 @@ fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
     }
 }
 
-/// Whether the domU may come from the peer, which must have its resources. If the domU comes to its home,
-/// the table must not send it elsewhere; the entry of a visitor only forwards it.
+/// Whether the domU may come from the peer, which must have its resources. If the domU comes to its
+/// home, the table must not send it elsewhere; the entry of a visitor only forwards it.
 fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
     let entry = here.state_entry.as_ref();
     let returns = entry.map(|entry| entry.state) == Some(MigrationState::Returning);

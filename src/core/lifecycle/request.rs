@@ -26,8 +26,8 @@ pub enum LifecycleRequest {
     /// On the source of a cold move: save that the domU leaves, disconnect the third hosts of these
     /// resources, and shut it down within this time.
     Halt(Duration, Vec<ResourceName>),
-    /// On the target of a cold move, or on its source after a failure: start the domU, from a config
-    /// that has these resources. An older release names none.
+    /// On the target of a cold move, or on its source after a failure: start the domU, from a
+    /// config that has these resources. An older release names none.
     Boot(Vec<ResourceName>),
     /// On the source of a cold move: save that the domU runs on the target.
     Left,

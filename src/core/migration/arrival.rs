@@ -34,8 +34,8 @@ pub(crate) fn steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
     }
     let changed = cleanup::changed_options(here).into_iter();
     let mut steps: Vec<Action> = changed.map(Action::RestoreOptions).collect();
-    // On its home the domU needs no row. The row is cleared only after the source has restored its
-    // own options: if the link is cut before that, `recover` finds the reason in the row.
+    // On its home the domU needs no entry. The entry is cleared only after the source has restored
+    // its own options: if the link is cut before that, `recover` finds the reason in the entry.
     let comes_home = entry.state == MigrationState::Returning
         || entry
             .home

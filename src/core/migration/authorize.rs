@@ -17,7 +17,7 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
     if !matches!(action, Action::ExpectIncoming { .. }) {
         nobody_else_is_at_work(here)?;
     }
-    // The row of a migration with that peer.
+    // The entry of a migration with that peer.
     let entry = here
         .state_entry
         .as_ref()
@@ -182,7 +182,7 @@ fn may_come(here: &DomuSnapshot, open: &[ResourceName], peer: &HostName) -> bool
 
 /// Whether the state file has the domU on another host than `peer`, and DRBD does not show that
 /// `peer` is Primary. A domU that was forwarded may come from a third host. Then there are at least
-/// three replicas, which only DRBD 9 has, and DRBD 9 names the Primary. If the row has an address
+/// three replicas, which only DRBD 9 has, and DRBD 9 names the Primary. If the entry has an address
 /// instead of a name, or the domU has no resource here, this cannot be checked.
 fn is_elsewhere(here: &DomuSnapshot, peer: &HostName) -> bool {
     let is_other = |host: &HostName| !host.same_host(peer) && !host.is_address();

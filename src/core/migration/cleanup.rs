@@ -52,8 +52,8 @@ pub(crate) fn clean_up(
     cleanup.settlement
 }
 
-/// The steps that end a migration for which the domU has stayed or arrived here, and whose other host
-/// will not answer.
+/// The steps that end a migration for which the domU has stayed or arrived here, and whose other
+/// host will not answer.
 pub(crate) fn without_peer(here: &DomuSnapshot, entry: &StateEntry, now: Moment) -> Vec<Step> {
     let mut actions = Vec::new();
     for name in changed_options(here) {
@@ -79,7 +79,7 @@ pub(crate) fn without_peer(here: &DomuSnapshot, entry: &StateEntry, now: Moment)
 struct Cleanup<'a> {
     here: &'a DomuSnapshot,
     peer: PeerView<'a>,
-    /// The peer, if it could be looked at.
+    /// The peer, if it could be inspected.
     there: Option<&'a DomuSnapshot>,
     migration: &'a Migration,
     settlement: Settlement,
@@ -233,8 +233,8 @@ impl Cleanup<'_> {
     }
 
     /// Writes first where the domU is, with the resources whose options are not restored yet. While
-    /// the peer cannot be looked at, its options may not be restored, so the resources stay in the
-    /// row.
+    /// the peer cannot be inspected, its options may not be restored, so the resources stay in the
+    /// entry.
     fn write_first(&mut self, entry: Option<StateEntry>) {
         let is_hidden = matches!(self.peer, PeerView::Hidden(_));
         // Only a person can end a split brain, so the state file does not wait for that.
@@ -258,7 +258,7 @@ impl Cleanup<'_> {
         self.write(StateEntry { open, ..entry });
     }
 
-    /// Writes the row, unless only its time would change.
+    /// Writes the entry, unless only its time would change.
     fn write(&mut self, entry: StateEntry) {
         let since = entry.since;
         let now = self
@@ -337,7 +337,7 @@ impl Cleanup<'_> {
             let entry_ends =
                 there.state_entry.as_ref().map(|entry| entry.state) == Some(MigrationState::Here);
             if entry_ends && is_standalone(resource, &there.host) {
-                // Restoring the options clears that row, and without a row the peer refuses to
+                // Restoring the options clears that entry, and without an entry the peer refuses to
                 // connect. Nothing is compared before this host connects, too.
                 let steps = &mut self.settlement.steps;
                 steps.insert(first_restore, Step::there(connect.clone()));
@@ -459,7 +459,7 @@ impl Cleanup<'_> {
         }
     }
 
-    /// Writes the final row, or clears it, if nothing is left for a later `recover`.
+    /// Writes the final entry, or clears it, if nothing is left for a later `recover`.
     fn write_last(&mut self, entry: Option<StateEntry>) {
         if self.settlement.waits {
             return;
@@ -471,7 +471,7 @@ impl Cleanup<'_> {
             }
             None => {}
         }
-        // If nothing had to be done in between, the first row and the last are the same.
+        // If nothing had to be done in between, the first entry and the last are the same.
         self.settlement.steps.dedup();
     }
 }

@@ -73,13 +73,13 @@ pub struct Migration {
     /// The resources that were connected again. If one is StandAlone afterwards, it is a split
     /// brain.
     pub reconnected: Vec<ResourceName>,
-    /// The third hosts were reconnected while the peer could not be looked at, which is tried only
+    /// The third hosts were reconnected while the peer could not be inspected, which is tried only
     /// once.
     pub has_called_thirds: bool,
-    /// The suspended copy was resumed, which is tried only once.
+    /// The suspended domain was resumed, which is tried only once.
     pub resumed: bool,
-    /// The source still had its suspended copy when recovery began. So the domU has written nothing
-    /// there since the target took it over.
+    /// The source still had its suspended domain when recovery began. So the domU has written
+    /// nothing there since the target took it over.
     pub was_suspended: bool,
     /// What should have ended by itself has had enough time.
     pub waited: bool,
@@ -107,8 +107,8 @@ impl Migration {
         }
     }
 
-    /// The migration of a row in the state file. It is unfinished, or its options are not restored
-    /// yet.
+    /// The migration of an entry in the state file. It is unfinished, or its options are not
+    /// restored yet.
     pub(crate) fn of_entry(entry: &StateEntry, now: Moment) -> Migration {
         let home = || entry.home.clone().or_else(|| Some(entry.host.clone()));
         let (home, from) = match entry.state {
@@ -143,7 +143,8 @@ impl Migration {
         !is_fetched_cold && source.copies_config_to(target)
     }
 
-    /// The row on the source before a cold move. `open`: the resources that `recover` has to look at.
+    /// The entry on the source before a cold move. `open`: the resources that `recover` has to look
+    /// at.
     pub(crate) fn entry_when_leaving(&self, domu: &DomuName, open: &[ResourceName]) -> StateEntry {
         StateEntry {
             open: open.to_vec(),
@@ -151,7 +152,7 @@ impl Migration {
         }
     }
 
-    /// The row on the source when the domU is on the target. `None`: the target is its home.
+    /// The entry on the source when the domU is on the target. `None`: the target is its home.
     pub(crate) fn entry_when_arrived(&self, domu: &DomuName) -> Option<StateEntry> {
         match &self.home {
             None => Some(self.state_entry(domu, MigrationState::Away, &self.to)),
@@ -160,7 +161,7 @@ impl Migration {
         }
     }
 
-    /// The row on the source when `xl` reports success: the options are not restored yet.
+    /// The entry on the source when `xl` reports success: the options are not restored yet.
     pub(crate) fn entry_when_reported(&self, domu: &DomuName) -> Option<StateEntry> {
         let open = self.opened.clone();
         let here = || {
@@ -171,7 +172,7 @@ impl Migration {
         Some(StateEntry { open, ..entry })
     }
 
-    /// The row on the source if the domU stays there. `None`: the source is its home.
+    /// The entry on the source if the domU stays there. `None`: the source is its home.
     pub(crate) fn entry_when_stayed(&self, domu: &DomuName) -> Option<StateEntry> {
         self.from
             .as_ref()

@@ -4,11 +4,11 @@
 //! with 1 both if the domU runs on the source and if the outcome is undefined, and `xm` can exit
 //! with 0 while the domU runs nowhere. The decision relies on how `xl` works (`xl_migrate.c`):
 //!
-//! * The copy on the target is called `NAME--incoming` until it is given permission to run. Under
+//! * The domain on the target is called `NAME--incoming` until it is given permission to run. Under
 //!   that name it has never run.
-//! * The source renames its copy to `NAME--migratedaway` after the target has acknowledged that it
+//! * The source renames its domain to `NAME--migratedaway` after the target has acknowledged that it
 //!   has everything, and before it gives that permission.
-//! * So if a copy executes on the source under the plain name, that on the target does not, and the
+//! * So if a domain executes on the source under the plain name, that on the target does not, and the
 //!   other way round.
 //!
 //! The source decides. After each round of steps it looks at both hosts and decides again, until
@@ -45,8 +45,8 @@ pub(crate) enum Outcome {
     Stayed(Option<Message>),
     /// Something is still in progress. The hosts are inspected again later.
     Moving(Message),
-    /// The domU executes on neither host, and it is unknown whether a copy can go on. A person must
-    /// decide.
+    /// The domU executes on neither host, and it is unknown whether a domain can go on. A person
+    /// must decide.
     Nowhere(Message),
     /// The domU's location is unknown, or it is on both hosts. A person must look.
     Undecided(Message),
@@ -56,7 +56,7 @@ pub(crate) enum Outcome {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Settlement {
     pub ending: Outcome,
-    /// What to do now, in this order, before both hosts are looked at again.
+    /// What to do now, in this order, before both hosts are inspected again.
     pub steps: Vec<Step>,
     /// What cannot be cleaned up yet, and why.
     pub pending: Vec<Message>,
@@ -73,7 +73,7 @@ impl Settlement {
     }
 
     /// Whether the domU has arrived, and nothing is left to do after these steps. They only restore
-    /// options and write state files, so both hosts need not be looked at again.
+    /// options and write state files, so both hosts need not be inspected again.
     pub(crate) fn is_last(&self) -> bool {
         let is_light = |step: &Step| {
             matches!(
@@ -106,7 +106,7 @@ pub(crate) enum PeerView<'a> {
     Seen(&'a DomuSnapshot),
     /// The peer could not be inspected just now, for this reason.
     Hidden(&'a Message),
-    /// There is no migration key, so it can never be looked at. Nothing was changed there either.
+    /// There is no migration key, so it can never be inspected. Nothing was changed there either.
     Blind,
 }
 
@@ -165,7 +165,7 @@ enum Is {
     Ended,
 }
 
-/// The copies on one host. Those that are being destroyed are only in `dying`.
+/// The domains on one host. Those that are being destroyed are only in `dying`.
 struct Copies<'a> {
     plain: Option<(&'a DomainSnapshot, Is)>,
     incoming: Option<(&'a DomainSnapshot, Is)>,
@@ -211,9 +211,9 @@ struct BothHosts<'a> {
     here: &'a DomuSnapshot,
     there: &'a DomuSnapshot,
     migration: &'a Migration,
-    /// The copies on this host.
+    /// The domains on this host.
     h: Copies<'a>,
-    /// The copies on the target.
+    /// The domains on the target.
     t: Copies<'a>,
 }
 
@@ -222,7 +222,7 @@ impl BothHosts<'_> {
         let (here, there, h, t) = (self.here, self.there, &self.h, &self.t);
         let domu = &here.domu;
         let executes = |end: &&DomuSnapshot| end.copies.iter().any(|c| c.domain.state.executes());
-        // Nothing is more urgent, whatever the copies are called and whoever holds the lock.
+        // Nothing is more urgent, whatever the domains are called and whoever holds the lock.
         if [here, there].iter().all(executes) {
             let what = msg!("{} IS RUNNING TWICE{}", domu, self.both_copies());
             let ends = [here, there].map(|end| (&end.host, end.toolstack));
@@ -237,7 +237,7 @@ impl BothHosts<'_> {
         }
         let (is_expected, leave_paused) = (self.is_expected(), self.migration.leave_paused);
         match (h.plain, h.sent, t.plain, t.incoming) {
-            // One copy executes.
+            // One domain executes.
             (None, _, Some((_, Is::Executing)), _) => self.arrived(),
             (Some((copy, Is::Executing)), None, None, _) => {
                 let elsewhere = may_be_elsewhere(here).then(|| self.passed_on(None));
@@ -249,8 +249,9 @@ impl BothHosts<'_> {
                 still_sending(here, copy)
             }
 
-            // The target has a copy that does not execute, but is complete. xend gives it its final
-            // name at once, so a paused one may lack its last pages. Only xend may unpause it.
+            // The target has a domain that does not execute, but is complete. xend gives it its
+            // final name at once, so a paused one may lack its last pages. Only xend may unpause
+            // it.
             (None, _, Some((copy, Is::Paused)), _)
                 if there.toolstack == Toolstack::Xm && !leave_paused =>
             {
@@ -259,7 +260,7 @@ impl BothHosts<'_> {
                 let again = Advice::Then(OwnCommand::Recover(domu).to_string());
                 Settlement::new(Outcome::Moving(what), vec![destroy, again])
             }
-            // The target has acknowledged everything, so its copy is complete, and it has never
+            // The target has acknowledged everything, so its domain is complete, and it has never
             // run.
             (None, Some((_, Is::Suspended)), None, Some((copy, Is::Paused)))
                 if here.toolstack == Toolstack::Xl && is_expected =>
@@ -285,10 +286,10 @@ impl BothHosts<'_> {
             }
             (None, Some((copy, Is::Suspended)), None, None) => self.suspended_here(copy, None),
 
-            // No copy can go on.
+            // No domain can go on.
             (Some((copy, is)), None, None, _) => stayed(here, copy, is),
-            // The incoming copy has never run, but that on the source may have run on after it was
-            // made: its memory may be older than the disk. So it is of no use.
+            // The incoming domain has never run, but that on the source may have run on after it
+            // was made: its memory may be older than the disk. So it is of no use.
             (None, None, None, Some((copy, Is::Paused))) if is_expected => {
                 let (called, id) = (CopyName::Incoming, copy.domain.id);
                 first(here, Step::there(Action::Destroy { called, id }))
@@ -318,7 +319,7 @@ impl BothHosts<'_> {
             |end: &DomuSnapshot| Advice::See(format!("{} list", end.toolstack)).on(&end.host);
         let commands = match (self.h.plain, self.t.plain, self.t.incoming) {
             (Some(_), Some(_), _) => choose_copy(here, there),
-            // The domU was started again here while a migrated copy was waiting on the target.
+            // The domU was started again here while a migrated domain was waiting on the target.
             (Some(_), None, Some((copy, Is::Paused))) => {
                 vec![destroy(there, copy), recover(&here.domu)]
             }
@@ -389,14 +390,14 @@ impl BothHosts<'_> {
         is_only_one.then(|| moving(msg!("{} is being torn down", copy.domain.name)))
     }
 
-    /// Whether some of the copies do not belong to this migration.
+    /// Whether some of the domains do not belong to this migration.
     fn is_foreign(&self) -> bool {
         let (h, t) = (&self.h, &self.t);
         let is_other_domu = matches!((h.uuid(), t.uuid()), (Some(a), Some(b)) if a != b)
             && (t.plain.is_some() || t.incoming.is_some());
-        // A source has no incoming copy, and a target has no sent one.
+        // A source has no incoming domain, and a target has no sent one.
         let is_other_way = t.sent.is_some() || h.incoming.is_some() && !self.is_rolled_back();
-        // `xl` never runs a copy under these names.
+        // `xl` never runs a domain under these names.
         let executes = |copy: Option<(_, Is)>| copy.is_some_and(|(_, is)| is == Is::Executing);
         let was_started =
             executes(t.incoming) || self.here.toolstack == Toolstack::Xl && executes(h.sent);
@@ -415,8 +416,8 @@ impl BothHosts<'_> {
     }
 
     /// Whether the target's state file still expects the domU from this host. If it does not, the
-    /// migration was settled without this host, and the domU may have run elsewhere since: no copy
-    /// may be started.
+    /// migration was settled without this host, and the domU may have run elsewhere since: no
+    /// domain may be started.
     fn is_expected(&self) -> bool {
         let expects =
             |entry: &StateEntry| entry.state.comes() && entry.host.same_host(&self.here.host);
@@ -444,7 +445,7 @@ impl BothHosts<'_> {
             };
         let (called, id) = (copy.called, copy.domain.id);
         match incoming {
-            // The target's copy goes first, so that there is only one when this one is resumed.
+            // The target's domain goes first, so that there is only one when this one is resumed.
             Some((incoming, Is::Paused)) if may_resume => {
                 let (called, id) = (CopyName::Incoming, incoming.domain.id);
                 first(here, Step::there(Action::Destroy { called, id }))
@@ -659,8 +660,8 @@ fn one_seen(
         to
     );
     commands.push(Advice::Do(inspect_command));
-    // With the link cut, only a person can bring back a domU that is frozen on both hosts. Under the
-    // name `--incoming` it has never run there.
+    // With the link cut, only a person can bring back a domU that is frozen on both hosts. Under
+    // the name `--incoming` it has never run there.
     if let Some((copy, Is::Suspended)) = h.sent
         && here.toolstack == Toolstack::Xl
     {
@@ -673,7 +674,8 @@ fn one_seen(
     }
     commands.push(Advice::recover(domu).when(msg!("{} is reachable again", to)));
     // If DRBD is connected, the peer is not dead. `failover` starts the domU from its disk, and not
-    // from a suspended copy: if the domU ran on the peer, the copy's memory is older than the disk.
+    // from a suspended domain: if the domU ran on the peer, the domain's memory is older than the
+    // disk.
     if !here
         .all_replicas()
         .any(|r| split_brain::is_connected(r, to))

@@ -1,4 +1,4 @@
-//! Single cases, and every combination of copies.
+//! Single cases, and every combination of domains.
 
 use super::*;
 use crate::core::action::Side;
@@ -111,7 +111,7 @@ fn xl_lost_its_connection_when_it_gave_permission() {
     assert!(s.commands.iter().all(is_open));
 }
 
-/// No copy is destroyed or started.
+/// No domain is destroyed or started.
 fn only_options(s: &Settlement) -> bool {
     s.steps.iter().all(|step| {
         matches!(
@@ -170,7 +170,7 @@ fn options_are_restored_beside_a_stopped_copy_unless_both_hosts_are_primary() {
 
 #[test]
 fn a_suspended_copy_goes_on_only_where_permission_was_never_given() {
-    // xl was killed before it renamed the source's copy: the target's copy has never run.
+    // xl was killed before it renamed the source's domain: the target's domain has never run.
     let (mut here, mut there) = migrating();
     here.copies.push(copy(CopyName::Plain, "---ss-"));
     let s = settle(&here, PeerView::Seen(&there), &migration(), false);
@@ -186,7 +186,8 @@ fn a_suspended_copy_goes_on_only_where_permission_was_never_given() {
     );
     assert!(matches!(s.ending, Outcome::Nowhere(_)) && only_options(&s));
 
-    // The migration was settled without the source, or the domU was forwarded: no copy is started.
+    // The migration was settled without the source, or the domU was forwarded: no domain is
+    // started.
     for state in [
         None,
         Some(MigrationState::Visiting),
@@ -433,7 +434,7 @@ fn a_visitor_leaves_a_row_only_if_its_next_host_is_not_its_home() {
     );
 }
 
-/// No step starts a second copy, destroys one that executes, or destroys the last one.
+/// No step starts a second domain, destroys one that executes, or destroys the last one.
 #[test]
 fn every_combination_of_copies_is_safe() {
     let plain = [
@@ -508,7 +509,8 @@ fn assert_safe(here: &DomuSnapshot, there: &DomuSnapshot, s: &Settlement) {
             }
             (Side::There, Action::Destroy { called, .. }) => {
                 assert_eq!(*called, CopyName::Incoming);
-                // Without a copy on the source nothing shows that this one is complete and recent.
+                // Without a domain on the source nothing shows that this one is complete and
+                // recent.
                 let is_of_no_use = here.copies.iter().all(|c| c.domain.state.dying);
                 let source = here.copy(CopyName::Plain);
                 assert!(

@@ -58,8 +58,9 @@ pub(crate) fn plan(
     let mut checks = ReceiveChecks::default();
     if let Some(there) = there {
         if is_late {
-            // DRBD 9 needs no promotion for a disk that is only read (drbd.conf(5), `auto-promote`).
-            // It would promote the others by itself, but then also demote them at each reboot.
+            // DRBD 9 needs no promotion for a disk that is only read (drbd.conf(5),
+            // `auto-promote`). It would promote the others by itself, but then also demote them at
+            // each reboot.
             let is_promoted =
                 |disk: &DiskSnapshot| disk.promoter != Promoter::Opening || disk.writable;
             let is_phy = |disk: &DiskSnapshot| disk.promoter != Promoter::Script;

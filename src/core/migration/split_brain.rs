@@ -105,7 +105,8 @@ pub(crate) fn disconnected(here: &DomuSnapshot, there: Option<&DomuSnapshot>) ->
             found.push(of_two(resource, here, None, None, &mut destroyed));
         }
     }
-    // A resource can be the domU's own on a host whose volumes are not active, and shared on the other.
+    // A resource can be the domU's own on a host whose volumes are not active, and shared on the
+    // other.
     for split in of_shared(here, there) {
         if found.iter().all(|it| it.resource != split.resource) {
             found.push(split);
@@ -170,7 +171,7 @@ fn disconnected_from<'a>(
             commands.push(Advice::Fix(connect::command(&resource.configured, peer)).on(host));
         }
     }
-    // On a third host, `adjust` connects to every other one, and none of them was looked at.
+    // On a third host, `adjust` connects to every other one, and none of them was inspected.
     let anyone = LinkEnd::unknown(name, &names[0]).with_policies_of(resource);
     let refusal = peers.iter().find_map(|peer| {
         let ours = LinkEnd::from_snapshot(host, resource, Some(peer));
@@ -282,8 +283,8 @@ pub(crate) fn left_primary(
     }
 }
 
-/// A resource that is StandAlone on one of the two hosts. `migration`: from `here` to `there`, if it
-/// is being recovered.
+/// A resource that is StandAlone on one of the two hosts. `migration`: from `here` to `there`, if
+/// it is being recovered.
 pub(crate) fn of_two(
     resource: &ResourceSnapshot,
     here: &DomuSnapshot,
@@ -416,7 +417,7 @@ pub(crate) fn of_two(
         let keep = msg!("{} has the data to keep", here.host);
         commands.push(Advice::recover(domu).when(keep).on(peer));
     }
-    // If the domU ran twice, both copies were paused and one was destroyed. `recover` says how the
+    // If the domU ran twice, both domains were paused and one was destroyed. `recover` says how the
     // other can go on.
     let theirs = there.map(|there| &there.copies).into_iter().flatten();
     let mut copies = here.copies.iter().chain(theirs);
@@ -448,7 +449,7 @@ fn link_ends(
     }
 }
 
-/// The name of the other host. One that could not be looked at is the only peer.
+/// The name of the other host. One that could not be inspected is the only peer.
 fn name_of_other(resource: &ResourceSnapshot, other: Option<&DomuSnapshot>) -> String {
     match other {
         Some(other) => other.host.to_string(),
@@ -460,7 +461,7 @@ fn name_of_other(resource: &ResourceSnapshot, other: Option<&DomuSnapshot>) -> S
     }
 }
 
-/// The commands that connect the two hosts, as far as they could be looked at.
+/// The commands that connect the two hosts, as far as they could be inspected.
 fn connect_both(name: &ResourceName, ends: &[&DomuSnapshot]) -> Vec<Advice> {
     let (mut adjusts, mut connects) = (Vec::new(), Vec::new());
     for end in ends {
@@ -614,11 +615,11 @@ fn keep_instead(end: &DomuSnapshot, keeper: &DomuSnapshot) -> Advice {
 }
 
 /// The commands that discard the changes of one of these hosts. `first` makes the advice with the
-/// first command. `both`: the two hosts of the resource, as far as they could be looked at.
+/// first command. `both`: the two hosts of the resource, as far as they could be inspected.
 ///
-/// DRBD discards only if the replica is StandAlone and Secondary, which it can only be if no copy of
-/// the domU has it open. The commands for several resources are typed one after the other, so only
-/// the first destroy the copy.
+/// DRBD discards only if the replica is StandAlone and Secondary, which it can only be if no domain
+/// of the domU has it open. The commands for several resources are typed one after the other, so
+/// only the first destroy the domain.
 fn discard_on(
     ends: &[&DomuSnapshot],
     both: &[&DomuSnapshot],

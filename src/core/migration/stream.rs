@@ -41,8 +41,9 @@ pub enum Mark {
 /// How far the copy of the memory is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CopyRound {
-    /// `number` is 1 for the whole memory, and counts on with each copy of what has changed. It is 0
-    /// before the first page, and in a stream of an unknown format. `bytes`: of this round so far.
+    /// `number` is 1 for the whole memory, and counts on with each copy of what has changed. It is
+    /// 0 before the first page, and in a stream of an unknown format. `bytes`: of this round so
+    /// far.
     Pages { number: u32, bytes: u64 },
     /// All pages are sent, so the domU is suspended.
     Over,
@@ -53,7 +54,7 @@ pub enum CopyRound {
 pub struct Stream {
     part: StreamPart,
     header: Vec<u8>,
-    /// Bytes left of the body of a record, which are not looked at.
+    /// Bytes left of the body of a record, which are not inspected.
     skip: u64,
     round: CopyRound,
     /// The first page of the last batch.

@@ -71,8 +71,8 @@ pub(crate) fn disk(resource: Option<&str>) -> DiskSnapshot {
     }
 }
 
-/// A row that names the other host: for `returning` and `arriving` it is from dom0-b's state file,
-/// else from dom0-a's.
+/// An entry that names the other host: for `returning` and `arriving` it is from dom0-b's state
+/// file, else from dom0-a's.
 pub(crate) fn state_entry(state: MigrationState) -> StateEntry {
     let host = if state.comes() { "dom0-a" } else { "dom0-b" };
     let (domu, host) = ("web".parse().unwrap(), host.parse().unwrap());

@@ -27,7 +27,8 @@ pub(crate) enum PlacementEvent<'a> {
         host: &'a HostName,
         lost: &'a [HostName],
     },
-    /// The domU runs on a host that was not asked. `has_entry`: that host's list has an entry for it.
+    /// The domU runs on a host that was not asked. `has_entry`: that host's list has an entry for
+    /// it.
     RunsOnUnasked { host: &'a HostName, has_entry: bool },
     /// A failover has started the domU on the disks that this host has outside DRBD.
     RunsOnLocalDisks,

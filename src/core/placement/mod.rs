@@ -1,7 +1,7 @@
 //! Where a domU belongs, and whether it should run. A placement never replaces DRBD's proof.
 //!
-//! [`Placement::resolve`] derives it from the files of the hosts, and [`events::changes`] says what an
-//! event changes in them. `host/placement` writes these changes.
+//! [`Placement::resolve`] derives it from the files of the hosts, and [`events::changes`] says what
+//! an event changes in them. `host/placement` writes these changes.
 
 pub(crate) mod events;
 mod records;
@@ -251,8 +251,9 @@ fn listed_by_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     listed.find(|listed| !listed.is_removed && listed.entry.is_some())
 }
 
-/// The record of a host that has handed the domU over to this one. An entry here is not enough, because
-/// it may only forward a visitor: the domU must have run here, and no other host may have an entry.
+/// The record of a host that has handed the domU over to this one. An entry here is not enough,
+/// because it may only forward a visitor: the domU must have run here, and no other host may have
+/// an entry.
 fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     if !here.has_own_entry() || here.has_config_in_boot_folder() || listed_by_home(here).is_some() {
         return None;
@@ -266,8 +267,8 @@ fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     if here.config_path.is_none() || here.has_received_config() {
         return listed.max_by_key(|listed| listed.config.is_some());
     }
-    // The operator's own file was there before the domU came. Once it has been in the boot folder, its
-    // place decides.
+    // The operator's own file was there before the domU came. Once it has been in the boot folder,
+    // its place decides.
     let is_former_home = |it: &&ListedDomu| {
         !it.is_visitor && !it.is_taken_over && (it.is_handed_over || !it.is_removed)
     };

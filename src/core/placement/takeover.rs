@@ -1,15 +1,16 @@
 //! Whether the host that runs a domU keeps it in place of its home.
 //!
-//! That host starts the domU at boot, lists it, and migrates it although its table has no entry. This
-//! outlasts the declaration that the home is dead: a home that is back, or its replacement, may not be
-//! able to run the domU yet.
+//! That host starts the domU at boot, lists it, and migrates it although its table has no entry.
+//! This outlasts the declaration that the home is dead: a home that is back, or its replacement,
+//! may not be able to run the domU yet.
 
 use crate::core::fleet::{Domu, DomuOnHost, Reach};
 use crate::core::lifecycle::notes::Takeover;
 use crate::core::names::{HostName, add_host, has_host};
 use crate::core::status_file::MigrationState;
 
-/// The takeover that `runner` should have. One begins if the home is among the `lost` hosts, or may be.
+/// The takeover that `runner` should have. One begins if the home is among the `lost` hosts, or may
+/// be.
 pub(super) fn by(domu: &Domu<'_>, runner: &DomuOnHost<'_>, lost: &[HostName]) -> Option<Takeover> {
     if shows_that_it_is_home(domu, runner) {
         return None;

@@ -59,7 +59,8 @@ pub enum RequestKind {
     Hear {
         hosts: Vec<HostName>,
     },
-    /// This host no longer counts as dead: it has responded to the peer, or an operator there says so.
+    /// This host no longer counts as dead: it has responded to the peer, or an operator there says
+    /// so.
     NotDead {
         host: HostName,
     },

@@ -11,8 +11,8 @@ pub(crate) struct Accepted {
 }
 
 /// Merges a list into the one that the same host had sent before. `refused`: the domUs whose
-/// configs are not taken. `denied`: those of them that the sender may not describe. `is_back`: whether
-/// this host is a domU's home, and the domU is not away.
+/// configs are not taken. `denied`: those of them that the sender may not describe. `is_back`:
+/// whether this host is a domU's home, and the domU is not away.
 pub(crate) fn accept(
     stored: &DomuList,
     transfer: &ListTransfer,

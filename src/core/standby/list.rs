@@ -1,4 +1,5 @@
-//! The contents of a list of domUs. The names of the fields are those of the protocol and the files.
+//! The contents of a list of domUs. The names of the fields are those of the protocol and the
+//! files.
 
 use super::volumes::SharedVolume;
 use crate::core::domu_config::{BOOT_FOLDER, is_config_file_name};
@@ -31,8 +32,8 @@ pub struct ListedDomu {
     pub starts_at_boot: bool,
     /// The host keeps the domU in place of its home, and starts it at boot only for that reason.
     pub is_taken_over: bool,
-    /// The config has been in the boot folder since the host has kept the domU. Outside it, it is no
-    /// longer meant to start at boot.
+    /// The config has been in the boot folder since the host has kept the domU. Outside it, it is
+    /// no longer meant to start at boot.
     pub was_in_boot_folder: bool,
     /// The domU runs, is away, or starts at boot. A `stop` is in `mark`.
     pub should_run: bool,
@@ -51,7 +52,8 @@ pub struct ListedDomu {
     /// The host no longer keeps it. Only such a record removes a domU from a standby, so a host
     /// that has lost its files removes nothing.
     pub is_removed: bool,
-    /// The standby ran the domU when it learned that the host no longer keeps it. Only a standby sets it.
+    /// The standby ran the domU when it learned that the host no longer keeps it. Only a standby
+    /// sets it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_handed_over: bool,
 }

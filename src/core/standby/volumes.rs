@@ -1,5 +1,5 @@
-//! The volumes and images of a domU on a shared resource. All domUs there have the same resource, so
-//! only these tell whether a config has the right disks.
+//! The volumes and images of a domU on a shared resource. All domUs there have the same resource,
+//! so only these tell whether a config has the right disks.
 
 use super::list::ReceivedLists;
 use crate::core::names::DomuName;
@@ -28,8 +28,8 @@ pub(crate) fn of_disks(disks: &[DiskSnapshot]) -> Vec<SharedVolume> {
     volumes
 }
 
-/// The first of the volumes that the others lack. Two hosts may have different paths for a volume, and
-/// moving it changes its identity.
+/// The first of the volumes that the others lack. Two hosts may have different paths for a volume,
+/// and moving it changes its identity.
 pub(crate) fn first_not_in<'a>(
     volumes: &'a [SharedVolume],
     others: &[SharedVolume],

@@ -206,7 +206,8 @@ pub(crate) fn option_changes(
 }
 
 /// Lifts `resource-only` where it would refuse the promotion. `--force` is no substitute: on a
-/// Consistent disk DRBD 8.4 then overwrites the bitmap UUID, and the peer cannot resync when it is back.
+/// Consistent disk DRBD 8.4 then overwrites the bitmap UUID, and the peer cannot resync when it is
+/// back.
 fn towards_missing(now: &Options, replica: &Replica, link: &DrbdLink<'_>) -> Options {
     let refuses = !link.is_outdated() || !replica.is_up_to_date();
     let mut options = now.clone();
@@ -272,8 +273,8 @@ fn is_still_proved(replica: &Replica, file: &Configured, claimed_on: Proof) -> b
     }
 }
 
-/// Checks after a promotion without some peers that no further peer is missing. Such a peer was not confirmed
-/// to be dead: it may only be cut off, and be starting the domU as well.
+/// Checks after a promotion without some peers that no further peer is missing. Such a peer was not
+/// confirmed to be dead: it may only be cut off, and be starting the domU as well.
 pub fn lost_no_peer(before: &Replica, after: &Replica) -> Result<(), Message> {
     let is_connected = |peer: &&Peer| peer.connection == Connection::Connected;
     for peer in before.peers.iter().filter(is_connected) {

@@ -17,8 +17,8 @@ use crate::msg;
 /// The decision that the answers of other hosts force, if any. A host that did not answer forbids
 /// nothing: DRBD alone decides then.
 pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
-    // The guest has just run, and both ends claim every disk that it has used, so DRBD decides. What
-    // another host has under its name did not stop it before, and must not keep it down now.
+    // The guest has just run, and both ends claim every disk that it has used, so DRBD decides.
+    // What another host has under its name did not stop it before, and must not keep it down now.
     if facts.cause.is_cold_move() {
         return None;
     }
@@ -65,8 +65,8 @@ fn has_it(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option<Decision> {
     Some(Decision::wait(what))
 }
 
-/// The decision about a domU that `xen-migrate stop` has stopped. A mark that cannot be read may say
-/// so, too.
+/// The decision about a domU that `xen-migrate stop` has stopped. A mark that cannot be read may
+/// say so, too.
 pub(super) fn kept_off(facts: &StartFacts<'_>) -> Option<Decision> {
     if !facts.cause.heeds_stop() {
         return None;

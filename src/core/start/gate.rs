@@ -60,7 +60,8 @@ pub struct StartFacts<'a> {
     pub answers: &'a PeerAnswers,
 }
 
-/// What the other hosts have said about the domU over ssh. They can forbid a start that DRBD allows.
+/// What the other hosts have said about the domU over ssh. They can forbid a start that DRBD
+/// allows.
 #[derive(Debug, Clone, Default)]
 pub struct PeerAnswers {
     /// Whether the other hosts were asked. They are not for a first decision, which only finds out
@@ -70,9 +71,11 @@ pub struct PeerAnswers {
     /// The answers of the first round. On a shared resource the hosts are asked twice.
     pub earlier: Vec<DomuSnapshot>,
     pub silent: Vec<HostName>,
-    /// The hosts that count as dead on one of those that have answered, and do not respond here either.
+    /// The hosts that count as dead on one of those that have answered, and do not respond here
+    /// either.
     pub called_dead: Vec<DeadHost>,
-    /// In a cold move: the resources whose absent hosts both ends have disconnected before the shutdown.
+    /// In a cold move: the resources whose absent hosts both ends have disconnected before the
+    /// shutdown.
     pub disconnected_for_move: Vec<ResourceName>,
 }
 
@@ -97,7 +100,8 @@ impl Permit {
         &self.proofs
     }
 
-    /// The shared resources, which are used as they are, each with what shows that its data is current.
+    /// The shared resources, which are used as they are, each with what shows that its data is
+    /// current.
     pub(crate) fn shared(&self) -> &[(ResourceName, Proof)] {
         &self.shared
     }
@@ -292,7 +296,7 @@ fn check_state_file(facts: &StartFacts<'_>, own: &Replicas<'_>) -> Result<(), De
 
 /// Checks that a cold move claims all disks that the guest has used. Only DRBD keeps the two ends
 /// of a cold move from both starting the domU, so each must claim every disk that the guest has
-/// used. The row of the move has them.
+/// used. The entry of the move has them.
 fn check_disks_in_use(facts: &StartFacts<'_>) -> Result<(), Decision> {
     let Some(entry) = facts.state_entry.filter(|entry| entry.state.in_flight()) else {
         let why = msg!("the state file has no migration of {}", facts.domu);

@@ -1,10 +1,10 @@
 //! A peer of a shared resource of which DRBD alone shows that it runs nothing.
 //!
-//! A Secondary has no guest on the resource. If it is promoted and starts the domU, it asks here, and
-//! finds the lock or the domain. It could still run the domU on other disks than the config here names,
-//! so it has to be a connected Secondary for every resource that it has with this host. With a third
-//! host, only its answer tells of writes that did not reach this one. And only its answer tells of disks
-//! that this host does not have, so the domU must be at home here.
+//! A Secondary has no guest on the resource. If it is promoted and starts the domU, it asks here,
+//! and finds the lock or the domain. It could still run the domU on other disks than the config
+//! here names, so it has to be a connected Secondary for every resource that it has with this host.
+//! With a third host, only its answer tells of writes that did not reach this one. And only its
+//! answer tells of disks that this host does not have, so the domU must be at home here.
 
 use crate::core::drbd::Configured;
 use crate::core::fleet::{DrbdLink, links};

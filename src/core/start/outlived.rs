@@ -1,9 +1,10 @@
 //! A peer's failed disk that provably has nothing newer than the disk here.
 //!
-//! DRBD compares nothing with a disk that is not attached, so its data may be newer. But if a guest has
-//! run here while that peer was connected and had lost its disk already, the data here is the one in
-//! service. That is noted when the guest ends, with the bitmap UUIDs for the peer, which a resync
-//! replaces. The note does not outlast a boot: the peer may have taken over while this host was down.
+//! DRBD compares nothing with a disk that is not attached, so its data may be newer. But if a guest
+//! has run here while that peer was connected and had lost its disk already, the data here is the
+//! one in service. That is noted when the guest ends, with the bitmap UUIDs for the peer, which a
+//! resync replaces. The note does not outlast a boot: the peer may have taken over while this host
+//! was down.
 
 use crate::core::dead_host::BitmapUuids;
 use crate::core::drbd::{Configured, Connection, Peer, Replica, Role};
@@ -20,8 +21,8 @@ pub struct OutlivedDisk {
     pub left_in: BitmapUuids,
 }
 
-/// The only peer, if it is a connected Secondary without its disks, and those here are UpToDate. Through
-/// a third host, a disk could catch up unseen.
+/// The only peer, if it is a connected Secondary without its disks, and those here are UpToDate.
+/// Through a third host, a disk could catch up unseen.
 pub(crate) fn peer_without_disk(replica: &Replica) -> Option<&Peer> {
     let [peer] = &replica.peers[..] else {
         return None;
@@ -36,8 +37,8 @@ pub(crate) fn peer_without_disk(replica: &Replica) -> Option<&Peer> {
     (is_without && replica.is_up_to_date()).then_some(peer)
 }
 
-/// Whether the peer's failed disk is known to be older. Behind a cut link it may have worked again for a
-/// time, so the peer has to answer that no failover has gone on from it.
+/// Whether the peer's failed disk is known to be older. Behind a cut link it may have worked again
+/// for a time, so the peer has to answer that no failover has gone on from it.
 pub(super) fn is_older(facts: &StartFacts<'_>, replica: &Replica, file: &Configured) -> bool {
     let name = &replica.resource;
     let noted = facts.outlived.iter().find(|it| it.resource == *name);

@@ -303,7 +303,8 @@ pub(super) fn objection_to_data(
     facts: &StartFacts<'_>,
 ) -> Option<Note> {
     let (name, domu) = (&replica.resource, facts.domu);
-    // The guest of a cold move has just run on these data, so a failed disk has none that are newer.
+    // The guest of a cold move has just run on these data, so a failed disk has none that are
+    // newer.
     if !facts.cause.is_cold_move()
         && let Some((peer, volume)) = replica.uncompared()
         && !outlived::is_older(facts, replica, file)

@@ -1,4 +1,5 @@
-//! Which part of a DRBD device a disk takes up, and whether two guests would write to the same blocks.
+//! Which part of a DRBD device a disk takes up, and whether two guests would write to the same
+//! blocks.
 
 use super::written_on_drbd;
 use crate::core::names::{DomuName, ResourceName};

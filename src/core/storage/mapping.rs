@@ -1,7 +1,7 @@
 //! Whether the kernel's mapping of a logical volume agrees with LVM's metadata.
 //!
-//! The metadata is on the shared resource, but LVM updates only the mapping on the host where it runs.
-//! On another host the volume keeps its old blocks, which may belong to another guest by now.
+//! The metadata is on the shared resource, but LVM updates only the mapping on the host where it
+//! runs. On another host the volume keeps its old blocks, which may belong to another guest by now.
 
 use crate::core::advice::Advice;
 use crate::core::message::Message;

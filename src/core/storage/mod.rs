@@ -1,9 +1,9 @@
 //! What lies below a disk, and what follows from that: its [`DiskKind`].
 //!
 //! A domU that has a DRBD resource of its own is wherever that resource is Primary. Many domUs can
-//! also share one resource, as logical volumes or as images on a cluster file system. That is Primary
-//! on two hosts all the time, so its roles tell nothing about them, and this program never changes
-//! its role or its options.
+//! also share one resource, as logical volumes or as images on a cluster file system. That is
+//! Primary on two hosts all the time, so its roles tell nothing about them, and this program never
+//! changes its role or its options.
 
 mod extent;
 mod layers;
@@ -218,8 +218,8 @@ pub fn shared_resources_of<'a>(
     unique(names)
 }
 
-/// The written disks on DRBD, each with whether it is the first. That one is taken for the guest's own;
-/// a further one may be common to several guests.
+/// The written disks on DRBD, each with whether it is the first. That one is taken for the guest's
+/// own; a further one may be common to several guests.
 pub(crate) fn written_on_drbd(
     disks: &[DiskSnapshot],
 ) -> impl Iterator<Item = (&DiskSnapshot, bool)> {
@@ -229,8 +229,8 @@ pub(crate) fn written_on_drbd(
     written.enumerate().map(|(at, disk)| (disk, at == 0))
 }
 
-/// The written disks among `disks` that `others` does not write to under any name. One that is not there
-/// may be on DRBD, and only its path is known.
+/// The written disks among `disks` that `others` does not write to under any name. One that is not
+/// there may be on DRBD, and only its path is known.
 pub(crate) fn only_in<'a>(
     disks: &'a [DiskSnapshot],
     others: &[DiskSnapshot],

@@ -11,8 +11,8 @@ use crate::msg;
 
 /// Whether both this host and `other` have every write, and can go on writing.
 ///
-/// Each host notices a cut link by itself, up to ten seconds apart, and no promotion makes them agree.
-/// So both check this after the guest was suspended.
+/// Each host notices a cut link by itself, up to ten seconds apart, and no promotion makes them
+/// agree. So both check this after the guest was suspended.
 pub(crate) fn check_handover(resource: &ResourceSnapshot, other: &HostName) -> Result<(), Message> {
     let replica = &resource.replica;
     let links = resource.links_towards(other);
@@ -65,8 +65,8 @@ pub(crate) fn how_to_promote(replica: &Replica, file: Option<&Configured>) -> Ad
     )
 }
 
-/// The warning for a resource that only `--force` promotes. That makes the disk UpToDate, so no later
-/// start could warn of its data.
+/// The warning for a resource that only `--force` promotes. That makes the disk UpToDate, so no
+/// later start could warn of its data.
 fn old_data_warning(replica: &Replica) -> Option<Message> {
     let has = |state: Disk| replica.volumes.iter().any(|volume| volume.disk == state);
     let has_good_peer = links(replica, None)

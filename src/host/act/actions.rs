@@ -154,7 +154,7 @@ fn unpause(system: &dyn System, cause: &Cause, id: u32) -> Result<(), Message> {
     Ok(())
 }
 
-/// Writes a row. It keeps its time if state and host stay the same.
+/// Writes an entry. It keeps its time if state and host stay the same.
 fn note(status_file: &mut StatusFile, entry: &StateEntry) {
     let mut entry = entry.clone();
     if let Some(now) = status_file
@@ -166,7 +166,7 @@ fn note(status_file: &mut StatusFile, entry: &StateEntry) {
     status_file.put(entry);
 }
 
-/// Writes a row, or removes it if the domU is at home and nothing is left to do.
+/// Writes an entry, or removes it if the domU is at home and nothing is left to do.
 fn put(status_file: &mut StatusFile, entry: StateEntry) {
     if entry.state == MigrationState::Here && entry.open.is_empty() {
         status_file.forget(&entry.domu)
@@ -252,7 +252,7 @@ fn still_changed(system: &dyn System, drbd: &DrbdState, resource: &ResourceName)
         .is_none_or(|snapshot| snapshot.replica.is_up() && snapshot.is_changed())
 }
 
-/// Restores the row after a migration to this host was cancelled.
+/// Restores the entry after a migration to this host was cancelled.
 fn cancel_incoming(system: &dyn System, domu: &DomuName) -> Result<(), InspectError> {
     let drbd = drbd_state(system, &hostname::host(system)?);
     let now = Moment::from(system.now());

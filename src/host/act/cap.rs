@@ -81,8 +81,8 @@ impl<'a> Throttle<'a> {
         Ok(())
     }
 
-    /// Removes the record if the guest is seen without our cap, so that a later cap of the operator is
-    /// not taken for it. What fails here is left to `xen-migrate`, which reports it.
+    /// Removes the record if the guest is seen without our cap, so that a later cap of the operator
+    /// is not taken for it. What fails here is left to `xen-migrate`, which reports it.
     pub(crate) fn end(self) {
         if self.record.is_none() {
             let _ = lift_if_left(self.system, &self.domu);
@@ -120,7 +120,8 @@ pub(crate) fn lift_if_left(system: &dyn System, domu: &DomuName) -> Result<bool,
         if !is_ours || domain.state.dying {
             continue;
         }
-        // A paused one may be being built after a reboot, and gets its cap last (`libxl__build_post`).
+        // A paused one may be being built after a reboot, and gets its cap last
+        // (`libxl__build_post`).
         is_seen |= domain.state.executes() || domain.state.is_suspended();
         let is_paused = domain.state.paused && domain.state.shutdown.is_none();
         is_seen |= is_paused && record.id == domain.id;

@@ -34,8 +34,8 @@ pub(super) fn disconnect_absent_thirds(
     Ok(())
 }
 
-/// Like `disconnect_absent_thirds`, for a cold move, which has planned without them. It fails if one has
-/// come back.
+/// Like `disconnect_absent_thirds`, for a cold move, which has planned without them. It fails if
+/// one has come back.
 pub(super) fn disconnect_all_absent_thirds(
     system: &dyn System,
     cause: &Cause,

@@ -30,7 +30,8 @@ pub(crate) fn leave(system: &dyn System) {
     }
 }
 
-/// Moves the processes of a domU that has arrived without `migrate2`, or that `xl create` has started.
+/// Moves the processes of a domU that has arrived without `migrate2`, or that `xl create` has
+/// started.
 pub(crate) fn take_out(system: &dyn System, domu: &DomuName, domain: &Domain) {
     let mut pids = monitors(system, domain);
     if !pids.is_empty() {

@@ -1,5 +1,5 @@
-//! What DRBD's metadata shows about peers that are not connected. [`crate::core::dead_host`] explains
-//! what that proves.
+//! What DRBD's metadata shows about peers that are not connected. [`crate::core::dead_host`]
+//! explains what that proves.
 
 use crate::core::absence::AbsentPeer;
 use crate::core::dead_host::{BitmapUuids, DeadHost, DeadPeer};

@@ -48,8 +48,8 @@ pub(super) fn without_waiting(
     below(system, path)
 }
 
-/// Another volume of the same group. The files beside an image tell nothing: they may lie in the bare
-/// mount point.
+/// Another volume of the same group. The files beside an image tell nothing: they may lie in the
+/// bare mount point.
 pub(super) fn neighbour(system: &dyn System, path: &str) -> Option<String> {
     let (folder, name) = path.strip_prefix("/dev/")?.split_once('/')?;
     let mut names = system.list(&Path::new("/dev").join(folder)).ok()?;

@@ -20,7 +20,8 @@ impl HostState {
         name: &ResourceName,
     ) -> Option<Stack> {
         let file = self.drbd.file(name).filter(|it| it.options.two_primaries)?;
-        // Asking the kernel first spares a domU with a resource of its own the reading of all configs.
+        // Asking the kernel first spares a domU with a resource of its own the reading of all
+        // configs.
         let mut volumes = file.volumes.iter();
         if !volumes.any(|volume| block_layers::is_built_on(system, volume.minor))
             || !self.resources_with_guests_on_top(system).contains(name)

@@ -18,7 +18,8 @@ use std::collections::HashSet;
 const XENSTORE: &str = "Xenstore";
 
 impl HostState {
-    /// Fills in what a start on a shared resource asks for. The users only matter to a host that is Primary too, or may be.
+    /// Fills in what a start on a shared resource asks for. The users only matter to a host that is
+    /// Primary too, or may be.
     pub(crate) fn add_facts_for_start(&self, system: &dyn System, snapshot: &mut DomuSnapshot) {
         snapshot.differing_replicas = self.differing_replicas();
         let is_dual = |it: &Replica| {
@@ -37,7 +38,8 @@ impl HostState {
         });
     }
 
-    /// The other domUs here that would keep this one from starting, which a cold move must know beforehand.
+    /// The other domUs here that would keep this one from starting, which a cold move must know
+    /// beforehand.
     pub(super) fn rivals(&self, system: &dyn System, snapshots: &DomuSnapshot) -> Vec<DiskUser> {
         let disks = snapshots
             .boot()
@@ -128,7 +130,8 @@ impl HostState {
         users
     }
 
-    /// The logical volumes that are active on this resource, and that no config or domain here names.
+    /// The logical volumes that are active on this resource, and that no config or domain here
+    /// names.
     pub(crate) fn unnamed_volumes(&self, system: &dyn System, name: &ResourceName) -> Vec<String> {
         let configured = &self.drbd.files.resources;
         let mut named = HashSet::new();

@@ -50,15 +50,15 @@ impl ConfigText {
     }
 }
 
-/// What the files define that were read so far, by their digests. A file is read again only if it has
-/// changed, or was not understood.
+/// What the files define that were read so far, by their digests. A file is read again only if it
+/// has changed, or was not understood.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ConfigReader(Rc<RefCell<HashMap<String, Result<DomuConfig, ConfigError>>>>);
 
 impl ConfigReader {
     /// What each of these files defines.
     ///
-    /// With `xm`, a config is a Python program, which should not run only to be looked at. So the
+    /// With `xm`, a config is a Python program, which should not run only to be inspected. So the
     /// plain text is read; [`xen::config`] runs it when the domU is started.
     pub(crate) fn read(
         &self,

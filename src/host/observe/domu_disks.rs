@@ -97,7 +97,8 @@ impl HostState {
                 .is_err_and(|why| why.kind() == ErrorKind::NotFound)
     }
 
-    /// The shared resources on which an absent disk may appear. It would lie where its neighbours do.
+    /// The shared resources on which an absent disk may appear. It would lie where its neighbours
+    /// do.
     pub(super) fn places_for(
         &self,
         system: &dyn System,
@@ -205,7 +206,8 @@ impl HostState {
             .collect()
     }
 
-    /// What the kernel shows below a disk that does not name DRBD. `None`: it is a CD, or has no path.
+    /// What the kernel shows below a disk that does not name DRBD. `None`: it is a CD, or has no
+    /// path.
     fn layers(&self, system: &dyn System, disk: &DomainDisk) -> Option<io::Result<Layer>> {
         match disk.drbd_use() {
             Ok(DrbdUse::Plain(path)) if !disk.cdrom && path.starts_with('/') => {

@@ -134,7 +134,7 @@ impl HostState {
             snapshot.was_shut_down =
                 boot_state.is_ok_and(|boot_state| boot_state.has_run_here(domu));
         }
-        // If the domU migrated, another domU here would lose these resources. Without a copy here
+        // If the domU migrated, another domU here would lose these resources. Without a domain here
         // there is nothing to migrate.
         if is_there && purpose != Purpose::Arrival || self.is_for_many {
             snapshot.shared = Asked::Yes(self.shared(system, domu, &snapshot.replicas));
@@ -153,7 +153,8 @@ impl HostState {
         Ok(snapshot)
     }
 
-    /// Only the domains of the domU, its row, and whether it has crashed. No program is run for it.
+    /// Only the domains of the domU, its entry, and whether it has crashed. No program is run for
+    /// it.
     pub(crate) fn snapshot_of_domains(&self, system: &dyn System, domu: &DomuName) -> DomuSnapshot {
         DomuSnapshot {
             crash: self.last_crash(system, domu),
@@ -321,7 +322,7 @@ impl HostState {
         migrate_options::check(self.toolstack, &self.table.entry(domu)?.options).ok()
     }
 
-    /// Adds what the toolstack has stored of each copy.
+    /// Adds what the toolstack has stored of each domain.
     fn inspect_domain_details(
         &self,
         system: &dyn System,

@@ -31,7 +31,8 @@ impl DrbdState {
     }
 }
 
-/// Finds the data among `noted` that the replica has again. No program is run without a note for it.
+/// Finds the data among `noted` that the replica has again. No program is run without a note for
+/// it.
 pub(crate) fn old_data<'a>(
     system: &dyn System,
     replica: &Replica,

@@ -39,7 +39,7 @@ pub(crate) use crate::host::observe::domu_snapshot::Purpose;
 pub(crate) use crate::host::observe::drbd_state::drbd_state;
 pub(crate) use crate::host::observe::drbd_state::{DrbdState, drbd_files};
 
-/// Why this host could not be looked at, or its state file not be changed.
+/// Why this host could not be inspected, or its state file not be changed.
 #[derive(Debug, Error)]
 pub enum InspectError {
     #[error("the name of this host: {0}")]
@@ -320,8 +320,8 @@ impl HostState {
     }
 
     /// Prepares for looking at many domUs: their configs and DRBD options are read together.
-    /// [`HostState::snapshot`] then leaves out the block devices, which only a migration that has just
-    /// ended needs.
+    /// [`HostState::snapshot`] then leaves out the block devices, which only a migration that has
+    /// just ended needs.
     pub(crate) fn for_many(self, system: &dyn System) -> HostState {
         self.all_configs(system);
         self.options.get_or_init(|| match self.drbd.major_version {

@@ -18,8 +18,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 /// The hotplug script of drbd-utils before 9.31.
 pub(crate) const BLOCK_DRBD: &str = "/etc/xen/scripts/block-drbd";
 
-/// The inventory of this host. `asker`: the peer that has asked for it. `is_wanted`: the resources whose
-/// metadata is read.
+/// The inventory of this host. `asker`: the peer that has asked for it. `is_wanted`: the resources
+/// whose metadata is read.
 pub(crate) fn survey(
     context: Context<'_>,
     host_state: HostState,

@@ -78,8 +78,8 @@ impl HostState {
         })
     }
 
-    /// The domUs that this host keeps in place of their homes, without those that seem to have left.
-    /// They count again if that was only a start that failed.
+    /// The domUs that this host keeps in place of their homes, without those that seem to have
+    /// left. They count again if that was only a start that failed.
     pub(crate) fn taken_over(&self, system: &dyn System) -> &BTreeMap<DomuName, Takeover> {
         self.taken_over.get_or_init(|| {
             let mut found = domu_notes::takeovers(system);

@@ -33,8 +33,9 @@ impl HostState {
         file.is_some_and(|file| file.options.two_primaries)
     }
 
-    /// The resources that allow two Primaries, but for those that one of these domUs has all to itself.
-    /// A config for the whole device does not show that, if the device has what the disk `path` lies on.
+    /// The resources that allow two Primaries, but for those that one of these domUs has all to
+    /// itself. A config for the whole device does not show that, if the device has what the disk
+    /// `path` lies on.
     pub(super) fn shareable(
         &self,
         system: &dyn System,

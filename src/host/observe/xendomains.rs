@@ -1,4 +1,5 @@
-//! What Xen's own service `xendomains` saves, restores and starts on this host, and how to stop that.
+//! What Xen's own service `xendomains` saves, restores and starts on this host, and how to stop
+//! that.
 
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::inventory::Config;

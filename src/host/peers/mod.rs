@@ -1,4 +1,5 @@
-//! Asks the other hosts, and keeps what each has shown during one command, or one round of the daemon.
+//! Asks the other hosts, and keeps what each has shown during one command, or one round of the
+//! daemon.
 //!
 //! The hosts of one question are asked in parallel, so those that are down cost one time limit
 //! together. A host that shows any sign of life no longer counts as dead.

@@ -1,5 +1,5 @@
-//! Whether a host that does not answer can be reached, from here or from others. A cut link looks like a dead
-//! peer from both sides; a third host can tell the difference.
+//! Whether a host that does not answer can be reached, from here or from others. A cut link looks
+//! like a dead peer from both sides; a third host can tell the difference.
 
 use super::{AT_ONCE, signs_of_life};
 use crate::core::fleet::{ProbeResult, connected_to};
@@ -11,8 +11,8 @@ use crate::peer::ssh::Trouble;
 use crate::peer::{PeerError, PeerFault, Pong, RemoteHost, printable, retry};
 use crate::system::System;
 
-/// Whether this host can reach each of these hosts, by its DRBD connections and by ssh. One that it reaches
-/// no longer counts as dead here.
+/// Whether this host can reach each of these hosts, by its DRBD connections and by ssh. One that it
+/// reaches no longer counts as dead here.
 pub(crate) fn reachability(
     system: &dyn System,
     us: &HostName,

@@ -10,8 +10,9 @@ use crate::host::observe::inspect::{self, HostState, Purpose};
 use crate::host::peers::Peers;
 use crate::host::store::domu_notes;
 
-/// Follows the domUs that this host keeps and does not have: they may have been started elsewhere by
-/// hand, or while this host was down. `started`: those that another host kept until they started here.
+/// Follows the domUs that this host keeps and does not have: they may have been started elsewhere
+/// by hand, or while this host was down. `started`: those that another host kept until they started
+/// here.
 pub(crate) fn follow_taken_over(context: Context<'_>, before: &HostState, started: &[DomuName]) {
     let system = context.system;
     let mut domus: Vec<DomuName> = domu_notes::takeovers(system).into_keys().collect();
@@ -50,7 +51,8 @@ pub(crate) fn follow_taken_over(context: Context<'_>, before: &HostState, starte
     }
 }
 
-/// The hosts that have all disks of one of these domUs. No time is lost on one that DRBD does not reach.
+/// The hosts that have all disks of one of these domUs. No time is lost on one that DRBD does not
+/// reach.
 fn connected_hosts(host_state: &HostState, ours: &[DomuSnapshot]) -> Vec<HostName> {
     let mut hosts = Vec::new();
     for here in ours {

@@ -113,8 +113,8 @@ pub(crate) fn configs(
     Ok(configs)
 }
 
-/// The configs outside the folder that start at boot, in the order of their homes: those of domUs that
-/// were taken over, are visiting, or have their new home here.
+/// The configs outside the folder that start at boot, in the order of their homes: those of domUs
+/// that were taken over, are visiting, or have their new home here.
 fn other_boot_configs(
     system: &dyn System,
     host_state: &HostState,

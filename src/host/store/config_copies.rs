@@ -1,8 +1,8 @@
 //! The configs that peers have sent. Without one, this host could not start a peer's domU.
 //!
-//! The copies have a directory of their own, which is searched last, so a file of the operator takes
-//! precedence. Beside such a file, a config that arrives is no copy: it waits under another name
-//! for `check --replace-config`.
+//! The copies have a directory of their own, which is searched last, so a file of the operator
+//! takes precedence. Beside such a file, a config that arrives is no copy: it waits under another
+//! name for `check --replace-config`.
 
 use crate::core::domu_config::COPIES;
 use crate::core::lifecycle::notes::ReceivedConfig;
@@ -126,7 +126,8 @@ pub(crate) fn remove_all(system: &dyn System, domu: &DomuName) -> Result<(), Mes
     domu_notes::set_received_config(system, domu, None)
 }
 
-/// What to say when a domU is started from the file at `path`, if that is a copy, or if a peer has sent another.
+/// What to say when a domU is started from the file at `path`, if that is a copy, or if a peer has
+/// sent another.
 pub(crate) fn origin(context: Context<'_>, domu: &DomuName, path: &str) -> Option<Message> {
     let notes = domu_notes::read(context.system, domu).unwrap_or_default();
     if !path.starts_with(COPIES) {

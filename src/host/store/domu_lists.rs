@@ -154,8 +154,8 @@ pub(crate) fn discard_received(system: &dyn System, host: &HostName) -> Result<(
     Ok(())
 }
 
-/// Removes a domU from the received lists, with the texts of its config. The standbys do the same, so
-/// they no longer have what this host has sent them.
+/// Removes a domU from the received lists, with the texts of its config. The standbys do the same,
+/// so they no longer have what this host has sent them.
 pub(crate) fn forget(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
     if own(system).list.kept(domu).is_some() {
         update_own(system, |own| own.deliveries.clear())?;

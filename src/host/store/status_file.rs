@@ -42,7 +42,7 @@ pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, Ins
             strange.push((path, status_file));
             continue;
         }
-        // A person has written such a row, and following it would never end.
+        // A person has written such an entry, and following it would never end.
         let mut entries = status_file.state_entries.iter();
         return match entries.find(|entry| entry.host.same_host(us)) {
             None => Ok(status_file),

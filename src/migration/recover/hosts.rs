@@ -36,7 +36,7 @@ pub(super) fn inspect_replicas(context: Context<'_>, here: &DomuSnapshot) -> Vec
     replicas::inspect_at(context.system, here, &hosts)
 }
 
-/// Looks at the domU on the hosts with its disks, other than the peer.
+/// Inspects the domU on the hosts with its disks, other than the peer.
 pub(super) fn inspect_third_hosts(
     context: Context<'_>,
     here: &DomuSnapshot,

@@ -1,7 +1,7 @@
 //! Ends a migration without its other host, which counts as dead or has been retired.
 //!
-//! Otherwise the domU could neither migrate nor start at boot until that host is back. If it does come
-//! back, it has the options of drbd.conf after its boot, and recovers its own side.
+//! Otherwise the domU could neither migrate nor start at boot until that host is back. If it does
+//! come back, it has the options of drbd.conf after its boot, and recovers its own side.
 
 use super::{Extent, hosts};
 use crate::core::exit::{CommandResult, failed};

@@ -320,7 +320,8 @@ fn ask_peer(
         if let Some(holder) = there.busy.as_ref().filter(|it| !it.waits_for_peer()) {
             return Err(session::locked(domu, holder));
         }
-        // Only the host of a copy can lift its cap, and only a host in its state file may ask for that.
+        // Only the host of a domain can lift its cap, and only a host in its state file may ask for
+        // that.
         let has_come_from_here = there
             .state_entry
             .as_ref()
@@ -403,7 +404,7 @@ fn is_in_order(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> bool {
         });
     let is_plain = |copy: &DomainSnapshot| copy.called == CopyName::Plain;
     let expects = |entry: &StateEntry| entry.state.in_flight() && entry.host.same_host(&here.host);
-    // With a copy on each host, one of them may be paused. Unpausing it would make the domU run
+    // With a domain on each host, one of them may be paused. Unpausing it would make the domU run
     // twice.
     let is_alone = |there: &DomuSnapshot| {
         let is_on_both = here.copies.iter().any(is_plain) && there.copies.iter().any(is_plain);
@@ -467,7 +468,7 @@ fn nothing_to_recover(
 }
 
 /// The only domain of the domU, if that is paused and can be unpaused. After a split brain both
-/// copies were paused, and one of them was destroyed.
+/// domains were paused, and one of them was destroyed.
 fn only_paused<'a>(
     here: &'a DomuSnapshot,
     there: Option<&'a DomuSnapshot>,
@@ -485,7 +486,7 @@ fn only_paused<'a>(
     (is_connected && state.paused && state.shutdown.is_none()).then_some((snapshot, copy))
 }
 
-/// Looks at both hosts, and finishes the migration or rolls it back.
+/// Inspects both hosts, and finishes the migration or rolls it back.
 fn settle(
     mut session: Session<'_>,
     here: &DomuSnapshot,

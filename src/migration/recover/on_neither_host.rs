@@ -15,8 +15,9 @@ use crate::msg;
 use crate::system::SleepEnd;
 use std::time::Duration;
 
-/// Snapshots of both hosts, if neither has a copy of the domU and DRBD shows that no connected host uses
-/// its disks. A third host that is away does not keep the migration open: the next start asks about it.
+/// Snapshots of both hosts, if neither has a domain of the domU and DRBD shows that no connected
+/// host uses its disks. A third host that is away does not keep the migration open: the next start
+/// asks about it.
 fn both_without_it(session: &mut Session<'_>) -> CommandResult<Option<[DomuSnapshot; 2]>> {
     let here = session.inspect_here()?;
     let Some(Ok(there)) = session.inspect_peer() else {
@@ -40,9 +41,9 @@ fn both_without_it(session: &mut Session<'_>) -> CommandResult<Option<[DomuSnaps
     Ok((without(&here, &there) && without(&there, &here)).then_some([here, there]))
 }
 
-/// If the domU is on neither host, and still is not after the time that a reboot may take, takes the
-/// migration out of both state files. From then on the domU is stopped on the source, at home or
-/// visiting, and can be started there like any other; or at its home, if that has asked. `None`:
+/// If the domU is on neither host, and still is not after the time that a reboot may take, takes
+/// the migration out of both state files. From then on the domU is stopped on the source, at home
+/// or visiting, and can be started there like any other; or at its home, if that has asked. `None`:
 /// it is on one of the hosts, or that is unknown; `outcome` is up to date.
 pub(crate) fn close(
     session: &mut Session<'_>,

@@ -66,7 +66,8 @@ pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> Comma
         if snapshot.as_ref().is_ok_and(is_wanted) && third.act(&session.domu, &actions).is_ok() {
             context.step(msg!("  {}: {}", host, actions[1].message()));
             has_connected = true;
-            // The hosts of the migration may be StandAlone towards it. A failure shows in the outcome.
+            // The hosts of the migration may be StandAlone towards it. A failure shows in the
+            // outcome.
             for step in [Step::there, Step::here] {
                 let _ = session.execute(&migration.to, &[step(actions[1].clone())]);
             }

@@ -285,7 +285,8 @@ fn little_is_sent_before_the_first_receipt() {
     });
 }
 
-/// As while the follower waits for `xl`. Only then do the receipts come, enough for the whole stream.
+/// As while the follower waits for `xl`. Only then do the receipts come, enough for the whole
+/// stream.
 #[test]
 fn the_stream_goes_on_while_its_follower_is_busy() {
     let (root, real) = system();

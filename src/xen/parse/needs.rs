@@ -27,7 +27,8 @@ pub(super) fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) ->
     files.extend(scripts(config));
     files.extend(own_qemu.clone());
     let pool = config["c_info"]["pool_name"].as_str();
-    // A PV guest has no P2M map, and one with HAP no shadow. Up to Xen 4.16 both are always counted.
+    // A PV guest has no P2M map, and one with HAP no shadow. Up to Xen 4.16 both are always
+    // counted.
     let has_both = kind != Some("pv") && config["c_info"]["hap"] == "False";
     let pages_per_mib = if has_both { 2 } else { 1 };
     Needs {
@@ -64,7 +65,8 @@ pub(crate) fn disk_files(disks: &[DomainDisk]) -> Vec<String> {
         .collect()
 }
 
-/// The paths of the writable disks in qemu's cache. libxl stops qemu at a suspend only for an HVM guest.
+/// The paths of the writable disks in qemu's cache. libxl stops qemu at a suspend only for an HVM
+/// guest.
 fn cached_disks(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) -> Vec<String> {
     if kind == Some("hvm") {
         return Vec::new();

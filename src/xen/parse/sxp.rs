@@ -172,7 +172,8 @@ fn value<'a>(sexp: &'a Value, name: &str) -> Option<&'a str> {
     children(sexp, name).next()?.get(1)?.as_str()
 }
 
-/// Reads all S-expressions of a text: a list becomes an array, and a word a string. Lists may be nested 60 deep; those of xend are 6 deep.
+/// Reads all S-expressions of a text: a list becomes an array, and a word a string. Lists may be
+/// nested 60 deep; those of xend are 6 deep.
 fn read(text: &str) -> Option<Vec<Value>> {
     let mut open: Vec<Vec<Value>> = vec![Vec::new()];
     let mut chars = text.chars().peekable();

@@ -1,5 +1,5 @@
-//! The checks before a cold move. Whatever could refuse the start on the target, or the start on the
-//! source after a failure, must refuse the move while the guest still runs.
+//! The checks before a cold move. Whatever could refuse the start on the target, or the start on
+//! the source after a failure, must refuse the move while the guest still runs.
 
 use crate::core::advice::Advice;
 use crate::core::asked::Asked;
@@ -425,8 +425,8 @@ impl Checks<'_> {
     }
 }
 
-/// The DRBD disks that the domU uses on `source`, and that the config on `host` does not have, or does
-/// not let it write to.
+/// The DRBD disks that the domU uses on `source`, and that the config on `host` does not have, or
+/// does not let it write to.
 fn disks_missing_in_config(
     source: &DomuSnapshot,
     target: &DomuSnapshot,

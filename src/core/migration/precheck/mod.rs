@@ -150,7 +150,7 @@ pub struct Objection {
     pub check: Check,
     pub what: Message,
     pub advice: Advice,
-    /// The target could not be looked at.
+    /// The target could not be inspected.
     pub unreachable: bool,
     /// A cold move to the same host would pass all checks.
     pub can_move_cold: bool,
@@ -370,7 +370,8 @@ pub(crate) fn would_not_send(there: &DomuSnapshot, us: &HostName) -> Option<Obje
 }
 
 /// Whether `there` could not send the domU back. Without a migration key a host can still do that
-/// over root's own ssh, or with xend, but not with disks that only `migrate2` would promote or check.
+/// over root's own ssh, or with xend, but not with disks that only `migrate2` would promote or
+/// check.
 pub(crate) fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
     let needs_migrate2 = here
         .disks

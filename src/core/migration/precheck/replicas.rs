@@ -1,5 +1,6 @@
 //! Checks of the domU's disks: each is a DRBD resource, connected, and UpToDate on the target, and
-//! DRBD can allow two Primaries. The source may have no disk: its guest then uses that of the target.
+//! DRBD can allow two Primaries. The source may have no disk: its guest then uses that of the
+//! target.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -294,7 +295,8 @@ fn protocol(resource: &ResourceSnapshot, to: &HostName) -> Option<DiskProblem> {
     Some((what, adjust_both(resource, Advice::Do(advice))))
 }
 
-/// Checks advice to adjust a resource on both hosts. Without a connection, either may be StandAlone.
+/// Checks advice to adjust a resource on both hosts. Without a connection, either may be
+/// StandAlone.
 fn adjust_both(resource: &ResourceSnapshot, advice: Advice) -> Advice {
     let connected = Some(&resource.replica).filter(|replica| replica.is_connected());
     connect::checked(advice, Some(&resource.configured), connected)
@@ -400,8 +402,8 @@ pub(super) fn condition(
     if let Some(problem) = standstill(r, host).filter(|_| link.is_some()) {
         return Some(problem);
     }
-    // A disk may be Consistent while its peer is disconnected, and with `fencing` Outdated. That it is
-    // disconnected is already reported.
+    // A disk may be Consistent while its peer is disconnected, and with `fencing` Outdated. That it
+    // is disconnected is already reported.
     let is_well = |disk: &Disk| match disk {
         Disk::UpToDate => true,
         Disk::Consistent | Disk::Outdated => !r.is_connected(),

@@ -47,7 +47,7 @@ impl Checks<'_> {
             Some(copy) => {
                 let state = &copy.domain.state;
                 let paused = state.paused && state.shutdown.is_none() && !state.dying;
-                // If there is a copy on the target, unpausing this one could make the domU run
+                // If there is a domain on the target, unpausing this one could make the domU run
                 // twice. Then the check of the target reports it.
                 if !(paused && self.there.is_some_and(|there| !there.copies.is_empty())) {
                     let found = msg!("{} is {}", domu, state.to_message());

@@ -1,5 +1,5 @@
-//! Checks of the disks that are no DRBD devices by their names: those on a shared resource, those that
-//! one host at a time can use, and those outside DRBD.
+//! Checks of the disks that are no DRBD devices by their names: those on a shared resource, those
+//! that one host at a time can use, and those outside DRBD.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
