@@ -195,7 +195,7 @@ fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<
     let verbs: Vec<String> = verbs.map(|verb| verb.get_name().to_string()).collect();
     // A peer or a log reads the errors of the internal verbs.
     let verb = args.first().and_then(|word| command.find_subcommand(word));
-    let is_internal = verb.is_some_and(|it| it.is_hide_set() || it.get_name() == "migrate2");
+    let is_internal = verb.is_some_and(|verb| verb.is_hide_set() || verb.get_name() == "migrate2");
     let is_translated = !language.is_english() && !is_internal;
     let argv = std::iter::once(name.to_string()).chain(args.iter().cloned());
     command

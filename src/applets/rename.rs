@@ -74,7 +74,9 @@ fn peers_without_key(system: &dyn System, resources: &[Configured]) -> Vec<HostN
     let keys = String::from_utf8_lossy(&keys);
     let bound: Vec<HostName> = keys.lines().filter_map(peer_of_key).collect();
     let peers = resources.iter().flat_map(|file| &file.peers);
-    let names = peers.filter(|it| !it.diskless).flat_map(|it| &it.hosts);
+    let names = peers
+        .filter(|peer| !peer.diskless)
+        .flat_map(|peer| &peer.hosts);
     let hosts = names.filter_map(|name| name.parse().ok());
     hosts.filter(|host| !has_host(&bound, host)).collect()
 }

@@ -238,7 +238,7 @@ fn is_left_to_home(entry: &StateEntry, host_state: &HostState, boot_state: &Boot
         && entry
             .home
             .as_ref()
-            .is_some_and(|it| it.same_host(&entry.host))
+            .is_some_and(|home| home.same_host(&entry.host))
         && boot_state.has_run_here(&entry.domu)
         && !host_state.has_domain(&entry.domu)
 }

@@ -44,9 +44,9 @@ mod tests {
     fn every_verb_is_in_one_group() {
         for command in [XenMigrateCli::command(), XenDrbdAutoCli::command()] {
             let groups = of(command.get_name()).unwrap();
-            let mut grouped: Vec<&str> = groups.iter().flat_map(|it| it.1).copied().collect();
-            let shown = command.get_subcommands().filter(|it| !it.is_hide_set());
-            let mut verbs: Vec<&str> = shown.map(|it| it.get_name()).collect();
+            let mut grouped: Vec<&str> = groups.iter().flat_map(|group| group.1).copied().collect();
+            let shown = command.get_subcommands().filter(|verb| !verb.is_hide_set());
+            let mut verbs: Vec<&str> = shown.map(|verb| verb.get_name()).collect();
             grouped.sort();
             verbs.sort();
             assert_eq!(grouped, verbs);

@@ -105,7 +105,7 @@ impl XendomainsSnapshot {
         let folder = format!("{USUAL_AUTO_FOLDER}/");
         let mut observed = XendomainsSnapshot::default();
         for config in configs {
-            if let Some(path) = config.files().find(|it| it.starts_with(&folder)) {
+            if let Some(path) = config.files().find(|file| file.starts_with(&folder)) {
                 observed
                     .starts
                     .insert(config.domu.clone(), AutoFix::ByHand(path.clone()));

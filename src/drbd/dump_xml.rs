@@ -272,7 +272,7 @@ impl<'a, 'i> OurResource<'a, 'i> {
         let ends = self
             .our_connections
             .iter()
-            .flat_map(|it| within(*it, "host"));
+            .flat_map(|connection| within(*connection, "host"));
         let mut found = Vec::new();
         for section in elements(self.resource, "host").chain(ends) {
             if let [name] = names_of(section)[..]

@@ -196,7 +196,11 @@ fn note_signs_of_life(system: &dyn System, fleet: &mut Fleet) {
     let mut alive = Vec::new();
     for there in fleet.others.iter().flat_map(|other| &other.answer) {
         let called_dead = there.dead_hosts.iter().map(|dead| &dead.host);
-        alive.extend(called_dead.filter(|it| has_responded(fleet, it)).cloned());
+        alive.extend(
+            called_dead
+                .filter(|host| has_responded(fleet, host))
+                .cloned(),
+        );
     }
     for other in &mut fleet.others {
         if let Ok(there) = &mut other.answer {
@@ -211,7 +215,7 @@ fn note_signs_of_life(system: &dyn System, fleet: &mut Fleet) {
 fn has_responded(fleet: &Fleet, host: &HostName) -> bool {
     let no_answer = fleet.no_answer(host);
     fleet.has_answered(host)
-        || no_answer.is_some_and(|it| it.kind == NoAnswerKind::Responded)
+        || no_answer.is_some_and(|no_answer| no_answer.kind == NoAnswerKind::Responded)
         || fleet.reached_by(host).is_some()
 }
 
@@ -243,7 +247,9 @@ pub(crate) fn follow(
         let inventories: Vec<&Inventory> = answers.iter().flat_map(|it| &it.answer).collect();
         for host in inventories.iter().flat_map(|inventory| next(inventory)) {
             // A host that was asked by its address is known to the others by its name.
-            let has_answered = inventories.iter().any(|it| it.host.same_host(&host));
+            let has_answered = inventories
+                .iter()
+                .any(|inventory| inventory.host.same_host(&host));
             if !has_answered && !host.same_host(us) && hosts.len() < limit {
                 add_host(&mut hosts, &host);
             }

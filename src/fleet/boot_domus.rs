@@ -48,7 +48,12 @@ pub(super) fn unusable_configs(
         return Vec::new();
     }
     let mut accounted_for = shown.to_vec();
-    accounted_for.extend(host_state.domains.iter().filter_map(|it| domu_of(&it.name)));
+    accounted_for.extend(
+        host_state
+            .domains
+            .iter()
+            .filter_map(|domain| domu_of(&domain.name)),
+    );
     let marks = placement::marks(system).into_iter();
     accounted_for.extend(marks.filter(|(_, mark)| mark.off).map(|(domu, _)| domu));
     let mut in_order = HashSet::new();

@@ -123,7 +123,12 @@ impl LocalStatus {
         if !self.names.is_empty() {
             return None;
         }
-        let configs = self.fleet.here.configs.iter().filter(|it| it.is_for_boot());
+        let configs = self
+            .fleet
+            .here
+            .configs
+            .iter()
+            .filter(|config| config.is_for_boot());
         let mut domus: Vec<&DomuName> = configs.map(|config| &config.domu).collect();
         domus.retain(|domu| {
             !self.host_state.has_domain(domu) && !self.host_state.has_left(system, domu)
@@ -153,7 +158,10 @@ impl LocalStatus {
     pub(crate) fn stray_replicas(&self, system: &dyn System) -> Vec<Split> {
         let HostState { host, drbd, .. } = &self.host_state;
         let unlisted = self.unlisted_replicas();
-        let standalone = unlisted.iter().copied().filter(|it| it.is_standalone());
+        let standalone = unlisted
+            .iter()
+            .copied()
+            .filter(|replica| replica.is_standalone());
         let owned = owners(system, &self.host_state, standalone.clone());
         let mut found = Vec::new();
         for resource in standalone.filter_map(|replica| drbd.replica(system, &replica.resource)) {
@@ -177,7 +185,9 @@ impl LocalStatus {
                 found.extend(split_brain::stray(&resource, host));
             }
         }
-        let primary = unlisted.into_iter().filter(|it| it.role == Role::Primary);
+        let primary = unlisted
+            .into_iter()
+            .filter(|replica| replica.role == Role::Primary);
         let working: HashSet<&DomuName> = self.fleet.here.working.iter().collect();
         for (name, domu) in owners(system, &self.host_state, primary) {
             if !working.contains(&domu) {
@@ -386,7 +396,11 @@ pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<D
     let HostState {
         table, status_file, ..
     } = host_state;
-    let mut domus: Vec<DomuName> = table.entries.iter().map(|it| it.domu.clone()).collect();
+    let mut domus: Vec<DomuName> = table
+        .entries
+        .iter()
+        .map(|entry| entry.domu.clone())
+        .collect();
     domus.extend(table.faulty_domus());
     domus.extend(
         status_file
@@ -421,8 +435,10 @@ pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<D
 
 fn may_be_on_drbd(system: &dyn System, host_state: &HostState, domu: &DomuName) -> bool {
     let snapshot = host_state.snapshot(system, domu, &[], Purpose::General);
-    snapshot.is_ok_and(|it| {
-        !it.replicas.is_empty() || !it.shared_resources().is_empty() || !it.read_errors.is_empty()
+    snapshot.is_ok_and(|snapshot| {
+        !snapshot.replicas.is_empty()
+            || !snapshot.shared_resources().is_empty()
+            || !snapshot.read_errors.is_empty()
     })
 }
 
@@ -437,7 +453,7 @@ pub(crate) fn left_out(
     for domain in host_state
         .domains
         .iter()
-        .filter(|it| it.is_guest(&host_state.domains))
+        .filter(|domain| domain.is_guest(&host_state.domains))
     {
         let why = match domu_of(&domain.name) {
             Some(domu) if known.contains(&domu) => continue,

@@ -38,7 +38,7 @@ pub(crate) fn check_except(
             KnownNames::Here(_) => {}
             KnownNames::InFleet(fleet) => {
                 let domus = fleet.domus_with(except).into_iter();
-                let names: Vec<DomuName> = domus.map(|it| it.name).collect();
+                let names: Vec<DomuName> = domus.map(|domu| domu.name).collect();
                 if !names.contains(domu) {
                     return Err(Failure::new(Exit::Usage, none_of(domu, &names)));
                 }
@@ -91,7 +91,7 @@ fn is_a_host(context: Context<'_>, host: &HostName) -> Failure {
     let failure = Failure::new(Exit::Usage, msg!("{} is a host, not a domU.", host));
     if context
         .typed
-        .is_none_or(|it| it.intent != CommandIntent::Failover)
+        .is_none_or(|typed| typed.intent != CommandIntent::Failover)
     {
         return failure;
     }
@@ -137,7 +137,7 @@ pub(crate) fn check_host(fleet: &Fleet, host: &HostName) -> Result<(), Failure> 
     let named = fleet
         .inventories()
         .into_iter()
-        .flat_map(|it| it.known_hosts());
+        .flat_map(|inventory| inventory.known_hosts());
     // With `floating` resources, only its list shows a host's name.
     let known = unique(named.chain(fleet.here.lists.keys().cloned()));
     if has_host(&known, host) {

@@ -44,7 +44,7 @@ impl<'a> LockedResource<'a> {
             .map_err(|why| msg!("the lock of {}: {}", name, why))?;
         let prepared = arriving.and_then(|domu| arrival::read(system, domu));
         let drbd = match prepared {
-            Some(prepared) if prepared.resources.iter().any(|it| it.resource == *name) => {
+            Some(prepared) if prepared.resources.iter().any(|file| file.resource == *name) => {
                 DrbdState::from_prepared(system, prepared)
             }
             _ => inspect::drbd_state(system, &hostname::host(system)?),

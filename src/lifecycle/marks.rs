@@ -108,7 +108,7 @@ pub(crate) fn repeat_in(context: Context<'_>, fleet: &Fleet) {
         let change = changes(&domu, PlacementEvent::Compared);
         let unsaved = placement::save(context.system, &change).unwrap_or_else(|first| vec![*first]);
         for host in change.writes.iter().map(|write| &write.host) {
-            if let Some(failed) = unsaved.iter().find(|it| it.host == *host) {
+            if let Some(failed) = unsaved.iter().find(|failed| failed.host == *host) {
                 context.warn(msg!("Warning: {}", failed.error.message()));
             } else if domu.is_kept_off() {
                 context.out(msg!("{} now keeps {} off.", host, domu.name));

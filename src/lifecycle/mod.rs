@@ -88,7 +88,10 @@ fn peer<'a>(context: Context<'a>, fleet: &'a Fleet, host: &'a HostName) -> Remot
 
 /// Refuses while a process on that host works on the domU.
 fn refuse_if_busy(on: &DomuOnHost<'_>) -> Result<(), Failure> {
-    match on.snapshot.and_then(|it| Some((&it.domu, it.holder()?))) {
+    match on
+        .snapshot
+        .and_then(|snapshot| Some((&snapshot.domu, snapshot.holder()?)))
+    {
         Some((domu, holder)) => Err(session::locked(domu, holder)),
         None => Ok(()),
     }

@@ -75,7 +75,7 @@ fn disk_in_use(context: Context<'_>, name: &DomuName, failure: &Failure) -> Opti
     }
     let status = LocalStatus::inspect(context, std::slice::from_ref(name)).ok()?;
     let mut problems = status.fleet.domu(name).problems().into_iter();
-    let problem = problems.find(|it| matches!(it.problem, Problem::DiskUsedBy(..)))?;
+    let problem = problems.find(|found| matches!(found.problem, Problem::DiskUsedBy(..)))?;
     let note = problem.note(&status.fleet.here.host);
     let refusal = single::not_started(name, failure.exit, note.what);
     Some(note.advice.into_iter().fold(refusal, Failure::advise))

@@ -112,7 +112,7 @@ fn check(domu: &Domu<'_>) -> Result<(), Failure> {
             let advice = Advice::recover(name).on(on.host);
             return Err(refused(domu, unfinished(entry), advice));
         }
-        if let Some(copy) = on.copies.iter().find(|it| it.called != CopyName::Plain) {
+        if let Some(copy) = on.copies.iter().find(|copy| copy.called != CopyName::Plain) {
             return Err(refused(domu, copy.domain.describe(), Advice::recover(name)));
         }
     }
@@ -125,7 +125,7 @@ fn check(domu: &Domu<'_>) -> Result<(), Failure> {
 
 fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure> {
     let (name, host) = (&domu.name, runner.host);
-    if let Some(snapshot) = runner.snapshot.filter(|it| !it.is_rebooting)
+    if let Some(snapshot) = runner.snapshot.filter(|snapshot| !snapshot.is_rebooting)
         && let Some(copy) = snapshot.copy(CopyName::Plain)
     {
         let state = &copy.domain.state;

@@ -184,9 +184,10 @@ fn prepare(
         Sending::Keyless => {
             entry.open = plan::opening(here);
             // The peer refuses if the guest uses a disk that is down here.
-            entry
-                .open
-                .retain(|name| here.replica(name).is_some_and(|it| it.replica.is_up()));
+            entry.open.retain(|name| {
+                here.replica(name)
+                    .is_some_and(|resource| resource.replica.is_up())
+            });
             entry.home = here
                 .state_entry
                 .as_ref()
@@ -228,7 +229,12 @@ fn finish_alone(session: &mut Session<'_>, peer: &RemoteHost<'_>) -> Result<(), 
 /// that at the handover.
 fn check_disks(here: &DomuSnapshot) -> Result<(), Failure> {
     let domu = Domu::of(here);
-    let Some(disk) = domu.here().disks.iter().find(|it| domu.here().lacks(it)) else {
+    let Some(disk) = domu
+        .here()
+        .disks
+        .iter()
+        .find(|disk| domu.here().lacks(disk))
+    else {
         return Ok(());
     };
     let problem = Problem::WithoutDisk(disk.name().clone());

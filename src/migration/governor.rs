@@ -107,7 +107,7 @@ impl<'a> Governor<'a> {
         };
         self.listing = None;
         let domains = xen::parse_domains(Toolstack::Xl, answer).unwrap_or_default();
-        match domains.iter().find(|it| Some(it.id) == self.domid) {
+        match domains.iter().find(|domain| Some(domain.id) == self.domid) {
             Some(domain) if domain.state.is_suspended() => self.controller.guest_is_suspended(),
             Some(_) => self.controller.guest_runs(),
             None => {}

@@ -49,7 +49,7 @@ impl<'a> HandoverGuard<'a> {
         for name in &self.resources {
             let resource = drbd.replica_without_options(name);
             let mut resource = resource.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
-            let now = replicas.iter().find(|it| it.resource == *name);
+            let now = replicas.iter().find(|replica| replica.resource == *name);
             resource.replica = now.cloned().unwrap_or_else(|| Replica::unknown(name));
             check_handover(&resource, &self.target)?;
         }

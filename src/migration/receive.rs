@@ -131,7 +131,9 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, words: &[Stri
     let mut call = Call::new("xl", words.iter().cloned());
     call.stdin = Input::Inherited;
     call.limit = None;
-    let has_frames = receiver.as_ref().is_some_and(|it| it.coming.has_frames);
+    let has_frames = receiver
+        .as_ref()
+        .is_some_and(|receiver| receiver.coming.has_frames);
     let mut gate = |stage| {
         receiver
             .as_mut()
@@ -142,7 +144,10 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, words: &[Stri
     } else {
         system.relay(&call, &mut gate)
     };
-    if let Some(receiver) = receiver.as_ref().filter(|it| it.has_script_disks()) {
+    if let Some(receiver) = receiver
+        .as_ref()
+        .filter(|receiver| receiver.has_script_disks())
+    {
         arrival::remove(system, &receiver.coming.domu);
     }
     if let Ok(output) = &ended

@@ -282,7 +282,8 @@ fn options(
         }
         Some(Err(bad)) => {
             let own = entry.map(|entry| migrate_options::check(toolstack, &entry.options));
-            let written = entry.and_then(|it| migrate_options::written_max_pause(&it.options));
+            let written =
+                entry.and_then(|entry| migrate_options::written_max_pause(&entry.options));
             max_pause = max_pause.or(written.and_then(|time| time.parse().ok()));
             if let Some(Ok(_)) = own {
                 context.step(msg!("options of the entry are ignored: {}", bad));

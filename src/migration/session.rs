@@ -560,7 +560,7 @@ impl<'a> Session<'a> {
             && self
                 .last_there
                 .as_ref()
-                .is_some_and(|it| it.was_just_emptied)
+                .is_some_and(|snapshot| snapshot.was_just_emptied)
         {
             // `--wait` would try again after a failure, and find nothing left to migrate.
             exit = Exit::Undecided;

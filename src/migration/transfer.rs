@@ -92,7 +92,7 @@ pub(crate) fn run<'a>(
     let ours = pause::limit_in_entry(context, here);
     let of_entry = options.max_pause.or(ours).or(order.max_pause_there);
     let max_pause = how.max_pause.or(of_entry).or(settings.max_pause);
-    let max_pause = max_pause.filter(|it| it.limit().is_some());
+    let max_pause = max_pause.filter(|limit| limit.limit().is_some());
     let bound = max_pause.zip(domid).map(|(max_pause, domid)| PauseBound {
         max_pause,
         never_cancel: how.never_cancel,

@@ -48,7 +48,7 @@ fn trace_of_ping(remote: &RemoteHost<'_>, options: &[&str]) -> String {
     let first = ["-v"].iter().chain(options).map(ToString::to_string);
     call.args = first.chain(call.args).collect();
     let output = remote.system.run(&call);
-    output.map(|it| it.stderr).unwrap_or_default()
+    output.map(|output| output.stderr).unwrap_or_default()
 }
 
 /// The settings of this host's sshd for root.

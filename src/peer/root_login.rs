@@ -39,7 +39,7 @@ impl<'a> RootLogin<'a> {
     fn leads_nowhere(&self) -> bool {
         let stderr = self.ask("true").map(|output| output.stderr);
         let trouble = Trouble::of(&stderr.unwrap_or_default());
-        trouble.is_some_and(|it| it.is_silence() || it == Trouble::NoSession)
+        trouble.is_some_and(|trouble| trouble.is_silence() || trouble == Trouble::NoSession)
     }
 
     /// The call for a shell command. ssh may ask for a password.

@@ -29,10 +29,18 @@ pub(super) fn build(
     // The search for configs takes an unreadable folder for an empty one.
     autostart_files::names(system)?;
     let configs = host_state.all_configs(system);
-    let configs: BTreeMap<&DomuName, &Config> = configs.iter().map(|it| (&it.domu, it)).collect();
+    let configs: BTreeMap<&DomuName, &Config> = configs
+        .iter()
+        .map(|config| (&config.domu, config))
+        .collect();
     let mut names: BTreeSet<DomuName> = previous.domus.keys().cloned().collect();
     names.extend(configs.keys().map(|domu| (*domu).clone()));
-    names.extend(host_state.domains.iter().filter_map(|it| domu_of(&it.name)));
+    names.extend(
+        host_state
+            .domains
+            .iter()
+            .filter_map(|domain| domu_of(&domain.name)),
+    );
 
     let mut list = DomuList {
         is_kept_current: domu_lists::is_timer_running(system),

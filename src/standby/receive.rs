@@ -173,8 +173,8 @@ impl Standby<'_> {
         let is_used_by_peer = |name: &ResourceName| {
             let resource = host_state.drbd.replica_without_options(name);
             let is_it = |link: &DrbdLink<'_>| link.is_primary() && link.may_lead_to(self.peer);
-            resource.is_some_and(|it| {
-                it.replica.role == Role::Secondary && it.links().iter().any(is_it)
+            resource.is_some_and(|resource| {
+                resource.replica.role == Role::Secondary && resource.links().iter().any(is_it)
             })
         };
         if listed.entry.is_some()
@@ -202,7 +202,10 @@ impl Standby<'_> {
         texts: &ConfigTexts,
     ) -> Option<(DomuName, Vec<u8>)> {
         let digest = &listed.config.as_ref()?.digest;
-        let known = self.stored.kept(domu).and_then(|it| it.config.as_ref());
+        let known = self
+            .stored
+            .kept(domu)
+            .and_then(|listed| listed.config.as_ref());
         let is_known = known.is_some_and(|known| known.digest == *digest);
         if is_known && self.host_state.config(self.system, domu).0.is_some() {
             return None;

@@ -56,7 +56,10 @@ pub(crate) fn find(system: &dyn System, host_state: &HostState, fleet: &Fleet) -
     let own = domu_lists::own(system);
     let mut standbys = fleet.inventories().split_off(1);
     standbys.retain(|standby| standby.release().has(Ability::Lists));
-    for host in standbys.iter().map(|it| fleet.address_of(&it.host)) {
+    for host in standbys
+        .iter()
+        .map(|standby| fleet.address_of(&standby.host))
+    {
         let peer = RemoteHost::new(system, &host_state.host, host);
         let transfer = peer.stored_list().unwrap_or_default();
         for (domu, listed) in transfer.list.all_kept() {
@@ -96,8 +99,12 @@ pub(crate) fn find(system: &dyn System, host_state: &HostState, fleet: &Fleet) -
 }
 
 fn is_shared(host_state: &HostState, host: &HostName, listed: &ListedDomu) -> bool {
-    let mut files = listed.resources.iter().map(|it| host_state.drbd.file(it));
-    !listed.resources.is_empty() && files.all(|file| file.is_some_and(|it| it.may_have_host(host)))
+    let mut files = listed
+        .resources
+        .iter()
+        .map(|resource| host_state.drbd.file(resource));
+    !listed.resources.is_empty()
+        && files.all(|file| file.is_some_and(|file| file.may_have_host(host)))
 }
 
 /// Another host whose table has the domU as its own.
@@ -148,7 +155,7 @@ impl Restoration {
         if table.entry(domu).is_some() || table.faulty_line(domu).is_some() {
             return;
         }
-        let Some(mut entry) = listed.entry.clone().filter(|it| !it.hosts.is_empty()) else {
+        let Some(mut entry) = listed.entry.clone().filter(|entry| !entry.hosts.is_empty()) else {
             return;
         };
         // Some options name a program or a file, and these come from a peer.

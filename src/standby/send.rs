@@ -111,7 +111,12 @@ fn connected_standbys(host_state: &HostState) -> Vec<HostName> {
             }
         }
     }
-    for host in host_state.table.entries.iter().flat_map(|it| &it.hosts) {
+    for host in host_state
+        .table
+        .entries
+        .iter()
+        .flat_map(|entry| &entry.hosts)
+    {
         if is_any_connected && !is_in_drbd_conf(host_state, host) {
             add_host(&mut hosts, host);
         }
@@ -122,7 +127,11 @@ fn connected_standbys(host_state: &HostState) -> Vec<HostName> {
 
 /// The name by which the table calls a host, for which ssh is set up.
 fn table_name<'a>(host_state: &'a HostState, host: &'a HostName) -> &'a HostName {
-    let mut listed = host_state.table.entries.iter().flat_map(|it| &it.hosts);
+    let mut listed = host_state
+        .table
+        .entries
+        .iter()
+        .flat_map(|entry| &entry.hosts);
     listed.find(|it| it.same_host(host)).unwrap_or(host)
 }
 
@@ -170,7 +179,7 @@ fn deliver(
     }
     let calls: Vec<_> = due
         .iter()
-        .map(|it| it.peer.list_call(&it.transfer))
+        .map(|transfer| transfer.peer.list_call(&transfer.transfer))
         .collect();
     for (sent, output) in due.into_iter().zip(system.run_all(&calls, peers::AT_ONCE)) {
         let host = &sent.peer.host;

@@ -139,7 +139,11 @@ impl Watched<'_> {
         let lines = [out, err].map(|printed| printed.lines(has_ended, MOST_OUTPUT / 4));
         for line in lines.iter().flatten().filter(|line| !line.is_empty()) {
             self.last_progress.0 = now();
-            if let Some(after) = self.call.quiet_after.filter(|it| line.contains(it.line)) {
+            if let Some(after) = self
+                .call
+                .quiet_after
+                .filter(|quiet| line.contains(quiet.line))
+            {
                 self.quiet_limit = Some(after.limit);
             }
             self.emit(ProgramEvent::Line(line));

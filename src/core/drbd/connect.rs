@@ -186,7 +186,7 @@ pub(crate) fn unless_refused(
     if let Some(refusal) = refusal {
         commands = commands
             .into_iter()
-            .map(|it| refusal.instead_of(it))
+            .map(|advice| refusal.instead_of(advice))
             .collect();
         commands.dedup();
     }

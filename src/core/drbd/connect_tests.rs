@@ -16,7 +16,7 @@ fn with(mut end: LinkEnd, words: &str) -> LinkEnd {
     end.policies.push(SplitBrainPolicies::read(|option| {
         words
             .split(' ')
-            .nth(AFTER_SB.iter().position(|it| *it == option)?)
+            .nth(AFTER_SB.iter().position(|name| *name == option)?)
     }));
     end
 }

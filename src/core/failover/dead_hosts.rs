@@ -66,7 +66,7 @@ impl<'a> DeadHosts<'a> {
         for host in &self.hosts {
             check_silent(fleet, host)?;
         }
-        if let Some(host) = self.silent.iter().find(|it| !has_host(&self.hosts, it)) {
+        if let Some(host) = self.silent.iter().find(|host| !has_host(&self.hosts, host)) {
             return Err(FailoverRefusal::NotNamedDead {
                 host: host.clone(),
                 silent: self.silent.clone(),
@@ -177,7 +177,7 @@ impl<'a> DeadHosts<'a> {
             if !self
                 .hosts
                 .iter()
-                .all(|it| has_host(self.facts.named_dead, it))
+                .all(|host| has_host(self.facts.named_dead, host))
             {
                 return Err(FailoverRefusal::WitnessUnsure {
                     witness: witness.clone(),
@@ -208,7 +208,7 @@ pub(crate) fn doubts<'a>(fleet: &'a Fleet, dead: &[HostName]) -> Vec<(&'a HostNa
             doubts.push((host, doubt(format!("{host}: {}", no_answer.in_one_line()))));
         }
     }
-    for probe_results in dead.iter().flat_map(|it| fleet.probe_results_for(it)) {
+    for probe_results in dead.iter().flat_map(|host| fleet.probe_results_for(host)) {
         if let Reachability::Unknown(why) = &probe_results.reachability {
             let why = join(why.lines().map(str::trim), "; ");
             doubts.push((&probe_results.witness, doubt(why)));
@@ -253,7 +253,9 @@ fn is_cut_off(disk: &DiskOnHost<'_>, there: &DomuOnHost<'_>) -> bool {
     match disk.link_to(there.host) {
         Some(link) => link.is_wanted && !link.is_connected(),
         None => {
-            let has_disk = there.disk(disk.name()).is_some_and(|it| it.replica.is_up());
+            let has_disk = there
+                .disk(disk.name())
+                .is_some_and(|disk| disk.replica.is_up());
             has_disk && disk.may_be_on(there.host) && !disk.replica.is_connected()
         }
     }

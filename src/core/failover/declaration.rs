@@ -71,7 +71,8 @@ impl Declaration {
             }
             if let Some(runner) = domu.runner() {
                 let config = config_on(fleet, runner.host, &domu.name);
-                let is_in = |folder: &str| config.is_some_and(|it| it.path.starts_with(folder));
+                let is_in =
+                    |folder: &str| config.is_some_and(|config| config.path.starts_with(folder));
                 // Without a known home it is its host's own, unless a home has sent its config.
                 let is_theirs = match domu.home() {
                     Some(home) => has_host(&hosts, home),
@@ -79,7 +80,7 @@ impl Declaration {
                 };
                 let is_linked = runner
                     .links()
-                    .any(|link| hosts.iter().any(|it| link.leads_to(it)));
+                    .any(|link| hosts.iter().any(|host| link.leads_to(host)));
                 // The entry of a visitor names the host that it came from, also after a failed
                 // migration.
                 let waits = |entry: &StateEntry| {
@@ -87,9 +88,9 @@ impl Declaration {
                 };
                 // The declaration does not cover a disk that is StandAlone, so nothing could be
                 // ended.
-                let is_parted = runner
-                    .links()
-                    .any(|link| link.is_standalone() && hosts.iter().any(|it| link.leads_to(it)));
+                let is_parted = runner.links().any(|link| {
+                    link.is_standalone() && hosts.iter().any(|host| link.leads_to(host))
+                });
                 if !is_parted
                     && runner
                         .state_entry
@@ -157,12 +158,12 @@ fn survivors_to_notify<'a>(fleet: &Fleet, domu: &Domu<'a>, dead: &[HostName]) ->
         let has_other_disk = on
             .disks
             .iter()
-            .any(|it| domu.here().disk(it.name()).is_none());
+            .any(|disk| domu.here().disk(disk.name()).is_none());
         let inventory = inventory_of(fleet, on.host);
         // Asking again does not help a domU that is down, for which the declaration may be unable
         // to count.
         let is_news = |host: &HostName| {
-            let mut words = inventory.iter().flat_map(|it| &it.dead_hosts);
+            let mut words = inventory.iter().flat_map(|inventory| &inventory.dead_hosts);
             let word = words.find(|word| word.host.same_host(host));
             has_host(dead, host)
                 && word.is_none_or(|it| on.running().is_some() && !it.domus.contains(&domu.name))
@@ -186,7 +187,10 @@ fn config_on<'a>(fleet: &'a Fleet, host: &HostName, domu: &DomuName) -> Option<&
 }
 
 fn inventory_of<'a>(fleet: &'a Fleet, host: &HostName) -> Option<&'a Inventory> {
-    fleet.inventories().into_iter().find(|it| it.host == *host)
+    fleet
+        .inventories()
+        .into_iter()
+        .find(|inventory| inventory.host == *host)
 }
 
 /// Whether nothing here hints at newer data elsewhere, which a new generation would compete with.
@@ -195,7 +199,9 @@ fn is_newest_here(domu: &Domu<'_>, dead: &[HostName]) -> bool {
     let is_current = |disk: &DiskOnHost<'_>| {
         disk.replica.is_up_to_date()
             && !disk.replica.is_standalone()
-            && disk.file.is_some_and(|it| !it.lacks_quorum(disk.replica))
+            && disk
+                .file
+                .is_some_and(|file| !file.lacks_quorum(disk.replica))
     };
     let mut absent = here
         .links()

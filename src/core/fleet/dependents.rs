@@ -90,7 +90,10 @@ impl DependencyFacts<'_> {
     pub(crate) fn dependents(&self) -> Vec<Dependent> {
         let mut all = Vec::new();
         for replica in self.replicas {
-            let file = self.files.iter().find(|it| it.resource == replica.resource);
+            let file = self
+                .files
+                .iter()
+                .find(|file| file.resource == replica.resource);
             let links = links(replica, file);
             for user in &links {
                 let used = |theirs| Use {
@@ -105,16 +108,18 @@ impl DependencyFacts<'_> {
                 } else if !user.is_connected() && may_serve_others(replica, file) {
                     let inventory = self
                         .inventory_of(user)
-                        .filter(|it| it.read_errors.is_empty());
-                    all.extend(match inventory.map(|it| it.replica(&replica.resource)) {
-                        Some(Some(theirs)) if theirs.role == Role::Primary => {
-                            self.dependent(&used(Some(theirs)))
-                        }
-                        Some(_) => None,
-                        // The domU is known to run on another host.
-                        None if replica.peer_is_primary() => None,
-                        None => self.unconfirmed_user(&replica.resource, user),
-                    });
+                        .filter(|inventory| inventory.read_errors.is_empty());
+                    all.extend(
+                        match inventory.map(|inventory| inventory.replica(&replica.resource)) {
+                            Some(Some(theirs)) if theirs.role == Role::Primary => {
+                                self.dependent(&used(Some(theirs)))
+                            }
+                            Some(_) => None,
+                            // The domU is known to run on another host.
+                            None if replica.peer_is_primary() => None,
+                            None => self.unconfirmed_user(&replica.resource, user),
+                        },
+                    );
                 }
             }
         }
@@ -122,9 +127,9 @@ impl DependencyFacts<'_> {
         let mut found: Vec<Dependent> = Vec::new();
         for dependent in all {
             // One is enough to tell of a host that could not be inspected.
-            let is_same = |it: &Dependent| {
-                let are_unseen = [it.need, dependent.need] == [Dependency::Unknown; 2];
-                it.name == dependent.name || are_unseen && it.host == dependent.host
+            let is_same = |other: &Dependent| {
+                let are_unseen = [other.need, dependent.need] == [Dependency::Unknown; 2];
+                other.name == dependent.name || are_unseen && other.host == dependent.host
             };
             if !found.iter().any(is_same) {
                 found.push(dependent);
@@ -137,7 +142,10 @@ impl DependencyFacts<'_> {
     /// tell.
     pub(crate) fn may_have_stranded(&self) -> bool {
         self.replicas.iter().any(|replica| {
-            let file = self.files.iter().find(|it| it.resource == replica.resource);
+            let file = self
+                .files
+                .iter()
+                .find(|file| file.resource == replica.resource);
             !replica.is_connected() && may_serve_others(replica, file)
         })
     }
@@ -167,7 +175,10 @@ impl DependencyFacts<'_> {
     pub(crate) fn tiebreakers(&self) -> Vec<HostName> {
         let mut hosts = Vec::new();
         for replica in self.replicas {
-            let file = self.files.iter().find(|it| it.resource == replica.resource);
+            let file = self
+                .files
+                .iter()
+                .find(|file| file.resource == replica.resource);
             for link in links(replica, file) {
                 if file.is_some_and(|file| file.quorum)
                     && link.is_diskless
@@ -222,7 +233,10 @@ impl DependencyFacts<'_> {
         let name = &used.replica.resource;
         // The user's own link counts. If it has not answered, the one from here stands for it.
         let theirs = self.inventory_of(used.user).and_then(|inventory| {
-            let file = inventory.configured.iter().find(|it| it.resource == *name);
+            let file = inventory
+                .configured
+                .iter()
+                .find(|file| file.resource == *name);
             let links = links(inventory.replica(name)?, file);
             links.into_iter().find(|link| link.hosts == third.hosts)
         });
@@ -233,7 +247,10 @@ impl DependencyFacts<'_> {
         if !third.is_diskless && !link.is_up_to_date() {
             return Some(Absence::NotUpToDate);
         }
-        if let Some(inventory) = self.inventory_of(third).filter(|it| it.may_go_down) {
+        if let Some(inventory) = self
+            .inventory_of(third)
+            .filter(|inventory| inventory.may_go_down)
+        {
             return Some(Absence::MayGoDown(inventory.host.clone()));
         }
         // A tiebreaker need not be a Dom0, nor have an sshd.
@@ -264,7 +281,7 @@ impl DependencyFacts<'_> {
 
     fn is_unasked(&self, link: &DrbdLink<'_>) -> bool {
         self.no_answer(link)
-            .is_some_and(|it| it.kind == NoAnswerKind::NoKey)
+            .is_some_and(|no_answer| no_answer.kind == NoAnswerKind::NoKey)
     }
 
     fn no_answer(&self, link: &DrbdLink<'_>) -> Option<&NoAnswer> {
@@ -302,12 +319,16 @@ impl Use<'_> {
     /// The dependency of a user whose own disk is not UpToDate, while the one here is.
     fn need_of_data(&self) -> Option<Dependency> {
         if let Some(theirs) = self.theirs {
-            let has_data = !self.replica.volumes.iter().any(|it| it.disk.is_unusable());
+            let has_data = !self
+                .replica
+                .volumes
+                .iter()
+                .any(|volume| volume.disk.is_unusable());
             return (has_data && !theirs.is_up_to_date()).then_some(Dependency::OnlyDisk);
         }
         let is_good_here = |number: u32| {
             let mut volumes = self.replica.volumes.iter();
-            volumes.any(|it| it.number == number && it.disk == Disk::UpToDate)
+            volumes.any(|volume| volume.number == number && volume.disk == Disk::UpToDate)
         };
         let mut theirs = self.user.peer?.volumes.iter();
         let volume = theirs.find(|it| it.disk != Disk::UpToDate && is_good_here(it.number))?;

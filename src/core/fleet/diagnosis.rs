@@ -59,7 +59,7 @@ impl<'a> Domu<'a> {
                     self.hosts.len() > 2 && on.state_entry.is_none() && on.copies.is_empty();
                 // An entry is only corrected once no migration is open.
                 let is_outdated =
-                    |it: &DomuProblem| matches!(it.problem, Problem::OutdatedEntry(_));
+                    |found: &DomuProblem| matches!(found.problem, Problem::OutdatedEntry(_));
                 problems.retain(|problem| match problem {
                     Problem::SecondCopy(_) | Problem::Slowed => true,
                     Problem::Interrupted(..) => found.iter().any(is_outdated),
@@ -201,7 +201,7 @@ impl<'a> Domu<'a> {
     fn has_failed_disk_between_sides(&self, name: &ResourceName) -> bool {
         let replicas = || self.disks().filter(|disk| disk.name() == name);
         let has_one_side = |disk: &DiskOnHost<'_>| {
-            disk.has_failed() && disk.links.iter().filter(|it| it.is_connected()).count() < 2
+            disk.has_failed() && disk.links.iter().filter(|link| link.is_connected()).count() < 2
         };
         replicas().any(|disk| disk.links.len() > 1 && disk.replica.is_standalone())
             && !replicas().any(has_one_side)
@@ -413,7 +413,7 @@ impl<'a> Domu<'a> {
         if on.running().is_some() {
             problems.extend(not_replicated(disk));
             problems.extend(not_promoted(on, disk));
-            let resource = on.snapshot.and_then(|it| it.any_replica(name));
+            let resource = on.snapshot.and_then(|snapshot| snapshot.any_replica(name));
             if resource.is_some_and(|resource| resource.is_open()) && !is_pending {
                 problems.push(Problem::DualPrimaryLeftEnabled(name.clone()));
             }
@@ -579,7 +579,7 @@ impl<'a> Domu<'a> {
 
     /// Orders the hosts. Of two with the same problem, the one with the lower rank reports it.
     fn rank(&self, on: &DomuOnHost<'a>) -> (bool, bool, Option<usize>) {
-        let position = self.hosts.iter().position(|it| it.host == on.host);
+        let position = self.hosts.iter().position(|host| host.host == on.host);
         (on.running().is_none(), !on.is_home(), position)
     }
 
@@ -629,7 +629,7 @@ impl<'a> Domu<'a> {
             found.extend(
                 on.own_disks()
                     .filter(is_best)
-                    .map(|it| (it.name(), on.host)),
+                    .map(|disk| (disk.name(), on.host)),
             );
         }
         let (name, _) = *found.first()?;
@@ -695,7 +695,10 @@ fn disk_missing(on: &DomuOnHost<'_>) -> Option<Problem> {
     let mut advice = Vec::new();
     for name in &missing.may_be_on {
         let disk = on.disk(name);
-        let (replica, file) = (disk.map(|it| it.replica), disk.and_then(|it| it.file));
+        let (replica, file) = (
+            disk.map(|disk| disk.replica),
+            disk.and_then(|disk| disk.file),
+        );
         advice.extend(how_to_prepare(name, replica, file));
     }
     advice.push(missing.how_to_activate(None));
@@ -752,7 +755,10 @@ fn interruption(on: &DomuOnHost<'_>, entry: &StateEntry) -> Interruption {
         .any(|link| link.is_primary() && link.leads_to(&entry.host));
     if is_running {
         Interruption::RunningOnSource
-    } else if on.domain().is_some_and(|it| it.state.is_suspended()) {
+    } else if on
+        .domain()
+        .is_some_and(|domain| domain.state.is_suspended())
+    {
         // Under this name `xl` has not handed it over.
         Interruption::FrozenOnSource
     } else if is_handed_over {
@@ -765,7 +771,7 @@ fn interruption(on: &DomuOnHost<'_>, entry: &StateEntry) -> Interruption {
 /// Another domU that runs on this host with the domU's disks.
 fn user_of_disks<'a>(on: &DomuOnHost<'a>) -> Option<&'a DomuName> {
     let mut shared = on.snapshot?.shared.iter();
-    let (_, user) = shared.find(|(name, _)| on.disk(name).is_none_or(|it| !it.is_shareable))?;
+    let (_, user) = shared.find(|(name, _)| on.disk(name).is_none_or(|disk| !disk.is_shareable))?;
     Some(user)
 }
 

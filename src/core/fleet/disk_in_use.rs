@@ -18,7 +18,11 @@ pub(super) fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
     if disk.file.is_some() && disk.has_failed() {
         let substitute = connected
             .clone()
-            .find(|(_, peer)| peer.volumes.iter().any(|it| it.disk == Disk::UpToDate))
+            .find(|(_, peer)| {
+                peer.volumes
+                    .iter()
+                    .any(|volume| volume.disk == Disk::UpToDate)
+            })
             .map(|(link, _)| PeerName::of(link));
         let mut away = disk
             .links
@@ -45,7 +49,7 @@ pub(super) fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
         .replica
         .volumes
         .iter()
-        .any(|it| it.disk == Disk::Inconsistent);
+        .any(|volume| volume.disk == Disk::Inconsistent);
     let mut theirs = connected.clone().flat_map(|(_, peer)| &peer.volumes);
     if is_unfinished && !theirs.any(|it| it.disk == Disk::UpToDate) {
         problems.push(Problem::ResyncSourceLost(name.clone()));
@@ -88,7 +92,7 @@ fn without_good_disk(disk: &DiskOnHost<'_>) -> Problem {
     let name = disk.name().clone();
     let has_older_data = |link: &&DrbdLink<'_>| {
         let mut volumes = link.peer.into_iter().flat_map(|peer| &peer.volumes);
-        volumes.any(|it| matches!(it.disk, Disk::Consistent | Disk::Outdated))
+        volumes.any(|volume| matches!(volume.disk, Disk::Consistent | Disk::Outdated))
     };
     match disk.links.iter().find(has_older_data) {
         Some(link) => Problem::OnlyOlderDisk(name, PeerName::of(link)),
@@ -116,7 +120,12 @@ impl Domu<'_> {
     pub(super) fn second_writer(&self) -> Option<DomuProblem> {
         let mut users = Vec::new();
         for inventory in self.fleet?.inventories() {
-            users.extend(inventory.disk_users.iter().map(|it| (&inventory.host, it)));
+            users.extend(
+                inventory
+                    .disk_users
+                    .iter()
+                    .map(|user| (&inventory.host, user)),
+            );
         }
         for (host, ours) in users.iter().filter(|(_, it)| it.domu == self.name) {
             if let Some((there, other)) = users.iter().find(|(_, it)| ours.collides_with(it)) {

@@ -85,7 +85,7 @@ impl<'a> Domu<'a> {
     fn is_split(&self, disk: &DiskOnHost<'_>) -> bool {
         let mut primaries = Vec::new();
         for on in &self.hosts {
-            let theirs = on.disk(disk.name()).filter(|it| it.is_primary());
+            let theirs = on.disk(disk.name()).filter(|disk| disk.is_primary());
             primaries.extend(theirs.map(|it| WriteReach::of(on.host, &it.links)));
         }
         WriteReach::any_diverged(&primaries)

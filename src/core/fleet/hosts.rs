@@ -179,7 +179,7 @@ impl Fleet {
     /// Whether the host is silent, and neither DRBD nor another host shows that it is up.
     pub(crate) fn may_be_dead(&self, host: &HostName) -> bool {
         self.no_answer(host)
-            .is_some_and(|it| !it.may_have_responded())
+            .is_some_and(|no_answer| !no_answer.may_have_responded())
             && self.here.connected_to(host).is_none()
             && self.reached_by(host).is_none()
     }
@@ -212,7 +212,11 @@ impl Fleet {
 
 /// Adds the resources that are down to an inventory, which has only those that are up.
 fn with_down_replicas(mut inventory: Inventory) -> Inventory {
-    let up: HashSet<_> = inventory.replicas.iter().map(|it| &it.resource).collect();
+    let up: HashSet<_> = inventory
+        .replicas
+        .iter()
+        .map(|replica| &replica.resource)
+        .collect();
     let down: Vec<Replica> = inventory
         .configured
         .iter()

@@ -48,7 +48,9 @@ pub(crate) fn connected_to<'a>(
 ) -> Option<&'a ResourceName> {
     all_links(replicas, files)
         .into_iter()
-        .find(|(_, link)| link.is_connected() && link.host().is_some_and(|it| it.same_host(host)))
+        .find(|(_, link)| {
+            link.is_connected() && link.host().is_some_and(|other| other.same_host(host))
+        })
         .map(|(resource, _)| resource)
 }
 
@@ -227,7 +229,11 @@ impl<'a> DrbdLink<'a> {
     /// Whether this host shows every disk of the peer as Outdated.
     pub(crate) fn is_outdated(&self) -> bool {
         self.peer.is_some_and(|peer| {
-            !peer.volumes.is_empty() && peer.volumes.iter().all(|it| it.disk == Disk::Outdated)
+            !peer.volumes.is_empty()
+                && peer
+                    .volumes
+                    .iter()
+                    .all(|volume| volume.disk == Disk::Outdated)
         })
     }
 

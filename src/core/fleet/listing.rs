@@ -69,7 +69,8 @@ impl Fleet {
     }
 
     fn assemble<'a>(&'a self, domu: &DomuName, indexes: &[InventoryIndex<'a>]) -> Domu<'a> {
-        let mut hosts: Vec<DomuOnHost<'a>> = indexes.iter().map(|it| it.on_host(domu)).collect();
+        let mut hosts: Vec<DomuOnHost<'a>> =
+            indexes.iter().map(|index| index.on_host(domu)).collect();
         // A host without a config, or with an old one, does not know which disks are the domU's.
         let known: Vec<DiskOnHost<'a>> = hosts.iter().flat_map(|on| on.disks.clone()).collect();
         let mut read_only: Vec<&ResourceName> = known.iter().map(DiskOnHost::name).collect();
@@ -124,7 +125,7 @@ fn has_only_local_disks(domu: &DomuName, indexes: &[InventoryIndex<'_>]) -> bool
     !configs.is_empty()
         && configs
             .iter()
-            .all(|it| is_local(it) || runs_locally && is_guess(it))
+            .all(|config| is_local(config) || runs_locally && is_guess(config))
 }
 
 /// An inventory by names, so that the time grows linearly with the number of domUs.
@@ -163,7 +164,12 @@ impl<'a> InventoryIndex<'a> {
             unshown.entry(resource).or_default().push(host);
         }
         let mut activities = HashMap::new();
-        activities.extend(inventory.working.iter().map(|it| (it, Activity::Working)));
+        activities.extend(
+            inventory
+                .working
+                .iter()
+                .map(|holder| (holder, Activity::Working)),
+        );
         for domu in &inventory.receiving {
             activities.insert(domu, Activity::Receiving);
         }
@@ -179,7 +185,7 @@ impl<'a> InventoryIndex<'a> {
         let with_disks = inventory
             .configs
             .iter()
-            .filter(|it| it.missing_disk.is_none());
+            .filter(|config| config.missing_disk.is_none());
         InventoryIndex {
             inventory,
             users,
@@ -188,21 +194,27 @@ impl<'a> InventoryIndex<'a> {
             state_entries: inventory
                 .state_entries
                 .iter()
-                .map(|it| (&it.domu, it))
+                .map(|entry| (&entry.domu, entry))
                 .collect(),
             listed: inventory
                 .listed
                 .iter()
                 .map(|entry| (&entry.domu, &entry.hosts[..]))
                 .collect(),
-            configs: inventory.configs.iter().map(|it| (&it.domu, it)).collect(),
-            snapshots: snapshots.map(|it| (&it.domu, it)).collect(),
+            configs: inventory
+                .configs
+                .iter()
+                .map(|config| (&config.domu, config))
+                .collect(),
+            snapshots: snapshots
+                .map(|snapshot| (&snapshot.domu, snapshot))
+                .collect(),
             activities,
             awaited: inventory.waiting.iter().collect(),
             replicas: inventory
                 .replicas
                 .iter()
-                .map(|it| (&it.resource, it))
+                .map(|replica| (&replica.resource, replica))
                 .collect(),
             files: inventory
                 .configured
@@ -257,7 +269,7 @@ impl<'a> InventoryIndex<'a> {
             listed: self.listed.get(domu).copied(),
             has_config: config.is_some(),
             config_path: config.map(|config| config.path.as_str()),
-            has_config_for_boot: config.is_some_and(|it| it.is_for_boot()),
+            has_config_for_boot: config.is_some_and(|config| config.is_for_boot()),
             disks: config
                 .iter()
                 .flat_map(|config| &config.resources)
@@ -278,7 +290,7 @@ impl<'a> InventoryIndex<'a> {
         let shared = config.iter().flat_map(|config| &config.shared);
         on.disks
             .extend(shared.filter_map(|name| Some(self.disk(name)?.shared())));
-        let read_only: Vec<_> = config.iter().flat_map(|it| &it.read_only).collect();
+        let read_only: Vec<_> = config.iter().flat_map(|config| &config.read_only).collect();
         on.mark_shareable(&read_only);
         on
     }

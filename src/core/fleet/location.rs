@@ -224,7 +224,7 @@ impl<'a> Domu<'a> {
     pub(crate) fn has_silent_host(&self) -> bool {
         let links = self.hosts.iter().flat_map(DomuOnHost::links);
         let mut hosts = links
-            .filter(|it| !it.is_diskless)
+            .filter(|link| !link.is_diskless)
             .filter_map(DrbdLink::host);
         hosts.any(|host| matches!(self.reach(host), Reach::Missing | Reach::ReachedBy(_)))
     }

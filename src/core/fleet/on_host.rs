@@ -182,7 +182,10 @@ impl<'a> DomuOnHost<'a> {
 
     /// The domain under the domU's own name.
     pub fn domain(&self) -> Option<&'a Domain> {
-        let copy = self.copies.iter().find(|it| it.called == CopyName::Plain)?;
+        let copy = self
+            .copies
+            .iter()
+            .find(|copy| copy.called == CopyName::Plain)?;
         Some(copy.domain)
     }
 
@@ -191,7 +194,7 @@ impl<'a> DomuOnHost<'a> {
     }
 
     pub(crate) fn is_rebooting(&self) -> bool {
-        self.snapshot.is_some_and(|it| it.is_rebooting)
+        self.snapshot.is_some_and(|snapshot| snapshot.is_rebooting)
     }
 
     /// Whether this host was told to keep the domU off. It may not have heard of a later `start`.
@@ -216,7 +219,11 @@ impl<'a> DomuOnHost<'a> {
 
     /// Whether a migration has not ended, or has left a domain.
     pub(crate) fn is_in_migration(&self) -> bool {
-        self.in_flight() || self.copies.iter().any(|it| it.called != CopyName::Plain)
+        self.in_flight()
+            || self
+                .copies
+                .iter()
+                .any(|copy| copy.called != CopyName::Plain)
     }
 
     /// What the host's files say about where the domU belongs.
@@ -251,7 +258,8 @@ impl<'a> DomuOnHost<'a> {
     /// Whether the domU runs here since a takeover from that host, or from an unknown one, and the
     /// table here does not claim it.
     pub(crate) fn runs_in_place_of(&self, home: &HostName) -> bool {
-        let is_from_there = |it: &Takeover| it.home.as_ref().is_none_or(|it| it.same_host(home));
+        let is_from_there =
+            |it: &Takeover| it.home.as_ref().is_none_or(|other| other.same_host(home));
         self.running().is_some() && self.takeover.is_some_and(is_from_there) && !self.lists_as_own()
     }
 
@@ -279,7 +287,10 @@ impl<'a> DomuOnHost<'a> {
                 self.running().is_some()
             }
         };
-        let has_stale_copy = self.copies.iter().any(|it| it.called != CopyName::Plain);
+        let has_stale_copy = self
+            .copies
+            .iter()
+            .any(|copy| copy.called != CopyName::Plain);
         (is_here && !has_stale_copy).then_some(entry)
     }
 
@@ -289,7 +300,11 @@ impl<'a> DomuOnHost<'a> {
             let mut words = words.iter();
             words.any(|word| word.host.same_host(host) && word.disks.contains_key(disk.name()))
         };
-        let mut disks = self.disks.iter().filter(|it| it.may_be_on(host)).peekable();
+        let mut disks = self
+            .disks
+            .iter()
+            .filter(|disk| disk.may_be_on(host))
+            .peekable();
         disks.peek().is_some() && disks.all(is_said)
     }
 
@@ -328,7 +343,7 @@ impl<'a> DomuOnHost<'a> {
             let lost = disk
                 .links
                 .iter()
-                .filter(|it| it.is_lost() && !it.is_diskless);
+                .filter(|link| link.is_lost() && !link.is_diskless);
             for host in lost.filter_map(DrbdLink::host) {
                 if !disk.dead.iter().any(|dead| dead.same_host(host)) {
                     add_host(&mut hosts, host);
@@ -365,7 +380,10 @@ impl<'a> DomuOnHost<'a> {
 
     /// Whether something could not be found out, so there may be more of the domU than is shown.
     pub(crate) fn has_read_errors(&self) -> bool {
-        !self.read_errors.is_empty() || self.snapshot.is_some_and(|it| !it.read_errors.is_empty())
+        !self.read_errors.is_empty()
+            || self
+                .snapshot
+                .is_some_and(|snapshot| !snapshot.read_errors.is_empty())
     }
 
     /// Whether the host has more of the domU than an entry in its table.
@@ -428,8 +446,8 @@ impl<'a> DiskOnHost<'a> {
     /// Whether a volume that should have a disk here has lost it.
     pub(crate) fn has_failed(&self) -> bool {
         let volumes = self.file.iter().flat_map(|file| &file.volumes);
-        let without_disk = volumes.filter(|it| it.disk == NO_DISK);
-        let clients: Vec<u32> = without_disk.map(|it| it.number).collect();
+        let without_disk = volumes.filter(|volume| volume.disk == NO_DISK);
+        let clients: Vec<u32> = without_disk.map(|volume| volume.number).collect();
         let mut volumes = self.replica.volumes.iter();
         volumes.any(|volume| volume.disk.is_lost() && !clients.contains(&volume.number))
     }
@@ -521,7 +539,7 @@ impl DomuSnapshot {
             && entry.state.in_flight()
             && self
                 .all_replicas()
-                .any(|it| it.is_cut_off_from(&entry.host))
+                .any(|resource| resource.is_cut_off_from(&entry.host))
         {
             return self.busy.as_ref();
         }

@@ -163,7 +163,10 @@ impl Orphans {
     /// Whether the domU is not started, because it was or may have been stopped on purpose.
     pub(crate) fn has_as_stopped(&self, domu: &DomuName) -> bool {
         self.kept_off.iter().any(|(name, _)| name == domu)
-            || self.stopped_at_home.iter().any(|it| it.domu == *domu)
+            || self
+                .stopped_at_home
+                .iter()
+                .any(|orphan| orphan.domu == *domu)
     }
 
     /// Whether no domU is down that may be wanted.
@@ -187,7 +190,8 @@ impl Fleet {
             wanted.extend(running.map(|(domu, _)| domu));
         }
         let mut domus = self.named(wanted);
-        domus.retain(|it| !it.hosts.iter().any(DomuOnHost::has_any_part) && !it.is_kept_off());
+        domus
+            .retain(|domu| !domu.hosts.iter().any(DomuOnHost::has_any_part) && !domu.is_kept_off());
         domus.into_iter().map(|domu| domu.name).collect()
     }
 }
@@ -216,8 +220,10 @@ impl Domu<'_> {
     pub(crate) fn selection(&self, host: Option<&HostName>) -> Selection {
         let host = host.unwrap_or(self.here().host);
         let mut inventories = self.fleet.into_iter().flat_map(Fleet::inventories);
-        let (Some(inventory), Some(on)) = (inventories.find(|it| it.host == *host), self.on(host))
-        else {
+        let (Some(inventory), Some(on)) = (
+            inventories.find(|inventory| inventory.host == *host),
+            self.on(host),
+        ) else {
             return Selection::Guess;
         };
         let Some(config) = inventory.config(&self.name) else {
@@ -259,7 +265,7 @@ impl Domu<'_> {
     /// Why the gate on a host would refuse to start it in a `failover ALL`.
     fn failover_refusal(&self, host: &HostName) -> Option<Note> {
         let mut inventories = self.fleet?.inventories().into_iter();
-        let inventory = inventories.find(|it| it.host == *host)?;
+        let inventory = inventories.find(|inventory| inventory.host == *host)?;
         Some(inventory.failover_refusals.get(&self.name)?.note())
     }
 
@@ -283,7 +289,9 @@ impl Domu<'_> {
         let inventories = self.fleet.into_iter().flat_map(Fleet::inventories);
         let mut lists = inventories.flat_map(|inventory| &inventory.lists);
         lists.any(|(host, list)| {
-            let is_kept = list.kept(&self.name).is_some_and(|it| it.should_run);
+            let is_kept = list
+                .kept(&self.name)
+                .is_some_and(|listed| listed.should_run);
             is_kept && list.is_kept_current && self.reach(host) != Reach::Answered
         })
     }

@@ -68,8 +68,8 @@ pub(crate) fn stalled_resyncs(
 ) -> BTreeMap<ResourceName, Moment> {
     progress
         .iter()
-        .filter(|it| now.0.saturating_sub(it.since.0) >= PATIENCE)
-        .map(|it| (it.position.resource.clone(), it.since))
+        .filter(|resync| now.0.saturating_sub(resync.since.0) >= PATIENCE)
+        .map(|resync| (resync.position.resource.clone(), resync.since))
         .collect()
 }
 
@@ -106,7 +106,7 @@ mod tests {
         replica
     }
 
-    /// The resources that are stalled after these looks, which are an hour apart.
+    /// The resources that are stalled after these checks, which are an hour apart.
     fn stalled_after(looks: &[&[Replica]]) -> Vec<String> {
         let (mut progress, mut now) = (Vec::new(), Moment(0));
         for replicas in looks {

@@ -35,8 +35,11 @@ fn is_kept_disconnected(
     let (Some(ours), Some(theirs)) = (standby.disk(name), other.disk(name)) else {
         return false;
     };
-    let out = ours.links.iter().find(|it| it.may_lead_to(other.host));
-    let back = theirs.links.iter().find(|it| it.may_lead_to(standby.host));
+    let out = ours.links.iter().find(|link| link.may_lead_to(other.host));
+    let back = theirs
+        .links
+        .iter()
+        .find(|link| link.may_lead_to(standby.host));
     let written = out.and_then(|link| ours.replica.written_without(link.peer?));
     out.into_iter().chain(back).any(|link| link.is_standalone())
         && written == Some(0)

@@ -91,7 +91,10 @@ impl Domu<'_> {
         let reaches: Vec<Reach<'_>> = hosts.iter().map(|host| self.reach(host)).collect();
         if reaches.contains(&Reach::Missing) {
             DomuState::Unreachable
-        } else if reaches.iter().any(|it| matches!(it, Reach::ReachedBy(_))) {
+        } else if reaches
+            .iter()
+            .any(|reach| matches!(reach, Reach::ReachedBy(_)))
+        {
             DomuState::CutOff
         } else {
             DomuState::Unknown

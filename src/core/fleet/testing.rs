@@ -56,7 +56,9 @@ impl TestHosts {
     /// How `name` sees `other`.
     pub(crate) fn peer(&mut self, name: &str, other: &str) -> &mut Peer {
         let mut peers = self.replica(name).peers.iter_mut();
-        peers.find(|it| it.name == other || !it.is_named()).unwrap()
+        peers
+            .find(|peer| peer.name == other || !peer.is_named())
+            .unwrap()
     }
 
     fn others(&self, name: &str) -> Vec<String> {

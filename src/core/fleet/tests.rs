@@ -18,7 +18,7 @@ fn line(fleet: &Fleet) -> String {
 
 fn problems(fleet: &Fleet) -> Vec<String> {
     let problems = fleet.domu(&web()).problems();
-    let notes = problems.iter().map(|it| it.note(&fleet.here.host));
+    let notes = problems.iter().map(|found| found.note(&fleet.here.host));
     notes.map(|note| note.what.english()).collect()
 }
 
@@ -26,7 +26,7 @@ fn advice(fleet: &Fleet) -> String {
     let problems = fleet.domu(&web()).problems();
     let notes: Vec<_> = problems
         .iter()
-        .map(|it| it.note(&fleet.here.host))
+        .map(|found| found.note(&fleet.here.host))
         .collect();
     serde_json::to_string(&notes).unwrap()
 }
@@ -423,7 +423,7 @@ fn only_a_name_that_nothing_but_the_table_has_is_taken_for_mistyped() {
         answer: Err(no_answer(NoAnswerKind::NoAddress)),
     });
     find_mistyped(TestHosts::pair().on("alpha"), &mut answers);
-    let errors = answers.map(|it| it.answer.unwrap_err());
+    let errors = answers.map(|answer| answer.answer.unwrap_err());
     assert_eq!(
         errors.each_ref().map(NoAnswer::is_silence),
         [true, false, true]

@@ -51,7 +51,7 @@ impl DomuNotes {
     /// Replaces what was noted of that disk on that host.
     pub(crate) fn abandon(&mut self, old: AbandonedData) {
         self.abandoned
-            .retain(|it| it.resource != old.resource || !it.host.same_host(&old.host));
+            .retain(|known| known.resource != old.resource || !known.host.same_host(&old.host));
         self.abandoned.push(old);
     }
 }

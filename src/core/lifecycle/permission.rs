@@ -115,7 +115,10 @@ pub(crate) fn refusal_to_boot(
 ) -> Option<Objection> {
     let (domu, from, to) = (&source.domu, &source.host, &target.host);
     let mut announced = target.clone();
-    let shown = target.details().into_iter().flat_map(|it| &it.replicas);
+    let shown = target
+        .details()
+        .into_iter()
+        .flat_map(|details| &details.replicas);
     announced.shared_replicas.extend(shown.cloned());
     announced.state_entry = Some(StateEntry {
         home: Some(migration.home.clone().unwrap_or_else(|| from.clone())),

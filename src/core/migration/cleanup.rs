@@ -157,7 +157,9 @@ impl Cleanup<'_> {
         let (to, tool) = (&self.migration.to, self.here.toolstack);
         let is_primary_there = |resource: &&ResourceSnapshot| {
             let links = resource.links_towards(to);
-            links.iter().any(|it| it.is_connected() && it.is_primary())
+            links
+                .iter()
+                .any(|link| link.is_connected() && link.is_primary())
         };
         let Some(resource) = self.here.replicas.iter().find(is_primary_there) else {
             return;

@@ -298,7 +298,7 @@ pub(crate) fn of_two(
     }
     let (name, domu) = (&resource.replica.resource, &here.domu);
     // It was connected, and is StandAlone again.
-    let is_certain = migration.is_some_and(|it| it.reconnected.contains(name));
+    let is_certain = migration.is_some_and(|migration| migration.reconnected.contains(name));
     let [ours, theirs] = link_ends(resource, here, there);
     let refusal = may_connect(&ours, &theirs, Intent::Join).err();
     let mut what = match there {
@@ -324,7 +324,7 @@ pub(crate) fn of_two(
         ends.iter().copied().partition(|end| has_copy(end));
     let was_suspended = is_certain
         && with.len() == 1
-        && migration.is_some_and(|it| it.was_suspended && !it.resumed)
+        && migration.is_some_and(|migration| migration.was_suspended && !migration.resumed)
         && there.is_some_and(|there| took_everything(name, here, there));
     // The host that loses nothing when it gets the data of the other, and why.
     let loser = without.iter().copied().find_map(|end| {
@@ -356,7 +356,9 @@ pub(crate) fn of_two(
         commands.push(stop_and_connect(&end.host));
     } else if let Some((end, why)) = loser {
         // A plain connect could overwrite the other side, so the discard comes first.
-        let is_outvoted = refusal.as_ref().is_some_and(|it| !it.is_by_policy());
+        let is_outvoted = refusal
+            .as_ref()
+            .is_some_and(|refusal| !refusal.is_by_policy());
         if is_outvoted {
             commands.clear();
         }

@@ -1,4 +1,4 @@
-//! The advice for replicas that are apart.
+//! The advice for replicas that are disconnected.
 
 use super::*;
 use crate::core::drbd::{ConfiguredPeer, Disk};

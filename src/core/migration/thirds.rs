@@ -60,7 +60,10 @@ impl ResourceSnapshot {
     /// Whether the fencing of this connection can be set by itself, and no cluster has to fence the
     /// host.
     fn can_go_without(&self, peer: &Peer) -> bool {
-        let is_outdated = peer.volumes.iter().all(|it| it.disk == Disk::Outdated);
+        let is_outdated = peer
+            .volumes
+            .iter()
+            .all(|volume| volume.disk == Disk::Outdated);
         let options = self.connections.get(&peer.name);
         options.is_some_and(|options| match options.fencing {
             Fencing::DontCare | Fencing::ResourceOnly => true,
@@ -70,8 +73,8 @@ impl ResourceSnapshot {
 
     /// Makes the resource look as if it did not have this peer.
     fn remove_peer(&mut self, peer: &Peer) {
-        self.replica.peers.retain(|it| it.name != peer.name);
-        self.configured.peers.retain(|it| !it.is(peer));
+        self.replica.peers.retain(|other| other.name != peer.name);
+        self.configured.peers.retain(|other| !other.is(peer));
         self.connections.remove(&peer.name);
     }
 }
@@ -118,7 +121,7 @@ pub(crate) fn to_disconnect(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec
 
 /// Whether `partner` is connected, and the link is StandAlone to every other host that has a disk.
 pub(crate) fn are_thirds_disconnected(links: &[DrbdLink<'_>], partner: &HostName) -> bool {
-    let (towards, thirds): (Vec<_>, Vec<_>) = links.iter().partition(|it| it.leads_to(partner));
+    let (towards, thirds): (Vec<_>, Vec<_>) = links.iter().partition(|link| link.leads_to(partner));
     towards.iter().any(|link| link.is_connected())
         && thirds.iter().any(|link| link.is_standalone())
         && thirds
@@ -143,7 +146,7 @@ pub(crate) fn without_lost(end: &DomuSnapshot, partner: &HostName) -> DomuSnapsh
 pub(crate) fn has_lost_its_way(before: &ResourceSnapshot, now: &Replica, to: &HostName) -> bool {
     let thirds = before.thirds(to);
     let is_needed = |peer: &Peer| {
-        let is_this = |link: &&DrbdLink<'_>| link.peer.is_some_and(|it| it.name == peer.name);
+        let is_this = |link: &&DrbdLink<'_>| link.peer.is_some_and(|other| other.name == peer.name);
         let options = before.configured.options_of(&peer.name);
         thirds.iter().find(is_this).is_none_or(|third| {
             third.is_connected() && options.is_none_or(|options| options.fencing.guards())

@@ -235,7 +235,10 @@ fn runs_on_unasked(domu: &Domu<'_>, host: &HostName, has_entry: bool) -> Vec<Hos
     let Some(takeover) = here.takeover else {
         return Vec::new();
     };
-    let has_its_name = takeover.home.as_ref().is_some_and(|it| it.same_host(host));
+    let has_its_name = takeover
+        .home
+        .as_ref()
+        .is_some_and(|home| home.same_host(host));
     if has_entry || has_its_name {
         vec![optional(domu, here, PlacementWrite::EndTakeover)]
     } else {

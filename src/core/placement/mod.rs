@@ -174,11 +174,14 @@ impl Placement {
 }
 
 fn home_of(here: &HostRecords<'_>, hosts: &[HostRecords<'_>]) -> Home {
-    let mut witnesses: Vec<_> = hosts.iter().filter(|it| it.has_own_entry()).collect();
+    let mut witnesses: Vec<_> = hosts.iter().filter(|host| host.has_own_entry()).collect();
     if let Some(with_entry) = hosts.iter().find(|records| records.state_entry.is_some()) {
         witnesses = vec![with_entry];
     }
-    let homes: Vec<&HostName> = witnesses.iter().filter_map(|it| it.home()).collect();
+    let homes: Vec<&HostName> = witnesses
+        .iter()
+        .filter_map(|records| records.home())
+        .collect();
     match homes[..] {
         [home] if home.same_host(here.host) => Home::Here,
         [home] => Home::On(home.clone()),
@@ -269,12 +272,12 @@ fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     }
     // The operator's own file was there before the domU came. Once it has been in the boot folder,
     // its place decides.
-    let is_former_home = |it: &&ListedDomu| {
-        !it.is_visitor && !it.is_taken_over && (it.is_handed_over || !it.is_removed)
+    let is_former_home = |listed: &&ListedDomu| {
+        !listed.is_visitor && !listed.is_taken_over && (listed.is_handed_over || !listed.is_removed)
     };
     // Of several former homes, the last is not known.
     let most_cautious = listed
         .filter(is_former_home)
         .min_by_key(|it| it.starts_at_boot);
-    most_cautious.filter(|it| it.starts_at_boot && !own.was_in_boot_folder)
+    most_cautious.filter(|listed| listed.starts_at_boot && !own.was_in_boot_folder)
 }

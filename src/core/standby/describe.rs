@@ -69,7 +69,8 @@ pub(crate) fn describe(previous: Option<&ListedDomu>, facts: &ListFacts) -> Opti
         in_use: disks_in_use(kept, facts),
         mark: facts.placement.mark.clone(),
         is_taken_over: facts.placement.is_taken_over(),
-        was_in_boot_folder: is_in_boot_folder || kept.is_some_and(|it| it.was_in_boot_folder),
+        was_in_boot_folder: is_in_boot_folder
+            || kept.is_some_and(|listed| listed.was_in_boot_folder),
         is_visitor: false,
         is_removed: false,
         ..previous.cloned().unwrap_or_default()
@@ -162,7 +163,10 @@ fn may_be_cut_short(config: &FoundFile, listed: &ListedDomu, presence: &Presence
     if config.resources.is_empty() {
         return *presence != Presence::Here(Some(Vec::new()));
     }
-    let has_no_new_disk = config.resources.iter().all(|it| listed.in_use.contains(it));
+    let has_no_new_disk = config
+        .resources
+        .iter()
+        .all(|resource| listed.in_use.contains(resource));
     let is_dropped =
         |name: &ResourceName| listed.resources.contains(name) && !config.resources.contains(name);
     has_no_new_disk && listed.in_use.iter().any(is_dropped)

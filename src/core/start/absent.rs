@@ -39,7 +39,7 @@ pub(super) fn proof(facts: &StartFacts<'_>, replica: &Replica, file: &Configured
         link.is_outdated()
             && witnesses
                 .iter()
-                .all(|it| is_outdated_there(facts, name, it, link))
+                .all(|witness| is_outdated_there(facts, name, witness, link))
     };
     absent
         .iter()
@@ -61,7 +61,7 @@ pub(super) fn are_called_dead(
             && is_called_dead(facts, name, link)
             && witnesses
                 .iter()
-                .all(|it| is_ahead_there(facts, name, it, link))
+                .all(|witness| is_ahead_there(facts, name, witness, link))
     };
     !facts.cause.is_for_cluster() && !absent.is_empty() && absent.iter().all(is_dead_everywhere)
 }
@@ -91,7 +91,9 @@ pub(super) fn lapsed_declaration(
     link: &DrbdLink<'_>,
 ) -> Option<Message> {
     let mut declarations = facts.dead_peers.iter();
-    let dead = declarations.find(|it| it.resource == *name && link.leads_only_to(&it.host))?;
+    let dead = declarations.find(|declaration| {
+        declaration.resource == *name && link.leads_only_to(&declaration.host)
+    })?;
     dead.check().err()
 }
 
@@ -134,8 +136,10 @@ fn is_outdated_there(
     absent: &DrbdLink<'_>,
 ) -> bool {
     let there = answer_of(facts, witness);
-    let (Some(resource), Some(host)) = (there.and_then(|it| it.replica(name)), absent.host())
-    else {
+    let (Some(resource), Some(host)) = (
+        there.and_then(|snapshot| snapshot.replica(name)),
+        absent.host(),
+    ) else {
         return false;
     };
     let theirs = links(&resource.replica, Some(&resource.configured));
@@ -153,7 +157,7 @@ fn is_ahead_there(
 ) -> bool {
     let mut ahead_of = answer_of(facts, witness)
         .into_iter()
-        .flat_map(|it| &it.ahead_of);
+        .flat_map(|snapshot| &snapshot.ahead_of);
     ahead_of.any(|(resource, host)| resource == name && absent.leads_only_to(host))
 }
 

@@ -282,7 +282,7 @@ pub fn lost_no_peer(before: &Replica, after: &Replica) -> Result<(), Message> {
             .peers
             .iter()
             .filter(is_connected)
-            .any(|it| it.name == peer.name)
+            .any(|other| other.name == peer.name)
         {
             return Err(msg!(
                 "{} lost {} while it was promoted",

@@ -171,7 +171,7 @@ fn by_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     // `start` takes back the `stop` of a guest that runs, also while its volume has a snapshot.
     let runs_on_drbd = facts.cause == StartCause::Operator
         && !facts.copies.is_empty()
-        && facts.disks.iter().any(|it| it.stack.is_some());
+        && facts.disks.iter().any(|disk| disk.stack.is_some());
     if let Some(why) = storage::why_left_out(facts.disks).filter(|_| !runs_on_drbd) {
         return Err(Decision::Fault(why));
     }
@@ -221,7 +221,11 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
         match replicas::proof(facts, name) {
             Ok(proof) => {
                 proofs.push((name.clone(), proof));
-                evidence.extend(facts.replica(name).map(|it| replicas::describe(it, proof)));
+                evidence.extend(
+                    facts
+                        .replica(name)
+                        .map(|replica| replicas::describe(replica, proof)),
+                );
             }
             Err(Note { what, advice }) => {
                 reasons.push(what);
@@ -234,7 +238,11 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
         match shared::proof(facts, name) {
             Ok(proof) => {
                 shared.push((name.clone(), proof));
-                evidence.extend(facts.replica(name).map(|it| shared::describe(it, proof)));
+                evidence.extend(
+                    facts
+                        .replica(name)
+                        .map(|replica| shared::describe(replica, proof)),
+                );
             }
             Err(Note { what, advice }) => {
                 reasons.push(what);
@@ -489,7 +497,7 @@ impl<'a> StartFacts<'a> {
         let mut disks = self
             .disks
             .iter()
-            .filter(|it| it.resource.as_ref() == Some(name));
+            .filter(|disk| disk.resource.as_ref() == Some(name));
         disks.all(|disk| disk.promoter == Promoter::Script)
             && self
                 .file(name)

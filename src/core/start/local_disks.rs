@@ -57,7 +57,12 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         "If its home is here, give it an entry in {}.",
         migrate_tab::PATH
     ));
-    if let Some(host) = facts.answers.silent.iter().find(|it| has_disks(facts, it)) {
+    if let Some(host) = facts
+        .answers
+        .silent
+        .iter()
+        .find(|host| has_disks(facts, host))
+    {
         let what = msg!("{}, and its home may be {}", what, host);
         return Some(Note::new(what, [add_entry]));
     }

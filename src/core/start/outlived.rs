@@ -33,7 +33,7 @@ pub(crate) fn peer_without_disk(replica: &Replica) -> Option<&Peer> {
         && peer
             .volumes
             .iter()
-            .all(|it| it.disk.is_lost() && !it.client);
+            .all(|volume| volume.disk.is_lost() && !volume.client);
     (is_without && replica.is_up_to_date()).then_some(peer)
 }
 
@@ -41,7 +41,10 @@ pub(crate) fn peer_without_disk(replica: &Replica) -> Option<&Peer> {
 /// for a time, so the peer has to answer that no failover has gone on from it.
 pub(super) fn is_older(facts: &StartFacts<'_>, replica: &Replica, file: &Configured) -> bool {
     let name = &replica.resource;
-    let noted = facts.outlived.iter().find(|it| it.resource == *name);
+    let noted = facts
+        .outlived
+        .iter()
+        .find(|outlived| outlived.resource == *name);
     let (Some(noted), Some(peer)) = (noted, peer_without_disk(replica)) else {
         return false;
     };
@@ -49,8 +52,10 @@ pub(super) fn is_older(facts: &StartFacts<'_>, replica: &Replica, file: &Configu
         return true;
     }
     let there = absent::answer_of(facts, &DrbdLink::of(peer, Some(file)));
-    there.and_then(|it| it.notes.as_ref()).is_some_and(|notes| {
-        let mut abandoned = notes.abandoned.iter();
-        !abandoned.any(|old| old.resource == *name && old.uuids == noted.left_in)
-    })
+    there
+        .and_then(|snapshot| snapshot.notes.as_ref())
+        .is_some_and(|notes| {
+            let mut abandoned = notes.abandoned.iter();
+            !abandoned.any(|old| old.resource == *name && old.uuids == noted.left_in)
+        })
 }

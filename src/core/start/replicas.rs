@@ -175,7 +175,11 @@ fn proof_for_failover(
 }
 
 pub(super) fn check_usable(replica: &Replica) -> Result<(), Note> {
-    let Some(volume) = replica.volumes.iter().find(|it| it.disk.is_unusable()) else {
+    let Some(volume) = replica
+        .volumes
+        .iter()
+        .find(|volume| volume.disk.is_unusable())
+    else {
         return Ok(());
     };
     let what = msg!(

@@ -81,7 +81,7 @@ fn proof_by_peers(
     // The guest has just written to this side, so it goes on here. The other end has to answer.
     if links
         .iter()
-        .all(|it| it.is_connected() || is_rollback_from(facts, it))
+        .all(|link| link.is_connected() || is_rollback_from(facts, link))
     {
         return Ok(Proof::DisconnectedForMove);
     }
@@ -113,7 +113,10 @@ fn proof_by_peers(
 }
 
 fn check_not_split(replica: &Replica, links: &[DrbdLink<'_>]) -> Result<(), Note> {
-    if !links.iter().any(|it| it.is_standalone() && !it.is_diskless) {
+    if !links
+        .iter()
+        .any(|link| link.is_standalone() && !link.is_diskless)
+    {
         return Ok(());
     }
     let what = msg!(
@@ -230,7 +233,7 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Note> {
             let what = msg!("{} has an unfinished migration of it", there.host);
             return Err(Note::new(what, [Advice::recover(facts.domu)]));
         }
-        if let Some(copy) = there.copies.iter().find(|it| !it.domain.state.dying) {
+        if let Some(copy) = there.copies.iter().find(|copy| !copy.domain.state.dying) {
             let state = copy.domain.state.to_message();
             return Err(msg!("it is {} on {}", state, there.host).into());
         }
@@ -419,7 +422,7 @@ pub(super) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
     }
     for ours in facts.disks.iter().filter(|disk| disk.is_written()) {
         for there in &facts.answers.snapshots {
-            let theirs = there.disks.iter().find(|it| it.target == ours.target);
+            let theirs = there.disks.iter().find(|disk| disk.target == ours.target);
             let is_other = match (ours.kind(), theirs.map(DiskSnapshot::kind)) {
                 (DiskKind::Shared(one), Some(DiskKind::Shared(other))) => {
                     one.identity != other.identity

@@ -62,7 +62,7 @@ fn is_away_here(facts: &StartFacts<'_>, home: &DomuSnapshot) -> bool {
         there
             .state_entry
             .as_ref()
-            .is_some_and(|it| it.state == state)
+            .is_some_and(|entry| entry.state == state)
     };
     let mut others = facts.answers.snapshots.iter();
     has_state(home, MigrationState::Away)

@@ -55,7 +55,8 @@ impl Layer {
     }
 
     pub(crate) fn has_minor(&self, minor: u32) -> bool {
-        self.kind == LayerKind::Drbd { minor } || self.lower.iter().any(|it| it.has_minor(minor))
+        self.kind == LayerKind::Drbd { minor }
+            || self.lower.iter().any(|layer| layer.has_minor(minor))
     }
 
     pub(crate) fn is_on_network(&self) -> bool {
@@ -80,13 +81,16 @@ impl Layer {
         if found.resources.is_empty() {
             return None;
         }
-        let is_one_primary = found.resources.iter().any(|it| !it.options.two_primaries);
+        let is_one_primary = found
+            .resources
+            .iter()
+            .any(|file| !file.options.two_primaries);
         let exclusive = found
             .exclusive
             .or(found.is_partly_outside.then_some(Exclusive::PartlyOutside))
             .or(is_one_primary.then_some(Exclusive::OnePrimary));
         Some(Stack {
-            resources: unique(found.resources.iter().map(|it| it.resource.clone())),
+            resources: unique(found.resources.iter().map(|file| file.resource.clone())),
             identity,
             extent: self.extent(configured),
             sectors: self.sectors,
@@ -108,13 +112,16 @@ impl Layer {
         {
             return DiskExtent::of_volume(&file.resource, number);
         }
-        let mut lower: Vec<DiskExtent> =
-            self.lower.iter().map(|it| it.extent(configured)).collect();
+        let mut lower: Vec<DiskExtent> = self
+            .lower
+            .iter()
+            .map(|layer| layer.extent(configured))
+            .collect();
         lower.sort_by(|a, b| a.name.cmp(&b.name));
         let name = match self.lvm_uuid() {
             Some(uuid) => uuid.to_string(),
             None => {
-                let names = lower.iter().map(|it| &it.name);
+                let names = lower.iter().map(|layer| &layer.name);
                 format!("{} on ({})", self.kind.name(), join(names, ", "))
             }
         };
@@ -133,7 +140,7 @@ impl Layer {
                 (!is_shared).then_some(Exclusive::FileSystem { name })
             }
             LayerKind::Mapped { uuid, .. }
-                if !KNOWN_MAPPINGS.iter().any(|it| uuid.starts_with(it)) =>
+                if !KNOWN_MAPPINGS.iter().any(|prefix| uuid.starts_with(prefix)) =>
             {
                 let name = "device-mapper".to_string();
                 Some(Exclusive::Device { name })
@@ -142,7 +149,7 @@ impl Layer {
             LayerKind::Mapped { .. } => {
                 let group = self.volume_group()?;
                 let mut lower = self.lower.iter();
-                let is_layered = lower.any(|it| it.volume_group() == Some(group));
+                let is_layered = lower.any(|layer| layer.volume_group() == Some(group));
                 is_layered.then_some(Exclusive::LvmPool)
             }
             LayerKind::Other(name) if self.has_drbd() => {

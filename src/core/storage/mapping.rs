@@ -60,7 +60,7 @@ impl MappingFault {
         table: &BTreeSet<VolumeArea>,
         volume: Option<&LogicalVolume>,
     ) -> Option<MappingFault> {
-        let Some(volume) = volume.filter(|it| it.mapped_name() == mapping) else {
+        let Some(volume) = volume.filter(|volume| volume.mapped_name() == mapping) else {
             let mapping = mapping.to_string();
             return Some(MappingFault::Gone { mapping });
         };

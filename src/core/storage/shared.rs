@@ -101,7 +101,7 @@ pub(crate) fn how_to_prepare(
     file: Option<&Configured>,
 ) -> Vec<Advice> {
     let condition = msg!("it is on DRBD {}", name);
-    match replica.filter(|it| it.is_up()) {
+    match replica.filter(|replica| replica.is_up()) {
         None => {
             let up = Advice::If(condition, format!("drbdadm up {name}"));
             vec![connect::checked(up, file, None)]
@@ -186,7 +186,7 @@ impl SharedSplit {
     }
 
     fn side(&mut self, host: &HostName) -> &mut SplitSide {
-        let known = self.sides.iter().position(|it| it.host.same_host(host));
+        let known = self.sides.iter().position(|side| side.host.same_host(host));
         let at = known.unwrap_or_else(|| {
             self.sides.push(SplitSide {
                 host: host.clone(),
@@ -206,7 +206,7 @@ impl SharedSplit {
     }
 
     fn is_standalone(&self) -> bool {
-        self.sides.iter().any(|it| it.reconnect.is_some())
+        self.sides.iter().any(|side| side.reconnect.is_some())
     }
 
     /// Whether two sides with guests each have data that the other lacks. DRBD finds such a split
@@ -215,8 +215,12 @@ impl SharedSplit {
         let writers: Vec<WriteReach> = self
             .sides
             .iter()
-            .filter(|it| it.guests.as_ref().is_some_and(|guests| !guests.is_empty()))
-            .filter_map(|it| it.reach.clone())
+            .filter(|side| {
+                side.guests
+                    .as_ref()
+                    .is_some_and(|guests| !guests.is_empty())
+            })
+            .filter_map(|side| side.reach.clone())
             .collect();
         WriteReach::any_diverged(&writers)
     }

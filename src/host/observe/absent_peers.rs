@@ -42,7 +42,8 @@ impl DrbdState {
     ) -> Option<&'a ResourceName> {
         let is_parted = |link: &DrbdLink<'_>| link.is_standalone() && link.leads_to(&dead.host);
         let name = dead.disks.keys().find(|name| {
-            self.shown(name).is_some_and(|it| it.role == Role::Primary)
+            self.shown(name)
+                .is_some_and(|replica| replica.role == Role::Primary)
                 && self.absent_disks(name).iter().any(is_parted)
         })?;
         let file = hostname::host(system).and_then(|us| status_file::read(system, &us));
@@ -135,7 +136,12 @@ impl DrbdState {
             return None;
         }
         // For a disk that is detached, drbdadm prints what it last had.
-        if self.shown(name)?.volumes.iter().any(|it| it.disk.is_lost()) {
+        if self
+            .shown(name)?
+            .volumes
+            .iter()
+            .any(|volume| volume.disk.is_lost())
+        {
             return None;
         }
         let absent = self.absent_disks(name);
@@ -159,9 +165,14 @@ impl DrbdState {
     /// Whether the disk has gone on without each absent host, although DRBD calls it only
     /// Consistent, as after a boot without a peer. In a split brain, both sides have.
     pub(crate) fn is_ahead(&self, system: &dyn System, name: &ResourceName) -> bool {
-        let mut volumes = self.shown(name).into_iter().flat_map(|it| &it.volumes);
-        if !volumes.clone().any(|it| it.disk == Disk::Consistent)
-            || !volumes.all(|it| it.disk.may_be_newest())
+        let mut volumes = self
+            .shown(name)
+            .into_iter()
+            .flat_map(|replica| &replica.volumes);
+        if !volumes
+            .clone()
+            .any(|volume| volume.disk == Disk::Consistent)
+            || !volumes.all(|volume| volume.disk.may_be_newest())
         {
             return false;
         }

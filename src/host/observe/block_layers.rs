@@ -41,7 +41,8 @@ pub(super) fn without_waiting(
 ) -> io::Result<Layer> {
     if !path.starts_with("/dev/") {
         let as_written = file(system, path, 0);
-        if as_written.is_on_network() || suspended.iter().any(|it| as_written.has_minor(*it)) {
+        if as_written.is_on_network() || suspended.iter().any(|minor| as_written.has_minor(*minor))
+        {
             return Ok(as_written);
         }
     }
@@ -115,7 +116,7 @@ pub(super) fn may_hold(system: &dyn System, lower: &str, path: &str) -> bool {
     }
     let Some((folder, name)) = path.strip_prefix("/dev/").and_then(|it| it.split_once('/')) else {
         let mut signatures = CLUSTER_FILE_SYSTEMS.into_iter();
-        return signatures.any(|it| has_signature(system, lower, it));
+        return signatures.any(|signature| has_signature(system, lower, signature));
     };
     let group = match folder {
         "mapper" => mapped_group(name).unwrap_or_default().replace('/', "-"),
@@ -171,7 +172,8 @@ fn device(system: &dyn System, name: &str, depth: usize) -> Layer {
     let sectors = attribute(system, name, "size").and_then(|size| size.parse().ok());
     let (kind, lower) = if let Some(minor) = drbd_minor(name) {
         (LayerKind::Drbd { minor }, Vec::new())
-    } else if let Some(number) = attribute(system, name, "partition").and_then(|it| it.parse().ok())
+    } else if let Some(number) =
+        attribute(system, name, "partition").and_then(|text| text.parse().ok())
     {
         let whole = whole_device(system, name).map(|name| device(system, &name, depth + 1));
         (LayerKind::Partition { number }, Vec::from_iter(whole))
@@ -247,9 +249,9 @@ fn file(system: &dyn System, path: &str, depth: usize) -> Layer {
 fn mount_of<'m>(mounts: &'m [Mount], path: &Path) -> Option<&'m Mount> {
     let mut mount = mounts.iter().find(|mount| mount.at == "/")?;
     for _ in mounts {
-        let children = mounts
-            .iter()
-            .filter(|it| it.parent == mount.id && it.id != mount.id && path.starts_with(&it.at));
+        let children = mounts.iter().filter(|child| {
+            child.parent == mount.id && child.id != mount.id && path.starts_with(&child.at)
+        });
         match children.min_by_key(|child| child.at.len()) {
             Some(child) => mount = child,
             None => break,
@@ -359,7 +361,10 @@ mod tests {
             LayerKind::File { file_system, path } => format!("{file_system} {path}"),
             LayerKind::Other(name) => name.clone(),
         };
-        let lower = layer.lower.iter().map(|it| format!(" < {}", describe(it)));
+        let lower = layer
+            .lower
+            .iter()
+            .map(|layer| format!(" < {}", describe(layer)));
         own + &lower.collect::<String>()
     }
 
@@ -390,7 +395,7 @@ mod tests {
     fn a_file_system_that_may_hang_is_not_touched() {
         let root = host();
         let system = RealSystem::new(Some(root.path().to_path_buf()));
-        // Only a look into the file system could tell that these do not exist.
+        // Only reading the file system could tell that these do not exist.
         let found = |path, suspended| without_waiting(&system, path, suspended).ok();
         assert!(found("/nas/none.img", &[]).unwrap().is_on_network());
         assert!(found("/srv/none.img", &[0]).unwrap().has_drbd());

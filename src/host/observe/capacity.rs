@@ -26,7 +26,11 @@ type CpuPools = OnceCell<Option<Vec<String>>>;
 impl HostState {
     /// What this host has for the domUs of its inventory.
     pub(crate) fn capacity(&self, system: &dyn System, inventory: &Inventory) -> StartCapacity {
-        let mut domus: BTreeSet<&DomuName> = inventory.configs.iter().map(|it| &it.domu).collect();
+        let mut domus: BTreeSet<&DomuName> = inventory
+            .configs
+            .iter()
+            .map(|config| &config.domu)
+            .collect();
         // The inventory leaves out a config with an error.
         for list in inventory.lists.values() {
             domus.extend(list.all_kept().map(|(domu, _)| domu));
@@ -77,7 +81,10 @@ impl HostState {
             };
         };
         let mut obstacle = boot.obstacle.as_ref().map(Message::plain);
-        let needs_script = boot.disks.iter().any(|it| it.promoter == Promoter::Script);
+        let needs_script = boot
+            .disks
+            .iter()
+            .any(|disk| disk.promoter == Promoter::Script);
         if needs_script && system.access(Path::new(BLOCK_DRBD)).is_err() {
             obstacle = Some(msg!("there is no {}", BLOCK_DRBD));
         }
@@ -88,7 +95,10 @@ impl HostState {
                 .may_fail_over_onto_local_disks()
         };
         let xen = self.info.get().map_or("", |info| &info.xen);
-        let memory = config.settings.as_ref().and_then(|it| it.memory());
+        let memory = config
+            .settings
+            .as_ref()
+            .and_then(|settings| settings.memory());
         BootOutlook {
             memory: memory.map(|memory| boot.needs.with_overhead(memory, xen)),
             bridges: boot.bridges.clone(),

@@ -207,7 +207,7 @@ impl HostState {
                 read_only,
                 shared: shared_resources_of(&disks).into_iter().cloned().collect(),
                 missing_disk: None,
-                one_host_disk: disks.iter().find(|it| self.is_pinned(it)).cloned(),
+                one_host_disk: disks.iter().find(|disk| self.is_pinned(disk)).cloned(),
                 also: Vec::new(),
             });
         }

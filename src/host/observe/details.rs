@@ -140,7 +140,7 @@ fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
                     if details
                         .replicas
                         .iter()
-                        .all(|it| it.replica.resource != *name)
+                        .all(|resource| resource.replica.resource != *name)
                     {
                         details.replicas.extend(drbd.replica_without_options(name));
                     }

@@ -19,7 +19,10 @@ impl HostState {
         disk: &DomainDisk,
         name: &ResourceName,
     ) -> Option<Stack> {
-        let file = self.drbd.file(name).filter(|it| it.options.two_primaries)?;
+        let file = self
+            .drbd
+            .file(name)
+            .filter(|file| file.options.two_primaries)?;
         // Asking the kernel first spares a domU with a resource of its own the reading of all
         // configs.
         let mut volumes = file.volumes.iter();

@@ -22,9 +22,9 @@ impl HostState {
     /// Primary too, or may be.
     pub(crate) fn add_facts_for_start(&self, system: &dyn System, snapshot: &mut DomuSnapshot) {
         snapshot.differing_replicas = self.differing_replicas();
-        let is_dual = |it: &Replica| {
-            let is_apart = !it.is_connected() && self.allows_two_primaries(&it.resource);
-            it.role == Role::Primary && (it.peer_is_primary() || is_apart)
+        let is_dual = |replica: &Replica| {
+            let is_apart = !replica.is_connected() && self.allows_two_primaries(&replica.resource);
+            replica.role == Role::Primary && (replica.peer_is_primary() || is_apart)
         };
         if !self.may_share_a_resource() || !self.drbd.replicas.iter().any(is_dual) {
             return;
@@ -32,7 +32,10 @@ impl HostState {
         snapshot.disk_users = self.present_and_coming_users(system);
         let read = self.domains_with_disks(system);
         let read: Vec<u32> = read.map(|(domain, _)| domain.id).collect();
-        let mut guests = self.domains.iter().filter(|it| it.is_guest(&self.domains));
+        let mut guests = self
+            .domains
+            .iter()
+            .filter(|domain| domain.is_guest(&self.domains));
         snapshot.has_unread_disks = guests.any(|domain| {
             writer(domain).is_some() && domain.name != XENSTORE && !read.contains(&domain.id)
         });
@@ -65,7 +68,7 @@ impl HostState {
     /// a start asks for it.
     pub(crate) fn present_and_coming_users(&self, system: &dyn System) -> Vec<DiskUser> {
         let mut users = self.disk_users(system).to_vec();
-        let running: HashSet<DomuName> = users.iter().map(|it| it.domu.clone()).collect();
+        let running: HashSet<DomuName> = users.iter().map(|user| user.domu.clone()).collect();
         for config in self.all_configs(system) {
             let domu = &config.domu;
             let is_stacked = !config.shared.is_empty() || config.one_host_disk.is_some();

@@ -33,7 +33,7 @@ impl HostState {
                 DrbdUse::Plain(disk.target.clone())
             });
             let resource = self.resource(&used).unwrap_or_else(|why| {
-                // If drbd.conf could not be read, `unseen` says that already.
+                // If drbd.conf could not be read, `read_errors` says that already.
                 if self.drbd.read_errors.is_empty() {
                     not_seen(disk, why);
                 }

@@ -91,7 +91,7 @@ impl HostState {
                 if !snapshot
                     .replicas
                     .iter()
-                    .any(|it| it.replica.resource == *name)
+                    .any(|resource| resource.replica.resource == *name)
                 {
                     boot.other_replicas
                         .extend(self.drbd.replica_without_options(name));
@@ -107,8 +107,12 @@ impl HostState {
             snapshot.shared_replica(name).is_some()
                 || snapshot.replica(name).is_some() && self.is_below_a_guest(system, name)
         });
-        let with_thirds = snapshot.all_replicas().filter(|it| has_third_host(it));
-        let with_thirds: Vec<_> = with_thirds.map(|it| it.replica.resource.clone()).collect();
+        let with_thirds = snapshot
+            .all_replicas()
+            .filter(|resource| has_third_host(resource));
+        let with_thirds: Vec<_> = with_thirds
+            .map(|resource| resource.replica.resource.clone())
+            .collect();
         if purpose != Purpose::Arrival && !with_thirds.is_empty() {
             snapshot.dead_hosts = self.drbd.still_dead(system, |it| with_thirds.contains(it));
             for name in &with_thirds {

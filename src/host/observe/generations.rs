@@ -41,7 +41,7 @@ pub(crate) fn old_data<'a>(
 ) -> Result<Option<&'a AbandonedData>, DrbdError> {
     let is_for_replica = |old: &&AbandonedData| old.resource == replica.resource;
     let noted: Vec<&AbandonedData> = noted.iter().filter(is_for_replica).collect();
-    let has_disk = replica.volumes.iter().all(|it| !it.disk.is_lost());
+    let has_disk = replica.volumes.iter().all(|volume| !volume.disk.is_lost());
     let Some(peer) = replica.peers.first() else {
         return Ok(None);
     };

@@ -58,12 +58,16 @@ pub(crate) fn survey(
     let dead_hosts = host_state.drbd.still_dead(system, has_metadata);
     let mut taken_over = host_state.taken_over(system).clone();
     taken_over.retain(|domu, _| asked(domu));
-    let resources = host_state.drbd.replicas.iter().map(|it| &it.resource);
+    let resources = host_state
+        .drbd
+        .replicas
+        .iter()
+        .map(|replica| &replica.resource);
     let ahead = resources
         .filter(|name| has_metadata(name) && host_state.drbd.is_newest(system, name))
         .cloned()
         .collect();
-    let is_shared = |name: &ResourceName| configs.iter().any(|it| it.shared.contains(name));
+    let is_shared = |name: &ResourceName| configs.iter().any(|config| config.shared.contains(name));
     let guests_while_disconnected = host_state.guests_while_disconnected(system, is_shared);
     let bridges = host_state.bridges(system).clone();
     let mut lists = host_state.received_lists(system).clone();
@@ -169,7 +173,9 @@ fn locked_domus(
     configs: &[Config],
 ) -> (Vec<DomuName>, Vec<DomuName>) {
     let recorded = status_file.state_entries.iter().map(|entry| &entry.domu);
-    let domus: BTreeSet<&DomuName> = recorded.chain(configs.iter().map(|it| &it.domu)).collect();
+    let domus: BTreeSet<&DomuName> = recorded
+        .chain(configs.iter().map(|config| &config.domu))
+        .collect();
     let (mut working, mut receiving) = (vec![], vec![]);
     let is_held = |lock: String| system.lock_holder(&lock).is_some();
     for domu in domus {
@@ -186,7 +192,12 @@ fn locked_domus(
 /// The other hosts of the table, of the state file and of drbd.conf.
 pub(crate) fn peers(host_state: &HostState) -> Vec<HostName> {
     let mut hosts = Vec::new();
-    for host in host_state.table.entries.iter().flat_map(|it| &it.hosts) {
+    for host in host_state
+        .table
+        .entries
+        .iter()
+        .flat_map(|entry| &entry.hosts)
+    {
         add_host(&mut hosts, host);
     }
     for entry in &host_state.status_file.state_entries {
@@ -201,7 +212,7 @@ pub(crate) fn peers(host_state: &HostState) -> Vec<HostName> {
     for host in host_state
         .drbd
         .peer_names()
-        .filter_map(|it| it.parse().ok())
+        .filter_map(|name| name.parse().ok())
     {
         add_host(&mut hosts, &host);
     }
@@ -213,7 +224,10 @@ pub(crate) fn peers(host_state: &HostState) -> Vec<HostName> {
 /// host uses the resource: it is down, or has no connection to that host, or DRBD 8 shows one peer
 /// without a name that is not Secondary.
 fn unshown(configured: &[Configured], replicas: &[Replica]) -> Vec<(ResourceName, Option<String>)> {
-    let replicas: HashMap<_, _> = replicas.iter().map(|it| (&it.resource, it)).collect();
+    let replicas: HashMap<_, _> = replicas
+        .iter()
+        .map(|replica| (&replica.resource, replica))
+        .collect();
     let of = |file: &Configured| -> Vec<(ResourceName, Option<String>)> {
         let is_clear = |peer: &Peer| peer.is_named() || peer.role == Role::Secondary;
         let replica = replicas.get(&file.resource);

@@ -73,7 +73,7 @@ impl HostState {
         self.received_lists.get_or_init(|| {
             let mut lists = domu_lists::all_received(system);
             let files = &self.drbd.files.resources;
-            lists.retain(|host, _| files.iter().any(|it| it.may_have_host(host)));
+            lists.retain(|host, _| files.iter().any(|file| file.may_have_host(host)));
             lists
         })
     }

@@ -45,7 +45,9 @@ impl HostState {
         let mut names = Vec::new();
         for file in &self.drbd.files.resources {
             let name = &file.resource;
-            let writes = |it: &Config| it.resources.contains(name) && !it.read_only.contains(name);
+            let writes = |config: &Config| {
+                config.resources.contains(name) && !config.read_only.contains(name)
+            };
             let is_owned = || match &file.volumes[..] {
                 [only] if configs.iter().any(writes) => {
                     !block_layers::may_hold(system, &only.disk, path)
@@ -72,7 +74,7 @@ impl HostState {
     /// Whether some domU has a volume or an image on this resource.
     pub(crate) fn is_below_a_guest(&self, system: &dyn System, name: &ResourceName) -> bool {
         // One Primary can have guests on it too, and the advice for a split brain must spare them.
-        let is_apart = |it: &Replica| it.role == Role::Primary && !it.is_connected();
+        let is_apart = |replica: &Replica| replica.role == Role::Primary && !replica.is_connected();
         let is_apart = self.drbd.shown(name).is_some_and(is_apart);
         if !self.may_share_a_resource() && !is_apart {
             return false;
@@ -85,9 +87,12 @@ impl HostState {
 
     /// What makes the resources ready on which a missing disk of this domU may be.
     pub(crate) fn how_to_prepare_for(&self, system: &dyn System, domu: &DomuName) -> Vec<Advice> {
-        let config = self.all_configs(system).iter().find(|it| it.domu == *domu);
+        let config = self
+            .all_configs(system)
+            .iter()
+            .find(|config| config.domu == *domu);
         let mut advice = Vec::new();
-        for name in resources_below(config.and_then(|it| it.missing_disk.as_ref())) {
+        for name in resources_below(config.and_then(|config| config.missing_disk.as_ref())) {
             advice.extend(how_to_prepare(
                 name,
                 self.drbd.shown(name),
@@ -103,7 +108,7 @@ impl HostState {
             && self
                 .all_configs(system)
                 .iter()
-                .any(|it| !it.shared.is_empty())
+                .any(|config| !config.shared.is_empty())
     }
 
     /// The resources with two Primaries below these disks. A disk that only one host can use counts

@@ -35,7 +35,8 @@ impl Xendomains {
     pub(super) fn inspect(system: &dyn System) -> Xendomains {
         let (save, auto) = (setting(system, SAVE), setting(system, AUTO));
         // Debian's script restores with any value that is not empty, even with `false`.
-        let restores = setting(system, "XENDOMAINS_RESTORE").is_none_or(|it| !it.value.is_empty());
+        let restores =
+            setting(system, "XENDOMAINS_RESTORE").is_none_or(|setting| !setting.value.is_empty());
         let images = if restores {
             files_in(system, save.as_ref(), "/var/lib/xen/save")
         } else {
@@ -51,16 +52,24 @@ impl Xendomains {
 
     /// What `check` needs to know about the domUs of these configs.
     pub(super) fn snapshot(&self, system: &dyn System, configs: &[Config]) -> XendomainsSnapshot {
-        let save = self.save.as_ref().filter(|it| !it.value.is_empty());
+        let save = self
+            .save
+            .as_ref()
+            .filter(|setting| !setting.value.is_empty());
         let mut observed = XendomainsSnapshot {
-            saving_set_in: save.map(|it| it.file.to_string()),
+            saving_set_in: save.map(|setting| setting.file.to_string()),
             no_shutdown: guest_shutdown::why_none(system),
             ..XendomainsSnapshot::default()
         };
         for path in &self.configs {
             let target = resolved(system, Path::new(path));
-            let is_in = |config: &&Config| config.files().any(|it| it == path || *it == target);
-            let by_name = || configs.iter().find(|it| is_named_after(path, &it.domu));
+            let is_in =
+                |config: &&Config| config.files().any(|file| file == path || *file == target);
+            let by_name = || {
+                configs
+                    .iter()
+                    .find(|config| is_named_after(path, &config.domu))
+            };
             if let Some(config) = configs.iter().find(is_in).or_else(by_name) {
                 let boot = config.is_for_boot().then_some(config.path.as_str());
                 let fix = self.fix(system, path, boot);

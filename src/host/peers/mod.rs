@@ -94,7 +94,9 @@ impl Peers {
     }
 
     pub(crate) fn snapshot(&self, host: &HostName, domu: &DomuName) -> Option<&DomuSnapshot> {
-        self.snapshots(host).iter().find(|it| it.domu == *domu)
+        self.snapshots(host)
+            .iter()
+            .find(|snapshot| snapshot.domu == *domu)
     }
 
     /// Notes what the caller knows of a host without asking it.
@@ -113,12 +115,15 @@ impl Peers {
     ) -> Vec<DomuSnapshot> {
         let questions: Vec<_> = hosts
             .iter()
-            .map(|it| (it.clone(), domus.to_vec()))
+            .map(|host| (host.clone(), domus.to_vec()))
             .collect();
         self.ask(system, &questions);
         let snapshots = hosts.iter().flat_map(|host| self.snapshots(host));
         // The table may have this host under another name.
-        snapshots.filter(|it| it.host != self.us).cloned().collect()
+        snapshots
+            .filter(|snapshot| snapshot.host != self.us)
+            .cloned()
+            .collect()
     }
 
     /// Asks each host about the domUs that are listed with it. See [`Peers::snapshot`].
@@ -244,7 +249,10 @@ impl Peers {
     }
 
     fn entry(&mut self, host: &HostName) -> &mut KnownPeer {
-        let known = self.hosts.iter().position(|it| it.address.same_host(host));
+        let known = self
+            .hosts
+            .iter()
+            .position(|other| other.address.same_host(host));
         let index = known.unwrap_or(self.hosts.len());
         if known.is_none() {
             self.hosts.push(KnownPeer {

@@ -59,7 +59,10 @@ pub(crate) fn ask_witnesses(
 ) -> Vec<ProbeResult> {
     let remote = |host: &&HostName| RemoteHost::new(system, us, host);
     let witnesses: Vec<RemoteHost<'_>> = witnesses.iter().map(remote).collect();
-    let calls: Vec<_> = witnesses.iter().map(|it| it.hear_call(silent)).collect();
+    let calls: Vec<_> = witnesses
+        .iter()
+        .map(|witness| witness.hear_call(silent))
+        .collect();
     let outputs = retry::run_all(system, &calls, AT_ONCE);
     let mut probe_results = Vec::new();
     for (witness, output) in witnesses.iter().zip(outputs) {

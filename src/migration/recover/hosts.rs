@@ -84,7 +84,11 @@ pub(super) fn refuse_if_disks_are_taken(
     let named = std::slice::from_ref(&here.domu);
     let status = LocalStatus::of(context, session::host_state(context)?, named)?;
     let domu = status.fleet.domu(&here.domu);
-    let Some((resource, user)) = domu.here().snapshot.and_then(|it| it.shared.iter().next()) else {
+    let Some((resource, user)) = domu
+        .here()
+        .snapshot
+        .and_then(|snapshot| snapshot.shared.iter().next())
+    else {
         return Ok(());
     };
     let problem = Problem::DiskUsedBy(resource.clone(), user.clone());

@@ -66,7 +66,10 @@ pub(super) fn end_migration(
 /// Whether the peer was declared dead, here or on a third host.
 fn counts_as_dead(context: Context<'_>, here: &DomuSnapshot, peer: &HostName) -> bool {
     let (system, on) = (context.system, DomuOnHost::of(here));
-    if on.links().any(|it| it.leads_to(peer) && it.is_connected()) {
+    if on
+        .links()
+        .any(|link| link.leads_to(peer) && link.is_connected())
+    {
         return false;
     }
     let mut words = signs_of_life::note_from_drbd(system, &inspect::drbd_state(system, &here.host));

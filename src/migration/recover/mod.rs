@@ -84,7 +84,10 @@ fn all(context: Context<'_>, host_state: &HostState) -> CommandResult {
     let mut domus: Vec<DomuName> = unfinished.map(|r| r.domu.clone()).collect();
     let status = LocalStatus::of(context, host_state.clone(), &[])?;
     for domu in status.domus() {
-        let needs_it = domu.problems().iter().any(|it| it.problem.is_for_recover());
+        let needs_it = domu
+            .problems()
+            .iter()
+            .any(|found| found.problem.is_for_recover());
         if needs_it && !domus.contains(&domu.name) {
             domus.push(domu.name);
         }
@@ -317,7 +320,11 @@ fn ask_peer(
         Err(_) => return Ok(None),
     };
     if let Some(there) = &there {
-        if let Some(holder) = there.busy.as_ref().filter(|it| !it.waits_for_peer()) {
+        if let Some(holder) = there
+            .busy
+            .as_ref()
+            .filter(|holder| !holder.waits_for_peer())
+        {
             return Err(session::locked(domu, holder));
         }
         // Only the host of a domain can lift its cap, and only a host in its state file may ask for
@@ -512,7 +519,10 @@ fn settle(
             context.err(search::unreachable(context, us, error).text);
         }
     }
-    let has_thirds = here.replicas.iter().any(|it| it.replica.peers.len() > 1);
+    let has_thirds = here
+        .replicas
+        .iter()
+        .any(|resource| resource.replica.peers.len() > 1);
     if has_thirds && is_cleaned_up(&outcome) && third_replicas::connect(&mut session, &migration)? {
         outcome = session.settle(&migration, false)?;
     }

@@ -91,7 +91,11 @@ pub(crate) fn close(
     // The target may have lost its power while it had the domU, and be booting now. It starts no
     // domU that seems to have been shut down here.
     let was_interrupted = here.in_flight() || there.in_flight();
-    if was_interrupted && context.asked_by.is_some_and(|it| it.same_host(&there.host)) {
+    if was_interrupted
+        && context
+            .asked_by
+            .is_some_and(|asker| asker.same_host(&there.host))
+    {
         autostart_files::forget_if(context.system, &domu, BootState::has_run_here);
     }
     let is_whole = |r: &Replica| r.is_up_to_date() && r.peers_are_up_to_date();

@@ -25,18 +25,21 @@ pub(super) fn attempt(session: &mut Session<'_>) -> CommandResult<bool> {
         return Ok(false);
     }
     // A keeper that called a taker which does not answer would no longer show the split brain.
-    disconnected.retain(|it| {
-        let connect = Action::ConnectTo(it.resource.clone(), it.keeper.clone());
-        act(session, &it.taker, connect)
+    disconnected.retain(|reconnect| {
+        let connect = Action::ConnectTo(reconnect.resource.clone(), reconnect.keeper.clone());
+        act(session, &reconnect.taker, connect)
     });
-    disconnected.retain(|it| connect_keeper(session, it));
+    disconnected.retain(|reconnect| connect_keeper(session, reconnect));
     let mut ends = inspect_after_handshake(session)?;
     let mut split = reconnect::find(&ends);
-    split.retain(|it| disconnected.contains(it) && resolve(session, it));
+    split.retain(|reconnect| disconnected.contains(reconnect) && resolve(session, reconnect));
     if !split.is_empty() {
         ends = inspect_after_handshake(session)?;
     }
-    for it in disconnected.iter().filter(|it| has_worked(it, &ends)) {
+    for it in disconnected
+        .iter()
+        .filter(|reconnect| has_worked(reconnect, &ends))
+    {
         session.context.out(describe(it, split.contains(it)));
     }
     Ok(true)

@@ -138,7 +138,8 @@ pub(super) fn as_it_will_boot(
             booted.needs = boot.needs.clone();
             booted.bridges_used = Asked::Yes(boot.bridges.clone());
         }
-        let is_new = |disk: &&DiskSnapshot| source.disks.iter().all(|it| it.target != disk.target);
+        let is_new =
+            |disk: &&DiskSnapshot| source.disks.iter().all(|other| other.target != disk.target);
         let local = boot.disks.iter().filter(|disk| disk.is_local());
         booted.disks.to_mut().extend(local.filter(is_new).cloned());
     }
@@ -211,7 +212,7 @@ impl Checks<'_> {
         let in_use: Vec<&str> = written().filter_map(shared_identity).collect();
         let is_new = |disk: &&DiskSnapshot| {
             disk.is_written()
-                && written().all(|it| it.target != disk.target)
+                && written().all(|other| other.target != disk.target)
                 && shared_identity(disk).is_some_and(|it| !in_use.contains(&it))
         };
         for host in [source, config_owner(source, target, self.migration)] {
@@ -290,7 +291,7 @@ impl Checks<'_> {
             let links = resource.links();
             let absent = links
                 .iter()
-                .find(|it| !it.is_connected() && !it.is_diskless);
+                .find(|link| !link.is_connected() && !link.is_diskless);
             if let Some(link) = absent.filter(|_| !held.contains(&resource.replica.resource)) {
                 let what = msg!(
                     "{} is not connected to {}, which a cold move needs",
@@ -369,7 +370,11 @@ impl Checks<'_> {
             .iter()
             .chain(others)
             .chain(&host.shared_replicas)
-            .chain(host.details().into_iter().flat_map(|it| &it.replicas))
+            .chain(
+                host.details()
+                    .into_iter()
+                    .flat_map(|details| &details.replicas),
+            )
             .map(|resource| (resource.replica.clone(), resource.configured.clone()))
             .unzip();
         let without_it = vec![DomuSnapshot {

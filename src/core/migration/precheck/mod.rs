@@ -378,7 +378,9 @@ pub(crate) fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool
         .iter()
         .any(|disk| disk.resource.is_some() && disk.promoter == Promoter::Nobody)
         || !here.shared_resources().is_empty();
-    let has_no_root_ssh = there.details().is_some_and(|it| it.root_ssh == Some(false));
+    let has_no_root_ssh = there
+        .details()
+        .is_some_and(|details| details.root_ssh == Some(false));
     there.contact().is_keyless() && (needs_migrate2 || has_no_root_ssh)
 }
 

@@ -51,7 +51,7 @@ impl Checks<'_> {
             for third in resource.thirds(&self.migration.to) {
                 let peers = ours.replica.peers.iter_mut();
                 peers
-                    .filter(|peer| third.peer.is_some_and(|it| it.name == peer.name))
+                    .filter(|peer| third.peer.is_some_and(|other| other.name == peer.name))
                     .for_each(overlook_lost_disks);
             }
             if let Some(theirs) = &mut theirs {

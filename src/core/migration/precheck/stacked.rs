@@ -87,8 +87,8 @@ impl<'a> Checks<'a> {
             return self.object(Check::Drbd, what, replicas::only_with_disks());
         };
         let mut pair = resource.clone();
-        pair.replica.peers.retain(|it| it.name == peer.name);
-        pair.configured.peers.retain(|it| it.is(peer));
+        pair.replica.peers.retain(|other| other.name == peer.name);
+        pair.configured.peers.retain(|other| other.is(peer));
         let problem = replicas::failed_disk(&pair, to)
             .or_else(|| replicas::condition(here, &pair, None, Some(&restore_link())))
             .or_else(|| replicas::differences(here, &pair, to));
@@ -207,8 +207,8 @@ impl<'a> Checks<'a> {
 
     fn outside_disk(&mut self, disk: &DiskSnapshot) {
         let (path, to) = (&disk.target, &self.migration.to);
-        let is_swap = disk_at(self.here, disk).is_some_and(|it| it.is_swap);
-        let is_swap_there = self.disk_there(disk).is_some_and(|it| it.is_swap);
+        let is_swap = disk_at(self.here, disk).is_some_and(|disk| disk.is_swap);
+        let is_swap_there = self.disk_there(disk).is_some_and(|disk| disk.is_swap);
         let advice = match self.migration.transfer {
             _ if !is_swap => put_it_on_drbd(),
             Transfer::Cold if is_swap_there => return,
@@ -221,7 +221,7 @@ impl<'a> Checks<'a> {
             )),
         };
         let details = self.there.and_then(DomuSnapshot::details);
-        let is_missing = details.is_some_and(|it| it.files.get(path) == Some(&false));
+        let is_missing = details.is_some_and(|details| details.files.get(path) == Some(&false));
         let objection = Objection::new(Check::Disks, disk.why_local(), advice.clone());
         self.found.push(objection);
         if is_missing {
