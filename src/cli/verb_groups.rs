@@ -1,4 +1,4 @@
-//! The verbs of each applet, grouped by task for its help.
+//! What the help of each applet shows: its verbs grouped by task, and which options `-h` leaves out.
 
 /// A heading, and the verbs below it.
 pub(crate) type VerbGroup = (&'static str, &'static [&'static str]);
@@ -30,6 +30,28 @@ pub(crate) fn of(applet: &str) -> Option<&'static [VerbGroup]> {
         "xen-migrate" => Some(XEN_MIGRATE),
         "xen-drbd-auto" => Some(XEN_DRBD_AUTO),
         _ => None,
+    }
+}
+
+/// The options of a verb that only `--help` shows, so that `-h` fits a screen.
+pub(crate) fn rare_options(verb: &str) -> &'static [&'static str] {
+    match verb {
+        "migrate" | "reverse" => &[
+            "bwlimit",
+            "compress",
+            "deadline",
+            "evacuated",
+            "ignore",
+            "jobs",
+            "json",
+            "quiet",
+            "reason",
+            "shutdown",
+            "timeout",
+        ],
+        "failover" | "force-start" => &["not-dead", "quiet"],
+        "setup" => &["key-type", "program"],
+        _ => &[],
     }
 }
 

@@ -1,7 +1,7 @@
 //! Lays out the help of an applet: its verbs grouped by task, in full for `--help` and on one screen
 //! for `-h`.
 
-use crate::cli::verb_groups::VerbGroup;
+use crate::cli::verb_groups::{self, VerbGroup};
 use crate::messages::{Language, layout};
 use crate::msg;
 use clap::Command;
@@ -30,7 +30,7 @@ pub(crate) fn full(command: Command, groups: &[VerbGroup], language: &Language) 
 }
 
 /// The command with the help of `-h`: a line for each group and a few examples. Its verbs show only
-/// their options.
+/// their usual options.
 pub(crate) fn short(command: Command, groups: &[VerbGroup], language: &Language) -> Command {
     let applet = command.get_name().to_string();
     let width = |(heading, _): &VerbGroup| translated(heading, language).chars().count();
@@ -48,7 +48,15 @@ pub(crate) fn short(command: Command, groups: &[VerbGroup], language: &Language)
     template += &format!("\n{}", pointer(&applet, language));
     command.help_template(template).mut_subcommands(|verb| {
         let name = format!("{applet} {}", verb.get_name());
-        verb.after_help(pointer(&name, language))
+        without_rare_options(verb).after_help(pointer(&name, language))
+    })
+}
+
+fn without_rare_options(verb: Command) -> Command {
+    let rare = verb_groups::rare_options(verb.get_name());
+    verb.mut_args(|arg| {
+        let is_rare = arg.get_long().is_some_and(|name| rare.contains(&name));
+        if is_rare { arg.hide(true) } else { arg }
     })
 }
 
@@ -72,7 +80,6 @@ fn translated<'a>(heading: &'a str, language: &'a Language) -> &'a str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::verb_groups;
 
     #[test]
     fn every_heading_has_its_french() {

@@ -27,6 +27,34 @@ fn the_short_help_fits_a_screen() {
 }
 
 #[test]
+fn the_short_help_of_every_verb_fits_a_screen() {
+    for language in [Language::english(), Language::french()] {
+        let lab = Lab::article();
+        lab.set_language(language);
+        for applet in ["xen-migrate", "xen-drbd-auto"] {
+            let overview = output(&lab, &format!("{applet} -h"));
+            let groups = overview.split("\n\n").nth(2).unwrap();
+            for group in groups.lines() {
+                let (_, verbs) = group.rsplit_once("  ").unwrap();
+                for verb in verbs.split(", ") {
+                    let help = output(&lab, &format!("{applet} {verb} -h"));
+                    assert!(help.lines().count() < 24, "{help}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn only_the_full_help_of_a_verb_has_its_rare_options() {
+    let lab = Lab::article();
+    assert!(output(&lab, "xen-migrate migrate --help").contains("--compress"));
+    let short = output(&lab, "xen-migrate migrate -h");
+    assert!(short.contains("--cold"), "{short}");
+    assert!(!short.contains("--compress"), "{short}");
+}
+
+#[test]
 fn the_full_help_groups_the_verbs_and_has_the_rest() {
     let lab = Lab::article();
     let help = output(&lab, "xen-migrate --help");
