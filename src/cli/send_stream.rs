@@ -18,7 +18,7 @@ pub struct SendStreamCli {
     /// The target unpacks zstd
     #[arg(long)]
     pub zstd: bool,
-    /// The longest time for the last copy
+    /// The longest time for the last round
     #[arg(long, value_parser = expected::<MaxPause>, requires_all = ["domu", "domid"])]
     pub max_pause: Option<MaxPause>,
     /// Only slow the guest

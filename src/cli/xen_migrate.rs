@@ -269,7 +269,7 @@ pub struct MigrateFlags {
     /// Cancel a migration after TIME; with --cold, how long the guest has to shut down (5m)
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub timeout: Option<Duration>,
-    /// Slow a busy guest, or cancel, so that the last copy takes at most TIME; 0: no limit
+    /// Slow a busy guest, or cancel, so that the last round takes at most TIME; 0: no limit
     #[arg(long, value_name = "TIME", value_parser = expected::<MaxPause>, conflicts_with = "cold")]
     pub max_pause: Option<MaxPause>,
     /// A pause above the limit does not cancel: the domU has to leave

@@ -218,11 +218,11 @@ impl Action {
             Action::Destroy {
                 called: CopyName::Incoming,
                 id,
-            } => msg!("removing the incomplete copy (id {})", id),
-            Action::Destroy { id, .. } => msg!("removing the stale copy (id {})", id),
-            Action::Adopt { id } => msg!("starting the migrated copy (id {})", id),
-            Action::Unpause { id } => msg!("unpausing the migrated copy (id {})", id),
-            Action::Resume { id, .. } => msg!("resuming the suspended copy (id {})", id),
+            } => msg!("removing the incomplete domain (id {})", id),
+            Action::Destroy { id, .. } => msg!("removing the stale domain (id {})", id),
+            Action::Adopt { id } => msg!("starting the migrated domain (id {})", id),
+            Action::Unpause { id } => msg!("unpausing the migrated domain (id {})", id),
+            Action::Resume { id, .. } => msg!("resuming the suspended domain (id {})", id),
             Action::EndReceiving => msg!("stopping the orphaned xl migrate-receive"),
         }
     }

@@ -79,7 +79,7 @@ impl OwnFile {
             }
             OwnFile::RewrittenUuids => msg!("a start without a dead host may be refused"),
             OwnFile::SentAtShutdown => msg!("domUs may not return after an evacuation"),
-            OwnFile::StateFileCopy => msg!("the state file has no copy"),
+            OwnFile::StateFileCopy => msg!("the state file has no duplicate"),
         }
     }
 }

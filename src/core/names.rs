@@ -187,7 +187,7 @@ fn check_domu(word: &str) -> Result<(), Message> {
         _ if !begins_well(word) => msg!("it must begin with a letter, a digit or _"),
         _ if !is_made_of(word, "_-.:+") => msg!("use letters, digits, _ - . : +"),
         _ if is_number() => msg!("xl takes a name of digits only for a domain id"),
-        _ if is_copy => msg!("the toolstack gives such a name to the copies of a migration"),
+        _ if is_copy => msg!("the toolstack gives such a name to the domains of a migration"),
         _ => return Ok(()),
     })
 }

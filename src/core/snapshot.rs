@@ -536,7 +536,7 @@ impl DomuSnapshot {
     /// web`.
     pub(crate) fn describe_domains(&self) -> Message {
         if self.copies.is_empty() {
-            return msg!("no copy of {}", self.domu);
+            return msg!("no domain of {}", self.domu);
         }
         let copies = self.copies.iter().map(|c| &c.domain);
         Message::join(copies.map(Domain::describe), ", ")

@@ -80,7 +80,7 @@ impl<'a, 'p> PauseWatch<'a, 'p> {
         let notice = |text: Message| context.console.print_message(To::Notice, &text);
         match note {
             CopyNote::NotShrinking(time) => notice(msg!(
-                "Warning: {} changes its memory too fast for the copy to catch up.\n  Expect a pause of {}. To limit it, use --max-pause.",
+                "Warning: {} changes its memory faster than it can be sent.\n  Expect a pause of {}. To limit it, use --max-pause.",
                 domu,
                 seconds(time)
             )),
@@ -101,13 +101,13 @@ impl<'a, 'p> PauseWatch<'a, 'p> {
             )),
             CopyNote::WouldTake(time) => {
                 self.cancelled = Some(msg!(
-                    "the last copy would take {}, more than --max-pause",
+                    "the last round would take {}, more than --max-pause",
                     // Rounded up, or it could read as the limit itself.
                     seconds(time.next_multiple_of(100))
                 ));
             }
             CopyNote::TooLong => {
-                self.cancelled = Some(msg!("the last copy took longer than --max-pause"));
+                self.cancelled = Some(msg!("the last round took longer than --max-pause"));
             }
             // A guest without Xen's drivers is not asked through xenstore.
             CopyNote::LastCopy(time) => {

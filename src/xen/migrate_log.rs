@@ -150,7 +150,7 @@ const REASONS: &[Reason] = &[
         parts: &["reading banner from migration receiver stream"],
     },
     Reason {
-        meaning: "the target could not start its copy",
+        meaning: "the target could not start the domU",
         parts: &["Target reports startup failure"],
     },
     Reason {

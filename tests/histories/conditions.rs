@@ -111,9 +111,9 @@ fn of_domu(fleet: &Fleet, pattern: &str, host: &str, domu: &Domu) -> Option<bool
         "HOST has the data to keep"
         | "HOST has the best data that is left"
         | "HOST has the disk to keep" => host == keeper,
-        "the copy on HOST is the wrong one" | "it on HOST is the wrong copy" => host != keeper,
-        "it--incoming on HOST is the wrong copy" => true,
-        "it--migratedaway on HOST is the wrong copy" => !has_latest_memory,
+        "the domain on HOST is the wrong one" | "it on HOST is the wrong domain" => host != keeper,
+        "it--incoming on HOST is the wrong domain" => true,
+        "it--migratedaway on HOST is the wrong domain" => !has_latest_memory,
         "it has certainly not run on another host since" => has_latest_memory,
         "it has, or you are unsure" => !has_latest_memory && running != Some(host),
         // Both are about another host than that of the command.

@@ -168,7 +168,7 @@ impl Forecast {
     fn judge(&self, ran: &Ran) -> Verdict {
         let (dry_run, succeeds) = (&self.dry_run, ran.code == 0);
         // Only the copy shows whether a guest is too busy for `--max-pause`.
-        if ran.err.contains("cancelled: the last copy") {
+        if ran.err.contains("cancelled: the last round") {
             return Ok(());
         }
         // A dry run says that it cannot tell what follows a recovery, nor see a host without a key.

@@ -127,15 +127,15 @@ is_true() { # condition host-of-the-command domU
 	'the changes of '*' can be discarded' | 'HOST has the discarded changes, too')
 		[ "$host" != "$(keeper)" ] && ! replicates "$resources" "$host" "$(keeper)"
 		;;
-	*' has no changes that you need' | 'the copy on HOST is the wrong one' | 'it on HOST is the wrong copy') [ "$host" != "$(keeper)" ] ;;
+	*' has no changes that you need' | 'the domain on HOST is the wrong one' | 'it on HOST is the wrong domain') [ "$host" != "$(keeper)" ] ;;
 	*'the disk of HOST is sound' | 'its data is not newer') ledger "$domu" holds "$(disk_file "$host" "$resources")" >/dev/null ;;
 	'it has certainly not run on another host since') has_latest_memory "$host" ;;
-	'it--migratedaway on HOST is the wrong copy') ! has_latest_memory "$host" ;;
+	'it--migratedaway on HOST is the wrong domain') ! has_latest_memory "$host" ;;
 	'it has, or you are unsure') ! has_latest_memory "$host" && [ "$running" != "$host" ] ;;
 	'it is running only here' | 'it is running there') [ -n "$running" ] && [ "$running" != "$host" ] ;;
 	'it should run' | 'it should run here' | *' should run at home' | 'it should go home' | *' last writes may be lost') true ;;
 	'the resync is over' | 'it does not arrive' | 'it stays paused' | 'it was not paused on purpose' | 'a start was interrupted') true ;;
-	'it is not being saved or migrated by hand' | 'nothing uses it' | 'it is over' | 'the maintenance is over' | *' stays up' | 'it--incoming on HOST is the wrong copy') true ;;
+	'it is not being saved or migrated by hand' | 'nothing uses it' | 'it is over' | 'the maintenance is over' | *' stays up' | 'it--incoming on HOST is the wrong domain') true ;;
 	'its home is another host' | 'its console is of no more use' | 'its memory need not be examined') true ;;
 	'you do not keep it as a backup' | 'the resync has finished' | 'the disk is in order') true ;;
 	'it was only disconnected by hand' | 'the newer data cannot be rescued' | 'the disk has been replaced') false ;;

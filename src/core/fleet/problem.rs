@@ -369,7 +369,7 @@ impl DomuProblem {
                 msg!("split brain, may be RUNNING on {} as well", peer.called)
             }
             Problem::SecondCopy(domain) => {
-                msg!("second copy on {}: {}", self.host, domain.describe())
+                msg!("second domain on {}: {}", self.host, domain.describe())
             }
             Problem::TwoHomes(one, other) => {
                 msg!("both {} and {} list it as their own", one, other)
@@ -441,7 +441,7 @@ impl DomuProblem {
                 msg!("migrated here from {}, no longer running here", host)
             }
             Problem::LeftCopy(domain) => {
-                msg!("a migration has left a copy here: {}", domain.describe())
+                msg!("a migration has left a domain here: {}", domain.describe())
             }
             Problem::Crashed(_) => msg!("crashed, its disks are still in use"),
             Problem::Paused | Problem::PausedAndMayRunElsewhere | Problem::PausedAndCutOff => {

@@ -210,7 +210,7 @@ impl DomuProblem {
             ],
             Problem::OnlyDiskAway(name, peer) => vec![
                 Advice::Do(msg!(
-                    "Bring {} back: it may have the only good copy.",
+                    "Bring {} back: it may have the only good disk.",
                     peer.called
                 )),
                 Advice::rescue_failed_disk(name, &self.host),

@@ -64,7 +64,7 @@ fn a_domu_that_runs_twice_is_never_shown_as_one() {
     assert_eq!(line(&fleet), "running [alpha] ok");
     assert_eq!(
         problems(&fleet),
-        ["second copy on beta: web is paused (id 7)"]
+        ["second domain on beta: web is paused (id 7)"]
     );
 }
 

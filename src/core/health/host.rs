@@ -85,7 +85,7 @@ pub(crate) fn status_file(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     let mut damaged = facts.here.health.iter().flat_map(|it| &it.damaged_files);
     if !facts.is_copied && !damaged.any(|file| file.path == status_file::COPY) {
         let what = msg!(
-            "{} is outdated, a copy of {}",
+            "{} is outdated, a duplicate of {}",
             status_file::COPY,
             status_file::PATH
         );

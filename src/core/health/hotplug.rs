@@ -68,7 +68,7 @@ fn risks_of_another_script(users: &[&DomuSnapshot]) -> Vec<Message> {
     }
     if !run_twice.is_empty() {
         risks.push(msg!(
-            "with the old block-drbd, xl create can start a second copy of {}",
+            "with the old block-drbd, xl create can start {} a second time",
             join(run_twice, ", ")
         ));
     }

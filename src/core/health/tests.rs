@@ -211,7 +211,7 @@ fn everything_that_can_be_wrong_is_reported() {
             let used = f.health_here().ends[0].bridges_used.clone();
             f.health_there().idle_bridges = used.iter().cloned().collect();
         }),
-        ("is outdated, a copy of", Level::Warning, |f| {
+        ("is outdated, a duplicate of", Level::Warning, |f| {
             f.is_copied = false
         }),
         ("/k is missing", Level::Fault, |f| f.key = KeyState::Missing),

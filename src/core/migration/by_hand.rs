@@ -39,10 +39,14 @@ pub(super) fn choose_copy(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Advi
     let destroy = |wrong: &DomuSnapshot| {
         let (tool, domu) = (wrong.toolstack, &wrong.domu);
         let destroy = format!("{tool} destroy {domu}; {}", OwnCommand::Recover(domu));
-        Advice::If(msg!("the copy on {} is the wrong one", wrong.host), destroy).on(&wrong.host)
+        Advice::If(
+            msg!("the domain on {} is the wrong one", wrong.host),
+            destroy,
+        )
+        .on(&wrong.host)
     };
     vec![
-        Advice::Do(msg!("Do not unpause either copy.")),
+        Advice::Do(msg!("Do not unpause either domain.")),
         Advice::Do(msg!(
             "The one with the shorter uptime may have been started on old data:"
         )),
@@ -161,7 +165,7 @@ pub(super) fn resume_or_restart(here: &DomuSnapshot, copy: &DomainSnapshot) -> V
         Advice::If(is_latest, resume_command(here, copy)).on(&here.host),
         Advice::If(may_be_old, restart).on(&here.host),
         Advice::Do(msg!(
-            "\"save -c\" lets the copy go on; its errors do not matter."
+            "\"save -c\" lets the domain go on; its errors do not matter."
         )),
     ]
 }

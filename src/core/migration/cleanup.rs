@@ -170,7 +170,7 @@ impl Cleanup<'_> {
             what: msg!("DRBD {} is still Primary on {}", name, to),
             commands: vec![
                 Advice::See(format!("{tool} list")).on(to),
-                Advice::Do(msg!("If a paused copy stays there, destroy it.")),
+                Advice::Do(msg!("If a paused domain stays there, destroy it.")),
             ],
         });
     }

@@ -336,7 +336,7 @@ impl BothHosts<'_> {
                 let copies = |end: &DomuSnapshot| {
                     let destroy = |copy: &DomainSnapshot| {
                         let name = &copy.domain.name;
-                        let wrong = msg!("{} on {} is the wrong copy", name, end.host);
+                        let wrong = msg!("{} on {} is the wrong domain", name, end.host);
                         Advice::If(wrong, format!("{} destroy {name}", end.toolstack)).on(&end.host)
                     };
                     end.copies.iter().map(destroy).collect::<Vec<_>>()

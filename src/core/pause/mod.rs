@@ -110,7 +110,7 @@ pub(crate) enum CopyNote {
     NoCap(String),
     /// The rounds cannot be followed, so the limit does not hold.
     NotFollowed,
-    /// Cancelled before the suspend, because the last copy would take so long.
+    /// Cancelled before the suspend, because the last round would take so long.
     WouldTake(u32),
     /// Cancelled during the last copy.
     TooLong,

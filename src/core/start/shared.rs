@@ -410,7 +410,7 @@ fn taken_by<'a>(facts: &StartFacts<'a>, user: &DiskUser) -> Option<&'a DiskSnaps
 
 fn correct_copied_config() -> Advice {
     Advice::Do(msg!(
-        "If one config is a copy of the other, correct its disk."
+        "If one config was made from the other, correct its disk."
     ))
 }
 

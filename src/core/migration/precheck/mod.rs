@@ -314,7 +314,7 @@ pub(crate) fn ignoring(objections: &[Objection]) -> Message {
     let mut text = msg!("\nTo migrate anyway, add: {}", join(options, " "));
     if checks.contains(&Check::Disks) {
         text += msg!(
-            "\nThat assumes that both hosts see the same data on these disks, as on a SAN. A copy will not do."
+            "\nThat assumes that both hosts see the same data on these disks, as on a SAN. A duplicate will not do."
         );
     }
     text

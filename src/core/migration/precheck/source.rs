@@ -34,7 +34,7 @@ impl Checks<'_> {
         let stale = here.copies.iter().find(|c| c.called != CopyName::Plain);
         if let Some(copy) = stale {
             let (name, state) = (&copy.domain.name, copy.domain.state.to_message());
-            let found = msg!("stale copy {} ({})", name, state);
+            let found = msg!("stale domain {} ({})", name, state);
             self.object(Check::Domu, found, Advice::recover(domu));
         }
         match here.copy(CopyName::Plain) {

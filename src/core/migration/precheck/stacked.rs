@@ -267,7 +267,7 @@ impl<'a> Checks<'a> {
 
 fn unguarded() -> Message {
     msg!(
-        "with xm, option -s or Xen before 4.6, a split brain of a shared resource during the copy is not noticed, and loses the guest's last writes"
+        "with xm, option -s or Xen before 4.6, a split brain of a shared resource during the move is not noticed, and loses the guest's last writes"
     )
 }
 
