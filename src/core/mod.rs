@@ -12,6 +12,17 @@
 //! * **table**: `migrate-tab.txt`. **state file**: `migrate-status.txt`.
 //! * **fault**: an error in a file. **refusal**: nothing was changed. **failure**: something may
 //!   have been changed.
+//! * **snapshot**: what one host shows of one domU. **inventory**: what it shows of all of them.
+//!   **here**, **there**: this host and the other one, or their snapshots.
+//! * **gate**: [`start::may_start`], which decides every start. **round**: one check of all domUs
+//!   by `xen-drbd-auto`, whose results are the **boot state**.
+//! * **mark**: the record of the last `stop` or `start`. **takeover**: the record that a host keeps
+//!   a domU in place of its dead home. **list**: what a host tells its standbys about its domUs.
+//! * **declaration**: an operator's statement that a host is dead. **witness**: another host that
+//!   is asked whether it can reach that one. **third**: a host with a replica that takes no part in
+//!   a migration.
+//! * **copies** of a domU: its domains on one host, of which a migration makes more than one. In
+//!   messages, a copy is always a config that a peer has sent.
 
 pub mod absence;
 pub mod action;

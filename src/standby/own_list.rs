@@ -6,7 +6,9 @@ use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::protocol::hex;
 use crate::core::snapshot::DiskSnapshot;
-use crate::core::standby::describe::{FileLookup, FoundFile, ListFacts, Presence, describe};
+use crate::core::standby::describe::{
+    FileLookup, FoundFile, InOtherLists, ListFacts, Presence, describe,
+};
 use crate::core::standby::list::{ConfigTexts, DomuList, ListedDomu, ListedEntry};
 use crate::core::standby::volumes;
 use crate::core::storage::all_resources_of;
@@ -58,8 +60,7 @@ pub(super) fn build(
             config: config_file(system, host_state, &domu, config, before, &mut texts),
             presence: presence(system, host_state, &domu),
             volumes: disks_of_domain(system, host_state, &domu).map(volumes::of_disks),
-            has_other_home: host_state.has_other_home(system, &domu),
-            is_listed_elsewhere: others.values().any(|list| list.kept(&domu).is_some()),
+            other_lists: InOtherLists::of(others, &domu),
         };
         if let Some(listed) = describe(before, &facts) {
             list.domus.insert(domu, listed);

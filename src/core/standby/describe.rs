@@ -1,9 +1,9 @@
 //! Derives what a host's own list says of a domU, from what the host shows and what the list said
 //! before. What cannot be read stays as it was.
 
-use super::list::{ConfigVersion, ListedDomu, ListedEntry};
+use super::list::{ConfigVersion, ListedDomu, ListedEntry, ReceivedLists};
 use super::volumes::SharedVolume;
-use crate::core::names::ResourceName;
+use crate::core::names::{DomuName, ResourceName};
 use crate::core::placement::{AtBoot, Placement, Stay};
 
 /// What this host shows of a domU.
@@ -15,10 +15,29 @@ pub(crate) struct ListFacts {
     pub presence: Presence,
     /// The shared volumes of its domain here, if it has one whose disks could be read.
     pub volumes: Option<Vec<SharedVolume>>,
-    /// The list of another host has an entry for it.
-    pub has_other_home: bool,
-    /// The list of another host has it, with or without an entry.
-    pub is_listed_elsewhere: bool,
+    pub other_lists: InOtherLists,
+}
+
+/// What the lists of the other hosts have of a domU.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum InOtherLists {
+    Absent,
+    /// Another host keeps the domU, but has no entry for it.
+    Kept,
+    /// Another host has an entry for the domU, and so is its home.
+    AtOtherHome,
+}
+
+impl InOtherLists {
+    pub(crate) fn of(lists: &ReceivedLists, domu: &DomuName) -> InOtherLists {
+        if lists.values().any(|list| list.has_entry(domu)) {
+            InOtherLists::AtOtherHome
+        } else if lists.values().any(|list| list.kept(domu).is_some()) {
+            InOtherLists::Kept
+        } else {
+            InOtherLists::Absent
+        }
+    }
 }
 
 /// The result of looking for something in the operator's files.
@@ -58,7 +77,7 @@ pub(crate) fn describe(previous: Option<&ListedDomu>, facts: &ListFacts) -> Opti
     let entry = match &facts.entry {
         FileLookup::Found(entry) => Some(entry.clone()),
         FileLookup::Missing => None,
-        FileLookup::Unreadable if facts.has_other_home => None,
+        FileLookup::Unreadable if facts.other_lists == InOtherLists::AtOtherHome => None,
         FileLookup::Unreadable => kept.and_then(|listed| listed.entry.clone()),
     };
     let entry = entry.filter(|_| facts.placement.stay != Stay::Visitor);
@@ -150,7 +169,7 @@ fn update_config(listed: &mut ListedDomu, facts: &ListFacts) {
     // A host that runs the domU for its home must not spread a config of its own.
     let is_passed_on = match (listed.entry.is_some(), config.is_copy) {
         (true, false) => true,
-        (true, true) | (false, false) => !facts.has_other_home,
+        (true, true) | (false, false) => facts.other_lists != InOtherLists::AtOtherHome,
         (false, true) => false,
     };
     let version = ConfigVersion::after(listed.config.as_ref(), &config.digest);
@@ -185,10 +204,14 @@ fn is_kept_here(was_kept: bool, listed: &ListedDomu, facts: &ListFacts) -> bool 
         (Stay::Visitor | Stay::PassedOn, _) => false,
         (Stay::Away, _) | (_, Presence::Here(_)) => true,
         _ if !has_config => false,
-        _ if was_kept => listed.entry.is_some() || has_own_file && !facts.has_other_home,
+        _ if was_kept => {
+            listed.entry.is_some() || has_own_file && facts.other_lists != InOtherLists::AtOtherHome
+        }
         // The table of a standby can have an entry, too, to forward a visitor.
         (_, Presence::UsedElsewhere) => false,
-        _ if listed.entry.is_some() => has_own_file && !facts.has_other_home,
-        _ => listed.starts_at_boot && !facts.is_listed_elsewhere,
+        _ if listed.entry.is_some() => {
+            has_own_file && facts.other_lists != InOtherLists::AtOtherHome
+        }
+        _ => listed.starts_at_boot && facts.other_lists == InOtherLists::Absent,
     }
 }

@@ -1,6 +1,6 @@
 use super::accept::accept;
 use super::delivery::{Delivery, DeliveryResult, SyncCause, is_due};
-use super::describe::{FileLookup, FoundFile, ListFacts, Presence, describe};
+use super::describe::{FileLookup, FoundFile, InOtherLists, ListFacts, Presence, describe};
 use super::list::{ConfigVersion, DomuList, ListReceipt, ListTransfer, ListedDomu, ListedEntry};
 use super::selection::missing_disks;
 use crate::core::names::{DomuName, ResourceName};
@@ -35,8 +35,7 @@ fn running() -> ListFacts {
         config: config('1', &["r0", "r1"]),
         presence: Presence::Here(Some(resources(&["r0", "r1"]))),
         volumes: None,
-        has_other_home: false,
-        is_listed_elsewhere: false,
+        other_lists: InOtherLists::Absent,
     }
 }
 
@@ -124,7 +123,7 @@ fn an_entry_that_forwards_a_visitor_lists_nothing() {
     facts.presence = Presence::UsedElsewhere;
     assert_eq!(describe(None, &facts), None);
     facts.presence = Presence::NotSeen;
-    facts.has_other_home = true;
+    facts.other_lists = InOtherLists::AtOtherHome;
     assert_eq!(describe(None, &facts), None);
 }
 

@@ -7,6 +7,7 @@ use crate::core::migration::precheck::Check;
 use crate::core::names::{DomuName, HostName, add_host};
 use crate::core::placement::{HostRecords, Placement};
 use crate::core::snapshot::resources_of;
+use crate::core::standby::describe::InOtherLists;
 use crate::core::standby::list::{DomuList, ReceivedLists};
 use crate::core::status_file::StateEntry;
 use crate::host::observe::inspect::HostState;
@@ -64,8 +65,7 @@ impl HostState {
 
     /// Whether the list of another host has an entry for the domU.
     pub(crate) fn has_other_home(&self, system: &dyn System, domu: &DomuName) -> bool {
-        let mut lists = self.received_lists(system).values();
-        lists.any(|list| list.has_entry(domu))
+        InOtherLists::of(self.received_lists(system), domu) == InOtherLists::AtOtherHome
     }
 
     /// The lists of other hosts. A host that was renamed or retired has none.
