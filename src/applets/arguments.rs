@@ -167,6 +167,7 @@ fn for_monitoring((to, text, exit_code): HelpOrError) -> HelpOrError {
     (To::Machine, text, exit_code)
 }
 
+/// Parses the arguments of one applet, with its help and its errors in the given language.
 fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<C, HelpOrError> {
     let mut command = C::command();
     if !language.is_english() {

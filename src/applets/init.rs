@@ -23,6 +23,7 @@ use crate::system::To;
 
 const HEAD: &str = "# <domu>     <host>[,<host>...]  <options of xl migrate or xm migrate>\n";
 
+/// Prints the entries that the table lacks, and adds them with `--write`.
 pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let (system, console) = (context.system, context.console);
     let host_state = session::host_state(context)?;
@@ -149,6 +150,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     Ok(exit)
 }
 
+/// Creates the configs that the standbys have sent back, or without `--write` says that it could.
 fn restore_configs(
     context: Context<'_>,
     args: &InitArgs,

@@ -9,6 +9,7 @@ use crate::host::store::maintenance;
 use crate::msg;
 use crate::system::To;
 
+/// Begins or ends the maintenance, or says whether there is one.
 pub(crate) fn run(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult {
     let system = context.system;
     let us = hostname::host(system)?;

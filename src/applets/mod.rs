@@ -86,6 +86,7 @@ pub fn main(argv: Vec<OsString>) -> ExitCode {
     ExitCode::from(u8::try_from(code).unwrap_or(1))
 }
 
+/// The real system for an applet, with its root folder, its PATH and its name in the log.
 fn real_system(applet: &Applet, language: Language) -> RealSystem {
     let mut real = RealSystem::new(root(applet));
     if applet.is_forced_command() {
@@ -145,6 +146,7 @@ pub fn run(
     )
 }
 
+/// Runs an applet, or prints the help or the error of its command line. Returns the exit code.
 fn start(
     system: &dyn System,
     console: &dyn Console,

@@ -45,6 +45,7 @@ pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult
     Ok(Exit::Done)
 }
 
+/// Refuses if drbd.conf cannot be read, or shows that the two names belong to different hosts.
 fn refuse_if_two_hosts(
     system: &dyn System,
     rename: HostRename<'_>,

@@ -25,6 +25,7 @@ pub(super) fn command(applet: &Applet, argv: &[String]) -> Option<TypedCommand> 
     })
 }
 
+/// What a verb of `xen-migrate` wants, and the domUs that it names.
 fn of_xen_migrate(verb: &XenMigrateVerb) -> Option<(CommandIntent, Vec<DomuName>)> {
     Some(match verb {
         XenMigrateVerb::Migrate(args) if !args.which.json => {

@@ -146,6 +146,7 @@ impl Action {
         })
     }
 
+    /// Parses the word with which a peer asks for an action.
     pub(crate) fn from_word(word: &str) -> Option<Action> {
         let id = |text: &str| {
             let id = text.parse::<u32>().ok();
@@ -192,6 +193,7 @@ impl Action {
         })
     }
 
+    /// The action as `-v` prints it.
     pub fn message(&self) -> Message {
         match self {
             Action::WriteStatus(entry) => match entry.state {

@@ -65,6 +65,7 @@ impl OwnFile {
         }
     }
 
+    /// What is lost while this file is damaged.
     fn consequence(&self) -> Message {
         match self {
             OwnFile::Cap(domu) => msg!("{} may still be slowed by a migration", domu),

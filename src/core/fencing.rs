@@ -136,6 +136,7 @@ const SPREAD: Duration = Duration::from_secs(10);
 /// When the attempts to write the note end.
 const GIVEN_UP: Duration = Duration::from_secs(360);
 
+/// Decides what the handler does next: answer DRBD, write its note in the cluster, or wait.
 pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
     use FenceExit::{OutdatedHere, PeerDown, PeerFenced, PeerInconsistent, PeerOutdated, Unknown};
     use FenceStep::{Answer, Note, Wait};

@@ -52,6 +52,7 @@ impl Fault {
         self.render_with(path, line)
     }
 
+    /// Like [`Fault::render`], with the line of the file already found.
     fn render_with(&self, path: &str, line: Option<&[u8]>) -> Message {
         // Editors jump to a place that is on one line with its message.
         let mut out = Message::command(format!("{}:", printable(path)));

@@ -136,6 +136,7 @@ pub(crate) fn check_from_peer(
     read(toolstack, words, true)
 }
 
+/// Checks and reads the options. With `peer`, only those that a peer may send are accepted.
 fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, BadOption> {
     let mut checked = Checked {
         words: Vec::new(),

@@ -162,6 +162,7 @@ fn without_comment(line: &str) -> &str {
     &line[..comment.unwrap_or(line.len())]
 }
 
+/// Parses one line of the table. The error has all its faults.
 fn parse_entry(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntry, Vec<Fault>> {
     let mut faults = Vec::new();
     let mut fault = |column: u32, what: Message, expected: Message| {

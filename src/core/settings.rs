@@ -97,6 +97,7 @@ impl SettingsFile {
         (settings, faults)
     }
 
+    /// Reads one line of the file into the settings.
     fn read_line(self, line: &str, number: u32, settings: &mut HostSettings) -> Result<(), Fault> {
         let Some(assignment) = Assignment::of(line) else {
             return Ok(());

@@ -222,6 +222,7 @@ impl StatusFile {
         self.state_entries.retain(|r| &r.domu != domu);
     }
 
+    /// The text of the file, with its header and its last line.
     pub(crate) fn to_text(&self) -> String {
         let mut text = format!(
             "# The migrated domUs of this host. Written by xen-migrate; look with `xen-migrate status`.\n\
@@ -328,6 +329,7 @@ pub fn parse(text: &str) -> Result<StatusFile, Vec<Fault>> {
     }
 }
 
+/// Parses one line of the state file.
 fn state_entry(line: &str) -> Option<StateEntry> {
     let mut words = line.split_whitespace();
     let domu = words.next()?.parse().ok()?;

@@ -167,6 +167,7 @@ impl<'a, 'i> OurResource<'a, 'i> {
         }))
     }
 
+    /// The resource as this host sees it in drbd.conf.
     fn configured(&self, host: &str) -> Result<Configured, String> {
         let name = self.resource.attribute("name").ok_or("it has no name")?;
         let name = name.parse().map_err(|e| format!("{e}"))?;

@@ -136,6 +136,7 @@ impl Events2State {
     }
 }
 
+/// Builds the replica of a resource from what the lines have said of it.
 fn replica(name: &ResourceName, objects: &Objects) -> Replica {
     let mut replica = Replica::unknown(name);
     let mut peers: BTreeMap<&str, Peer> = BTreeMap::new();

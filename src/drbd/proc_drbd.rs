@@ -131,6 +131,7 @@ pub(crate) fn replicas(minors: &[Minor], configured: &[Configured]) -> Vec<Repli
         .collect()
 }
 
+/// Builds the replica of a resource from its minors. `None` if none of them is up.
 fn replica(minors: &[Minor], configured: &Configured) -> Option<Replica> {
     let find = |volume: &ConfiguredVolume| minors.iter().find(|m| m.minor == volume.minor);
     let up: Vec<&Minor> = configured.volumes.iter().filter_map(find).collect();
@@ -195,6 +196,7 @@ fn is_minor(line: &&str) -> bool {
     number.is_some_and(|number| !number.is_empty() && number.chars().all(|c| c.is_ascii_digit()))
 }
 
+/// Parses the line of a minor, and the lines below it.
 fn minor(line: &str, below: &[&str]) -> Option<Minor> {
     let (minor, rest) = line.trim_start().split_once(':')?;
     let minor = minor.parse().ok()?;

@@ -60,6 +60,7 @@ pub(crate) fn answer(
     compare(system, drbd, peer, &resources, notified)
 }
 
+/// Learns from a peer's view of the absent hosts, saves what is new, and returns this host's view.
 fn compare(
     system: &dyn System,
     drbd: &DrbdState,

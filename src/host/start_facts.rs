@@ -70,6 +70,7 @@ impl<'a> WantedStart<'a> {
         })
     }
 
+    /// Collects the facts for the gate, and calls `decide` with them.
     fn with_facts<T>(
         self,
         system: &dyn System,

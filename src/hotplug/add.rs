@@ -43,6 +43,7 @@ pub(super) fn add(context: Context<'_>, path: &str) -> Result<(), Message> {
     })
 }
 
+/// Locks the disk's resource, decides, and attaches the disk.
 fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Message> {
     let system = context.system;
     let until = system.clock() + CONNECTING_TIME;
@@ -140,6 +141,7 @@ impl<'a> NewDisk<'a> {
         }
     }
 
+    /// Collects the facts about this disk, and decides how it is attached.
     fn decide(mut self, dead_peers: &[DeadPeer]) -> Result<Attach, Message> {
         let system = self.system;
         let domu: DomuName = match self.name.parse() {

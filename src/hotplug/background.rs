@@ -47,6 +47,8 @@ pub fn step(context: Context<'_>, task: &BackgroundTask) -> Result<Flow, Message
     }
 }
 
+/// Demotes a resource once all its reservations have lapsed, unless it is in use. [`Flow::On`]: one
+/// is still valid.
 fn release(system: &dyn System, name: &ResourceName) -> Result<Flow, Message> {
     let reservations = reservation::read(system, name);
     if reservations.is_empty() {

@@ -26,6 +26,8 @@ use std::time::Duration;
 const WORK_LIMIT: Duration = Duration::from_secs(27);
 const REPORT_LIMIT: Duration = Duration::from_secs(3);
 
+/// Runs one call of the script, and returns its exit code. An error is also reported to the
+/// toolstack.
 pub fn run(context: Context<'_>, verb: &BlockDrbdVerb) -> CommandResult<i32> {
     let work = match verb {
         BlockDrbdVerb::Add { .. } => add::add,

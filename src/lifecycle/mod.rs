@@ -35,6 +35,7 @@ impl LockedDomu {
         LockedDomu::take_any(context, domu, verb)
     }
 
+    /// Like `take`, also for a domU of Pacemaker.
     fn take_any(context: Context<'_>, domu: &DomuName, verb: &str) -> CommandResult<LockedDomu> {
         let purpose = format!("xen-migrate {verb} {domu}");
         let lock = match context.system.lock(&domu_lock::lock_name(domu), &purpose) {

@@ -66,6 +66,7 @@ fn could_start(here: &DomuSnapshot) -> bool {
         || !here.copies.is_empty()
 }
 
+/// Carries out a request that was permitted.
 fn act(
     context: Context<'_>,
     locked: &LockedDomu,

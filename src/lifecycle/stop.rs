@@ -123,6 +123,7 @@ fn check(domu: &Domu<'_>) -> Result<(), Failure> {
     }
 }
 
+/// Refuses if the domU cannot be shut down on the host that runs it.
 fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure> {
     let (name, host) = (&domu.name, runner.host);
     if let Some(snapshot) = runner.snapshot.filter(|snapshot| !snapshot.is_rebooting)

@@ -245,6 +245,8 @@ fn settle(
     Ok(session.report(migration, &outcome, place).max(at_least))
 }
 
+/// Has the source start the domU again after a failed `reverse --cold`, and returns the failure to
+/// print.
 fn roll_back_on_peer(
     context: Context<'_>,
     peer: &RemoteHost<'_>,

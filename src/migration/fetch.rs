@@ -253,6 +253,7 @@ struct Reply {
     was_cancelled: bool,
 }
 
+/// Asks the peer to send the domU, and shows its progress until it has ended.
 fn ask_to_send(
     session: &Session<'_>,
     peer: &RemoteHost<'_>,

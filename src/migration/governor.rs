@@ -58,6 +58,8 @@ impl<'a> Governor<'a> {
         self.throttle.is_some()
     }
 
+    /// Takes one event of the stream, changes the guest's cap if need be, and returns what the
+    /// transport does next.
     pub fn on_event(&mut self, event: CopyEvent) -> Steering {
         if matches!(event, CopyEvent::Complete { .. })
             && let Some(line) = self.guard.as_ref().and_then(HandoverGuard::refusal)

@@ -75,6 +75,7 @@ impl<'a, 'p> PauseWatch<'a, 'p> {
         }
     }
 
+    /// Takes one note of the transport, and prints the warning that it calls for.
     fn on_note(&mut self, note: CopyNote) {
         let (context, us, domu) = (self.context, &self.here.host, &self.here.domu);
         let notice = |text: Message| context.console.print_message(To::Notice, &text);

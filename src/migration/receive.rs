@@ -214,6 +214,7 @@ impl Receiver<'_> {
         }
     }
 
+    /// Does what is due at a stage of the stream. [`Flow::Stop`] refuses the domU.
     fn on_stage(&mut self, stage: StreamStage) -> Flow {
         let domu = self.coming.domu.clone();
         if stage == StreamStage::Unknown && !self.coming.checks.promote.is_empty() {

@@ -106,6 +106,7 @@ pub(super) fn ask_connected(context: Context<'_>, us: &HostName) -> CommandResul
     Ok(Some(Fleet::new(here, answers)))
 }
 
+/// Begins one resync after the other until the replicas agree, or none can be begun.
 fn try_repair(context: Context<'_>, us: &HostName, domu: &DomuName, what: Repair) -> CommandResult {
     let until = context.system.clock() + LONGEST_RESYNC;
     let mut begun: Vec<Resync> = Vec::new();

@@ -171,6 +171,7 @@ pub(super) fn send_inspected(
     )
 }
 
+/// Runs a live migration that has passed its checks, cleans up, and reports the outcome.
 fn send_live(
     session: &mut Session<'_>,
     here: &DomuSnapshot,

@@ -286,6 +286,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
         }
     }
 
+    /// Takes one event of `xl migrate`, and returns whether the migration goes on.
     fn on_event(&mut self, event: ProgramEvent<'_>) -> Flow {
         match event {
             ProgramEvent::Line(line) if xen::hands_over(line) => {

@@ -35,6 +35,7 @@ impl XlTransport<'_> {
         self.command_with(context, options, None)
     }
 
+    /// Like `command`, with a limit on the pause that the transport keeps.
     pub(super) fn command_with(
         &self,
         context: Context<'_>,

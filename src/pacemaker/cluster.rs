@@ -62,6 +62,7 @@ impl Cluster {
     }
 }
 
+/// Parses the XML of `crm_mon`.
 fn parse(text: &str) -> Option<Cluster> {
     let options = roxmltree::ParsingOptions {
         allow_dtd: false,

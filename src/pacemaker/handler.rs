@@ -45,6 +45,7 @@ pub(crate) fn run(context: Context<'_>, event: DrbdEvent) -> i32 {
     }
 }
 
+/// The handler `fence-peer`: checks the lost peer again and again until it can answer DRBD.
 fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<FenceExit> {
     let system = context.system;
     let us = hostname::host(system)?;

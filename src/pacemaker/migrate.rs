@@ -17,6 +17,7 @@ use crate::pacemaker::{Resource, cluster, forget, monitor, saved};
 use crate::system::SleepEnd;
 use std::time::Duration;
 
+/// The action `migrate_to`: sends the domU to the host that Pacemaker has chosen.
 pub(super) fn migrate_to(context: Context<'_>, resource: &Resource) -> CommandResult<()> {
     let domu = &resource.domu;
     let Some(target) = &resource.target else {

@@ -60,6 +60,7 @@ pub(super) fn runs_here(context: Context<'_>, domu: &DomuName) -> CommandResult<
     Ok(matches!(inspect(context, domu)?, Seen::Running))
 }
 
+/// Checks the domU on this host once.
 fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<Seen> {
     let system = context.system;
     let Some((toolstack, domains)) = domains(system, context.toolstack)? else {

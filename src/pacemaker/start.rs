@@ -41,6 +41,7 @@ pub(super) fn start(context: Context<'_>, resource: &Resource) -> CommandResult<
     }
 }
 
+/// Tries once to start the domU: as usual, or as a failover if its missing hosts were fenced.
 fn attempt(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
     match saved(context, domu)? {
         // A migration was interrupted.

@@ -28,6 +28,8 @@ impl RemoteHost<'_> {
         }
     }
 
+    /// Sends a request without a time limit, prints the peer's lines as they come, and returns its
+    /// exit code.
     fn follow_request(
         &self,
         console: &dyn Console,

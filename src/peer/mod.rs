@@ -600,6 +600,7 @@ impl<'a> RemoteHost<'a> {
         }
     }
 
+    /// Reads the answer from the output of ssh.
     fn read(&self, output: Result<Output, CallError>) -> Result<Answer, PeerError> {
         let output = output.map_err(|error| self.no_output(error))?;
         let prefix = format!("xen-migrate/{PROTOCOL} ");
@@ -627,6 +628,7 @@ impl<'a> RemoteHost<'a> {
         }
     }
 
+    /// The error for an ssh that has failed.
     fn ssh_error(&self, output: &Output) -> PeerError {
         let trouble = match Trouble::of(&output.stderr).filter(|_| output.stdout.is_empty()) {
             None => return self.error(PeerFault::Lost, connection_error(output)),
@@ -645,6 +647,7 @@ impl<'a> RemoteHost<'a> {
         self.unreachable(trouble, text, &output.stderr)
     }
 
+    /// The error for output that is no answer of this protocol.
     fn not_an_answer(&self, output: &Output, lines: &[&str]) -> PeerError {
         if let Some(other) = lines.iter().find_map(|line| protocol_of(line)) {
             return self.invalid(&format!(

@@ -139,6 +139,7 @@ fn known_ciphers(system: &dyn System) -> Vec<&'static str> {
     ciphers
 }
 
+/// Whether [`CONFIG`] sets the ciphers for this peer, or may.
 fn chooses_ciphers(system: &dyn System, peer: &HostName) -> bool {
     let config = system.read(Path::new(CONFIG)).unwrap_or_default();
     let config = String::from_utf8_lossy(&config).to_ascii_lowercase();

@@ -80,6 +80,8 @@ struct Standby<'a> {
 }
 
 impl Standby<'_> {
+    /// Takes a list: checks each domU, stores the list and the new configs, and returns what was
+    /// not taken.
     fn take(&self, transfer: &ListTransfer) -> Result<ListReceipt, Message> {
         let mut refused = Vec::new();
         let mut wanted = Vec::new();
@@ -255,6 +257,7 @@ impl Standby<'_> {
         self.check_shared(all_resources_of(&disks).into_iter())
     }
 
+    /// Stores a new config as a copy, or offers it beside the operator's file.
     fn install(&self, domu: &DomuName, new: NewConfig) -> Result<(), Message> {
         let system = self.system;
         let (ours, disks) = self.host_state.config(system, domu);

@@ -165,6 +165,7 @@ impl Restoration {
         self.entries.entry(domu.clone()).or_insert(entry);
     }
 
+    /// Plans to restore a domU's config from a standby's list, if that is needed.
     fn add_config(
         &mut self,
         system: &dyn System,
@@ -226,6 +227,7 @@ fn are_harmless(options: &[String]) -> bool {
 }
 
 impl RestoredConfig {
+    /// Creates the file. It never overwrites one of the operator.
     fn write(&self, context: Context<'_>, domu: &DomuName) -> Result<(), Message> {
         let (system, path) = (context.system, Path::new(&self.path));
         let is_free = system

@@ -63,6 +63,7 @@ pub(crate) fn sync(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     domu_lists::note_failure(context.system, None)
 }
 
+/// Derives this host's list, sends it where that is due, and saves it.
 fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Message> {
     let system = context.system;
     if !ssh::has_key(system, &hostname::host(system)?) {
@@ -147,6 +148,7 @@ struct DueTransfer<'a> {
     digest: String,
 }
 
+/// Sends the list to each standby for which that is due, and notes the result.
 fn deliver(
     system: &dyn System,
     host_state: &HostState,

@@ -59,6 +59,7 @@ pub(crate) fn run(real: &RealSystem, call: &Call) -> Result<Output, CallError> {
     }
 }
 
+/// Runs a prepared command until it ends or breaks its limit.
 fn run_command(real: &RealSystem, call: &Call, command: Command) -> Result<Output, CallError> {
     let mut program = Running::start(real, call, command)?;
     let deadline = call.limit.and_then(|limit| now().checked_add(limit));

@@ -62,6 +62,7 @@ pub(super) fn public_half(
     Ok(text)
 }
 
+/// Creates the migration key. It refuses if only the public half of an older one is left.
 fn create_key(
     context: Context<'_>,
     us: &HostName,

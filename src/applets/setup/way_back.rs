@@ -61,6 +61,8 @@ fn obstacle_here(system: &dyn System, us: &HostName, line: String) -> Option<Not
     Some(note)
 }
 
+/// Has the peer print its line for authorized_keys, and installs that here, unless its key works
+/// already.
 fn install_key_of_peer(
     context: Context<'_>,
     args: &Setup,

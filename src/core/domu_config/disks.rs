@@ -92,6 +92,7 @@ fn base_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
+/// How a disk uses DRBD, by its target and its hotplug script.
 fn classify(target: &str, script: Option<&str>, cdrom: bool) -> Result<DrbdUse, String> {
     let used = match script.map(base_name) {
         Some(BLOCK_DRBD) => match script_target(target)? {
@@ -132,6 +133,7 @@ pub(crate) fn script_target(target: &str) -> Result<(ResourceName, Option<u32>),
     }
 }
 
+/// How a disk uses DRBD, by its path alone.
 fn of_path(target: &str) -> Result<DrbdUse, String> {
     if target.is_empty() {
         return Ok(DrbdUse::None);

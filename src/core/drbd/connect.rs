@@ -107,6 +107,8 @@ pub(crate) fn may_connect(
     Ok(ConnectPermit(()))
 }
 
+/// Refuses if an `after-sb` policy could discard the changes of `loser`, in any roles that the two
+/// ends may have.
 fn check_policies(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusal> {
     if !loser.may_have_changes() {
         return Ok(());

@@ -152,6 +152,8 @@ fn takeover(domu: &Domu<'_>, host: &HostName, lost: &[HostName]) -> PlacementCha
     changes(domu, PlacementEvent::RunsOn { host, lost })
 }
 
+/// The other hosts that need the declaration too: they have a disk of the domU that this host
+/// lacks, and would wait for a dead host.
 fn survivors_to_notify<'a>(fleet: &Fleet, domu: &Domu<'a>, dead: &[HostName]) -> Vec<&'a HostName> {
     let mut survivors = Vec::new();
     for on in &domu.hosts[1..] {

@@ -167,6 +167,7 @@ pub(crate) fn asynchronous_loss(disk: &DiskOnHost<'_>) -> Option<Message> {
     ))
 }
 
+/// The warning about what a failover loses of one disk, if it may lose anything.
 fn loss(disk: &DiskOnHost<'_>, local: &LocalFacts) -> Option<Message> {
     let (replica, name) = (disk.replica, disk.name());
     if is_connected_to_all(disk) {

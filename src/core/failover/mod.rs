@@ -83,6 +83,8 @@ pub(crate) fn local_copies(here: &DomuSnapshot) -> Result<LocalCopies, FailoverR
     }
 }
 
+/// Decides the failover of one domU: refuses it, has the witnesses asked first, or returns its
+/// plan.
 pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRefusal> {
     let here = facts.domu.here();
     other_hosts::check(facts)?;

@@ -118,6 +118,7 @@ impl FailoverRefusal {
         Note::new(self.why(domu), self.advice(domu, named_dead))
     }
 
+    /// The reason for the refusal, as it is printed.
     fn why(&self, domu: &DomuName) -> Message {
         match self {
             Self::CopyHere(why)
@@ -196,6 +197,7 @@ impl FailoverRefusal {
         }
     }
 
+    /// What the operator can do about the refusal.
     fn advice(&self, domu: &DomuName, named_dead: &[HostName]) -> Vec<Advice> {
         let recover = OwnCommand::Recover(domu).fix();
         match self {

@@ -198,6 +198,7 @@ impl DependencyFacts<'_> {
             || planned.any(|(name, to)| *name == replica.resource && link.leads_to(to))
     }
 
+    /// The domU that uses this resource on another host, if it cannot do without this host.
     fn dependent(&self, used: &Use<'_>) -> Option<Dependent> {
         let (mut staying, mut unasked, mut absent) = (Vec::new(), Vec::new(), Vec::new());
         for third in &used.thirds {
@@ -362,6 +363,7 @@ impl Dependent {
         self.certainty < Certainty::IfUnaskedTiebreakerGoes
     }
 
+    /// What the domU needs this host for, with advice.
     pub(crate) fn note(&self) -> Note {
         let host = &self.host;
         let mut what = match self.need {

@@ -352,6 +352,7 @@ impl<'a> Domu<'a> {
             .is_some_and(|next| !next.has_state(MigrationState::Passed))
     }
 
+    /// The problem of one domain: it is left over, a second one, or does not run.
     fn of_copy(&self, on: &DomuOnHost<'a>, copy: &DomuCopy<'a>) -> Option<Problem> {
         let (domain, state) = (copy.domain, &copy.domain.state);
         if copy.called != CopyName::Plain {
@@ -399,6 +400,7 @@ impl<'a> Domu<'a> {
                 .all(|link| link.is_secondary() || link.is_lost())
     }
 
+    /// The problems of one disk on one host: its state, its role and its connections.
     fn of_disk(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Vec<Problem> {
         let name = disk.name();
         if !disk.replica.is_up() {
@@ -461,6 +463,7 @@ impl<'a> Domu<'a> {
         problems
     }
 
+    /// The problem of a disk that is Primary without the domU, or Secondary below it.
     fn of_role(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Option<Problem> {
         let name = disk.name().clone();
         if on.lacks(disk) {
@@ -512,6 +515,8 @@ impl<'a> Domu<'a> {
         Some(Problem::MayRunTwice(PeerName::of(link)))
     }
 
+    /// The problem of a lost connection. `None` if it is reported elsewhere, as for a host that
+    /// does not answer.
     fn not_connected(
         &self,
         on: &DomuOnHost<'a>,

@@ -58,6 +58,7 @@ impl<'a> Domu<'a> {
         shown
     }
 
+    /// The state of the domU's worst disk.
     pub(crate) fn drbd_health(&self) -> DrbdHealth {
         let shown = self.shown_disks();
         if shown.is_empty() && self.here().has_read_errors() {
@@ -113,6 +114,7 @@ impl DomuOnHost<'_> {
     }
 }
 
+/// The state of one disk, as its host shows it.
 fn of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
     let replica = disk.replica;
     let is_current = replica.is_up_to_date() || disk.is_diskless();

@@ -82,6 +82,7 @@ impl Fleet {
         Fleet::new(here, Vec::new())
     }
 
+    /// Builds the fleet from the answers. One that comes from the wrong host counts as no answer.
     pub fn new(here: Inventory, answers: Vec<HostAnswer>) -> Fleet {
         let here = with_down_replicas(here);
         let mut others = Vec::new();

@@ -128,6 +128,7 @@ fn hosts_of_section(section: &ConfiguredPeer) -> Vec<HostName> {
 }
 
 impl<'a> DrbdLink<'a> {
+    /// The link of a connection that the kernel shows, with the hosts that drbd.conf has for it.
     pub fn of(peer: &'a Peer, file: Option<&Configured>) -> DrbdLink<'a> {
         let sections = file.map(|file| &file.peers[..]).unwrap_or_default();
         let section = match sections {

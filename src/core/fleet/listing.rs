@@ -68,6 +68,8 @@ impl Fleet {
             .collect()
     }
 
+    /// Puts a domU together from what each host has of it. A host without its config learns its
+    /// disks from the others.
     fn assemble<'a>(&'a self, domu: &DomuName, indexes: &[InventoryIndex<'a>]) -> Domu<'a> {
         let mut hosts: Vec<DomuOnHost<'a>> =
             indexes.iter().map(|index| index.on_host(domu)).collect();
@@ -247,6 +249,8 @@ impl<'a> InventoryIndex<'a> {
             .map(|config| &config.domu)
     }
 
+    /// What this host has of a domU: from its snapshot if it has sent one, and else from the
+    /// inventory.
     fn on_host(&self, domu: &DomuName) -> DomuOnHost<'a> {
         let inventory = self.inventory;
         let is_awaited = self.awaited.contains(domu);

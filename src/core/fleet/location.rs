@@ -392,6 +392,7 @@ impl<'a> Domu<'a> {
         self.locate_without_domain()
     }
 
+    /// Where a domU is that has no domain under its own name on any host that has answered.
     fn locate_without_domain(&self) -> Location<'a> {
         let suspects = self.suspect_links();
         let recorded = self.recorded_host(&suspects);

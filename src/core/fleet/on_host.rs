@@ -93,6 +93,7 @@ pub enum Activity {
 }
 
 impl<'a> DomuOnHost<'a> {
+    /// The domU as a snapshot shows it.
     pub fn of(snapshot: &'a DomuSnapshot) -> DomuOnHost<'a> {
         let activity = match (&snapshot.busy, snapshot.worker()) {
             (Some(_), _) => Activity::Working,

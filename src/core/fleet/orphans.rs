@@ -51,6 +51,8 @@ pub struct Orphan {
 }
 
 impl Orphans {
+    /// Finds the domUs that the dead hosts leave down, and sorts them by what a failover does with
+    /// each.
     pub(crate) fn of<'a: 'd, 'd>(
         domus: impl IntoIterator<Item = &'d Domu<'a>>,
         dead: &[HostName],

@@ -152,6 +152,7 @@ pub(crate) enum ConfigUpdate {
     Hide,
 }
 
+/// What `check --sync` has to do about the config on `there`. `None`: nothing.
 pub(crate) fn update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<ConfigUpdate> {
     if here.copies_config_to(there) {
         return Some(ConfigUpdate::Copy);

@@ -15,6 +15,7 @@ use crate::core::status_file::MigrationState;
 use crate::core::status_file::StateEntry;
 use crate::msg;
 
+/// Checks that the peer may make this request, by what this host shows of the domU.
 pub(crate) fn permit(
     request: &LifecycleRequest,
     here: &DomuSnapshot,

@@ -69,6 +69,7 @@ impl LifecycleRequest {
         }
     }
 
+    /// Parses the words behind `lifecycle DOMU`.
     pub(crate) fn from_words(words: &[&str]) -> Option<LifecycleRequest> {
         let time = |word: &str| {
             let seconds = word.parse().ok().filter(|n| *n <= LONGEST_TIMEOUT)?;

@@ -119,6 +119,8 @@ impl Cleanup<'_> {
         self.write_last(entry);
     }
 
+    /// Adds the steps for a domU that has stayed on the source: they remove what the migration has
+    /// left on the target.
     fn after_staying(&mut self) {
         let entry = self.migration.entry_when_stayed(&self.here.domu);
         self.write_first(entry.clone());
@@ -365,6 +367,7 @@ impl Cleanup<'_> {
         may_connect(&ours, &theirs, Intent::Join).is_ok()
     }
 
+    /// Reports the resources of this migration that are not connected again, with advice.
     fn report_disconnected(&mut self, there: &DomuSnapshot) {
         for name in &self.migration.opened {
             // The link is down, or the resource is down on one of the hosts.

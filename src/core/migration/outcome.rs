@@ -174,6 +174,7 @@ struct Copies<'a> {
 }
 
 impl<'a> Copies<'a> {
+    /// Sorts the domains of a snapshot by their names.
     fn of(end: &'a DomuSnapshot) -> Copies<'a> {
         let find = |names: &[CopyName]| {
             let mut copies = end.copies.iter();
@@ -218,6 +219,7 @@ struct BothHosts<'a> {
 }
 
 impl BothHosts<'_> {
+    /// Decides where the domU is, from the domains on both hosts.
     fn decide(&self) -> Settlement {
         let (here, there, h, t) = (self.here, self.there, &self.h, &self.t);
         let domu = &here.domu;
@@ -313,6 +315,7 @@ impl BothHosts<'_> {
         Message::join([self.here, self.there].map(line), "")
     }
 
+    /// The outcome for a combination of domains that only a person can judge.
     fn unclear(&self) -> Settlement {
         let (here, there) = (self.here, self.there);
         let list =
@@ -620,6 +623,7 @@ fn xend_has_handed_over(here: &DomuSnapshot, migration: &Migration) -> bool {
         && replicas.all(|resource| is_handed_over(resource) || is_unused(resource))
 }
 
+/// Decides where the domU is when only this host could be inspected.
 fn one_seen(
     here: &DomuSnapshot,
     why: &Message,

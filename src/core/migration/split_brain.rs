@@ -147,6 +147,7 @@ pub(crate) fn stray(resource: &ResourceSnapshot, host: &HostName) -> Option<Spli
     disconnected_from(resource, host, lone.filter(|_| peers.len() > 1))
 }
 
+/// The advice for a replica that is not connected to these peers. `None` if there are none.
 fn disconnected_from<'a>(
     resource: &ResourceSnapshot,
     host: &HostName,

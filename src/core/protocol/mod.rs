@@ -350,6 +350,7 @@ pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
     })
 }
 
+/// Parses the verb of a request and its arguments.
 fn kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
     let scope = |words, health| {
         let domus = meant(words)?;
@@ -497,6 +498,7 @@ fn inquiry_words(inquiry: &Inquiry) -> Vec<String> {
     flags.chain(domus).chain(files).chain(disks).collect()
 }
 
+/// Parses the arguments of `details`.
 fn inquiry(words: &[&str]) -> Option<Inquiry> {
     let mut inquiry = Inquiry::default();
     for word in words {

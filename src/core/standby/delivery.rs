@@ -117,6 +117,7 @@ pub(crate) fn timer_problem(why: &str) -> HostProblem {
     }
 }
 
+/// Adds a problem for each thing that a standby has not taken from the list.
 fn add_problems(problems: &mut Vec<HostProblem>, host: &HostName, receipt: &ListReceipt) {
     if !receipt.unmentioned.is_empty() {
         let domus = join(&receipt.unmentioned, ", ");

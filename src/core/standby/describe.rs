@@ -191,6 +191,7 @@ fn may_be_cut_short(config: &FoundFile, listed: &ListedDomu, presence: &Presence
     has_no_new_disk && listed.in_use.iter().any(is_dropped)
 }
 
+/// Whether this host keeps the domU, so that its list has it.
 fn is_kept_here(was_kept: bool, listed: &ListedDomu, facts: &ListFacts) -> bool {
     let (has_config, has_own_file) = match &facts.config {
         FileLookup::Found(config) => (true, !config.is_copy),

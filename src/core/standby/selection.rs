@@ -46,6 +46,7 @@ pub(crate) struct SelectionFacts<'a> {
     pub absent: &'a [HostName],
 }
 
+/// Decides from the lists of the absent hosts whether `failover ALL` starts the domU.
 pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
     let mut lists: Vec<_> = facts.lists.iter().collect();
     lists.retain(|(host, _)| has_host(facts.absent, host));

@@ -211,6 +211,7 @@ fn by_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     prove_all(facts, &resources)
 }
 
+/// Finds a proof for each resource. If any has none, the decision is to wait, with all reasons.
 fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Permit, Decision> {
     let (mut proofs, mut evidence) = (Vec::new(), Vec::new());
     let (mut reasons, mut all_advice) = (Vec::new(), Vec::new());
@@ -276,6 +277,7 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
     })
 }
 
+/// Refuses if the state file has the domU on another host, or in a migration.
 fn check_state_file(facts: &StartFacts<'_>, own: &Replicas<'_>) -> Result<(), Decision> {
     if facts.cause.is_cold_move() {
         return check_disks_in_use(facts);

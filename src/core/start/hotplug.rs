@@ -74,6 +74,7 @@ pub enum Attach {
     Refuse(Message),
 }
 
+/// Decides how a disk is attached, or that it is not.
 pub fn attach(facts: &AttachFacts<'_>) -> Attach {
     let replica = facts.replica;
     let is_primary = replica.role == Role::Primary;
@@ -99,6 +100,7 @@ fn has_no_peers(facts: &AttachFacts<'_>) -> bool {
     facts.file.peers.is_empty() && shown.all(|peer| peer.connection == Connection::StandAlone)
 }
 
+/// Asks the gate about a new start of a domU, of which only this one disk is known.
 fn start(facts: &AttachFacts<'_>) -> Attach {
     let name = &facts.file.resource;
     let disk = DiskSnapshot {

@@ -190,6 +190,7 @@ pub(super) fn check_usable(replica: &Replica) -> Result<(), Note> {
     Err(Note::new(what, None))
 }
 
+/// The proof that DRBD's view of the peers gives, or why it gives none.
 fn proof_by_peers(
     facts: &StartFacts<'_>,
     replica: &Replica,

@@ -69,6 +69,7 @@ pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof
     Ok(proof)
 }
 
+/// The proof that no absent peer of a shared resource has newer data, or why there is none.
 fn proof_by_peers(
     facts: &StartFacts<'_>,
     replica: &Replica,
@@ -507,6 +508,7 @@ fn check_volumes(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Not
     Ok(())
 }
 
+/// The reason to wait for a host of a shared resource that has not answered.
 fn no_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Note {
     let host = link.called();
     let shared = shared_resources_of(facts.disks).into_iter();

@@ -13,6 +13,7 @@ use crate::core::status_file::MigrationState;
 use crate::core::storage::all_resources_of;
 use crate::msg;
 
+/// The decision that keeps a visitor from starting at boot, unless its home confirms the visit.
 pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     if facts.placement.at_boot != AtBoot::IfStillVisiting
         || !facts.cause.heeds_stop()

@@ -106,6 +106,7 @@ impl Layer {
         volume_of(minor, configured).map(|(file, _)| &file.resource)
     }
 
+    /// The part of DRBD that this layer takes up.
     pub(crate) fn extent(&self, configured: &[Configured]) -> DiskExtent {
         if let LayerKind::Drbd { minor } = self.kind
             && let Some((file, number)) = volume_of(minor, configured)
@@ -132,6 +133,7 @@ impl Layer {
         self.lvm_uuid()?.strip_prefix(LVM)?.get(..32)
     }
 
+    /// Why only one host at a time can use this layer, if that is so.
     fn exclusive(&self) -> Option<Exclusive> {
         match &self.kind {
             LayerKind::File { file_system, .. } => {

@@ -175,6 +175,7 @@ fn put(status_file: &mut StatusFile, entry: StateEntry) {
     }
 }
 
+/// Notes in the state file that the domU is coming from the peer.
 fn expect(
     system: &dyn System,
     cause: &Cause,

@@ -126,6 +126,8 @@ impl DrbdState {
             .collect()
     }
 
+    /// What the metadata of a resource has about one absent host. `None` if that cannot be read, or
+    /// the host is not absent.
     fn absent_peer(
         &self,
         system: &dyn System,

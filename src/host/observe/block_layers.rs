@@ -168,6 +168,7 @@ fn device_name(system: &dyn System, path: &str) -> Option<String> {
     attribute(system, &name, "size").map(|_| name)
 }
 
+/// The layer of a block device, with all layers below it.
 fn device(system: &dyn System, name: &str, depth: usize) -> Layer {
     let sectors = attribute(system, name, "size").and_then(|size| size.parse().ok());
     let (kind, lower) = if let Some(minor) = drbd_minor(name) {
@@ -224,6 +225,7 @@ fn mounts(system: &dyn System) -> Vec<Mount> {
     table.lines().filter_map(Mount::of_line).collect()
 }
 
+/// The layer of a file, with the device of its file system below it.
 fn file(system: &dyn System, path: &str, depth: usize) -> Layer {
     let mounts = mounts(system);
     let Some(mount) = mount_of(&mounts, Path::new(path)) else {

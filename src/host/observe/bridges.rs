@@ -29,6 +29,7 @@ pub(super) fn inspect(system: &dyn System, interfaces: &[String]) -> Bridges {
     bridges
 }
 
+/// A network interface, with those that it sends through.
 fn interface(system: &dyn System, name: &str, depth: usize) -> Interface {
     if is_named_by_xen(name) || is_xen_backend(system, name) {
         return Interface::Internal;

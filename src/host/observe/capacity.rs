@@ -67,6 +67,7 @@ impl HostState {
         }
     }
 
+    /// What a start from this config would need here, and what would be in its way.
     fn boot_outlook(
         &self,
         system: &dyn System,

@@ -58,6 +58,7 @@ pub(super) fn resources(text: &str) -> Result<Vec<PacemakerResource>, String> {
         .collect())
 }
 
+/// Reads a `primitive` of the CIB. `None` if it runs no domU.
 fn resource(document: &Document<'_>, primitive: Node<'_, '_>) -> Option<PacemakerResource> {
     let has_id = |node: &Node<'_, '_>| node.attribute("id") == primitive.attribute("template");
     let mut templates = document

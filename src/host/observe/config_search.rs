@@ -180,6 +180,7 @@ impl HostState {
             .collect()
     }
 
+    /// Reads all configs, and returns one for each domU.
     fn read_configs(&self, system: &dyn System) -> Vec<Config> {
         let mut found: Vec<Config> = Vec::new();
         let mut absent = Vec::new();

@@ -35,6 +35,7 @@ pub(crate) struct Foreign {
 }
 
 impl Foreign {
+    /// Finds the other services on this host that start or stop domUs.
     pub(crate) fn inspect(system: &dyn System) -> Foreign {
         let mut foreign = Foreign {
             xendomains: Xendomains::inspect(system),

@@ -186,6 +186,7 @@ pub(super) fn pools(system: &dyn System) -> Option<Vec<String>> {
     Some(names.map(String::from).collect())
 }
 
+/// The CPUID of the running domUs that an inquiry names. Xen before 4.14 does not show it.
 fn cpuid_of_domus(system: &dyn System, inquiry: &Inquiry) -> BTreeMap<DomuName, Cpuid> {
     // Older versions make a domU's CPUID anew on each host, so it does not tell what the guest saw
     // when it booted.

@@ -224,6 +224,7 @@ impl KnownHost {
         Ok((domains, parse_drbd_files(system, &self.host, dump)))
     }
 
+    /// Completes the state of this host with its table, its state file and DRBD's replicas.
     fn with(
         self,
         system: &dyn System,

@@ -143,6 +143,7 @@ impl Peers {
         self.ask(system, &questions);
     }
 
+    /// Asks each host about its domUs, all at the same time, and keeps the answers.
     fn ask(&mut self, system: &dyn System, questions: &[(HostName, Vec<Meant>)]) {
         if !self.has_key {
             for (host, _) in questions {

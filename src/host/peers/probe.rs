@@ -85,6 +85,7 @@ pub(crate) fn ask_witnesses(
     probe_results
 }
 
+/// Whether a host is up, by its answer to a ping and the knocks at its other addresses.
 fn by_ssh(
     system: &dyn System,
     host: &HostName,

@@ -191,6 +191,7 @@ pub(crate) fn planned(
     all_planned(system, host_state, vec![path.to_string()]).remove(0)
 }
 
+/// Reads and checks several configs. The results are in the order of the paths.
 fn all_planned(
     system: &dyn System,
     host_state: &HostState,

@@ -134,6 +134,7 @@ pub(crate) fn is_copied(system: &dyn System) -> bool {
     }
 }
 
+/// Reads and parses a state file. `None` if it does not exist.
 fn read_file(system: &dyn System, path: &str) -> Result<Option<StatusFile>, InspectError> {
     let bytes = match system.read(Path::new(path)) {
         Ok(bytes) => bytes,

@@ -47,6 +47,7 @@ pub(super) fn inspect_third_hosts(
     replicas::inspect_at(context.system, here, &hosts)
 }
 
+/// Corrects the state entry here, and ends the visit on the hosts that no longer have the domU.
 pub(super) fn correct(session: &mut Session<'_>, correction: &EntryCorrection) -> CommandResult {
     let (context, entry) = (session.context, &correction.state_entry);
     let write = Step::here(Action::WriteStatus(entry.clone()));

@@ -75,6 +75,7 @@ pub(crate) fn known(context: Context<'_>, domu: &DomuName) -> CommandResult {
     one(context, domu)
 }
 
+/// Recovers every domU that has an unfinished migration, or another problem that `recover` solves.
 fn all(context: Context<'_>, host_state: &HostState) -> CommandResult {
     let unfinished = host_state
         .status_file
@@ -204,6 +205,7 @@ pub(crate) fn interrupted(context: Context<'_>, domu: &DomuName) -> CommandResul
     recover(context, domu, Extent::Migration)
 }
 
+/// Locks the domU, lifts a cap that is left, and recovers it.
 fn recover(context: Context<'_>, domu: &DomuName, extent: Extent) -> CommandResult {
     let us = hostname::host(context.system)?;
     let purpose = format!("xen-migrate recover {domu}");
@@ -237,6 +239,7 @@ fn with_replicas(session: Session<'_>, here: DomuSnapshot, extent: Extent) -> Co
     Ok(exit.max(replicas::repair(context, &us, &domu, what)))
 }
 
+/// Recovers a domU whose lock is held: finds the host to work with, and settles the migration.
 fn in_session(mut session: Session<'_>, here: DomuSnapshot, extent: Extent) -> CommandResult {
     let (context, domu) = (session.context, &here.domu);
     let now = Moment::from(context.system.now());
@@ -440,6 +443,8 @@ fn only_stopped(
     )
 }
 
+/// Ends `recover` for a domU without an unfinished migration, and reports what else is wrong with
+/// it.
 fn nothing_to_recover(
     session: &Session<'_>,
     here: &DomuSnapshot,

@@ -53,6 +53,7 @@ fn domain(value: &Value) -> Option<Long> {
     described(&value["config"], id)
 }
 
+/// Reads the JSON config of one domain.
 fn described(config: &Value, id: Option<u32>) -> Option<Long> {
     let (create, build) = (&config["c_info"], &config["b_info"]);
     let mut bridges = Vec::new();

@@ -36,6 +36,7 @@ const RENAMED: [(&str, &str); 8] = [
     ("spice passwd", "spicepasswd"),
 ];
 
+/// The settings of a config, from the JSON that `xl create -n` prints.
 pub(crate) fn of_xl(config: &Value, disks: &[DomainDisk]) -> Settings {
     let mut settings = Settings::default();
     add_all(&mut settings, "", config);

@@ -38,6 +38,7 @@ pub fn config(text: &str) -> Result<DomuConfig, Misread> {
     config().ok_or_else(|| misread(text))
 }
 
+/// Reads the S-expression of one domain.
 fn domain(sexp: &Value) -> Option<Long> {
     if head(sexp) != Some("domain") || devices(sexp).count() != children(sexp, "device").count() {
         return None;
@@ -69,6 +70,7 @@ fn domain(sexp: &Value) -> Option<Long> {
     })
 }
 
+/// What a domain of xend needs on another host.
 fn needs(domain: &Value, disks: &[DomainDisk]) -> Needs {
     let bootloader = value(domain, "bootloader").filter(|path| !path.is_empty());
     let linux = children(domain, "image")

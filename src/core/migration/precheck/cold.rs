@@ -29,6 +29,7 @@ const ONLY_LIVE: [Check; 4] = [
     Check::DualPrimary,
 ];
 
+/// All objections to a cold move.
 pub(super) fn objections(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
@@ -347,6 +348,8 @@ impl Checks<'_> {
         }
     }
 
+    /// Asks the gate whether `host` could start the domU after its shutdown, and adds an objection
+    /// if not.
     fn is_permitted(
         &mut self,
         host: &DomuSnapshot,

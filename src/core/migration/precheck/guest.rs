@@ -106,6 +106,7 @@ impl Checks<'_> {
         }
     }
 
+    /// Checks that the target's CPU has all that the domU booted with.
     fn cpu(&mut self, there: &DomuSnapshot) {
         let (domu, to) = (&self.here.domu, &there.host);
         let Some(mismatch) = cpuids(self.here, there).and_then(|(ours, its)| ours.mismatch(its))
@@ -171,6 +172,7 @@ impl Checks<'_> {
         }
     }
 
+    /// Checks that the target has the domU's bridges, with their uplinks.
     fn bridges(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &there.host);
         for bridge in &here.bridges_used {
@@ -190,6 +192,8 @@ impl Checks<'_> {
         }
     }
 
+    /// Checks that the target has the files and programs that the domU needs, to arrive and to
+    /// reboot.
     fn files(&mut self, there: &DomuSnapshot) {
         let (here, domu, to) = (self.here, &self.here.domu, &there.host);
         let Some(offers) = &there.offers else { return };

@@ -23,6 +23,7 @@ use crate::msg;
 pub(super) type DiskProblem = (Message, Advice);
 
 impl Checks<'_> {
+    /// Checks all disks of the domU.
     pub(super) fn replicas(&mut self) {
         let here = self.here;
         // The check of the source reports that the snapshot was incomplete. The disks may be
@@ -65,6 +66,7 @@ impl Checks<'_> {
         }
     }
 
+    /// Checks one resource on the source, and on the target if that has shown it.
     fn replica(&mut self, resource: &ResourceSnapshot, seen_there: Option<&ResourceSnapshot>) {
         let (here, r, to) = (self.here, &resource.replica, &self.migration.to);
         let name = &r.resource;
@@ -473,6 +475,7 @@ fn connection(name: &ResourceName, peer: &Peer, link: &Advice) -> Option<DiskPro
     Some((what, Advice::Do(msg!("Restore that disk."))))
 }
 
+/// Why a host cannot enable dual-primary mode for this resource.
 fn two_primaries(end: &DomuSnapshot, resource: &ResourceSnapshot) -> Option<DiskProblem> {
     let name = &resource.replica.resource;
     Some(match (&resource.options, end.major_version) {

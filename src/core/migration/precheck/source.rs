@@ -11,6 +11,7 @@ use crate::core::snapshot::{CopyName, DomuSnapshot};
 use crate::msg;
 
 impl Checks<'_> {
+    /// Checks the source: the domU runs there, and has no unfinished migration.
     pub(super) fn source(&mut self) {
         let (here, domu, to) = (self.here, &self.here.domu, &self.migration.to);
         if to.same_host(&here.host) {

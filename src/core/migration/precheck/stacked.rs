@@ -18,6 +18,7 @@ use crate::core::xen::Toolstack;
 use crate::msg;
 
 impl<'a> Checks<'a> {
+    /// Checks the disks that are no DRBD devices themselves, and the shared resources below them.
     pub(super) fn stacked_disks(&mut self) {
         let here = self.here;
         let before = self.found.len();
@@ -111,6 +112,7 @@ impl<'a> Checks<'a> {
         }
     }
 
+    /// Checks that the target has the same data under the path of a shared disk.
     fn same_disk(&mut self, disk: &DiskSnapshot, ours: &Stack) {
         let (path, to) = (&disk.target, &self.migration.to);
         // The target is asked only about a domU that could migrate now.
@@ -205,6 +207,7 @@ impl<'a> Checks<'a> {
         });
     }
 
+    /// Objects to a writable disk outside DRBD.
     fn outside_disk(&mut self, disk: &DiskSnapshot) {
         let (path, to) = (&disk.target, &self.migration.to);
         let is_swap = disk_at(self.here, disk).is_some_and(|disk| disk.is_swap);

@@ -49,6 +49,7 @@ impl Checks<'_> {
         }
     }
 
+    /// Checks the target itself: it is the right host, fits this one, and accepts domUs.
     fn host(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &self.migration.to);
         if there.protocol != PROTOCOL {
@@ -157,6 +158,7 @@ impl Checks<'_> {
         }
     }
 
+    /// Checks that the configs of both hosts can be read, and that the target has one that fits.
     fn configs(&mut self, there: &DomuSnapshot) {
         let here = self.here;
         for end in [here, there] {
