@@ -48,6 +48,7 @@ pub(crate) fn rare_options(verb: &str) -> &'static [&'static str] {
             "reason",
             "shutdown",
             "timeout",
+            "verbose",
         ],
         "failover" | "force-start" => &["not-dead", "quiet"],
         "setup" => &["key-type", "program"],
