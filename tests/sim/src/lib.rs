@@ -2,8 +2,8 @@
 //!
 //! Only programs are simulated: [`System::run`](xen_drbd::system::System::run) gets `xl list` or
 //! `drbdadm primary r0` and returns the output and exit code of the real program, so tests cover
-//! the real command lines and parsers. There are no threads and no real time, and random numbers
-//! come from a seed.
+//! the real command lines and parsers. There is no real time, only one process runs at any moment,
+//! and random numbers come from a seed.
 //!
 //! ```no_run
 //! use xen_drbd::core::drbd::DrbdVersion;
@@ -38,6 +38,7 @@ pub mod queries;
 mod receivers;
 pub mod rename;
 pub mod script;
+mod side_by_side;
 pub mod system;
 mod watcher;
 
@@ -52,7 +53,7 @@ use crate::faults::CurrentEvent;
 use crate::model::xen::Life;
 use crate::model::{HandlerCall, Stdin};
 use crate::programs::{Ctx, Printed};
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::rc::Rc;
@@ -83,6 +84,8 @@ pub struct Lab {
     answer: Cell<Option<bool>>,
     daemons: RefCell<Vec<daemons::SimDaemon>>,
     receivers: RefCell<Vec<receivers::WaitingReceiver>>,
+    /// Set if workers and programs run side by side.
+    strand: OnceCell<side_by_side::Strand>,
 }
 
 /// What differs if programs are real processes and the model is kept in a folder ([`processes`]).
@@ -165,6 +168,7 @@ impl Lab {
             answer: Cell::default(),
             daemons: RefCell::default(),
             receivers: RefCell::default(),
+            strand: OnceCell::new(),
         }
     }
 
@@ -419,6 +423,7 @@ impl Lab {
 
     fn only_pass(&self, time: Millis) {
         let until = self.clock() + time;
+        self.let_others_run(until);
         while let Some((at, action)) = self.next_timed(until) {
             self.pass_until(at);
             self.perform(&action, None);

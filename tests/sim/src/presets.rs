@@ -6,7 +6,7 @@ use crate::model::domu_config::mac_from;
 use crate::model::stacked::{Form, Layout, SECTORS, Stacked};
 use crate::model::{Conf, Host, PeerLink, Replica, Resource, Version, VolumeConf};
 use crate::programs::{Ctx, run};
-use xen_drbd::core::drbd::DrbdVersion;
+use xen_drbd::core::drbd::{DrbdVersion, Fencing};
 use xen_drbd::core::xen::Toolstack;
 
 /// How a domU's config names its DRBD disk.
@@ -167,6 +167,40 @@ impl Lab {
         lab.exchange_keys();
         domus.iter().for_each(|(domu, _)| lab.start(home, domu));
         lab
+    }
+
+    /// Two hosts with the domUs `g001`, `g002` and so on, each on a resource with fencing. They run on
+    /// alpha, which starts them at boot and has sent beta its list.
+    pub fn pair_with_guests(generation: DrbdVersion, count: u32) -> Lab {
+        let lab = Lab::new(1);
+        let hosts = ["dom0-alpha", "dom0-beta"];
+        let [home, standby] = hosts;
+        for host in hosts {
+            lab.host(host, generation, Toolstack::Xl);
+            lab.with(|f| f.host_mut(host).memory = 65536);
+        }
+        let mut table = String::new();
+        for minor in 1..=count {
+            let domu = Lab::guest_name(minor);
+            lab.resource(&domu, minor, &hosts);
+            lab.configure(&domu, |conf| conf.fencing = Fencing::ResourceOnly);
+            let disk = DiskForm::Script.line(&domu, minor, "xvda");
+            lab.domu(&domu, 64, &[&disk], &hosts);
+            let config = lab.file(home, &format!("/etc/xen/{domu}.cfg"));
+            let at_boot = format!("/etc/xen/drbd-auto/{domu}.cfg");
+            lab.put(home, &at_boot, &config.expect("its config"));
+            table += &format!("{domu}  {standby}\n");
+            lab.start(home, &domu);
+        }
+        lab.put(home, "/etc/xen/migrate-tab.txt", &table);
+        lab.exchange_keys();
+        lab.run(home, &["xen-migrate", "check", "--sync"]);
+        lab
+    }
+
+    /// The name of a domU of [`Lab::pair_with_guests`], and of its resource. The first has number 1.
+    pub fn guest_name(number: u32) -> String {
+        format!("g{number:03}")
     }
 
     /// Three hosts with eight domUs, as in `lab tour`: four at home on alpha, two on beta, two on

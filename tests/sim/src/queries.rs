@@ -122,6 +122,21 @@ impl Lab {
         self.with(|f| f.journal.join("\n"))
     }
 
+    /// The domUs that `xl create` has made on a host, in that order, each with the time at which it ended.
+    pub fn created_on(&self, host: &str) -> Vec<(Millis, String)> {
+        let mut created = Vec::new();
+        for line in self.journal().lines() {
+            let words: Vec<&str> = line.split_whitespace().collect();
+            if let [seconds, _, on, "domain", name, _, "made"] = words[..]
+                && on.strip_suffix(':') == Some(host)
+            {
+                let time = seconds.replace('.', "").parse().expect("a time");
+                created.push((time, name.to_string()));
+            }
+        }
+        created
+    }
+
     pub fn fleet(&self) -> Fleet {
         self.with(|f| f.clone())
     }

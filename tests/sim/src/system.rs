@@ -3,6 +3,7 @@
 use crate::Lab;
 use crate::model::{Fleet, Lock, Millis, Pid, Quirk};
 use crate::programs::{self, Ctx, Printed, Relaying, Watching};
+use crate::side_by_side;
 use crate::watcher::Watcher;
 use std::cell::RefCell;
 use std::io::{self, IsTerminal};
@@ -24,7 +25,7 @@ const BEGINNING: u64 = 1_767_225_600;
 const FOR_EVER: Millis = 7_200_000;
 
 /// How long it takes to start a program.
-const START_TIME: Millis = 100;
+pub const START_TIME: Millis = 100;
 
 /// The system as seen by one process.
 pub struct SimSystem<'a> {
@@ -151,7 +152,7 @@ impl<'a> SimSystem<'a> {
         let what = format!("run {call}");
         let number = self.lab.begin(&self.host, self.pid, &what);
         let began = self.lab.clock();
-        self.lab.pass(delay);
+        self.lab.compute(&self.host, delay);
         self.lab.exit_if_killed(&self.host, self.pid);
         let command = std::iter::once(&call.program)
             .chain(&call.args)
@@ -253,6 +254,21 @@ fn output(ended: ExitStatus, stdout: &str, stderr: &str) -> Output {
     }
 }
 
+/// Gives the output and the exit code of a worker to the process that has started it.
+pub(crate) fn report_worker(
+    foreman: &mut dyn FnMut(WorkerEvent<'_>) -> Option<Vec<String>>,
+    who: usize,
+    printed: &Printed,
+    code: Option<i32>,
+) {
+    for (to, text) in [(To::Out, &printed.out), (To::Err, &printed.err)] {
+        for line in text.lines() {
+            foreman(WorkerEvent::Line { who, to, line });
+        }
+    }
+    foreman(WorkerEvent::Ended { who, code });
+}
+
 fn timed_out(call: &Call, limit: Duration, said: &str) -> CallError {
     CallError::TimedOut {
         call: call.to_string(),
@@ -319,8 +335,8 @@ impl System for SimSystem<'_> {
         })
     }
 
-    /// Runs the calls one after the other, to be deterministic. The journal says how many would run
-    /// in parallel.
+    /// Runs the calls one after the other, unless [`Lab::run_side_by_side`] was called. The journal
+    /// says how many would run in parallel.
     fn run_all(&self, calls: &[Call], most: usize) -> Vec<Result<Output, CallError>> {
         if calls.is_empty() {
             return vec![];
@@ -339,6 +355,9 @@ impl System for SimSystem<'_> {
                 together.join(", ")
             ))
         });
+        if self.lab.is_side_by_side() && calls.len() > 1 {
+            return side_by_side::run_all(self.lab, &self.host, self.pid, calls, most);
+        }
         calls.iter().map(|call| self.run(call)).collect()
     }
 
@@ -571,19 +590,18 @@ impl System for SimSystem<'_> {
         Ok(())
     }
 
-    /// Runs the workers one after the other, because there are no threads.
+    /// Runs the workers one after the other, unless [`Lab::run_side_by_side`] was called.
     fn run_workers(&self, foreman: &mut dyn FnMut(WorkerEvent<'_>) -> Option<Vec<String>>) {
+        if self.lab.is_side_by_side() {
+            return side_by_side::run_workers(self.lab, &self.host, self.pid, foreman);
+        }
         let mut who = 0;
         while let Some(argv) = foreman(WorkerEvent::Free) {
             let what = format!("begin {}", argv.join(" "));
             let number = self.lab.begin(&self.host, self.pid, &what);
             let (printed, code) = self.lab.run_worker(&self.host, self.pid, &argv);
             self.lab.finish(number, &self.host, self.pid, &what);
-            for (to, text) in [(To::Out, &printed.out), (To::Err, &printed.err)] {
-                text.lines()
-                    .for_each(|line| drop(foreman(WorkerEvent::Line { who, to, line })));
-            }
-            foreman(WorkerEvent::Ended { who, code });
+            report_worker(foreman, who, &printed, code);
             who += 1;
         }
     }

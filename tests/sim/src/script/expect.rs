@@ -55,6 +55,11 @@ impl Player {
                 let on = self.lab.runs_on(guest);
                 (on != [*host]).then(|| format!("it runs on {on:?}"))
             }
+            ["created", "on", host, guests @ ..] => {
+                let created = self.lab.created_on(host);
+                let names: Vec<&str> = created.iter().map(|(_, name)| name.as_str()).collect();
+                (names != guests).then(|| format!("it has created {names:?}"))
+            }
             ["cap", guest, cap] => {
                 let caps = self.lab.caps(guest);
                 (format!("{caps:?}") != format!("[{cap}]")).then(|| format!("it has {caps:?}"))

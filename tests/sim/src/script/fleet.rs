@@ -22,6 +22,10 @@ pub fn set_up(start: &str) -> Result<Lab, String> {
             ["shared", g, t, f] => {
                 lab = Lab::on_one_resource(drbd_version(g)?, toolstack(t)?, &stacked(f))
             }
+            ["guests", g, count] => {
+                let count = count.parse().map_err(|_| "not a number")?;
+                lab = Lab::pair_with_guests(drbd_version(g)?, count)
+            }
             ["article"] => lab = Lab::article(),
             _ => apply(&lab, &words, line)
                 .map_err(|why| format!("start:{}: {why}: {line}", n + 1))?,
@@ -57,6 +61,7 @@ pub(super) fn apply(lab: &Lab, words: &[&str], line: &str) -> Result<(), String>
             lab.stack(resource, path, stacked(form), &hosts);
         }
         ["swap", host, path] => lab.put(host, path, &format!("{:4086}SWAPSPACE2", "")),
+        ["side-by-side"] => lab.run_side_by_side(),
         ["introduce"] => lab.exchange_keys(),
         ["starts", host, name] => lab.start(host, name),
         ["table", host, ..] => {
