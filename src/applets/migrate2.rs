@@ -28,6 +28,7 @@ use crate::host::peers;
 use crate::host::peers::signs_of_life;
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
 use crate::host::store::history::Recording;
+use crate::host::store::parsed_configs::{self, ConfigCache};
 use crate::host::store::{dead_hosts, maintenance, migrate_tab, status_file};
 use crate::lifecycle;
 use crate::migration::reverse;
@@ -335,6 +336,17 @@ fn finish(
     Ok(snapshot)
 }
 
+/// Like [`HostState::for_many`]. A host that boots asks about one domU after the other, and must not
+/// make the toolstack read all configs each time.
+fn with_cached_configs(context: Context<'_>, host_state: HostState) -> HostState {
+    let system = context.system;
+    let cached = parsed_configs::read(system, ConfigCache::Peers);
+    host_state.configs.adopt(cached);
+    let all = host_state.for_many(system);
+    parsed_configs::save(system, ConfigCache::Peers, &all.configs.parsed());
+    all
+}
+
 /// The snapshots of several domUs. The state of this host is read only once for all of them.
 fn inspect_several(
     context: Context<'_>,
@@ -342,7 +354,10 @@ fn inspect_several(
 ) -> Result<Vec<DomuSnapshot>, Message> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
     signs_of_life::note_from_drbd(context.system, &host_state.drbd);
-    let all = host_state.for_many(context.system);
+    let all = match domus {
+        [_] => with_cached_configs(context, host_state),
+        _ => host_state.for_many(context.system),
+    };
     let mut snapshots = Vec::new();
     for (domu, known) in domus {
         snapshots.push(all.snapshot(context.system, domu, known, Purpose::General)?);

@@ -8,6 +8,7 @@ mod block_drbd;
 mod boot_folder;
 mod completion;
 mod french;
+mod growth;
 mod help;
 mod lab;
 mod lab_sandbox;

@@ -12,6 +12,8 @@ pub(crate) enum ConfigCache {
     Failover,
     /// The lists of domUs, until the next boot.
     Lists,
+    /// The answers to peers that ask about one domU, until the next boot.
+    Peers,
 }
 
 impl ConfigCache {
@@ -19,6 +21,7 @@ impl ConfigCache {
         Path::new(match self {
             ConfigCache::Failover => "/run/xen-migrate/parsed-configs.json",
             ConfigCache::Lists => "/run/xen-migrate/listed-configs.json",
+            ConfigCache::Peers => "/run/xen-migrate/asked-configs.json",
         })
     }
 }
