@@ -5,6 +5,7 @@ mod daemon;
 #[path = "../tests/programs/sshd/dom0.rs"]
 #[allow(dead_code)]
 mod dom0;
+mod failover;
 mod fleet;
 mod link;
 mod migration;
@@ -22,12 +23,13 @@ use table::Row;
 type Measure = fn() -> Vec<Row>;
 
 /// The comparisons by name, in the order of the table.
-const GROUPS: [(&str, Measure); 10] = [
+const GROUPS: [(&str, Measure); 11] = [
     ("migration", migration::one),
     ("stream", stream::rows),
     ("link", link::rows),
     ("pause", link::pause::rows),
     ("all", migration::all),
+    ("failover", failover::rows),
     ("status", status::rows),
     ("fleet", fleet::rows),
     ("plan", plan::rows),

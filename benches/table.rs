@@ -12,6 +12,8 @@ pub enum Limit {
     AtLeast(f64),
     /// At most this many seconds more, whatever the ratio is.
     Longer(f64),
+    /// At most this ratio, plus so many seconds.
+    AtMostPlus(f64, f64),
     None,
 }
 
@@ -36,6 +38,7 @@ impl Row {
             Limit::AtMost(most) => self.ratio() <= most,
             Limit::AtLeast(least) => self.ratio() >= least,
             Limit::Longer(seconds) => self.ours - self.other <= seconds,
+            Limit::AtMostPlus(most, seconds) => self.ours <= most * self.other + seconds,
             Limit::None => true,
         }
     }
@@ -55,6 +58,7 @@ pub fn print(rows: &[Row]) {
             Limit::AtMost(most) => format!("{most} at most: {kept}"),
             Limit::AtLeast(least) => format!("{least} at least: {kept}"),
             Limit::Longer(seconds) => format!("{seconds} s longer: {kept}"),
+            Limit::AtMostPlus(most, seconds) => format!("{most} at most, + {seconds} s: {kept}"),
             Limit::None => String::new(),
         };
         let value = |value: f64| match value {

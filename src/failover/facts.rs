@@ -1,5 +1,6 @@
 //! Gathers what [`crate::core::failover`] decides by.
 
+use super::silence;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::exit::CommandResult;
 use crate::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts};
@@ -68,6 +69,7 @@ pub(super) fn plan(
     let witnesses: Vec<_> = links.flat_map(|link| link.hosts).collect();
     let mut fleet = fleet::ask_with_strangers(context.system, here, &request, &hosts, &witnesses);
     loop {
+        silence::share_responses(context.system, &fleet, &args.dead);
         let decision = failover::decide(&FailoverFacts {
             fleet: &fleet,
             domu: &fleet.domu(name),

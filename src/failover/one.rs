@@ -4,8 +4,10 @@ use super::abandoned;
 use super::by_lists;
 use super::declare::declare;
 use super::facts;
+use super::queue::{QueuePlace, QueuedStart};
 use super::running;
-use super::start;
+use super::silence::Silence;
+use super::start::{self, CheckedFailover};
 use super::whole_host;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::action::{Action, Step};
@@ -33,7 +35,7 @@ use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::host::store::history::Recording;
 use crate::host::store::parsed_configs::ConfigCache;
-use crate::host::store::{config_copies, domu_lock, parsed_configs};
+use crate::host::store::{config_copies, parsed_configs};
 use crate::migration::replicas::{self, Repair};
 use crate::migration::session::{self, Session};
 use crate::msg;
@@ -41,9 +43,8 @@ use crate::standby;
 use crate::start::inquiry::StartInquiry;
 use crate::start::procedure::{self, StartResult};
 use crate::start::single;
+use crate::system::To;
 use crate::system::console::Redirected;
-use crate::system::{SleepEnd, To};
-use std::time::Duration;
 
 #[derive(PartialEq, Eq)]
 enum Pass {
@@ -95,10 +96,12 @@ fn attempt(
     pass: Pass,
 ) -> CommandResult<AttemptEnd> {
     let (system, console) = (context.system, context.console);
+    let is_one_of_all = cause == StartCause::FailoverOfHost;
+    let place = is_one_of_all.then(|| QueuePlace::join(context, domu, &args.after));
     let us = hostname::host(system)?;
     let mut session = Session::start(context, &us, domu, &format!("xen-migrate failover {domu}"))?;
     let host_state = session::host_state(context)?;
-    if cause == StartCause::FailoverOfHost {
+    if is_one_of_all {
         host_state
             .configs
             .adopt(parsed_configs::read(system, ConfigCache::Failover));
@@ -122,6 +125,10 @@ fn attempt(
     let check = procedure::check(system, &host_state, wanted, &boot_state, inquiry)?;
     let snapshot = check.snapshot(system);
     let (plan, fleet) = facts::plan(context, &check, &snapshot, args)?;
+    let queued = place.map(|place| {
+        let silence = Silence::of(system, &plan, &fleet, &check.host_state.drbd);
+        QueuedStart::new(place, silence)
+    });
     if let Pass::AfterConfirmation(confirmed) = &pass {
         check_confirmed(&plan, confirmed).map_err(|refusal| refusal.failure(domu, &args.dead))?;
     }
@@ -169,7 +176,6 @@ fn attempt(
         return Ok(AttemptEnd::Confirm(plan.dead));
     }
 
-    wait_for_turn(context, &args.after);
     let reason = Some(args.reason.trim());
     let context = Context { reason, ..context };
     let mut recording = Recording::begin(context, Operation::Failover, domu).target(&us);
@@ -181,15 +187,13 @@ fn attempt(
         .returns_from
         .as_ref()
         .map(|host| StateEntry::new(domu, MigrationState::Returning, host, now));
-    let StartResult { result, left, .. } = start::start(
-        context,
-        &session,
-        args,
-        &snapshot,
-        wanted,
-        &plan,
-        entry.as_ref(),
-    )?;
+    let checked = CheckedFailover {
+        check: &check,
+        snapshot: &snapshot,
+        plan: &plan,
+    };
+    let StartResult { result, left, .. } =
+        start::start(context, &session, args, checked, entry.as_ref(), queued)?;
     let StartOutcome::Started(warning) = &result else {
         recording.end(Exit::Failed);
         let failure = single::not_started(domu, Exit::Failed, result.evidence().to_message());
@@ -261,19 +265,6 @@ fn call_thirds_again(session: &Session<'_>, before: &DomuSnapshot, left: &[Resou
             if let Err(why) = session.execute(&entry.host, &[restore]) {
                 session.context.warn(msg!("Warning: {}", why));
             }
-        }
-    }
-}
-
-/// Waits until the failovers of these domUs have ended, which hold their locks. One that hangs must
-/// not keep the others down.
-fn wait_for_turn(context: Context<'_>, earlier: &[DomuName]) {
-    let system = context.system;
-    let until = system.clock() + Duration::from_secs(120);
-    let is_locked = |domu| system.lock_holder(&domu_lock::lock_name(domu)).is_some();
-    while earlier.iter().any(is_locked) && system.clock() < until {
-        if context.sleep(Duration::from_millis(200)) == SleepEnd::Stopped {
-            return;
         }
     }
 }

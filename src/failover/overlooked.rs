@@ -11,6 +11,7 @@ use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::host::context::Context;
+use crate::host::observe::inspect::KnownHost;
 use crate::host::placement;
 use crate::host::store::autostart_files;
 use crate::migration::session;
@@ -209,8 +210,12 @@ fn warn_of_unnamed_volumes(context: Context<'_>, here: &Inventory, dead: &[HostN
 
 /// A domU whose config cannot be read, or whose volume cannot be used, may be one of the dead host.
 /// Returns whether there is such a config.
-pub(super) fn report_broken_configs(context: Context<'_>, args: &FailoverArgs) -> bool {
-    let Ok(here) = session::host_state(context) else {
+pub(super) fn report_broken_configs(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    known: KnownHost,
+) -> bool {
+    let Ok(here) = known.inspect(context.system) else {
         return false;
     };
     let mut is_any = false;

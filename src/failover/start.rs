@@ -1,41 +1,59 @@
 //! Promotes the disks and creates the domU, when a failover has passed all checks.
 
 use super::facts;
+use super::queue::QueuedStart;
 use super::unfinished;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::action::{Action, Step};
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, Note};
 use crate::core::autostart::boot_state::REBOOTS_WITHIN;
-use crate::core::exit::{CommandResult, failed};
-use crate::core::failover::{FailoverPlan, check_unchanged};
+use crate::core::exit::{CommandResult, Failure, failed};
+use crate::core::failover::{FailoverPlan, FailoverRefusal, check_unchanged};
 use crate::core::fleet::DomuOnHost;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::StateEntry;
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
-use crate::host::start_facts::WantedStart;
-use crate::migration::session::{self, Session};
+use crate::host::peers::signs_of_life;
+use crate::migration::session::Session;
 use crate::msg;
 use crate::start::inquiry::StartInquiry;
-use crate::start::procedure::{StartResult, Starter};
+use crate::start::procedure::{StartCheck, StartResult, Starter};
 use crate::system::{SleepEnd, To};
 use std::time::Duration;
 
-/// Starts the domU, unless DRBD has changed since `before`. `entry` is saved before the promotion.
+/// A failover that has passed all checks, with what they saw of this host.
+pub(super) struct CheckedFailover<'a> {
+    pub check: &'a StartCheck<'a>,
+    pub snapshot: &'a DomuSnapshot,
+    pub plan: &'a FailoverPlan,
+}
+
+/// Starts the domU, unless DRBD has changed since the checks. `entry` is saved before the promotion.
+/// `queued` is the place of the domU in a `failover ALL`.
 pub(super) fn start(
     context: Context<'_>,
     session: &Session<'_>,
     args: &FailoverArgs,
-    before: &DomuSnapshot,
-    wanted: WantedStart<'_>,
-    plan: &FailoverPlan,
+    checked: CheckedFailover<'_>,
     entry: Option<&StateEntry>,
+    mut queued: Option<QueuedStart<'_>>,
 ) -> CommandResult<StartResult> {
     let (system, domu) = (context.system, &session.domu);
+    let (wanted, before, plan) = (checked.check.wanted, checked.snapshot, checked.plan);
+    let refused =
+        |why| FailoverRefusal::NotPermitted(Note::new(why, None)).failure(domu, &args.dead);
     wait_for_reboot(context, before, plan)?;
+    if let Some(queued) = &mut queued {
+        if queued.wait_until_next() == SleepEnd::Stopped {
+            return Err(cancelled());
+        }
+        queued.silence.check_probes(system).map_err(refused)?;
+    }
     let mut starter = Starter::begin(context, &format!("xen-migrate failover {domu}"))?;
     // Waiting for silent hosts takes long, so everything is checked again.
-    let host_state = session::host_state(context)?;
+    let host_state = checked.check.host_state.known().inspect(system)?;
+    signs_of_life::note_from_drbd(system, &host_state.drbd);
     let inquiry =
         &mut StartInquiry::new(system, &host_state).only_connected(&host_state, wanted.planned);
     let check = starter.check(&host_state, wanted, inquiry)?;
@@ -45,6 +63,10 @@ pub(super) fn start(
     );
     check_unchanged(plan, &DomuOnHost::of(before), &DomuOnHost::of(&now), &local)
         .map_err(|refusal| refusal.failure(domu, &args.dead))?;
+    if let Some(queued) = &queued {
+        let drbd = &check.host_state.drbd;
+        queued.silence.check_drbd(system, drbd).map_err(refused)?;
+    }
     system.log(&format!("failover {domu}: {}", args.reason));
     unfinished::remove(context, &check.host_state, domu)?;
     if let Some(entry) = entry {
@@ -55,7 +77,14 @@ pub(super) fn start(
         save(session, entry, Action::WriteStatus(state_entry))?;
     }
     let claim = starter.claim(check);
-    Ok(starter.finish(wanted, claim))
+    Ok(match &mut queued {
+        Some(queued) => starter.finish_in_turn(wanted, claim, queued),
+        None => starter.finish(wanted, claim),
+    })
+}
+
+fn cancelled() -> Failure {
+    failed(msg!("Cancelled. No changes made."))
 }
 
 pub(super) fn save(session: &Session<'_>, entry: &StateEntry, action: Action) -> CommandResult<()> {
@@ -86,7 +115,7 @@ fn wait_for_reboot(
     let text = msg!("Waiting a minute, in case it is rebooting on another host ...");
     context.console.print_message(To::Err, &text);
     if context.sleep(Duration::from_secs(REBOOTS_WITHIN)) == SleepEnd::Stopped {
-        return Err(failed(msg!("Cancelled. No changes made.")));
+        return Err(cancelled());
     }
     Ok(())
 }

@@ -3,6 +3,7 @@
 
 use super::by_lists;
 use super::declare::declare;
+use super::queue;
 use crate::autostart::pause::StartPause;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
@@ -24,8 +25,8 @@ use crate::fleet::{self, FleetRequest, KnownNames, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::config_copies;
 use crate::host::store::parsed_configs::{self, ConfigCache};
+use crate::host::store::{config_copies, last_probes};
 use crate::migration::recover;
 use crate::migration::replicas;
 use crate::migration::session;
@@ -39,9 +40,19 @@ use std::slice;
 const AT_ONCE: usize = 8;
 
 pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
-    let exit = start_orphans(context, args, dead)?;
+    let mut host_state = session::host_state(context)?;
+    if standby::copies::make_missing(context.system, &host_state) {
+        host_state = host_state.known().inspect(context.system)?;
+    }
+    let known = host_state.known();
+    // Later looks, also those of the workers, need not find out the toolstack again.
+    let context = Context {
+        toolstack: Some(host_state.toolstack),
+        ..context
+    };
+    let exit = start_orphans(context, args, dead, host_state)?;
     Ok(
-        if overlooked::report_broken_configs(context, args) && exit == Exit::Done {
+        if overlooked::report_broken_configs(context, args, known) && exit == Exit::Done {
             Exit::Partly
         } else {
             exit
@@ -49,13 +60,14 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
     )
 }
 
-fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
+fn start_orphans(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    dead: &HostName,
+    host_state: HostState,
+) -> CommandResult {
     let console = context.console;
     let all_dead = named_dead(args, dead);
-    let mut host_state = session::host_state(context)?;
-    if standby::copies::make_missing(context.system, &host_state) {
-        host_state = host_state.known().inspect(context.system)?;
-    }
     let configs = host_state.configs.clone();
     let fleet = ask_from(context, host_state, &all_dead)?;
     let us = &fleet.here.host;
@@ -142,7 +154,9 @@ fn start_orphans(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> 
             ..args.clone()
         };
         parsed_configs::save(context.system, ConfigCache::Failover, &configs.parsed());
+        last_probes::begin(context.system, &all_dead);
         exit = start(context, args, dead, us, &ready, all);
+        last_probes::forget(context.system, &all_dead);
         parsed_configs::remove(context.system, ConfigCache::Failover);
         // A start may have been refused because the host has answered.
         if exit == Exit::Done || args.dry_run || are_still_silent(context, &declaration.hosts) {
@@ -581,9 +595,9 @@ fn report_the_rest(
     }
 }
 
-/// Runs one `failover` for each domU, which asks every host again. They ask side by side, and start
-/// their domUs in order; xl refuses those for which there is no memory. `all`: the number of
-/// domUs that the dead host has left, also for other hosts.
+/// Runs one `failover` for each domU, which makes all checks again. They run side by side, and create
+/// their domUs in order (see [`queue`]); xl refuses those for which there is no memory. `all`: the
+/// number of domUs that the dead host has left, also for other hosts.
 fn start(
     context: Context<'_>,
     args: &FailoverArgs,
@@ -603,9 +617,15 @@ fn start(
     let mut waiting = domus.iter();
     let mut exits: Vec<Exit> = Vec::new();
     let mut running: Vec<&DomuName> = Vec::new();
+    let mut just_begun: Option<&DomuName> = None;
     context.system.run_workers(&mut |event| match event {
-        WorkerEvent::Free if running.len() == at_once || context.system.stopping() => None,
         WorkerEvent::Free => {
+            if let Some(domu) = just_begun.take().filter(|domu| running.contains(domu)) {
+                queue::wait_until_joined(context.system, domu);
+            }
+            if running.len() == at_once || context.system.stopping() {
+                return None;
+            }
             let domu = waiting.next()?;
             pause.wait(context);
             if context.stopping() {
@@ -614,6 +634,7 @@ fn start(
             let mut argv = argv(context, args, dead, domu);
             argv.extend(running.iter().map(|earlier| format!("--after={earlier}")));
             running.push(domu);
+            just_begun = Some(domu);
             Some(argv)
         }
         WorkerEvent::Line { to, line, .. } => {

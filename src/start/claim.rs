@@ -30,17 +30,50 @@ use crate::system::{Call, LockError, LockGuard, System};
 use crate::xen;
 use std::path::Path;
 
+/// The place of a creation among those of other processes.
+pub(crate) trait CreationTurn {
+    /// Returns when the domU may be created. An error rolls the claim back.
+    fn wait(&mut self) -> Result<(), Message>;
+    /// Lets the next domU be created.
+    fn pass_on(&mut self);
+}
+
+/// The turn of a creation that waits for no other.
+pub(super) struct NoQueue;
+
+impl CreationTurn for NoQueue {
+    fn wait(&mut self) -> Result<(), Message> {
+        Ok(())
+    }
+
+    fn pass_on(&mut self) {}
+}
+
 /// Creates the domUs of all claims in parallel, and finishes the claims.
 pub(crate) fn create<'a>(
     system: &dyn System,
-    mut claims: Vec<Claim<'a>>,
+    claims: Vec<Claim<'a>>,
     boot_state: &mut BootState,
 ) -> Vec<(&'a PlannedStart, StartOutcome)> {
-    let creations: Vec<Result<Creation<'_>, Message>> =
-        claims.iter_mut().map(Claim::prepare).collect();
+    create_in_turn(system, claims, boot_state, &mut NoQueue)
+}
+
+fn create_in_turn<'a>(
+    system: &dyn System,
+    mut claims: Vec<Claim<'a>>,
+    boot_state: &mut BootState,
+    turn: &mut dyn CreationTurn,
+) -> Vec<(&'a PlannedStart, StartOutcome)> {
+    let prepare = |claim: &mut Claim<'a>| {
+        let creation = claim.prepare()?;
+        turn.wait()?;
+        Ok(creation)
+    };
+    let creations: Vec<Result<Creation<'_>, Message>> = claims.iter_mut().map(prepare).collect();
     let calls = creations.iter().flatten().map(|c| c.call.clone());
     let calls: Vec<Call> = calls.collect();
     let mut answers = system.run_all(&calls, calls.len()).into_iter();
+    turn.pass_on();
     let results = claims
         .into_iter()
         .zip(creations)
@@ -149,8 +182,14 @@ impl<'a> Claim<'a> {
     }
 
     /// Does the rest of a single claim.
-    pub(super) fn finish(self, boot_state: &mut BootState) -> StartOutcome {
-        create(self.system, vec![self], boot_state).remove(0).1
+    pub(super) fn finish(
+        self,
+        boot_state: &mut BootState,
+        turn: &mut dyn CreationTurn,
+    ) -> StartOutcome {
+        create_in_turn(self.system, vec![self], boot_state, turn)
+            .remove(0)
+            .1
     }
 
     /// Ends the claim without a domU: the disks become Secondary again.

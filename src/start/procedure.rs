@@ -16,7 +16,7 @@ use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::start_facts::WantedStart;
 use crate::host::store::{autostart_files, domu_lock};
 use crate::msg;
-use crate::start::claim::Claim;
+use crate::start::claim::{Claim, CreationTurn, NoQueue};
 use crate::start::inquiry::StartInquiry;
 use crate::start::lock::lock_round;
 use crate::system::{LockGuard, System};
@@ -126,13 +126,23 @@ impl<'a> Starter<'a> {
         wanted: WantedStart<'_>,
         claim: Result<Claim<'_>, StartOutcome>,
     ) -> StartResult {
+        self.finish_in_turn(wanted, claim, &mut NoQueue)
+    }
+
+    /// Like `finish`, for a domU that must not be created before certain others.
+    pub(crate) fn finish_in_turn(
+        self,
+        wanted: WantedStart<'_>,
+        claim: Result<Claim<'_>, StartOutcome>,
+        turn: &mut dyn CreationTurn,
+    ) -> StartResult {
         let (context, domu) = (self.context, &wanted.planned.domu);
         let mut boot_state = self.boot_state;
-        // The failovers of one host create their domUs side by side. Other starts see by now that the
-        // disks are in use, so the domU's own lock is enough.
+        // The failovers of one host overlap. Other starts see by now that the disks are in use,
+        // so the domU's own lock is enough.
         let lock = Some(self.lock).filter(|_| !wanted.cause.is_failover());
         let result = match claim {
-            Ok(claim) => claim.finish(&mut boot_state),
+            Ok(claim) => claim.finish(&mut boot_state, turn),
             Err(ended) => ended,
         };
         let left = boot_state.guarded_for(domu);

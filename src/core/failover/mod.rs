@@ -7,6 +7,7 @@
 mod dead_hosts;
 mod declaration;
 mod disks;
+mod last_probe;
 mod other_hosts;
 mod refusal;
 #[cfg(test)]
@@ -16,6 +17,7 @@ pub(crate) use dead_hosts::{check_whole_host, doubts};
 pub(crate) use declaration::Declaration;
 pub use disks::LocalFacts;
 pub(crate) use disks::{asynchronous_loss, mutual_warning, quorum_warning, unasked_tiebreakers};
+pub(crate) use last_probe::{LastProbe, is_recent_probe};
 pub(crate) use refusal::FailoverRefusal;
 
 use crate::core::advice::Advice;

@@ -3,12 +3,13 @@
 use crate::core::dead_host::DeadHost;
 use crate::core::names::HostName;
 use crate::host::observe::inspect::DrbdState;
-use crate::host::store::dead_hosts;
+use crate::host::store::{dead_hosts, last_probes};
 use crate::peer::RemoteHost;
 use crate::system::System;
 
 /// Saves that a host no longer counts as dead here. `sign` is for the log.
 pub(crate) fn note(system: &dyn System, host: &HostName, sign: &str) {
+    last_probes::note_response(system, host);
     if let Err(why) = dead_hosts::remove(system, host, sign) {
         system.log(&why.english());
     }

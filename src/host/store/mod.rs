@@ -12,6 +12,7 @@ pub(crate) mod domu_lock;
 pub(crate) mod domu_notes;
 pub(crate) mod history;
 pub(crate) mod last_migration;
+pub(crate) mod last_probes;
 pub(crate) mod maintenance;
 pub(crate) mod migrate_tab;
 pub(crate) mod parsed_configs;

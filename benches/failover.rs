@@ -1,0 +1,132 @@
+//! Compares `failover ALL` with a shell loop of `drbdadm primary --force` and `xl create`.
+//!
+//! The time is the simulator's, so every run and every build gives the same figures. README.md lists
+//! what each program costs.
+
+use crate::table::{Limit, Row};
+use sim::system::START_TIME;
+use sim::{Action, Lab, Millis};
+use std::thread;
+use xen_drbd::core::drbd::DrbdVersion;
+
+const DEAD: &str = "dom0-alpha";
+const SURVIVOR: &str = "dom0-beta";
+
+/// How many times as long as the loop it may take, beside one probe.
+const MOST: f64 = 1.25;
+
+/// The processors of a simulated host, unless a row says otherwise.
+const CPUS: u32 = 4;
+
+#[derive(Clone, Copy)]
+struct Case {
+    guests: u32,
+    drbd: DrbdVersion,
+    cpus: u32,
+}
+
+pub fn rows() -> Vec<Row> {
+    let mut cases = Vec::new();
+    for (drbd, name) in [(DrbdVersion::V84, "8.4"), (DrbdVersion::V9, "9")] {
+        for guests in [4, 40, 100] {
+            let cpus = CPUS;
+            let case = Case { guests, drbd, cpus };
+            let limit = Limit::AtMostPlus(MOST, case.probe());
+            cases.push((case, format!("DRBD {name}"), limit));
+        }
+    }
+    for (cpus, name) in [(2, "2 CPUs"), (1, "1 CPU")] {
+        let case = Case {
+            guests: 40,
+            drbd: DrbdVersion::V84,
+            cpus,
+        };
+        cases.push((case, name.to_string(), Limit::None));
+    }
+    // Simulated time does not depend on the load, so the cases need not take turns.
+    thread::scope(|scope| {
+        let mut threads = Vec::new();
+        for (case, name, limit) in cases {
+            threads.push(scope.spawn(move || case.rows(&name, limit)));
+        }
+        let ended = threads.into_iter().map(|it| it.join().expect("its rows"));
+        ended.flatten().collect()
+    })
+}
+
+impl Case {
+    fn rows(self, name: &str, limit: Limit) -> [Row; 2] {
+        let (all_run, whole) = self.failover();
+        let blind = self.blind_loop();
+        let row = |end: &str, ours| Row {
+            what: format!("failover of {}, {name}, {end}", self.guests),
+            ours,
+            other: blind,
+            unit: "s",
+            beside: "a loop of drbdadm and xl create",
+            limit,
+        };
+        [row("until all run", all_run), row("whole time", whole)]
+    }
+
+    /// The hosts, a minute after the one with the guests has lost its power.
+    fn after_the_death(self) -> Lab {
+        let lab = Lab::pair_with_guests(self.drbd, self.guests);
+        lab.with(|fleet| fleet.host_mut(SURVIVOR).cpus = self.cpus);
+        lab.perform(&Action::PowerOff(DEAD.to_string()), None);
+        lab.pass(60_000);
+        lab.run_side_by_side();
+        lab
+    }
+
+    fn names(self) -> Vec<String> {
+        (1..=self.guests).map(Lab::guest_name).collect()
+    }
+
+    /// The seconds until the last `xl create` has ended, and until the command has.
+    fn failover(self) -> (f64, f64) {
+        let lab = self.after_the_death();
+        let begin = lab.clock();
+        let command = format!("xen-migrate failover ALL --host {DEAD} --reason burnt --yes");
+        run(&lab, &command);
+        let created = lab.created_on(SURVIVOR);
+        let order: Vec<String> = created.iter().map(|(_, name)| name.clone()).collect();
+        assert_eq!(order, self.names());
+        assert_eq!(lab.findings(), []);
+        let (last, _) = created.last().expect("a guest");
+        (seconds(last - begin), seconds(lab.clock() - begin))
+    }
+
+    fn blind_loop(self) -> f64 {
+        let lab = self.after_the_death();
+        // Our `block-drbd` would refuse. That of drbd-utils checks nothing.
+        lab.use_old_script(SURVIVOR);
+        let begin = lab.clock();
+        for name in self.names() {
+            run(&lab, &format!("drbdadm primary --force {name}"));
+            run(&lab, &format!("xl create /etc/xen/{name}.cfg"));
+        }
+        seconds(lab.clock() - begin)
+    }
+
+    /// The seconds until one ssh has given up on the dead host.
+    fn probe(self) -> f64 {
+        let lab = Case { guests: 1, ..self }.after_the_death();
+        let begin = lab.clock();
+        lab.pass(START_TIME);
+        assert_eq!(lab.run(SURVIVOR, &["ssh", DEAD, "true"]).code, 255);
+        seconds(lab.clock() - begin)
+    }
+}
+
+fn run(lab: &Lab, command: &str) {
+    let words: Vec<&str> = command.split(' ').collect();
+    // The simulator charges this only for the programs that a command starts.
+    lab.pass(START_TIME);
+    let ran = lab.run(SURVIVOR, &words);
+    assert_eq!(ran.code, 0, "{command}: {}{}", ran.out, ran.err);
+}
+
+fn seconds(time: Millis) -> f64 {
+    time as f64 / 1000.0
+}

@@ -1,0 +1,135 @@
+//! Keeps the start order among the failovers of one `failover ALL`, which are processes of their own.
+//!
+//! Only their `xl create` follow each other. A failover promotes its disks while the domU before it is
+//! being created, and checks and records its domU while the next one is. Each shows how far it is with
+//! two locks, so one that is killed holds nobody up.
+
+use super::silence::Silence;
+use crate::core::message::Message;
+use crate::core::names::DomuName;
+use crate::host::context::Context;
+use crate::msg;
+use crate::start::claim::CreationTurn;
+use crate::system::{LockGuard, SleepEnd, System};
+use std::time::Duration;
+
+/// A failover that hangs must not keep the others down for longer.
+const LONGEST_WAIT: Duration = Duration::from_secs(120);
+
+/// How long a new process may take to join the queue.
+const JOINING_TIME: Duration = Duration::from_secs(2);
+
+/// How often a failover looks whether it may go on, if every delay keeps a domU down.
+const POLL: Duration = Duration::from_millis(20);
+
+/// The same further back in the queue.
+const SLOW_POLL: Duration = Duration::from_millis(200);
+
+/// Held until the creation of the domU begins.
+fn queued_lock(domu: &DomuName) -> String {
+    format!("queued-{domu}")
+}
+
+/// Held until the creation of the domU has ended.
+fn uncreated_lock(domu: &DomuName) -> String {
+    format!("uncreated-{domu}")
+}
+
+/// Waits until the failover of this domU is in the queue, so that the next one cannot overtake it.
+pub(super) fn wait_until_joined(system: &dyn System, domu: &DomuName) {
+    let until = system.clock() + JOINING_TIME;
+    while system.lock_holder(&uncreated_lock(domu)).is_none() && system.clock() < until {
+        system.sleep_uninterrupted(POLL);
+    }
+}
+
+/// The place of one failover in the queue.
+pub(super) struct QueuePlace<'a> {
+    context: Context<'a>,
+    earlier: &'a [DomuName],
+    queued: Option<Box<dyn LockGuard>>,
+    uncreated: Option<Box<dyn LockGuard>>,
+}
+
+impl<'a> QueuePlace<'a> {
+    /// Without its locks the domU is started all the same, and the later ones do not wait for it.
+    pub(super) fn join(context: Context<'a>, domu: &DomuName, earlier: &'a [DomuName]) -> Self {
+        let purpose = format!("xen-migrate failover {domu}");
+        QueuePlace {
+            context,
+            earlier,
+            queued: context.system.lock(&queued_lock(domu), &purpose).ok(),
+            uncreated: context.system.lock(&uncreated_lock(domu), &purpose).ok(),
+        }
+    }
+
+    fn wait_for(&self, lock: &str, poll: Duration, until: Duration) -> SleepEnd {
+        let system = self.context.system;
+        while system.lock_holder(lock).is_some() && system.clock() < until {
+            if self.context.sleep(poll) == SleepEnd::Stopped {
+                return SleepEnd::Stopped;
+            }
+        }
+        SleepEnd::Over
+    }
+}
+
+/// A failover in the queue that has passed its checks.
+pub(super) struct QueuedStart<'a> {
+    place: QueuePlace<'a>,
+    pub silence: Silence,
+    /// When it stops waiting for the previous one.
+    until: Duration,
+}
+
+impl<'a> QueuedStart<'a> {
+    pub(super) fn new(place: QueuePlace<'a>, silence: Silence) -> Self {
+        QueuedStart {
+            until: Duration::ZERO,
+            place,
+            silence,
+        }
+    }
+
+    /// Waits until the domU before this one is being created.
+    pub(super) fn wait_until_next(&mut self) -> SleepEnd {
+        let system = self.place.context.system;
+        let Some((previous, others)) = self.place.earlier.split_last() else {
+            return SleepEnd::Over;
+        };
+        // Each gets the full time, so slow starts, or one that hangs, do not mix up the rest.
+        for domu in others {
+            let until = system.clock() + LONGEST_WAIT;
+            if self.place.wait_for(&uncreated_lock(domu), SLOW_POLL, until) == SleepEnd::Stopped {
+                return SleepEnd::Stopped;
+            }
+        }
+        self.until = system.clock() + LONGEST_WAIT;
+        self.place
+            .wait_for(&queued_lock(previous), POLL, self.until)
+    }
+}
+
+impl CreationTurn for QueuedStart<'_> {
+    fn wait(&mut self) -> Result<(), Message> {
+        let system = self.place.context.system;
+        if let Some(previous) = self.place.earlier.last() {
+            if self
+                .place
+                .wait_for(&uncreated_lock(previous), POLL, self.until)
+                == SleepEnd::Stopped
+            {
+                return Err(msg!("cancelled"));
+            }
+            self.silence.check_probes(system)?;
+            self.silence.look_at_drbd(system)?;
+        }
+        self.place.queued = None;
+        Ok(())
+    }
+
+    fn pass_on(&mut self) {
+        self.place.queued = None;
+        self.place.uncreated = None;
+    }
+}

@@ -1,0 +1,138 @@
+//! Makes sure that the dead hosts are still silent, for a failover that has waited for its turn.
+//!
+//! Each failover of a `failover ALL` probes the dead hosts while earlier domUs are being created, and
+//! shares the result. So the one whose turn it is mostly finds a recent probe of a later one.
+//!
+//! The probe of `failover ALL` itself permits no start: one lost connection must not be enough.
+
+use crate::core::drbd::Role;
+use crate::core::failover::{FailoverPlan, is_recent_probe};
+use crate::core::fleet::{Fleet, connected_to};
+use crate::core::message::Message;
+use crate::core::names::HostName;
+use crate::host::observe::inspect::DrbdState;
+use crate::host::peers::{Peers, signs_of_life};
+use crate::host::store::last_probes;
+use crate::msg;
+use crate::system::System;
+use std::time::SystemTime;
+
+/// Tells the other failovers which of the `dead` hosts have responded to this one.
+pub(super) fn share_responses(system: &dyn System, fleet: &Fleet, dead: &[HostName]) {
+    for host in dead.iter().filter(|host| !fleet.may_be_dead(host)) {
+        last_probes::note_response(system, host);
+    }
+}
+
+/// The hosts on whose silence a start relies.
+pub(super) struct Silence {
+    us: HostName,
+    hosts: Vec<HostName>,
+    witnesses: Vec<HostName>,
+    /// DRBD at the time of the plan.
+    drbd: DrbdState,
+    /// When this process last found the hosts silent.
+    probed: SystemTime,
+}
+
+impl Silence {
+    /// For a plan that has just been made. The other failovers learn of its probe.
+    pub(super) fn of(
+        system: &dyn System,
+        plan: &FailoverPlan,
+        fleet: &Fleet,
+        drbd: &DrbdState,
+    ) -> Silence {
+        // If all peers are connected, DRBD itself shows that none of them runs the domU.
+        let hosts = if plan.by_force.is_empty() {
+            Vec::new()
+        } else {
+            plan.dead.clone()
+        };
+        let probed = system.now();
+        last_probes::renew(system, &hosts, probed);
+        Silence {
+            us: fleet.here.host.clone(),
+            hosts,
+            witnesses: fleet.witnesses().into_iter().cloned().collect(),
+            drbd: drbd.clone(),
+            probed,
+        }
+    }
+
+    /// Notes that this process has just found the hosts silent.
+    fn note_probe(&mut self, system: &dyn System) {
+        let now = system.now();
+        self.probed = now;
+        last_probes::renew(system, &self.hosts, now);
+    }
+
+    /// Fails if a host has responded to anybody here. Probes them again if the last probe is old.
+    pub(super) fn check_probes(&mut self, system: &dyn System) -> Result<(), Message> {
+        self.check_no_response(system)?;
+        if self
+            .hosts
+            .iter()
+            .all(|it| self.has_recent_probe(system, it))
+        {
+            return Ok(());
+        }
+        let mut peers = Peers::new(system, &self.us);
+        peers.probe(system, &self.hosts, &self.witnesses);
+        if let Some(host) = self.hosts.iter().find(|it| peers.has_responded(it)) {
+            return Err(has_responded(host));
+        }
+        self.note_probe(system);
+        self.check_no_response(system)
+    }
+
+    /// Fails if DRBD has met a host since the plan, with the disk of any domU.
+    pub(super) fn check_drbd(&self, system: &dyn System, now: &DrbdState) -> Result<(), Message> {
+        for host in &self.hosts {
+            let is_connected = connected_to(&now.replicas, &now.files.resources, host).is_some();
+            if is_connected || self.has_failed_handshake(now, host) {
+                signs_of_life::note(system, host, "DRBD has met it");
+                return Err(has_responded(host));
+            }
+        }
+        Ok(())
+    }
+
+    /// Like `check_drbd`, with a look of its own.
+    pub(super) fn look_at_drbd(&self, system: &dyn System) -> Result<(), Message> {
+        let now = DrbdState {
+            replicas: self.drbd.replicas_now(system)?,
+            ..self.drbd.clone()
+        };
+        self.check_drbd(system, &now)
+    }
+
+    /// A host that was only cut off is Primary too, so DRBD finds a split brain and stops calling it.
+    fn has_failed_handshake(&self, now: &DrbdState, host: &HostName) -> bool {
+        let is_parted = |drbd: &DrbdState, name| {
+            let mut links = drbd.absent_disks(name).into_iter();
+            links.any(|link| link.is_standalone() && link.may_lead_to(host))
+        };
+        let mut primaries = now.replicas.iter().filter(|it| it.role == Role::Primary);
+        primaries.any(|it| is_parted(now, &it.resource) && !is_parted(&self.drbd, &it.resource))
+    }
+
+    fn check_no_response(&self, system: &dyn System) -> Result<(), Message> {
+        for host in &self.hosts {
+            if last_probes::find(system, host).is_some_and(|probe| probe.has_responded) {
+                return Err(has_responded(host));
+            }
+        }
+        Ok(())
+    }
+
+    fn has_recent_probe(&self, system: &dyn System, host: &HostName) -> bool {
+        let shared = last_probes::find(system, host).and_then(|probe| probe.ended);
+        let last = shared.map_or(self.probed, |ended| ended.max(self.probed));
+        is_recent_probe(last, system.now())
+    }
+}
+
+fn has_responded(host: &HostName) -> Message {
+    msg!("{} has responded, so it does not count as dead.", host)
+}

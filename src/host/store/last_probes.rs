@@ -1,0 +1,86 @@
+//! The last probe of each dead host, which the processes of a `failover ALL` share.
+//!
+//! Errors are only logged: a process that finds no recent probe here makes its own.
+
+use crate::core::failover::LastProbe;
+use crate::core::message::Message;
+use crate::core::names::{HostName, has_host};
+use crate::host::store::brief_lock::brief_lock;
+use crate::msg;
+use crate::system::System;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+const PATH: &str = "/run/xen-migrate/last-probes.json";
+
+pub(crate) fn find(system: &dyn System, host: &HostName) -> Option<LastProbe> {
+    read(system).into_iter().find(|it| it.host.same_host(host))
+}
+
+/// Begins to keep what is seen of these hosts.
+pub(crate) fn begin(system: &dyn System, hosts: &[HostName]) {
+    update(system, |all| {
+        all.retain(|probe| !has_host(hosts, &probe.host));
+        for host in hosts {
+            all.push(LastProbe {
+                host: host.clone(),
+                ended: None,
+                has_responded: false,
+            });
+        }
+    });
+}
+
+pub(crate) fn forget(system: &dyn System, hosts: &[HostName]) {
+    update(system, |all| all.retain(|it| !has_host(hosts, &it.host)));
+}
+
+/// Notes that another probe has found these hosts silent.
+pub(crate) fn renew(system: &dyn System, hosts: &[HostName], ended: SystemTime) {
+    update(system, |all| {
+        for probe in all.iter_mut().filter(|it| has_host(hosts, &it.host)) {
+            probe.ended = Some(ended);
+        }
+    });
+}
+
+/// Notes a sign of life, if a `failover ALL` relies on the silence of the host.
+pub(crate) fn note_response(system: &dyn System, host: &HostName) {
+    if find(system, host).is_none_or(|probe| probe.has_responded) {
+        return;
+    }
+    update(system, |all| {
+        for probe in all.iter_mut().filter(|it| it.host.same_host(host)) {
+            probe.has_responded = true;
+        }
+    });
+}
+
+fn read(system: &dyn System) -> Vec<LastProbe> {
+    let bytes = system.read(Path::new(PATH)).unwrap_or_default();
+    serde_json::from_slice(&bytes).unwrap_or_default()
+}
+
+fn update(system: &dyn System, change: impl FnOnce(&mut Vec<LastProbe>)) {
+    if let Err(why) = try_update(system, change) {
+        system.log(&why.english());
+        // The old file may lack a sign of life.
+        let _ = system.remove(Path::new(PATH));
+    }
+}
+
+fn try_update(
+    system: &dyn System,
+    change: impl FnOnce(&mut Vec<LastProbe>),
+) -> Result<(), Message> {
+    let limit = Duration::from_secs(10);
+    let _lock = brief_lock(system, "last-probes", "writing the last probes", limit)?;
+    let mut all = read(system);
+    change(&mut all);
+    let written = if all.is_empty() {
+        system.remove(Path::new(PATH))
+    } else {
+        system.replace(Path::new(PATH), serde_json::to_string(&all)?.as_bytes())
+    };
+    written.map_err(|why| msg!("{}: {}", PATH, why))
+}
