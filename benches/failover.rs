@@ -1,7 +1,7 @@
 //! Compares `failover ALL` with a shell loop of `drbdadm primary --force` and `xl create`.
 //!
-//! The time is the simulator's, so every run and every build gives the same figures. README.md lists
-//! what each program costs.
+//! The time is the simulator's, so every run and every build gives the same figures. README.md
+//! lists what each program costs.
 
 use crate::table::{Limit, Row};
 use sim::system::START_TIME;

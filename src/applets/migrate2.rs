@@ -336,8 +336,8 @@ fn finish(
     Ok(snapshot)
 }
 
-/// Like [`HostState::for_many`]. A host that boots asks about one domU after the other, and must not
-/// make the toolstack read all configs each time.
+/// Like [`HostState::for_many`]. A host that boots asks about one domU after the other, and must
+/// not make the toolstack read all configs each time.
 fn with_cached_configs(context: Context<'_>, host_state: HostState) -> HostState {
     let system = context.system;
     let cached = parsed_configs::read(system, ConfigCache::Peers);

@@ -1,8 +1,9 @@
-//! Keeps the start order among the failovers of one `failover ALL`, which are processes of their own.
+//! Keeps the start order among the failovers of one `failover ALL`, which are processes of their
+//! own.
 //!
-//! Only their `xl create` follow each other. A failover promotes its disks while the domU before it is
-//! being created, and checks and records its domU while the next one is. Each shows how far it is with
-//! two locks, so one that is killed holds nobody up.
+//! Only their `xl create` follow each other. A failover promotes its disks while the domU before it
+//! is being created, and checks and records its domU while the next one is. Each shows how far it
+//! is with two locks, so one that is killed holds nobody up.
 
 use super::silence::Silence;
 use crate::core::message::Message;

@@ -1,7 +1,7 @@
 //! Makes sure that the dead hosts are still silent, for a failover that has waited for its turn.
 //!
-//! Each failover of a `failover ALL` probes the dead hosts while earlier domUs are being created, and
-//! shares the result. So the one whose turn it is mostly finds a recent probe of a later one.
+//! Each failover of a `failover ALL` probes the dead hosts while earlier domUs are being created,
+//! and shares the result. So the one whose turn it is mostly finds a recent probe of a later one.
 //!
 //! The probe of `failover ALL` itself permits no start: one lost connection must not be enough.
 
@@ -107,7 +107,8 @@ impl Silence {
         self.check_drbd(system, &now)
     }
 
-    /// A host that was only cut off is Primary too, so DRBD finds a split brain and stops calling it.
+    /// A host that was only cut off is Primary too, so DRBD finds a split brain and stops calling
+    /// it.
     fn has_failed_handshake(&self, now: &DrbdState, host: &HostName) -> bool {
         let is_parted = |drbd: &DrbdState, name| {
             let mut links = drbd.absent_disks(name).into_iter();

@@ -29,8 +29,8 @@ pub(super) struct CheckedFailover<'a> {
     pub plan: &'a FailoverPlan,
 }
 
-/// Starts the domU, unless DRBD has changed since the checks. `entry` is saved before the promotion.
-/// `queued` is the place of the domU in a `failover ALL`.
+/// Starts the domU, unless DRBD has changed since the checks. `entry` is saved before the
+/// promotion. `queued` is the place of the domU in a `failover ALL`.
 pub(super) fn start(
     context: Context<'_>,
     session: &Session<'_>,

@@ -595,9 +595,9 @@ fn report_the_rest(
     }
 }
 
-/// Runs one `failover` for each domU, which makes all checks again. They run side by side, and create
-/// their domUs in order (see [`queue`]); xl refuses those for which there is no memory. `all`: the
-/// number of domUs that the dead host has left, also for other hosts.
+/// Runs one `failover` for each domU, which makes all checks again. They run side by side, and
+/// create their domUs in order (see [`queue`]); xl refuses those for which there is no memory.
+/// `all`: the number of domUs that the dead host has left, also for other hosts.
 fn start(
     context: Context<'_>,
     args: &FailoverArgs,

@@ -169,8 +169,8 @@ impl Lab {
         lab
     }
 
-    /// Two hosts with the domUs `g001`, `g002` and so on, each on a resource with fencing. They run on
-    /// alpha, which starts them at boot and has sent beta its list.
+    /// Two hosts with the domUs `g001`, `g002` and so on, each on a resource with fencing. They run
+    /// on alpha, which starts them at boot and has sent beta its list.
     pub fn pair_with_guests(generation: DrbdVersion, count: u32) -> Lab {
         let lab = Lab::new(1);
         let hosts = ["dom0-alpha", "dom0-beta"];
@@ -198,7 +198,8 @@ impl Lab {
         lab
     }
 
-    /// The name of a domU of [`Lab::pair_with_guests`], and of its resource. The first has number 1.
+    /// The name of a domU of [`Lab::pair_with_guests`], and of its resource. The first has number
+    /// 1.
     pub fn guest_name(number: u32) -> String {
         format!("g{number:03}")
     }

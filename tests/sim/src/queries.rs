@@ -122,7 +122,8 @@ impl Lab {
         self.with(|f| f.journal.join("\n"))
     }
 
-    /// The domUs that `xl create` has made on a host, in that order, each with the time at which it ended.
+    /// The domUs that `xl create` has made on a host, in that order, each with the time at which it
+    /// ended.
     pub fn created_on(&self, host: &str) -> Vec<(Millis, String)> {
         let mut created = Vec::new();
         for line in self.journal().lines() {

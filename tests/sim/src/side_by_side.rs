@@ -1,8 +1,8 @@
 //! Lets workers, and the programs of `run_all`, overlap in simulated time.
 //!
-//! Each is a [`Strand`]: a thread with a [`Lab`] of its own. Only the strand that has the model runs.
-//! When it waits, it hands the model to the strand that is due first, so the result is always the
-//! same. Daemons belong to the first strand, and do not run while it waits for others.
+//! Each is a [`Strand`]: a thread with a [`Lab`] of its own. Only the strand that has the model
+//! runs. When it waits, it hands the model to the strand that is due first, so the result is always
+//! the same. Daemons belong to the first strand, and do not run while it waits for others.
 
 use crate::system::{START_TIME, SimSystem, report_worker};
 use crate::{Fleet, Lab, Millis, Pid, Planned, Ran};
