@@ -15,9 +15,9 @@
 //! end of the stream. By then `xl` would have started the domU.
 
 use crc32fast::Hasher;
-use lz4_flex::block;
 use std::io::{self, Read};
 use thiserror::Error;
+use xen_drbd_lz4 as lz4;
 use zstd_safe::{CCtx, DCtx};
 
 /// The most content of a frame, in bytes. Larger frames compress no better.
@@ -37,7 +37,7 @@ pub enum Packing {
     Plain,
     /// LZ4.
     Fast,
-    /// zstd: a quarter less than LZ4, at half its speed.
+    /// zstd: a quarter less than LZ4, for half as much work again at both ends together.
     Strong,
 }
 
@@ -88,10 +88,40 @@ impl FrameHeader {
     }
 }
 
+/// The content of one frame: up to [`LARGEST`] bytes of the stream.
+pub(crate) struct Piece {
+    /// Has room for a header first, so that a plain frame needs no copy.
+    bytes: Vec<u8>,
+    length: usize,
+}
+
+impl Default for Piece {
+    fn default() -> Piece {
+        Piece {
+            bytes: vec![0; HEADER + LARGEST],
+            length: 0,
+        }
+    }
+}
+
+impl Piece {
+    /// Where to put new content. [`Piece::set_length`] then says how much it is.
+    pub(crate) fn room(&mut self) -> &mut [u8] {
+        &mut self.bytes[HEADER..]
+    }
+
+    pub(crate) fn set_length(&mut self, length: usize) {
+        self.length = length;
+    }
+
+    pub(crate) fn content(&self) -> &[u8] {
+        &self.bytes[HEADER..HEADER + self.length]
+    }
+}
+
 pub struct FrameEncoder {
     checksum: Hasher,
-    /// Each of the two has room for a header first.
-    plain: Vec<u8>,
+    /// Has room for a header first.
     compressed: Vec<u8>,
     zstd: CCtx<'static>,
 }
@@ -100,34 +130,34 @@ impl Default for FrameEncoder {
     fn default() -> FrameEncoder {
         FrameEncoder {
             checksum: Hasher::new(),
-            plain: vec![0; HEADER + LARGEST],
-            compressed: vec![0; HEADER + block::get_maximum_output_size(LARGEST)],
+            compressed: vec![0; HEADER + lz4::room_for(LARGEST)],
             zstd: CCtx::create(),
         }
     }
 }
 
 impl FrameEncoder {
-    /// Where to put content for [`FrameEncoder::encode_in_place`].
-    pub fn room(&mut self) -> &mut [u8] {
-        &mut self.plain[HEADER..]
+    /// Like [`FrameEncoder::encode_in_place`], with copies of the content and of the frame.
+    pub fn encode(&mut self, content: &[u8], packing: Packing) -> Vec<u8> {
+        let mut piece = Piece::default();
+        piece.room()[..content.len()].copy_from_slice(content);
+        piece.set_length(content.len());
+        self.encode_in_place(&mut piece, packing).to_vec()
     }
 
-    /// Like [`FrameEncoder::encode_in_place`], for content that is elsewhere.
-    pub fn encode(&mut self, content: &[u8], packing: Packing) -> &[u8] {
-        self.room()[..content.len()].copy_from_slice(content);
-        self.encode_in_place(content.len(), packing)
-    }
-
-    /// The next frame, of the first 1 to [`LARGEST`] bytes of the room. They stay as they are if
-    /// compressing does not make them shorter.
-    pub(crate) fn encode_in_place(&mut self, length: usize, packing: Packing) -> &[u8] {
-        let content = &self.plain[HEADER..HEADER + length];
+    /// The next frame, of a piece that is not empty. The content stays as it is if compressing does
+    /// not make it shorter.
+    pub(crate) fn encode_in_place<'a>(
+        &'a mut self,
+        piece: &'a mut Piece,
+        packing: Packing,
+    ) -> &'a [u8] {
+        let (content, length) = (piece.content(), piece.length);
         self.checksum.update(content);
         let room = &mut self.compressed[HEADER..];
         let compressed = match packing {
             Packing::Plain => None,
-            Packing::Fast => block::compress_into(content, room).ok(),
+            Packing::Fast => lz4::compress(content, room),
             Packing::Strong => self.zstd.compress(room, content, ZSTD_LEVEL).ok(),
         };
         let payload = compressed.unwrap_or(length).min(length);
@@ -140,20 +170,19 @@ impl FrameEncoder {
         let frame = if payload < length {
             &mut self.compressed
         } else {
-            &mut self.plain
+            &mut piece.bytes
         };
         frame[..HEADER].copy_from_slice(&header.bytes());
         &frame[..HEADER + payload]
     }
 }
 
-/// Needs two buffers of [`LARGEST`] bytes and the tables of zstd, whatever it reads. zstd unpacks
-/// straight into the buffer, so it allocates no window of the size that a frame asks for.
+/// Needs one buffer of [`LARGEST`] bytes and the tables of zstd, whatever it reads. zstd unpacks
+/// straight into the piece, so it allocates no window of the size that a frame asks for.
 pub struct FrameDecoder<R> {
     from: R,
     checksum: Hasher,
     payload: Vec<u8>,
-    content: Vec<u8>,
     zstd: DCtx<'static>,
 }
 
@@ -163,14 +192,13 @@ impl<R: Read> FrameDecoder<R> {
             from,
             checksum: Hasher::new(),
             payload: vec![0; LARGEST],
-            content: vec![0; LARGEST],
             zstd: DCtx::create(),
         }
     }
 
-    /// The checked content of the next frame, or `None` at the end of the stream. It never waits
-    /// for a byte beyond that frame.
-    pub(crate) fn decode(&mut self) -> Result<Option<&[u8]>, BadFrame> {
+    /// Fills the piece with the checked content of the next frame. `None` at the end of the stream.
+    /// It never waits for a byte beyond that frame.
+    pub(crate) fn decode(&mut self, mut piece: Piece) -> Result<Option<Piece>, BadFrame> {
         let cut = |_: io::Error| BadFrame::Cut;
         let mut header = [0; HEADER];
         let (first, rest) = header.split_at_mut(1);
@@ -180,7 +208,8 @@ impl<R: Read> FrameDecoder<R> {
         self.from.read_exact(rest).map_err(cut)?;
         let header = FrameHeader::parse(&header)?;
 
-        let content = &mut self.content[..header.content];
+        piece.set_length(header.content);
+        let content = &mut piece.room()[..header.content];
         if header.payload == header.content {
             self.from.read_exact(content).map_err(cut)?;
         } else {
@@ -189,7 +218,7 @@ impl<R: Read> FrameDecoder<R> {
             let unpacked = if header.is_zstd {
                 self.zstd.decompress(content, payload).ok()
             } else {
-                block::decompress_into(payload, content).ok()
+                lz4::decompress(payload, content)
             };
             if unpacked != Some(header.content) {
                 return Err(BadFrame::Damaged);
@@ -199,7 +228,7 @@ impl<R: Read> FrameDecoder<R> {
         if self.checksum.clone().finalize() != header.checksum {
             return Err(BadFrame::Damaged);
         }
-        Ok(Some(content))
+        Ok(Some(piece))
     }
 }
 
@@ -234,7 +263,7 @@ mod tests {
             let most = [1, 40, 700, LARGEST][rng.random_range(0..4)];
             let (piece, later) = rest.split_at(rng.random_range(1..=most).min(rest.len()));
             let packing = [Packing::Plain, Packing::Fast, Packing::Strong][rng.random_range(0..3)];
-            frames.push(encoder.encode(piece, packing).to_vec());
+            frames.push(encoder.encode(piece, packing));
             rest = later;
         }
         frames
@@ -245,8 +274,8 @@ mod tests {
         let mut decoder = FrameDecoder::new(wire);
         let mut all = Vec::new();
         loop {
-            match decoder.decode() {
-                Ok(Some(content)) => all.extend(content),
+            match decoder.decode(Piece::default()) {
+                Ok(Some(piece)) => all.extend(piece.content()),
                 Ok(None) => return (all, Ok(())),
                 Err(bad) => return (all, Err(bad)),
             }
@@ -276,11 +305,12 @@ mod tests {
     #[test]
     fn a_frame_is_delivered_without_reading_past_it() {
         let mut encoder = FrameEncoder::default();
-        let mut wire = encoder.encode(&[7; 500], Packing::Fast).to_vec();
+        let mut wire = encoder.encode(&[7; 500], Packing::Fast);
         wire.extend(b"later");
         let mut rest = wire.as_slice();
         let mut decoder = FrameDecoder::new(&mut rest);
-        assert_eq!(decoder.decode(), Ok(Some(&[7; 500][..])));
+        let piece = decoder.decode(Piece::default()).unwrap().unwrap();
+        assert_eq!(piece.content(), [7; 500]);
         assert_eq!(rest, b"later");
     }
 
@@ -344,7 +374,7 @@ mod tests {
     #[test]
     fn a_missing_or_repeated_frame_is_damage() {
         let mut encoder = FrameEncoder::default();
-        let frames = [b"a", b"b", b"c"].map(|piece| encoder.encode(piece, Packing::Fast).to_vec());
+        let frames = [b"a", b"b", b"c"].map(|piece| encoder.encode(piece, Packing::Fast));
         for order in [[0, 2], [0, 0]] {
             let wire = order.map(|n| frames[n].clone()).concat();
             let expected = (b"a".to_vec(), Err(BadFrame::Damaged));
@@ -379,8 +409,9 @@ mod tests {
         for (length, content) in [(2000, 1999), (2000, 2001), (16 << 20, LARGEST)] {
             let mut by_zstd = vec![0; LARGEST];
             let used = zstd_safe::compress(&mut by_zstd[..], &vec![0; length], 1).unwrap();
-            let by_lz4 = block::compress(&vec![0; length]);
-            for (payload, is_zstd) in [(&by_lz4[..], false), (&by_zstd[..used], true)] {
+            let mut by_lz4 = vec![0; lz4::room_for(length)];
+            let block = lz4::compress(&vec![0; length], &mut by_lz4).unwrap();
+            for (payload, is_zstd) in [(&by_lz4[..block], false), (&by_zstd[..used], true)] {
                 let header = FrameHeader {
                     payload: payload.len(),
                     content,
@@ -405,7 +436,8 @@ mod tests {
         };
         let wire = [&header.bytes()[..], payload].concat();
         let mut decoder = FrameDecoder::new(wire.as_slice());
-        assert_eq!(decoder.decode(), Ok(Some(&[7; 100][..])));
+        let piece = decoder.decode(Piece::default()).unwrap().unwrap();
+        assert_eq!(piece.content(), [7; 100]);
         assert!(decoder.zstd.sizeof() < 1 << 20);
     }
 

@@ -1,7 +1,8 @@
 //! Decides for each piece of the memory stream when it may go.
 
-use crate::core::migration::stream::CopyRound;
+use crate::core::migration::stream::{CopyRound, Stream};
 use crate::core::wire::options::Rate;
+use crate::core::wire::receipts::RecentReceipts;
 use std::time::Duration;
 
 const MIB: u64 = 1024 * 1024;
@@ -24,6 +25,27 @@ pub(crate) fn window(round: CopyRound, confirmed: u64) -> u64 {
         CopyRound::Pages { number: 1, .. } if is_target_reading => MOST_IN_FIRST_ROUND,
         _ => MOST_IN_FLIGHT,
     }
+}
+
+/// The most bytes that wait in the queue at either end: one batch of `xl`.
+pub(crate) const MOST_QUEUED: usize = 4 * MIB as usize;
+
+/// Longer than `xl` takes to map a batch.
+const TIME_QUEUED: Duration = Duration::from_millis(20);
+
+/// How many bytes the source may take from `xl` before it can send them: as many as keep the link
+/// busy while `xl` maps its next batch. On a slow link that is next to nothing.
+pub(crate) fn read_ahead(recent: &RecentReceipts) -> usize {
+    recent.carried_in(TIME_QUEUED).min(MOST_QUEUED as u64) as usize
+}
+
+/// Whether the source may read ahead at this point of the stream.
+///
+/// The domU is suspended when `xl` has written a round, and what waits then adds to its pause. So
+/// the queue runs empty in the last batch of each round, while `xl` still has to write the rest.
+pub(crate) fn may_read_ahead(stream: &Stream) -> bool {
+    let has_pages = matches!(stream.round(), CopyRound::Pages { number: 1.., .. });
+    has_pages && stream.rest_of_round().is_none()
 }
 
 /// Whether the bandwidth limit holds at this point of the copy.
@@ -68,6 +90,17 @@ mod tests {
         assert!(window(round(1), 100 * MIB) > window(round(2), 100 * MIB));
         assert_eq!(window(round(1), MIB), MOST_IN_FLIGHT);
         assert_eq!(window(CopyRound::Over, 100 * MIB), MOST_IN_FLIGHT);
+    }
+
+    #[test]
+    fn the_slower_the_link_the_less_is_read_ahead() {
+        let at = |mib_a_second: u64| {
+            let mut recent = RecentReceipts::default();
+            recent.add(Duration::ZERO, mib_a_second * MIB / 4);
+            read_ahead(&recent)
+        };
+        assert_eq!([at(0), at(1), at(50)], [0, 20_971, 1 << 20]);
+        assert_eq!(at(1000), MOST_QUEUED);
     }
 
     #[test]

@@ -34,7 +34,16 @@ impl RecentReceipts {
     /// How many bytes may be without a receipt.
     pub(crate) fn window(&mut self, now: Duration) -> u64 {
         self.forget_old(now);
-        LEAST_IN_FLIGHT.max(self.0.iter().map(|(_, bytes)| bytes).sum())
+        LEAST_IN_FLIGHT.max(self.bytes())
+    }
+
+    /// How many bytes the link carries in this time, at its recent speed.
+    pub(crate) fn carried_in(&self, time: Duration) -> u64 {
+        (self.bytes() as f64 * time.div_duration_f64(TIME_IN_FLIGHT)) as u64
+    }
+
+    fn bytes(&self) -> u64 {
+        self.0.iter().map(|(_, bytes)| bytes).sum()
     }
 
     fn forget_old(&mut self, now: Duration) {

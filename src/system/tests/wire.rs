@@ -206,7 +206,7 @@ fn a_bad_frame_ends_the_stream_before_it_and_is_named() {
     let mut encoder = FrameEncoder::default();
     let pieces = sent.chunks(frames::LARGEST);
     let wire: Vec<u8> = pieces
-        .flat_map(|piece| encoder.encode(piece, Packing::Strong).to_vec())
+        .flat_map(|piece| encoder.encode(piece, Packing::Strong))
         .collect();
     let mut damaged = wire.clone();
     *damaged.last_mut().unwrap() ^= 1;
@@ -316,6 +316,85 @@ fn the_stream_goes_on_while_its_follower_is_busy() {
     assert_eq!(has_gone_on, Some(true));
 }
 
+/// A record of so many pages of noise.
+fn batch(first_page: u64, pages: usize) -> Vec<u8> {
+    let mut body = vec![0; 8 + pages * 4104];
+    SmallRng::seed_from_u64(first_page).fill_bytes(&mut body);
+    body[..8].copy_from_slice(&(pages as u64).to_le_bytes());
+    body[8..16].copy_from_slice(&first_page.to_le_bytes());
+    body
+}
+
+/// Writes to a pipe that is not read at its far end. Returns how much it takes: `least` however long
+/// that needs, and then what follows without a wait.
+fn taken_by(real: &RealSystem, pipe: &mut File, bytes: &[u8], least: usize) -> usize {
+    rustix::io::ioctl_fionbio(&*pipe, true).unwrap();
+    let (mut taken, mut refusals) = (0, 0);
+    while taken < bytes.len() && refusals < if taken < least { 12_000 } else { 40 } {
+        match pipe.write(&bytes[taken..]) {
+            Ok(count) => (taken, refusals) = (taken + count, 0),
+            Err(_) => {
+                refusals += 1;
+                real.signals.wait(Duration::from_millis(5));
+            }
+        }
+    }
+    taken
+}
+
+/// How much of the stream xl can write while ssh reads nothing, on a link that has been fast.
+fn read_ahead_of(batches: &[Vec<u8>], least: usize) -> usize {
+    let (root, real) = system();
+    // Receipts for 1 GiB, so that the speed needs no measuring.
+    let ssh = script_in(
+        root.path(),
+        r"echo banner; head -c 4096 /dev/zero | tr '\0' '\6'; printf ready; exec sleep 600",
+    );
+    let mut taken = 0;
+    send(&real, &ssh, "", |mut xl| {
+        xl.hears("banner\nready");
+        taken = taken_by(&real, &mut xl.stream, &example_of(batches), least);
+        real.signals.pretend();
+    });
+    taken
+}
+
+#[test]
+fn xl_can_map_its_next_batch_before_ssh_has_read_any_of_the_last() {
+    let batches = [0, 1024, 2048].map(|first| batch(first, 1024));
+    let taken = read_ahead_of(&batches, batches[0].len());
+    assert!((batches[0].len()..6 << 20).contains(&taken), "{taken}");
+}
+
+/// Or the domU would be suspended with more to send.
+#[test]
+fn the_last_batch_of_a_round_is_not_read_ahead() {
+    let taken = read_ahead_of(&[batch(0, 1000)], 0);
+    assert!(taken <= 1 << 20, "{taken}");
+}
+
+#[test]
+fn the_target_unpacks_a_batch_while_its_xl_maps_the_last() {
+    let (root, real) = system();
+    let batches = [0, 1024, 2048].map(|first| batch(first, 1024));
+    let mut encoder = FrameEncoder::default();
+    let wire: Vec<u8> = example_of(&batches)
+        .chunks(frames::LARGEST)
+        .flat_map(|piece| encoder.encode(piece, Packing::Plain))
+        .collect();
+    let call = script_in(root.path(), "until [ -e mapped ]; do sleep 0.01; done");
+    let ((input, mut source), (_heard, answers)) = (pipe(), pipe());
+    // The first pipe holds frames that are not unpacked yet.
+    let least = batches[0].len() + 4 * frames::LARGEST;
+    let taken = thread::scope(|scope| {
+        scope.spawn(|| relay_frames_between(&real, &call, input, answers, &mut |_| Flow::On));
+        let taken = taken_by(&real, &mut source, &wire, least);
+        fs::write(root.path().join("mapped"), "").unwrap();
+        taken
+    });
+    assert!((least..6 << 20).contains(&taken), "{taken}");
+}
+
 #[test]
 fn without_frames_both_directions_stay_as_they_are() {
     let (root, real) = system();
@@ -377,7 +456,7 @@ fn sigterm_at_the_target_ends_the_copy_before_any_hold() {
     let mut encoder = FrameEncoder::default();
     let ((input, mut source), (_heard, answers)) = (pipe(), pipe());
     let first = encoder.encode(&sent[..frames::LARGEST], Packing::Fast);
-    source.write_all(first).unwrap();
+    source.write_all(&first).unwrap();
     real.signals.pretend();
     let call = receiver(root.path(), sent.len());
     let ended = relay_frames_between(&real, &call, input, answers, &mut |stage| {

@@ -1,4 +1,4 @@
-//! Takes what the sending thread sees of the rounds to the caller of
+//! Takes what the reading thread sees of the rounds to the caller of
 //! [`System::send_stream`](crate::system::System::send_stream), and holds the stream back for it.
 
 use crate::core::migration::stream::{CopyRound, Mark, Stream};
@@ -46,7 +46,7 @@ pub(super) fn connect(
     Ok((reporter, listener))
 }
 
-/// The side of the thread that sends.
+/// The side of the thread that reads from xl.
 pub(super) struct Reporter {
     events: Sender<CopyEvent>,
     /// Wakes the listener, which waits for descriptors.
@@ -97,7 +97,8 @@ impl Reporter {
         Flow::On
     }
 
-    /// Notes that these bytes have gone to ssh. Waits if a round is about to end.
+    /// Notes that these bytes have gone to ssh, or to the queue if it may hold any. It holds none
+    /// at the end of a round, or without receipts. Waits if a round is about to end.
     pub(super) fn has_sent(&mut self, stream: &Stream, sent: u64) -> Flow {
         if self.own_receipts.is_some_and(|at| sent >= at + PER_RECEIPT) {
             self.own_receipts = Some(sent);

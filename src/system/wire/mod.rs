@@ -3,6 +3,8 @@
 
 mod bandwidth;
 mod events;
+mod intake;
+mod queue;
 pub(crate) mod receiver;
 mod return_path;
 pub(crate) mod sender;

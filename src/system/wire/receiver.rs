@@ -1,6 +1,10 @@
 //! The target's end of the wire: turns frames back into the stream that `xl` wrote.
+//!
+//! One thread unpacks, and goes on while xl maps a batch and reads nothing. The other writes.
 
 use crate::core::wire::frames::{BadFrame, FrameDecoder};
+use crate::core::wire::pace::MOST_QUEUED;
+use crate::system::wire::queue::{QueueInlet, queue};
 use crate::system::wire::{MORE_FRAMES, widen};
 use std::fs::File;
 use std::io::{self, BufReader, Write};
@@ -11,26 +15,34 @@ use std::thread;
 /// Only headers go through the buffer. A payload is read straight to its place.
 const BUFFER: usize = 64;
 
+/// With the relay's pipe to xl, which holds 1 MiB, a whole batch is ready when xl reads again.
+const UNPACKED_AHEAD: usize = MOST_QUEUED - 1024 * 1024;
+
 /// Returns the plain stream, which ends before the first bad frame, and where that is reported.
 ///
-/// The thread is not waited for: it may wait for a source that never sends again.
+/// The threads are not waited for: they may wait for a source that never sends again.
 pub(crate) fn decode(frames: File) -> io::Result<(File, Receiver<BadFrame>)> {
     let (plain, mut to) = io::pipe()?;
     widen(&frames, MORE_FRAMES);
     widen(&to, MORE_FRAMES);
+    let (mut inlet, outlet) = queue();
     let (report, reported) = channel();
+    thread::Builder::new()
+        .spawn(move || outlet.drain(|piece, ()| to.write_all(piece.content())))?;
     thread::Builder::new().spawn(move || {
-        let mut decoder = FrameDecoder::new(BufReader::with_capacity(BUFFER, frames));
-        loop {
-            match decoder.decode() {
-                Ok(Some(content)) if to.write_all(content).is_ok() => {}
-                Ok(_) => return,
-                Err(bad) => {
-                    let _ = report.send(bad);
-                    return;
-                }
-            }
+        if let Err(bad) = unpack(frames, &mut inlet) {
+            let _ = report.send(bad);
         }
     })?;
     Ok((File::from(OwnedFd::from(plain)), reported))
+}
+
+fn unpack(frames: File, queue: &mut QueueInlet<()>) -> Result<(), BadFrame> {
+    let mut decoder = FrameDecoder::new(BufReader::with_capacity(BUFFER, frames));
+    while let Some(piece) = decoder.decode(queue.spare_piece())? {
+        if queue.push(piece, (), UNPACKED_AHEAD).is_none() {
+            break;
+        }
+    }
+    Ok(())
 }

@@ -1,21 +1,24 @@
 //! The source's end of the wire: runs ssh for `xl migrate`, see
 //! [`System::send_stream`].
 //!
-//! One thread takes the memory stream from xl to ssh. The other takes the answers back, and watches
-//! ssh and the signals. Each direction ends for xl when it ends for ssh.
+//! One thread takes the memory stream from xl ([`Intake`]), and one packs it for ssh. The third
+//! takes the answers back, and watches ssh and the signals. Each direction ends for xl when it ends
+//! for ssh.
 
-use crate::core::migration::stream::{CopyRound, Mark, Stream};
+use crate::core::migration::stream::CopyRound;
 use crate::core::wire::WireTotals;
 use crate::core::wire::choice::{Backlog, Chooser};
-use crate::core::wire::frames::{FrameEncoder, Packing};
+use crate::core::wire::frames::{FrameEncoder, Packing, Piece};
 use crate::core::wire::options::{Compression, WireOptions};
 use crate::core::wire::pace;
 use crate::core::wire::receipts::RecentReceipts;
 use crate::system::real::{RealSystem, now};
 use crate::system::wire::bandwidth::Bandwidth;
-use crate::system::wire::events::{self, Listener, Reporter};
+use crate::system::wire::events::{self, Listener};
+use crate::system::wire::intake::{Intake, StreamPlace};
+use crate::system::wire::queue::queue;
 use crate::system::wire::return_path::ReturnPath;
-use crate::system::wire::{FEW_FRAMES, MORE_FRAMES, read_some, widen};
+use crate::system::wire::{FEW_FRAMES, MORE_FRAMES, widen};
 use crate::system::{Call, CallError, Flow, Output, StreamFollower, System};
 use crate::system::{process, transport};
 use rustix::process::{Pid, Signal};
@@ -23,6 +26,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::process::{Child, ChildStdin, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -92,23 +96,42 @@ pub(crate) fn send_between(
         totals: WireTotals::default(),
         log: Some(xl.log),
     }));
-    let pump = Pump {
+    match compression {
+        Compression::Never => widen(&to_ssh, FEW_FRAMES),
+        Compression::Auto | Compression::Always => widen(&to_ssh, MORE_FRAMES),
+    }
+    // With a limit, what waits here when the domU is suspended would go slowly. And the end of a
+    // round can be held back only if it does not fit in.
+    if options.limit().is_none() && !reporter.holds {
+        widen(&xl.stream, FEW_FRAMES);
+    }
+    let (inlet, outlet) = queue();
+    let read_ahead = Arc::new(AtomicUsize::new(0));
+    let intake = Intake {
         from: xl.stream,
+        queue: inlet,
+        read_ahead: Arc::clone(&read_ahead),
+        reporter,
+    };
+    let mut pump = Pump {
         to: to_ssh,
         compression,
         chooser: Chooser::new(compression, strongest),
+        encoder: FrameEncoder::default(),
         bandwidth: options.limit().map(|rate| Bandwidth::new(real, rate)),
+        was_held_back: false,
         receipts,
         answers: answers.clone(),
         confirmed: 0,
         recent: RecentReceipts::default(),
         began: now(),
-        reporter,
+        read_ahead,
         tally: Arc::clone(&tally),
     };
-    // It is not waited for: after the end of ssh it may still wait for xl.
+    // They are not waited for: after the end of ssh they may still wait for xl.
     thread::Builder::new()
-        .spawn(move || pump.run())
+        .spawn(move || outlet.drain(|piece, place| pump.send(piece, place)))
+        .and_then(|_| thread::Builder::new().spawn(move || intake.run()))
         .map_err(|why| process::not_started(ssh, &why))?;
     let status = supervise(real, ssh, &mut child, &answers, watched, listener);
     answers.close();
@@ -161,70 +184,48 @@ fn supervise(
     }
 }
 
-/// The memory stream, from xl to ssh.
+/// Packs the pieces of the memory stream, and writes them to ssh.
 struct Pump {
-    from: File,
     to: ChildStdin,
     compression: Compression,
     chooser: Chooser,
+    encoder: FrameEncoder,
     bandwidth: Option<Bandwidth>,
+    /// The last piece had to wait for the bandwidth limit.
+    was_held_back: bool,
     receipts: Receiver<u64>,
     answers: ReturnPath,
     /// The bytes of the stream that the target has confirmed.
     confirmed: u64,
     recent: RecentReceipts,
     began: Instant,
-    reporter: Reporter,
+    /// See [`Intake::read_ahead`].
+    read_ahead: Arc<AtomicUsize>,
     tally: Arc<Mutex<Tally>>,
 }
 
 impl Pump {
-    /// Sends each piece as soon as it is read: after some of them xl waits for an answer.
-    fn run(mut self) {
-        match self.compression {
-            Compression::Never => widen(&self.to, FEW_FRAMES),
-            Compression::Auto | Compression::Always => widen(&self.to, MORE_FRAMES),
+    fn send(&mut self, piece: &mut Piece, place: StreamPlace) -> io::Result<()> {
+        let mut backlog = self.wait_for_room(place.round);
+        backlog.has_waited |= self.was_held_back;
+        let length = piece.content().len();
+        let packing = self.chooser.choose(backlog, piece.content());
+        let bytes = match self.compression {
+            Compression::Never => piece.content(),
+            Compression::Auto | Compression::Always => self.encoder.encode_in_place(piece, packing),
+        };
+        self.chooser.note(packing, length, bytes.len());
+        lock(&self.tally).add(length, bytes.len());
+        // Now, because xl does not wait for this process to end.
+        if place.is_end {
+            lock(&self.tally).report();
         }
-        // With a limit, what waits here when the domU is suspended would go slowly. And the end of
-        // a round can be held back only if it does not fit in.
-        if self.bandwidth.is_none() && !self.reporter.holds {
-            widen(&self.from, FEW_FRAMES);
-        }
-        let mut encoder = FrameEncoder::default();
-        let mut stream = Stream::default();
-        let mut was_held_back = false;
-        while let Some(piece) = read_some(
-            &mut self.from,
-            self.reporter.limited(&stream, encoder.room()),
-        ) {
-            let mut backlog = self.wait_for_room(stream.round());
-            backlog.has_waited |= was_held_back;
-            let length = piece.len();
-            let (_, mark) = stream.feed(piece);
-            let packing = self.chooser.choose(backlog, piece);
-            let bytes = match self.compression {
-                Compression::Never => &encoder.room()[..length],
-                Compression::Auto | Compression::Always => encoder.encode_in_place(length, packing),
-            };
-            self.chooser.note(packing, length, bytes.len());
-            let sent = lock(&self.tally).add(length, bytes.len());
-            if self.reporter.has_read(&stream, sent, mark) == Flow::Stop {
-                return;
-            }
-            // Now, because xl does not wait for this process to end.
-            if mark == Some(Mark::Complete) {
-                lock(&self.tally).report();
-            }
-            if self.to.write_all(bytes).is_err()
-                || self.reporter.has_sent(&stream, sent) == Flow::Stop
-            {
-                return;
-            }
-            was_held_back = match &mut self.bandwidth {
-                Some(limit) if pace::is_limited(stream.round()) => limit.pay_for(bytes.len()),
-                _ => false,
-            };
-        }
+        self.to.write_all(bytes)?;
+        self.was_held_back = match &mut self.bandwidth {
+            Some(limit) if pace::is_limited(place.round) => limit.pay_for(bytes.len()),
+            _ => false,
+        };
+        Ok(())
     }
 
     /// Waits while the target is too far behind. Returns how far it is.
@@ -259,6 +260,8 @@ impl Pump {
         if bytes > 0 {
             self.confirmed += bytes;
             self.recent.add(now() - self.began, bytes);
+            let read_ahead = pace::read_ahead(&self.recent);
+            self.read_ahead.store(read_ahead, Ordering::Relaxed);
         }
     }
 
@@ -276,11 +279,9 @@ struct Tally {
 }
 
 impl Tally {
-    /// Returns the bytes of the stream so far.
-    fn add(&mut self, memory: usize, wire: usize) -> u64 {
+    fn add(&mut self, memory: usize, wire: usize) {
         self.totals.memory += memory as u64;
         self.totals.wire += wire as u64;
-        self.totals.memory
     }
 
     fn report(&mut self) {

@@ -1,0 +1,80 @@
+//! Takes pieces of the memory stream from one thread to another.
+//!
+//! xl maps 4 MiB of the guest's memory and then writes them, in turns; on the target it reads them
+//! and then maps. With such a queue at each end, the wire has work while xl maps.
+
+use crate::core::wire::frames::{LARGEST, Piece};
+use crate::core::wire::pace::MOST_QUEUED;
+use std::sync::mpsc::{Receiver, Sender, channel};
+
+/// Bounds the memory, since a short piece takes as much of it as a full one.
+const MOST_PIECES: usize = 2 * MOST_QUEUED / LARGEST;
+
+/// Each piece travels with a note of the type `T`.
+pub(super) fn queue<T>() -> (QueueInlet<T>, QueueOutlet<T>) {
+    let (to_outlet, waiting) = channel();
+    let (to_inlet, done) = channel();
+    let inlet = QueueInlet {
+        to_outlet,
+        done,
+        spare: Vec::new(),
+        pieces: 0,
+        bytes: 0,
+    };
+    (inlet, QueueOutlet { waiting, to_inlet })
+}
+
+pub(super) struct QueueInlet<T> {
+    to_outlet: Sender<(Piece, T)>,
+    done: Receiver<Piece>,
+    spare: Vec<Piece>,
+    /// What the outlet has not given back yet.
+    pieces: usize,
+    bytes: usize,
+}
+
+impl<T> QueueInlet<T> {
+    /// A piece to fill. The one that was used last is most likely still in the processor's cache.
+    pub(super) fn spare_piece(&mut self) -> Piece {
+        while let Ok(piece) = self.done.try_recv() {
+            self.take_back(piece);
+        }
+        self.spare.pop().unwrap_or_default()
+    }
+
+    /// Adds a piece, and waits until at most `most` bytes are left in the queue. With 0, the outlet
+    /// has then finished this piece. `None`: the outlet has ended.
+    pub(super) fn push(&mut self, piece: Piece, note: T, most: usize) -> Option<()> {
+        self.pieces += 1;
+        self.bytes += piece.content().len();
+        self.to_outlet.send((piece, note)).ok()?;
+        while self.bytes > most || self.pieces >= MOST_PIECES {
+            let piece = self.done.recv().ok()?;
+            self.take_back(piece);
+        }
+        Some(())
+    }
+
+    fn take_back(&mut self, piece: Piece) {
+        self.pieces -= 1;
+        self.bytes -= piece.content().len();
+        self.spare.push(piece);
+    }
+}
+
+pub(super) struct QueueOutlet<T> {
+    waiting: Receiver<(Piece, T)>,
+    to_inlet: Sender<Piece>,
+}
+
+impl<T> QueueOutlet<T> {
+    /// Passes on each piece, until that fails or the inlet has ended and the queue is empty.
+    pub(super) fn drain<E>(self, mut pass_on: impl FnMut(&mut Piece, T) -> Result<(), E>) {
+        for (mut piece, note) in self.waiting {
+            if pass_on(&mut piece, note).is_err() {
+                return;
+            }
+            let _ = self.to_inlet.send(piece);
+        }
+    }
+}
