@@ -42,7 +42,7 @@ fn main() -> ExitCode {
     if let Some(code) = daemon::as_a_tool().or_else(migration::as_a_tool) {
         return code;
     }
-    if let Some(code) = link::in_namespace() {
+    if let Some(code) = link::in_namespace().or_else(link::mapping::as_receiver) {
         return code;
     }
     let words: Vec<OsString> = env::args_os().skip(1).collect();

@@ -46,7 +46,7 @@ impl Row {
 
 pub fn head() {
     println!(
-        "{:>6}  {:<44} {:>12} {:>12}  {:<34} limit",
+        "{:>6}  {:<46} {:>12} {:>12}  {:<34} limit",
         "ratio", "what", "ours", "beside it", ""
     );
 }
@@ -66,7 +66,7 @@ pub fn print(rows: &[Row]) {
             _ => format!("{value:.0} {}", row.unit),
         };
         println!(
-            "{:>6.2}  {:<44} {:>12} {:>12}  {:<34} {limit}",
+            "{:>6.2}  {:<46} {:>12} {:>12}  {:<34} {limit}",
             row.ratio(),
             row.what,
             value(row.ours),

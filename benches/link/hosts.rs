@@ -1,8 +1,10 @@
 //! A source and two targets with a real sshd each, and one copy of a guest's memory between them.
 
-use crate::dom0::{Fleet, SYSTEM_PATH};
+use crate::dom0::{Dom0, Fleet, SYSTEM_PATH};
 use crate::link::guest::{self, DOMID, Guest};
+use crate::link::mapping::Mapping;
 use crate::link::memory::Memory;
+use crate::link::usage;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -15,10 +17,6 @@ use xen_drbd::host::context::{Context, Environment};
 use xen_drbd::migration::wire::XlTransport;
 use xen_drbd::system::System;
 use xen_drbd::system::real::RealSystem;
-
-/// This takes the place of xl on the target. It reads the stream, and prints its length and how
-/// much memory its parent has needed.
-const RECEIVER: &str = "echo 'xl migration receiver'; wc -c >&2; grep VmHWM /proc/$PPID/status >&2";
 
 #[derive(Clone, Copy)]
 pub enum Way {
@@ -35,6 +33,8 @@ pub struct Copied {
     pub wire: f64,
     /// The most that the process next to xl has used, on the source and on the target.
     pub memory: [f64; 2],
+    /// The CPU seconds of each end, with ssh or sshd and without the stand-ins.
+    pub cpu: [f64; 2],
 }
 
 /// In seconds.
@@ -53,7 +53,6 @@ impl Hosts {
     pub fn new() -> Hosts {
         let fleet = Fleet::new(&["dom0-alpha", "dom0-beta", "dom0-gamma"]);
         fleet.exchange_keys();
-        fleet.beta().write_program("xl", RECEIVER);
         fleet.beta().write(
             "/etc/xen/migrate-status.txt",
             "# version 1\nweb\tarriving\tdom0-alpha\t2026-01-01T00:00:00Z\n# EOF rows=1\n",
@@ -63,11 +62,12 @@ impl Hosts {
         Hosts(fleet)
     }
 
-    pub fn copy(&self, way: Way, memory: &Memory) -> Copied {
-        let (mut child, _answers) = self.connect(way);
+    pub fn copy(&self, way: Way, memory: &Memory, mapping: Mapping) -> Copied {
+        let (mut child, _answers) = self.connect(way, mapping);
+        let cpu_before = usage::seconds_of_children();
         let begin = Instant::now();
         let mut input = child.stdin.take().expect("its input");
-        let length = memory.write_stream(&mut input);
+        let length = memory.write_stream(&mut input, mapping);
         let status = fs::read_to_string(format!("/proc/{}/status", child.id()));
         drop(input);
         let ended = child.wait_with_output().expect("ssh");
@@ -81,14 +81,18 @@ impl Hosts {
         Copied {
             seconds,
             wire: totals.map_or(length as f64, |totals| totals.wire as f64) / 1_048_576.0,
-            memory: [peak(&status.expect("a process")), peak(&log)],
+            memory: [&*status.expect("a process"), &*log].map(usage::peak_memory),
+            cpu: [
+                usage::seconds_of_children() - cpu_before,
+                usage::seconds_of_target(&log),
+            ],
         }
     }
 
     /// Migrates a guest that keeps rewriting this memory.
     pub fn migrate(&self, way: Way, memory: &Memory) -> Migrated {
         let guest = Guest::start(self.0.alpha(), memory);
-        let (mut child, _answers) = self.connect(way);
+        let (mut child, _answers) = self.connect(way, Mapping::Instant);
         let begin = guest::now();
         let sent = guest.send(&mut child.stdin.take().expect("its input"));
         let length = sent.as_ref().map(|sent| sent.bytes.to_string()).ok();
@@ -114,15 +118,16 @@ impl Hosts {
     }
 
     /// Starts the transport, and waits for the banner.
-    fn connect(&self, way: Way) -> (Child, BufReader<ChildStdout>) {
-        let (alpha, gamma) = (self.0.alpha(), &self.0.dom0s[2]);
+    fn connect(&self, way: Way, mapping: Mapping) -> (Child, BufReader<ChildStdout>) {
+        let (alpha, beta, gamma) = (self.0.alpha(), self.0.beta(), &self.0.dom0s[2]);
+        beta.write_program("xl", &receiver(beta, mapping));
         let mut command = match way {
             Way::Ours => self.transport(""),
             Way::OursWithMaxPause => {
                 self.transport(&format!("--max-pause=1s --domu=web --domid={DOMID}"))
             }
-            Way::Ssh => alpha.ssh(&[], gamma, &[RECEIVER]),
-            Way::SshCompressing => alpha.ssh(&["-C"], gamma, &[RECEIVER]),
+            Way::Ssh => alpha.ssh(&[], gamma, &[&receiver(gamma, mapping)]),
+            Way::SshCompressing => alpha.ssh(&["-C"], gamma, &[&receiver(gamma, mapping)]),
         };
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.stderr(Stdio::piped()).spawn().expect("ssh");
@@ -163,9 +168,9 @@ impl Hosts {
     }
 }
 
-/// In MiB, from the line `VmHWM:  5120 kB` of proc_pid_status(5).
-fn peak(status: &str) -> f64 {
-    let (_, rest) = status.split_once("VmHWM:").expect(status);
-    let kib = rest.split_whitespace().next().expect("a number");
-    kib.parse::<f64>().expect("a number") / 1024.0
+/// The script that takes the place of xl on a target. It reads the stream, and prints its length and
+/// what that host has used for it.
+fn receiver(target: &Dom0, mapping: Mapping) -> String {
+    let (reader, report) = (mapping.reader(), usage::report_of_target(target.sshd_pid()));
+    format!("echo 'xl migration receiver'\n{{\n{reader}\n{report}\n}} >&2")
 }

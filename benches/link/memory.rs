@@ -1,5 +1,6 @@
 //! The memory of guests, and the stream that `xl` makes of it.
 
+use crate::link::mapping::Mapping;
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
 use sim::programs::xl_stream;
@@ -25,8 +26,6 @@ pub enum Kind {
 }
 
 impl Kind {
-    pub const ALL: [Kind; 3] = [Kind::FreshGuest, Kind::PageCache, Kind::Random];
-
     pub fn name(self) -> &'static str {
         match self {
             Kind::FreshGuest => "fresh guest",
@@ -84,13 +83,14 @@ impl Memory {
 
     /// Writes one round of all pages. The stream ends before its last record, so that migrate2 does
     /// not start a domU. Returns its length.
-    pub fn write_stream(&self, to: &mut impl Write) -> io::Result<usize> {
+    pub fn write_stream(&self, to: &mut impl Write, mapping: Mapping) -> io::Result<usize> {
         let head = xl_stream::head("{}");
         to.write_all(&head)?;
         let mut length = head.len();
         let batches = self.pool.chunks_exact(BATCH * PAGE).cycle();
         for (number, pages) in batches.take(self.mib / 4).enumerate() {
             let header = batch_header(number * BATCH..(number + 1) * BATCH);
+            mapping.map_batch();
             to.write_all(&header)?;
             to.write_all(pages)?;
             length += header.len() + pages.len();

@@ -5,12 +5,15 @@
 
 mod guest;
 mod hosts;
+pub mod mapping;
 mod memory;
 pub mod pause;
+mod usage;
 
 use crate::dom0::{can_run_sshd, find};
 use crate::table::{Limit, Row, median};
-use hosts::{Hosts, Way};
+use hosts::{Copied, Hosts, Way};
+use mapping::Mapping;
 use memory::{Kind, Memory};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -28,13 +31,53 @@ const NAME: &str = "link";
 
 const ROUNDS: usize = 3;
 
+const ENDS: [&str; 2] = ["source", "target"];
+
 /// The options of `tc qdisc … tbf`.
 const GIGABIT: [&str; 6] = ["rate", "1gbit", "burst", "512kb", "latency", "5ms"];
 
 /// In MiB.
 const MOST_MEMORY: f64 = 64.0;
 
-/// For one kind of data. Times are in seconds, sizes in MiB.
+/// What is copied and how, with its limit on 1 Gbit/s.
+const CASES: [LinkCase; 4] = [
+    LinkCase::new(Kind::FreshGuest, Mapping::Instant, 0.30),
+    LinkCase::new(Kind::PageCache, Mapping::Instant, 0.45),
+    LinkCase::new(Kind::Random, Mapping::Instant, 1.03),
+    LinkCase::new(Kind::PageCache, Mapping::InTurns, 0.45),
+];
+
+struct LinkCase {
+    kind: Kind,
+    mapping: Mapping,
+    limit: f64,
+}
+
+impl LinkCase {
+    const fn new(kind: Kind, mapping: Mapping, limit: f64) -> LinkCase {
+        LinkCase {
+            kind,
+            mapping,
+            limit,
+        }
+    }
+
+    fn name(&self) -> String {
+        match self.mapping {
+            Mapping::Instant => self.kind.name().to_string(),
+            Mapping::InTurns => format!("{} in turns", self.kind.name()),
+        }
+    }
+}
+
+/// All cases, or the one that `XEN_DRBD_BENCH_CASE` names.
+fn cases() -> impl Iterator<Item = LinkCase> {
+    let asked = env::var("XEN_DRBD_BENCH_CASE").ok();
+    let is_asked = move |case: &LinkCase| asked.as_ref().is_none_or(|name| *name == case.name());
+    CASES.into_iter().filter(is_asked)
+}
+
+/// For one case. Times are in seconds, sizes in MiB.
 #[derive(Serialize, Deserialize)]
 struct Figures {
     mib: f64,
@@ -54,15 +97,18 @@ struct Times {
     wire: f64,
     /// The most that our process used on the source and on the target.
     memory: [f64; 2],
+    /// CPU seconds for each GiB, on the source and on the target.
+    cpu: [f64; 2],
+    plain_cpu: [f64; 2],
 }
 
 pub fn rows() -> Vec<Row> {
     let Some(all) = from_namespace::<Vec<Figures>>(NAME) else {
         return vec![];
     };
-    let kinds = Kind::ALL.into_iter().zip(&all);
-    let mut rows: Vec<Row> = kinds.flat_map(|(kind, of)| rows_of(kind, of)).collect();
-    for (end, name) in ["source", "target"].into_iter().enumerate() {
+    let measured = cases().zip(&all);
+    let mut rows: Vec<Row> = measured.flat_map(|(case, of)| rows_of(&case, of)).collect();
+    for (end, name) in ENDS.into_iter().enumerate() {
         let times = all.iter().flat_map(|of| [&of.gigabit, &of.unlimited]);
         rows.push(Row {
             what: format!("memory of the stream's process, {name}"),
@@ -76,15 +122,11 @@ pub fn rows() -> Vec<Row> {
     rows
 }
 
-fn rows_of(kind: Kind, figures: &Figures) -> Vec<Row> {
+fn rows_of(case: &LinkCase, figures: &Figures) -> Vec<Row> {
     let (gigabit, unlimited) = (&figures.gigabit, &figures.unlimited);
-    let on_gigabit = Limit::AtMost(match kind {
-        Kind::FreshGuest => 0.30,
-        Kind::PageCache => 0.45,
-        Kind::Random => 1.03,
-    });
+    let on_gigabit = Limit::AtMost(case.limit);
     let time = |link: &str, ours, other, beside, limit| Row {
-        what: format!("{}, {link}", kind.name()),
+        what: format!("{}, {link}", case.name()),
         ours,
         other,
         unit: "s",
@@ -92,7 +134,7 @@ fn rows_of(kind: Kind, figures: &Figures) -> Vec<Row> {
         limit,
     };
     let size = |what: &str, ours| Row {
-        what: format!("{}, {what}", kind.name()),
+        what: format!("{}, {what}", case.name()),
         ours,
         other: figures.mib,
         unit: "MiB",
@@ -115,6 +157,18 @@ fn rows_of(kind: Kind, figures: &Figures) -> Vec<Row> {
         ),
         size("on the unlimited wire", unlimited.wire),
     ];
+    for (link, times) in [("1 Gbit/s", gigabit), ("unlimited", unlimited)] {
+        for (end, name) in ENDS.into_iter().enumerate() {
+            rows.push(Row {
+                what: format!("{}, {link}, {name}'s CPU", case.name()),
+                ours: times.cpu[end],
+                other: times.plain_cpu[end],
+                unit: "s/GiB",
+                beside: plain,
+                limit: Limit::None,
+            });
+        }
+    }
     if let Some(other) = figures.ssh_compressing {
         rows.push(time("1 Gbit/s", gigabit.ours, other, "ssh -C", Limit::None));
     }
@@ -160,7 +214,8 @@ pub fn in_namespace() -> Option<ExitCode> {
     let figures = if name == pause::NAME {
         serde_json::to_string(&pause::measure(&hosts))
     } else {
-        serde_json::to_string(&Kind::ALL.map(|kind| measure(&hosts, kind)))
+        let all: Vec<Figures> = cases().map(|case| measure(&hosts, &case)).collect();
+        serde_json::to_string(&all)
     };
     println!("{}", figures.expect("figures"));
     Some(ExitCode::SUCCESS)
@@ -192,13 +247,16 @@ fn size_in_mib() -> usize {
     env::var("XEN_DRBD_BENCH_MIB").map_or(2048, |mib| mib.parse().expect("a size"))
 }
 
-fn measure(hosts: &Hosts, kind: Kind) -> Figures {
-    let memory = Memory::new(kind, size_in_mib());
-    let unlimited = in_turns(hosts, &memory);
+fn measure(hosts: &Hosts, case: &LinkCase) -> Figures {
+    let memory = Memory::new(case.kind, size_in_mib());
+    let copy = |way| hosts.copy(way, &memory, case.mapping);
+    let unlimited = compare(copy, ROUNDS, memory.mib);
     let _link = Link::gigabit();
-    let gigabit = in_turns(hosts, &memory);
+    // Here the link alone decides how long plain ssh takes.
+    let gigabit = compare(copy, 1, memory.mib);
     let is_quick = env::var_os("XEN_DRBD_BENCH_QUICK").is_some();
-    let ssh_compressing = (!is_quick).then(|| hosts.copy(Way::SshCompressing, &memory).seconds);
+    let wants_compressing = !is_quick && case.mapping == Mapping::Instant;
+    let ssh_compressing = wants_compressing.then(|| copy(Way::SshCompressing).seconds);
     Figures {
         mib: memory.mib as f64,
         left_by_lz4: memory.compression_ratio(Packing::Fast),
@@ -209,19 +267,30 @@ fn measure(hosts: &Hosts, kind: Kind) -> Figures {
     }
 }
 
-fn in_turns(hosts: &Hosts, memory: &Memory) -> Times {
+/// Ours and plain ssh take turns, so that other load on the machine meets both.
+fn compare(copy: impl Fn(Way) -> Copied, plain_rounds: usize, mib: usize) -> Times {
     let (mut ours, mut plain) = (Vec::new(), Vec::new());
-    for _ in 0..ROUNDS {
-        ours.push(hosts.copy(Way::Ours, memory));
-        plain.push(hosts.copy(Way::Ssh, memory).seconds);
+    for round in 0..ROUNDS {
+        ours.push(copy(Way::Ours));
+        if round < plain_rounds {
+            plain.push(copy(Way::Ssh));
+        }
     }
     let most = |end: usize| ours.iter().map(|copy| copy.memory[end]).fold(0.0, f64::max);
+    let gib = mib as f64 / 1024.0;
+    let cpu = |copies: &[Copied]| [0, 1].map(|end| median_of(copies, |copy| copy.cpu[end]) / gib);
     Times {
-        ours: median(ours.iter().map(|copy| copy.seconds).collect()),
-        plain: median(plain),
-        wire: median(ours.iter().map(|copy| copy.wire).collect()),
+        ours: median_of(&ours, |copy| copy.seconds),
+        plain: median_of(&plain, |copy| copy.seconds),
+        wire: median_of(&ours, |copy| copy.wire),
         memory: [most(0), most(1)],
+        cpu: cpu(&ours),
+        plain_cpu: cpu(&plain),
     }
+}
+
+fn median_of(copies: &[Copied], figure: impl Fn(&Copied) -> f64) -> f64 {
+    median(copies.iter().map(figure).collect())
 }
 
 fn network_namespace() -> PathBuf {
