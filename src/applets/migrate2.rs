@@ -35,8 +35,7 @@ use crate::migration::reverse;
 use crate::migration::send;
 use crate::migration::{receive, recover};
 use crate::msg;
-use crate::peer::lines;
-use crate::peer::{Answer, Pong};
+use crate::peer::{Answer, Pong, lines, reason};
 use crate::standby;
 use crate::system::console::Redirected;
 use crate::system::{Call, Console, To};
@@ -69,12 +68,19 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2) -> i32 {
         console: &Redirected::new(answer_to, &say),
         ..context
     };
+    // The standard error of a stream goes into the log of `xl migrate`.
+    let is_stream = matches!(request.kind, RequestKind::Receive { .. });
+    let refuse_because = |why: &Message| {
+        if !is_stream {
+            answer_to.say(To::Err, &reason::line(why));
+        }
+        refuse(answer_to, &why.english(), true)
+    };
     let peer = match identify(context, args, request.from.as_ref()) {
         Ok(peer) => peer,
         Err(why) => {
-            let why = why.english();
-            system.log(&format!("migrate2: refused: {why}"));
-            return refuse(answer_to, &why, true);
+            system.log(&format!("migrate2: refused: {}", why.english()));
+            return refuse_because(&why);
         }
     };
     if let Some(peer) = &peer {
@@ -87,7 +93,6 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2) -> i32 {
     if request.kind != RequestKind::TakeList {
         system.log(&format!("migrate2: {who} asks: {shown}"));
     }
-    let is_stream = matches!(request.kind, RequestKind::Receive { .. });
     let context = Context {
         asked_by: peer.as_ref(),
         ..context
@@ -103,9 +108,8 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2) -> i32 {
             }
         }
         Err(why) => {
-            let why = why.english();
-            system.log(&format!("migrate2: refused {who}: {why}"));
-            refuse(answer_to, &why, true)
+            system.log(&format!("migrate2: refused {who}: {}", why.english()));
+            refuse_because(&why)
         }
     }
 }
@@ -413,12 +417,12 @@ fn act(
             Ok(())
         });
         if let Err(why) = logged(context, domu, peer, action, ended) {
-            let failed = Some(format!("{action}: {why}"));
-            return Ok(Answer::Done { done, failed });
+            let failure = msg!("{}: {}", action.message(), why);
+            return Ok(Answer::done(done, Some(failure)));
         }
         done.extend(action.word());
     }
-    Ok(Answer::Done { done, failed: None })
+    Ok(Answer::done(done, None))
 }
 
 /// Whether the state file has no resource of the domU whose options are still to be restored.
@@ -437,9 +441,11 @@ fn logged(
     peer: &HostName,
     action: &Action,
     done: Result<(), Message>,
-) -> Result<(), String> {
-    let done = done.map_err(|why| why.english());
-    let why = done.as_ref().err().map(|why| format!(": {why}"));
+) -> Result<(), Message> {
+    let why = done
+        .as_ref()
+        .err()
+        .map(|why| format!(": {}", why.english()));
     let why = why.unwrap_or_default();
     let system = context.system;
     system.log(&format!("migrate2: {domu}, for {peer}: {action}{why}"));
@@ -581,7 +587,9 @@ fn ended_as(context: Context<'_>, ended: CommandResult) -> Answer {
     Answer::Ended(match ended {
         Ok(exit) => exit.code(),
         Err(failure) => {
-            context.console.print_message(To::Err, &failure.text);
+            let text = failure.text();
+            context.console.say(To::Err, &reason::line(&text));
+            context.console.print_message(To::Err, &text);
             failure.exit.code()
         }
     })

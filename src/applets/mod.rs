@@ -19,7 +19,6 @@ pub(crate) mod xen_drbd_auto;
 pub(crate) mod xen_migrate;
 
 use crate::applets::arguments::{APPLETS, Applet, HelpOrError, applet_name, entry};
-use crate::core::exit::Failure;
 use crate::host::context::{Context, Environment};
 use crate::hotplug;
 use crate::messages::Language;
@@ -178,8 +177,8 @@ fn start(
         Applet::ResourceAgent(cli) => ("domu", Ok(pacemaker::run(context, &cli.action))),
         Applet::DrbdHandler(cli) => ("xen-drbd", Ok(pacemaker::handler::run(context, cli.event))),
     };
-    ended.unwrap_or_else(|Failure { exit, text }| {
-        console.print_message(To::Err, &msg!("{}: {}", name, text));
-        exit.code()
+    ended.unwrap_or_else(|failure| {
+        console.print_message(To::Err, &msg!("{}: {}", name, failure.text()));
+        failure.exit.code()
     })
 }

@@ -4,7 +4,7 @@ use crate::applets::arguments::{Applet, applet_name};
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_drbd_auto::XenDrbdAutoVerb;
 use crate::cli::xen_migrate::{FailoverArgs, XenMigrateVerb};
-use crate::core::names::{DomuName, join};
+use crate::core::names::{DomuName, HostName, join};
 use crate::core::right_host::{CommandIntent, TypedCommand};
 use crate::system::quoted;
 
@@ -22,20 +22,32 @@ pub(super) fn command(applet: &Applet, argv: &[String]) -> Option<TypedCommand> 
         line: format!("{} {args}", applet_name(program)),
         intent,
         domus,
+        to: target(applet),
     })
+}
+
+/// The host after `--to`, if the command is `migrate`.
+fn target(applet: &Applet) -> Option<HostName> {
+    let Applet::XenMigrate(cli) = applet else {
+        return None;
+    };
+    match &cli.verb {
+        XenMigrateVerb::Migrate(args) => args.to.clone(),
+        _ => None,
+    }
 }
 
 /// What a verb of `xen-migrate` wants, and the domUs that it names.
 fn of_xen_migrate(verb: &XenMigrateVerb) -> Option<(CommandIntent, Vec<DomuName>)> {
     Some(match verb {
         XenMigrateVerb::Migrate(args) if !args.which.json => {
-            (CommandIntent::OnDomain, args.which.meant([]))
+            (CommandIntent::Migrate, args.which.meant([]))
         }
         XenMigrateVerb::Reverse(args) if !args.which.json => {
             (CommandIntent::BringHere, args.which.meant([]))
         }
         XenMigrateVerb::Stop(args) => (CommandIntent::OnDomain, vec![args.domu.clone()]),
-        XenMigrateVerb::Start(args) => (CommandIntent::OnEntry, vec![args.domu.clone()]),
+        XenMigrateVerb::Start(args) => (CommandIntent::Start, vec![args.domu.clone()]),
         XenMigrateVerb::Recover {
             domu: Some(DomuArgument::Domu(domu)),
             ..
@@ -58,8 +70,8 @@ fn of_xen_drbd_auto(verb: &XenDrbdAutoVerb) -> Option<(CommandIntent, Vec<DomuNa
     match verb {
         XenDrbdAutoVerb::Start {
             domu: Some(domu), ..
-        }
-        | XenDrbdAutoVerb::Explain { domu } => Some((CommandIntent::OnEntry, vec![domu.clone()])),
+        } => Some((CommandIntent::Start, vec![domu.clone()])),
+        XenDrbdAutoVerb::Explain { domu } => Some((CommandIntent::OnEntry, vec![domu.clone()])),
         XenDrbdAutoVerb::ForceStart(args) => of_failover(args),
         _ => None,
     }

@@ -85,7 +85,7 @@ fn as_plugin(context: Context<'_>, verb: &XenMigrateVerb) -> Option<PluginOutput
         }
         _ => return None,
     };
-    Some(output.unwrap_or_else(|failure| PluginOutput::unknown(&failure.text.english())))
+    Some(output.unwrap_or_else(PluginOutput::of_failure))
 }
 
 /// Prints the warnings about wrong settings before a dry run. A live migration prints them when it

@@ -62,12 +62,13 @@ struct DomuLabels {
 
 impl DomuLabels {
     fn of(domu: &Domu<'_>) -> DomuLabels {
-        let state = domu.state();
-        let mut problems = domu.problems().into_iter();
+        let diagnostics = domu.diagnostics();
         DomuLabels {
             domu: domu.name.clone(),
-            is_critical: problems.any(|it| it.problem.severity(&state) == Severity::Critical),
-            state,
+            is_critical: diagnostics
+                .iter()
+                .any(|it| it.severity == Severity::Critical),
+            state: domu.state(),
             drbd: domu.drbd_health(),
         }
     }

@@ -10,6 +10,7 @@ use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::autostart::boot_state::{
     BootState, LONGEST_PAUSE, PRIMARY_FOR_GOOD, REBOOTS_WITHIN, SHORTEST_PAUSE,
 };
+use crate::core::command::OwnCommand;
 use crate::core::drbd::Replica;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::names::{DomuName, ResourceName};
@@ -23,6 +24,9 @@ use crate::start::lock::lock;
 use crate::system::console::Redirected;
 use crate::system::{Flow, LockGuard, System};
 use std::time::Duration;
+
+/// The command that `systemctl status` names for the details.
+const SHOW_STATUS: OwnCommand<'_> = OwnCommand::Autostart("status");
 
 /// The pause after a turn that found another round running.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
@@ -163,7 +167,7 @@ impl Daemon {
         self.all |= all;
         system.log(&format!(
             "next check postponed: {}",
-            failure.text.english().replace('\n', ";")
+            failure.text().english().replace('\n', ";")
         ));
         let pause = match failure.exit {
             Exit::Refused => RETRY_PAUSE,
@@ -300,13 +304,15 @@ pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i
                 } else {
                     "nothing waits any more"
                 };
-                system.notify(&format!("READY=1\nSTATUS={how}; xen-drbd-auto status"));
+                system.notify(&format!("READY=1\nSTATUS={how}; {SHOW_STATUS}"));
                 return Ok(0);
             }
             Turn::Wait { until, watched } => {
                 // The service is ready when every domU was checked once. Each turn resets the
                 // watchdog of the service manager.
-                system.notify("READY=1\nWATCHDOG=1\nSTATUS=waiting; xen-drbd-auto status");
+                system.notify(&format!(
+                    "READY=1\nWATCHDOG=1\nSTATUS=waiting; {SHOW_STATUS}"
+                ));
                 wait(
                     system,
                     until,

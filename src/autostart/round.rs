@@ -2,9 +2,11 @@
 
 use crate::autostart::pause::StartPause;
 use crate::cli::xen_drbd_auto::StartOptions;
+use crate::core::advice::{Advice, Note};
 use crate::core::autostart::boot_state::{BootState, DecisionEntry, StartOutcome};
+use crate::core::command::OwnCommand;
 use crate::core::exit::{Exit, Failure, failed};
-use crate::core::message::Message;
+use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::start::Decision;
 use crate::core::start::PeerAnswers;
@@ -72,7 +74,7 @@ pub(crate) fn run(
     let host_state = match host_state {
         Ok(host_state) => host_state,
         Err(error) => {
-            let is_in_a_file = matches!(error, InspectError::Faulty { .. });
+            let is_in_a_file = matches!(error, InspectError::Faulty(_));
             let mut round = all_wait(context, boot_state, all, error.into());
             if is_in_a_file {
                 round.exit = Exit::Usage;
@@ -144,23 +146,22 @@ fn forget_missing_files(
 ) {
     boot_state.forget_returned(files);
     for file in boot_state.keep_only(files, !is_start) {
-        let why = format!(
-            "{}/{file} is gone\n  If it was removed on purpose: xen-drbd-auto start",
-            autostart_files::FOLDER
-        );
+        let what = msg!("{}/{} is gone", autostart_files::FOLDER, file);
+        let start = OwnCommand::Autostart("start").when(msg!("it was removed on purpose"));
+        let why = Note::new(what, [start]);
         let text = msg!("{}: waiting: {}", file, why);
         context.console.print_message(To::Out, &text);
-        note_wait(context.system, boot_state, &file, Message::plain(why));
+        note_wait(context.system, boot_state, &file, why);
     }
 }
 
 /// Notes that the domU of a config waits, if the config itself could not be read.
-fn note_wait(system: &dyn System, boot_state: &mut BootState, file: &str, why: Message) {
+fn note_wait(system: &dyn System, boot_state: &mut BootState, file: &str, why: impl Into<Note>) {
     let domu = boot_state
         .domus
         .get(file)
         .and_then(|domu| domu.domu.clone());
-    let result = StartOutcome::Decided(Decision::wait(why));
+    let result = StartOutcome::Decided(Decision::Wait(why.into()));
     boot_state.note(file, domu.as_deref(), Moment::from(system.now()), result);
 }
 
@@ -366,12 +367,12 @@ fn check_config<'a>(
         Err(ConfigError::ReadError(why)) => Decision::wait(why.into()),
         Err(why) => Decision::Fault(why.into()),
         Ok(planned) => match conflicts::cluster_resource(system, &planned.domu) {
-            Some(id) => Decision::Fault(msg!(
-                "Pacemaker runs it (resource {})\n  Fix: mv -i {}/{} /etc/xen/",
-                id,
-                autostart_files::FOLDER,
-                file
-            )),
+            Some(id) => {
+                let what = msg!("Pacemaker runs it (resource {})", id);
+                let folder = autostart_files::FOLDER;
+                let fix = Advice::Fix(format!("mv -i {folder}/{file} /etc/xen/"));
+                Decision::Fault(Note::new(what, [fix]).to_message())
+            }
             None => {
                 let wanted = WantedStart::as_saved(planned, cause, boot_state);
                 return check_domu(system, host_state, wanted, boot_state, inquiry);

@@ -2,6 +2,7 @@
 
 use crate::autostart::round::Trigger;
 use crate::autostart::{round, status};
+use crate::core::advice::Advice;
 use crate::core::autostart::boot_state::BootState;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Failure, failed};
@@ -37,10 +38,8 @@ pub(crate) fn start(context: Context<'_>, trigger: Trigger) -> CommandResult<i32
         context.console.print_message(To::Out, &text);
     }
     if system.stopping() {
-        return Err(failed(msg!(
-            "cancelled, some domUs were not checked\n  Fix: {}",
-            OwnCommand::Autostart("start")
-        )));
+        let failure = failed(msg!("cancelled, some domUs were not checked"));
+        return Err(failure.advise(OwnCommand::Autostart("start").fix()));
     }
     if round.boot_state.must_wait() {
         leave_to_daemon(context, &round.boot_state)?;
@@ -83,11 +82,10 @@ fn leave_to_daemon(context: Context<'_>, boot_state: &BootState) -> Result<(), F
         let start = system.clock();
         while system.lock_holder(autostart_files::DAEMON).is_none() {
             if system.clock().saturating_sub(start) > START_LIMIT {
-                return Err(failed(msg!(
-                    "the daemon did not start, nothing waits for: {}\n  See: journalctl -t xen-drbd-auto\n  Fix: {}",
-                    waiting,
-                    OwnCommand::Autostart("start")
-                )));
+                let what = msg!("the daemon did not start, nothing waits for: {}", waiting);
+                return Err(failed(what)
+                    .advise(Advice::See("journalctl -t xen-drbd-auto".to_string()))
+                    .advise(OwnCommand::Autostart("start").fix()));
             }
             system.sleep_uninterrupted(Duration::from_millis(20));
         }

@@ -3,6 +3,7 @@
 use crate::core::advice::{Advice, Note};
 use crate::core::autostart::boot_state::{BootState, DecisionEntry, DomuDecisions, StartOutcome};
 use crate::core::command::OwnCommand;
+use crate::core::diagnostic::Diagnostic;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::DomuState;
 use crate::core::message::{Message, ToMessage};
@@ -15,7 +16,7 @@ use crate::core::start::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::start::{PeerAnswers, StartCause};
 use crate::core::status_file::Moment;
 use crate::core::storage::is_shared_only;
-use crate::core::table_cell::{Color, TableCell};
+use crate::core::table_cell::TableCell;
 use crate::fleet;
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
@@ -61,7 +62,7 @@ pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> Comma
     advice.extend(fix.map(Advice::Fix));
     advice.dedup();
     for advice in &advice {
-        console.say(To::Err, &console.language().stored(&advice.to_message()));
+        console.say(To::Err, &console.language().text(&advice.to_message()));
     }
     remarks(context, &input.boot_state, &foreign);
     Ok(code)
@@ -178,39 +179,50 @@ fn still_holds(last: &DecisionEntry, now: &Decision) -> bool {
     }
 }
 
-impl Change {
-    /// The column STATE, and the evidence to show.
-    fn describe(&self) -> (TableCell, Note) {
-        match (&self.decision, &self.state) {
-            (Decision::Claim(_), state) => {
-                let start = how_to_start(DownDomu::here(&self.domu, WhyDown::MaybeMeant));
-                (state.cell(), Note::new(Message::default(), [start]))
-            }
-            (Decision::Wait(why), DomuState::Unknown) => {
-                (Color::Yellow.cell(msg!("not here")), why.clone())
-            }
-            (Decision::Wait(why), DomuState::Running) if !self.runs_here => {
-                (Color::Yellow.cell(msg!("running on peer")), why.clone())
-            }
-            (Decision::Wait(why), state) => (state.cell(), why.clone()),
-            (decision, _) => describe(&StartOutcome::Decided(decision.clone())),
-        }
-    }
+/// How a domU stands now, for `status` and `explain`.
+struct Standing {
+    /// The column STATE.
+    state: TableCell,
+    diagnostic: Diagnostic,
 }
 
-/// The column STATE, and the evidence to show.
-fn describe(result: &StartOutcome) -> (TableCell, Note) {
-    let evidence = if result.runs_here() {
-        Note::default()
-    } else {
-        result.evidence()
-    };
-    (result.state(), evidence)
+impl Standing {
+    /// A domU that runs here needs no evidence.
+    fn of(name: &str, result: &StartOutcome) -> Standing {
+        let mut diagnostic = result.diagnostic(name);
+        if result.runs_here() {
+            diagnostic.note = Note::default();
+        }
+        Standing {
+            state: result.state(),
+            diagnostic,
+        }
+    }
+
+    fn after(change: &Change) -> Standing {
+        let result = StartOutcome::Decided(change.decision.clone());
+        let mut standing = Standing::of(change.domu.as_str(), &result);
+        // Nobody waits for it any more, so the state is that of `xen-migrate status`.
+        match (&change.decision, &change.state) {
+            (Decision::Claim(_), state) => {
+                let start = how_to_start(DownDomu::here(&change.domu, WhyDown::MaybeMeant));
+                standing.diagnostic.note = Note::new(Message::default(), [start]);
+                standing.state = state.cell();
+            }
+            (Decision::Wait(_), DomuState::Unknown) => standing.state.text = msg!("not here"),
+            (Decision::Wait(_), DomuState::Running) if !change.runs_here => {
+                standing.state.text = msg!("running on peer");
+            }
+            (Decision::Wait(_), state) => standing.state = state.cell(),
+            _ => {}
+        }
+        standing
+    }
 }
 
 /// The further lines of a config error show the place in the file, and are left to `explain`.
 fn first_line(context: Context<'_>, reason: &Message) -> TableCell {
-    let text = context.console.language().stored(reason);
+    let text = context.console.language().text(reason);
     TableCell::plain(text.lines().next().unwrap_or_default())
 }
 
@@ -296,17 +308,21 @@ impl StatusInput {
                 continue;
             };
             let name = domu.name(file);
-            let ((state, evidence), since) = match self.changed.get(file) {
-                Some(change) => (change.describe(), "-".to_string()),
-                None => (describe(&last.outcome), context.console.time(began(last))),
+            let (standing, since) = match self.changed.get(file) {
+                Some(change) => (Standing::after(change), "-".to_string()),
+                None => (
+                    Standing::of(name, &last.outcome),
+                    context.console.time(began(last)),
+                ),
             };
+            let Diagnostic { subject, note, .. } = standing.diagnostic;
             rows.push(vec![
-                TableCell::plain(name),
-                state,
+                TableCell::plain(subject),
+                standing.state,
                 TableCell::plain(since),
-                first_line(context, &evidence.what),
+                first_line(context, &note.what),
             ]);
-            advice.extend(evidence.advice);
+            advice.extend(note.advice);
         }
         if rows.len() > 1 {
             context.console.columns(&rows, colors, true);
@@ -436,17 +452,17 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
         if let Some(note) = fleet::redirection(context, domu) {
             return Err(Failure::of_note(Exit::Usage, note));
         }
-        let text = match boot_state.version {
-            0 => msg!(
-                "not run since boot\n  Fix: {}",
-                OwnCommand::Autostart("start")
+        let note = match boot_state.version {
+            0 => Note::new(
+                msg!("not run since boot"),
+                [OwnCommand::Autostart("start").fix()],
             ),
-            _ => msg!("no config for {} in {}", domu, FOLDER),
+            _ => msg!("no config for {} in {}", domu, FOLDER).into(),
         };
         let names: Vec<&str> = domus.iter().map(|(file, it)| it.name(file)).collect();
         let find = OwnCommand::Where(domu).see();
         let advice = did_you_mean(domu.as_str(), &names).unwrap_or(find);
-        return Err(Failure::new(Exit::Usage, text).advise(advice));
+        return Err(Failure::of_note(Exit::Usage, note).advise(advice));
     };
     // That of a domU that was taken over is a whole path.
     let path = Path::new(FOLDER).join(file).display().to_string();
@@ -460,11 +476,14 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
     let input = StatusInput::inspect(system);
     let changed = changes(context, &input, |other| other == file).unwrap_or_default();
     let now = match changed.get(file) {
-        Some(change) => Some(change.describe()),
-        None => known.entries.last().map(|last| describe(&last.outcome)),
+        Some(change) => Some(Standing::after(change)),
+        None => known
+            .entries
+            .last()
+            .map(|last| Standing::of(domu.as_str(), &last.outcome)),
     };
-    for advice in now.into_iter().flat_map(|(_, evidence)| evidence.advice) {
-        let advice = context.console.language().stored(&advice.to_message());
+    for advice in now.into_iter().flat_map(|now| now.diagnostic.note.advice) {
+        let advice = context.console.language().text(&advice.to_message());
         context.console.say(To::Out, &format!("  {advice}"));
     }
     if let Some(at) = boot_state.next_check.filter(|_| known.waits())
@@ -481,7 +500,7 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
 /// The further lines of a config error show the place in the file, so they are not shortened.
 fn line(context: Context<'_>, entry: &DecisionEntry) -> String {
     let language = context.console.language();
-    let evidence = language.stored(&entry.outcome.evidence().what);
+    let evidence = language.text(&entry.outcome.evidence().what);
     let (first, rest) = evidence.split_at(evidence.find('\n').unwrap_or(evidence.len()));
     let times = match entry.times {
         1 => String::new(),

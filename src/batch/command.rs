@@ -227,7 +227,7 @@ impl Run<'_> {
             && let Err(failure) =
                 shutdown_list::keep(context.system, |domu| file.state_entry(domu).is_some())
         {
-            context.warn(msg!("Warning: {}", failure.text));
+            context.warn(msg!("Warning: {}", failure.text()));
         }
         if !self.request.is_shutdown() {
             return;
@@ -236,7 +236,7 @@ impl Run<'_> {
         let (why, command) = if status_file::is_only_in_memory(context.system) {
             (msg!("cannot write {}", STATE_FILE), OwnCommand::Rebalance)
         } else if let Err(failure) = written {
-            (failure.text, OwnCommand::ReverseAll)
+            (failure.text(), OwnCommand::ReverseAll)
         } else {
             return;
         };

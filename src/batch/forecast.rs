@@ -36,7 +36,7 @@ pub(super) fn of_all(context: Context<'_>, us: &HostName, visitors: &[Visitor]) 
         let way = match inspect(context, us, visitor) {
             Ok(way) => way,
             Err(failure) => {
-                context.err(msg!("{}: {}", visitor.domu, failure.text));
+                context.err(msg!("{}: {}", visitor.domu, failure.text()));
                 exits.push(failure.exit);
                 continue;
             }

@@ -5,7 +5,8 @@ use crate::batch::run::{PAUSE, Run, inspection_failure, patiently};
 use crate::core::batch::Plan;
 use crate::core::drbd::Role;
 use crate::core::exit::CommandResult;
-use crate::core::fleet::{Certainty, Dependency, Dependent};
+use crate::core::fleet::{Certainty, Dependency, Dependent, is_resyncing};
+use crate::core::names::join;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::shutdown_mark;
@@ -132,7 +133,7 @@ impl Run<'_> {
             match self.inspect_here_again().and_then(|()| self.holds_now()) {
                 Ok(now) if now.can_replace(&holds) => holds = now,
                 Ok(_) => {}
-                Err(failure) => context.warn(msg!("Warning: {}", failure.text)),
+                Err(failure) => context.warn(msg!("Warning: {}", failure.text())),
             }
         }
         Ok(holds)
@@ -152,6 +153,19 @@ impl Run<'_> {
         later.or(first)
     }
 
+    /// No running domU needs this host, but until a resync ends, its data is on one disk fewer.
+    fn warn_of_resyncs(&self) {
+        let replicas = self.here.drbd.replicas.iter();
+        let resyncing = replicas.filter(|replica| is_resyncing(replica));
+        let names = join(resyncing.map(|replica| &replica.resource), ", ");
+        if !names.is_empty() && self.request.empties_host() && !self.request.is_shutdown() {
+            self.context.warn(msg!(
+                "Warning: DRBD is still resyncing {}. Do not reboot before it has finished.",
+                names
+            ));
+        }
+    }
+
     pub(super) fn print_holds(&self, holds: &Holds) {
         let (context, us) = (self.context, &self.here.host);
         for dependent in &holds.doubts {
@@ -159,7 +173,9 @@ impl Run<'_> {
             let text = msg!("Warning: {} {}", dependent.name, note.what);
             context.console.advise(To::Warning, &text, &note.advice, 2);
         }
-        if !holds.is_empty() {
+        if holds.is_empty() {
+            self.warn_of_resyncs();
+        } else {
             context.err(msg!("WARNING: {} must stay up:", us));
         }
         for what in &holds.read_errors {

@@ -69,7 +69,7 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
 
 fn recover_on(context: Context<'_>, us: &HostName, domu: &DomuName, host: &HostName) -> Exit {
     recover::on_host(context, us, domu, host).unwrap_or_else(|failure| {
-        context.err(msg!("{}: {}", domu, failure.text));
+        context.err(msg!("{}: {}", domu, failure.text()));
         failure.exit
     })
 }
@@ -284,7 +284,7 @@ fn migrate_all(
         }
         exits.push(
             bring_home(context, us, domu, home).unwrap_or_else(|failure| {
-                context.err(msg!("{}: {}", domu, failure.text));
+                context.err(msg!("{}: {}", domu, failure.text()));
                 failure.exit
             }),
         );

@@ -4,7 +4,7 @@ use crate::batch::candidates::left;
 use crate::batch::run::Run;
 use crate::core::advice::Advice;
 use crate::core::batch::Left;
-use crate::core::exit::{Exit, Failure};
+use crate::core::exit::Exit;
 use crate::core::message::Message;
 use crate::core::migration::precheck::{Check, Objection};
 use crate::core::names::{DomuName, HostName};
@@ -108,9 +108,9 @@ impl Run<'_> {
                 || context.system.clock() >= until
                 || context.sleep(Duration::from_secs(1)) == SleepEnd::Stopped
             {
-                let Failure { exit, text } = busy?;
-                context.err(text);
-                return Ok(exit);
+                let failure = busy?;
+                context.err(failure.text());
+                return Ok(failure.exit);
             }
             if !std::mem::replace(&mut reported, true) {
                 context.warn(msg!("Waiting for the migration of {} ...", entry.domu));

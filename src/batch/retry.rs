@@ -77,7 +77,7 @@ pub(crate) fn retry_for(
             return after_all(end, &setbacks);
         }
         if let Err(failure) = &end {
-            context.err(failure.text.clone());
+            context.err(failure.text());
         }
         let time = humantime::format_duration(time);
         context.warn(msg!("Retrying every minute for {} ...", time));
@@ -97,7 +97,7 @@ fn after_all(last: CommandResult<BatchEnd>, setbacks: &Setbacks) -> CommandResul
         Ok(end) => Ok(setbacks.exit_after(end.exit)),
         Err(failure) => Err(Failure::new(
             setbacks.exit_after(failure.exit),
-            failure.text,
+            failure.text(),
         )),
     }
 }
@@ -127,7 +127,7 @@ pub(crate) fn attempt_one(
     match result {
         // Nothing was begun.
         Err(failure) if !has_moved => return Err(failure),
-        Err(failure) => context.err(failure.text),
+        Err(failure) => context.err(failure.text()),
         Ok(_) => {}
     }
     setbacks.add(domu, is_cancelled.get() || has_moved);

@@ -33,6 +33,16 @@ impl Advice {
         OwnCommand::failover(domu).when(msg!("{} is dead", host))
     }
 
+    pub(crate) fn failover_all_if_dead(host: &HostName) -> Advice {
+        let all = OwnCommand::FailoverAll {
+            host,
+            dead: &[],
+            except: &[],
+            reason: None,
+        };
+        all.when(msg!("{} is dead", host))
+    }
+
     /// For a domU whose disk is Secondary below it. Promoting the disk does not attach it again.
     pub(crate) fn restart_with_disks(toolstack: Toolstack, domu: &DomuName) -> Advice {
         let command = format!("{toolstack} destroy {domu}; {}", OwnCommand::Start(domu));
@@ -82,6 +92,18 @@ impl Advice {
         match self {
             Advice::Fix(command) => Advice::If(condition, command),
             Advice::On(host, advice) => advice.when(condition).on(&host),
+            other => other,
+        }
+    }
+
+    /// Returns this command for a host in maintenance, which would refuse it.
+    pub(crate) fn after_maintenance(self) -> Advice {
+        match self {
+            Advice::Fix(command) | Advice::If(_, command) => {
+                let commands = format!("{}; {command}", OwnCommand::EndMaintenance);
+                Advice::If(msg!("the maintenance is over"), commands)
+            }
+            Advice::On(host, advice) => advice.after_maintenance().on(&host),
             other => other,
         }
     }

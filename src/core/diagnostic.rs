@@ -1,9 +1,10 @@
-//! What `status`, `where` and `check` find. Their tables, Nagios, `--notify` and the JSON of `check` are
-//! views of it.
+//! What `status`, `where`, `check` and `explain` find, and why a command is refused. Their tables,
+//! Nagios, the metrics, `--notify` and the JSON of `check` are views of it.
 
 use crate::core::advice::Note;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join};
+use crate::core::table_cell::Color;
 use crate::msg;
 use std::fmt;
 
@@ -49,6 +50,16 @@ pub(crate) enum Severity {
     Unknown,
     /// A domU is down, its data is in danger, or `check` finds that it could not migrate.
     Critical,
+}
+
+impl Severity {
+    pub(crate) fn color(self) -> Color {
+        match self {
+            Severity::Ok => Color::Green,
+            Severity::Warning | Severity::Unknown => Color::Yellow,
+            Severity::Critical => Color::Red,
+        }
+    }
 }
 
 impl Diagnostic {

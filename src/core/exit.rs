@@ -1,8 +1,8 @@
 //! Every exit code (docs/reference.md, "Exit codes").
 
-use crate::core::advice::{Advice, Note};
+use crate::core::advice::{self, Advice, Note};
+use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::message::{Message, ToMessage};
-use crate::msg;
 
 /// How a command has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,34 +46,48 @@ impl Exit {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     pub exit: Exit,
-    /// One or more lines.
-    pub text: Message,
+    pub(crate) diagnostic: Box<Diagnostic>,
 }
 
 impl Failure {
-    pub fn new(exit: Exit, text: impl ToMessage) -> Failure {
-        Failure {
-            exit,
-            text: text.to_message(),
-        }
+    /// `what` may have several lines.
+    pub fn new(exit: Exit, what: impl ToMessage) -> Failure {
+        Failure::of_note(exit, what.to_message().into())
     }
 
-    /// A failure that says what the note says.
+    /// A failure whose note names what it is about.
     pub(crate) fn of_note(exit: Exit, note: Note) -> Failure {
-        let failure = Failure::new(exit, note.what);
-        note.advice.into_iter().fold(failure, Failure::advise)
+        Failure::about(exit, Subject::Program, note)
     }
 
-    /// Adds advice on a line of its own.
+    /// A failure whose text begins with its subject, like a problem in `status`.
+    pub(crate) fn about(exit: Exit, subject: impl Into<Subject>, note: Note) -> Failure {
+        // Whatever has ended the command, monitoring has not learnt what it wanted to know.
+        let diagnostic = Box::new(Diagnostic::new(subject, Severity::Unknown, note));
+        Failure { exit, diagnostic }
+    }
+
+    /// What went wrong, and each advice on a line of its own.
+    pub fn text(&self) -> Message {
+        let mut text = self.diagnostic.headline();
+        text += advice::lines(&self.diagnostic.note.advice);
+        text
+    }
+
     pub(crate) fn advise(mut self, advice: Advice) -> Failure {
-        self.text += msg!("\n  {}", advice);
+        self.diagnostic.note.advice.push(advice);
         self
     }
 
     /// Adds a cause and its advice, each on a line of its own.
-    pub(crate) fn explain(mut self, note: Note) -> Failure {
-        self.text += msg!("\n  {}", note.what);
-        note.advice.into_iter().fold(self, Failure::advise)
+    pub(crate) fn explain(self, note: Note) -> Failure {
+        let failure = self.advise(Advice::Do(note.what));
+        note.advice.into_iter().fold(failure, Failure::advise)
+    }
+
+    /// Adds text to what went wrong, before the advice.
+    pub(crate) fn append(&mut self, more: Message) {
+        self.diagnostic.note.what += more;
     }
 }
 

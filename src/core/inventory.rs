@@ -19,7 +19,7 @@ use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, ResourceSnapshot};
 use crate::core::standby::list::ReceivedLists;
 use crate::core::status_file::{Moment, StateEntry};
 use crate::core::storage::DiskUser;
-use crate::core::stored_note::SentNote;
+use crate::core::stored_note::StoredNote;
 use crate::core::xen::{Domain, Toolstack};
 use crate::core::xendomains::XendomainsSnapshot;
 use crate::msg;
@@ -129,7 +129,7 @@ pub struct Inventory {
     /// Why the gate would refuse to start a domU here in a `failover ALL`. It is asked about those
     /// that are down while a host with their disks is absent. Releases before 0.4.0 do not send it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub failover_refusals: BTreeMap<DomuName, SentNote>,
+    pub failover_refusals: BTreeMap<DomuName, StoredNote>,
     /// The domains here that `status` does not list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<LeftOutDomain>,

@@ -2,7 +2,8 @@
 //!
 //! It has no text that could be searched, so no decision can depend on its words. It becomes text
 //! only when it is printed: in the user's language by [`crate::messages`], or in English
-//! ([`Message::english`]) for logs, files, JSON and other hosts.
+//! ([`Message::english`]) for logs, files, JSON and other hosts. [`crate::core::stored_note`] stores
+//! and sends its parts beside that text.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
@@ -45,14 +46,6 @@ impl<'de> Deserialize<'de> for Message {
     }
 }
 
-/// Marks for the layout ([`crate::messages`]), which removes them before it prints.
-pub mod mark {
-    /// Before a command, whose line is never broken.
-    pub const COMMAND: char = '\u{e000}';
-    /// Instead of a space in a name or in another program's output, which is kept on one line.
-    pub(crate) const BLANK: char = '\u{e001}';
-}
-
 /// One part of a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Part {
@@ -62,7 +55,9 @@ pub enum Part {
     Command(String),
     /// An English sentence, as it stands in the catalog, with `{}` for each place, and the values
     /// of these places.
-    Sentence(&'static str, Vec<Message>),
+    Sentence(Cow<'static, str>, Vec<Message>),
+    /// English text that an older release has stored or sent without its parts.
+    OfOlderRelease(String),
 }
 
 /// Makes a [`Message`] of a sentence with `{}` for each place, and the values: names, numbers or
@@ -123,7 +118,7 @@ impl ToMessage for &Message {
 impl Message {
     /// See [`msg!`](crate::msg).
     pub fn sentence(sentence: &'static str, values: Vec<Message>) -> Message {
-        Message(vec![Part::Sentence(sentence, values)])
+        Message(vec![Part::Sentence(sentence.into(), values)])
     }
 
     /// Text that is the same in every language.
@@ -133,6 +128,19 @@ impl Message {
 
     pub fn command(text: impl Into<String>) -> Message {
         Message(vec![Part::Command(text.into())])
+    }
+
+    /// English text that an older release has stored or sent without its parts.
+    pub fn of_older_release(text: impl Into<String>) -> Message {
+        Message(vec![Part::OfOlderRelease(text.into())])
+    }
+
+    pub(crate) fn of_parts(parts: Vec<Part>) -> Message {
+        Message(parts)
+    }
+
+    pub(crate) fn parts(&self) -> &[Part] {
+        &self.0
     }
 
     /// Joins several messages with a separator.
@@ -157,30 +165,14 @@ impl Message {
 
     /// The English text, for logs, files, JSON and other hosts. No decision may depend on it.
     pub fn english(&self) -> String {
-        self.text(&|sentence| Cow::Borrowed(sentence), false)
-    }
-
-    /// The text, with each sentence translated. `marked`: with each [`mark`], for the layout.
-    pub fn text<'s>(
-        &self,
-        translate: &impl Fn(&'static str) -> Cow<'s, str>,
-        marked: bool,
-    ) -> String {
         let mut text = String::new();
         for part in &self.0 {
             match part {
-                Part::Plain(plain) if marked => {
-                    text += &plain.replace(' ', mark::BLANK.encode_utf8(&mut [0; 4]));
+                Part::Plain(plain) | Part::Command(plain) | Part::OfOlderRelease(plain) => {
+                    text += plain;
                 }
-                Part::Command(command) if marked => {
-                    text.push(mark::COMMAND);
-                    text += command;
-                }
-                Part::Plain(plain) | Part::Command(plain) => text += plain,
                 Part::Sentence(sentence, values) => {
-                    let values: Vec<String> =
-                        values.iter().map(|v| v.text(translate, marked)).collect();
-                    text += &filled(&translate(sentence), &values);
+                    text += &filled(sentence, values.iter().map(Message::english).collect());
                 }
             }
         }
@@ -195,8 +187,8 @@ impl<T: ToMessage> AddAssign<T> for Message {
 }
 
 /// The sentence with a value for each `{}`, or for each `{1}`, `{2}`… if the order of a translation
-/// differs.
-pub(crate) fn filled(sentence: &str, values: &[String]) -> String {
+/// differs. A value is used only once, so that a sentence from another host cannot multiply it.
+pub(crate) fn filled(sentence: &str, mut values: Vec<String>) -> String {
     let mut text = String::new();
     let mut rest = sentence;
     let mut next = 0;
@@ -208,11 +200,11 @@ pub(crate) fn filled(sentence: &str, values: &[String]) -> String {
             } else {
                 number.parse::<usize>().ok()?.checked_sub(1)?
             };
-            Some((values.get(at)?, after))
+            Some((std::mem::take(values.get_mut(at)?), after))
         });
         match place {
             Some((value, after)) => {
-                text += value;
+                text += &value;
                 next += 1;
                 rest = after;
             }
@@ -230,24 +222,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_within_a_message_is_translated_too() {
-        let reason = msg!("{} is not connected", "web");
-        let refusal = msg!("{} stays on {}: {}", "web", "dom0-alpha", reason);
-        assert_eq!(
-            refusal.english(),
-            "web stays on dom0-alpha: web is not connected"
-        );
-        let french = |sentence: &'static str| {
-            Cow::Borrowed(match sentence {
-                "{} is not connected" => "{} n'est pas connecté",
-                "{} stays on {}: {}" => "sur {2}, {1} reste : {3}",
-                other => other,
-            })
-        };
-        assert_eq!(
-            refusal.text(&french, false),
-            "sur dom0-alpha, web reste : web n'est pas connecté"
-        );
+    fn a_translation_may_change_the_order_of_the_values() {
+        let values = || vec!["web".to_string(), "dom0-alpha".to_string()];
+        assert_eq!(filled("sur {2}, {1}", values()), "sur dom0-alpha, web");
+        assert_eq!(filled("{1}{1}{1}", values()), "web");
     }
 
     #[test]

@@ -1,10 +1,11 @@
 //! The host on which a command belongs that was typed on another one.
 
-use crate::core::advice::Note;
+use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::fleet::{Domu, DomuOnHost};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, has_host};
+use crate::core::status_file::MigrationState;
 use crate::msg;
 
 /// A command about domUs that a person has typed.
@@ -15,6 +16,8 @@ pub struct TypedCommand {
     pub(crate) intent: CommandIntent,
     /// The domUs that it names.
     pub(crate) domus: Vec<DomuName>,
+    /// The host after `--to`.
+    pub(crate) to: Option<HostName>,
 }
 
 /// What a command wants with a domU, as far as that decides where it is typed.
@@ -22,8 +25,12 @@ pub struct TypedCommand {
 pub(crate) enum CommandIntent {
     /// The command acts on the running domain.
     OnDomain,
+    /// `migrate`, which also needs a way for the domU from there.
+    Migrate,
     /// The command needs the domU's entry.
     OnEntry,
+    /// A start, which also needs its config.
+    Start,
     /// `reverse`.
     BringHere,
     /// `failover`, which looks for a host that can start the domU by itself.
@@ -54,11 +61,43 @@ impl TypedCommand {
                 Some(migrate.when(msg!("it should run here")).on(home))
             }
             Some(host) if named.iter().all(|other| self.host_for(other) == right) => {
-                Some(self.again().fix().on(host))
+                Some(self.advice_on(host, domu, named))
             }
             _ => Some(OwnCommand::StatusOfFleet.see()),
         };
         Some(Note::new(whereabouts(domu)?, advice))
+    }
+
+    /// What to type instead, if the command belongs on `host`.
+    fn advice_on(&self, host: &HostName, domu: &Domu<'_>, named: &[Domu<'_>]) -> Advice {
+        let home = answering_home(domu);
+        match (self.intent, home) {
+            (CommandIntent::BringHere, Some(home)) => home.how_to_receive(self.again().fix()),
+            (CommandIntent::Start, Some(home)) if !home.has_config && domu.runner().is_none() => {
+                home.how_to_start(&domu.name)
+            }
+            (CommandIntent::Migrate, Some(home)) => {
+                let to = self.target(named);
+                if domu
+                    .runner()
+                    .is_some_and(|on| must_go_home(on, to.as_ref()))
+                {
+                    home.how_to_receive(by_way_of_home(&domu.name, to.as_ref()))
+                } else {
+                    self.again().fix().on(host)
+                }
+            }
+            _ => self.again().fix().on(host),
+        }
+    }
+
+    /// The host of `migrate`: that of `--to`, or else a last word that is no domU.
+    fn target(&self, named: &[Domu<'_>]) -> Option<HostName> {
+        let last = self.domus.last()?;
+        let is_domu = named.iter().any(|domu| domu.name == *last);
+        self.to
+            .clone()
+            .or(last.as_str().parse().ok().filter(|_| !is_domu))
     }
 
     /// The host that is up, and on which the command works for this domU.
@@ -69,10 +108,35 @@ impl TypedCommand {
         };
         let home = answering_home(domu).map(|on| on.host);
         match self.intent {
-            CommandIntent::OnDomain => runner.or(home),
-            CommandIntent::OnEntry => home.or(runner),
+            CommandIntent::OnDomain | CommandIntent::Migrate => runner.or(home),
+            CommandIntent::OnEntry | CommandIntent::Start => home.or(runner),
             CommandIntent::BringHere | CommandIntent::Failover => home,
         }
+    }
+}
+
+/// Whether the domU is a visitor that its host would not send to `to`: without an entry there, it
+/// only goes back, and only to a host that is named.
+fn must_go_home(on: &DomuOnHost<'_>, to: Option<&HostName>) -> bool {
+    let Some(visit) = on
+        .state_entry
+        .filter(|entry| entry.state == MigrationState::Visiting)
+    else {
+        return false;
+    };
+    let Some(to) = to else {
+        return on.listed.is_none();
+    };
+    let is_way_back = to.same_host(&visit.host) || to.same_host(visit.home_for(on.host));
+    !is_way_back && !to.same_host(on.host) && !has_host(on.listed.unwrap_or_default(), to)
+}
+
+/// What to type at the home of a visitor, to bring it there and then to `to`.
+pub(crate) fn by_way_of_home(domu: &DomuName, to: Option<&HostName>) -> Advice {
+    let reverse = OwnCommand::Reverse(domu);
+    match to {
+        Some(to) => Advice::Fix(format!("{reverse} && {}", OwnCommand::Migrate { domu, to })),
+        None => reverse.fix(),
     }
 }
 

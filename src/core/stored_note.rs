@@ -1,11 +1,14 @@
-//! The forms in which a [`Note`] is stored, and sent to another host.
+//! The forms in which a [`Message`] and a [`Note`] are stored, and sent to another host.
+//!
+//! Released versions read only English text. The parts go beside that text, where those versions
+//! do not look, so that the reader can translate a message and tell its advice apart.
 
 use crate::core::advice::{Advice, Note};
-use crate::core::message::Message;
+use crate::core::message::{Message, Part};
 use crate::core::names::HostName;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
-/// The form in the diary, which released versions read: one text, with each advice on an indented line.
+/// A note as released versions have it in the boot state: one text, with each advice on an indented line.
 pub(crate) mod as_lines {
     use crate::core::advice::{Advice, Note};
     use crate::core::message::{Message, ToMessage};
@@ -22,48 +25,121 @@ pub(crate) mod as_lines {
     }
 
     pub(super) fn parse(text: &str) -> Note {
-        let mut lines = text.split("\n  ").map(Message::plain);
+        let mut lines = text.split("\n  ").map(Message::of_older_release);
         Note::new(lines.next().unwrap_or_default(), lines.map(Advice::Do))
     }
 }
 
-/// A note for another host, which needs the parts of the advice to say where a command is typed.
+/// Reads a message as released versions have it in the boot state.
+pub(crate) fn from_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Message, D::Error> {
+    String::deserialize(deserializer).map(Message::of_older_release)
+}
+
+/// The parts of a message.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredMessage(Vec<StoredPart>);
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SentNote {
-    what: Message,
-    #[serde(default)]
-    advice: Vec<SentAdvice>,
+#[serde(untagged)]
+enum StoredPart {
+    Plain(String),
+    Command {
+        command: String,
+    },
+    /// The sentence is English, so a release that does not have it can show it all the same.
+    Sentence {
+        sentence: String,
+        values: Vec<StoredMessage>,
+    },
+    OfOlderRelease {
+        english: String,
+    },
+}
+
+impl StoredMessage {
+    pub(crate) fn of(message: &Message) -> StoredMessage {
+        StoredMessage(message.parts().iter().map(StoredPart::of).collect())
+    }
+
+    pub(crate) fn message(&self) -> Message {
+        Message::of_parts(self.0.iter().map(StoredPart::part).collect())
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl StoredPart {
+    fn of(part: &Part) -> StoredPart {
+        match part {
+            Part::Plain(text) => StoredPart::Plain(text.clone()),
+            Part::Command(command) => StoredPart::Command {
+                command: command.clone(),
+            },
+            Part::Sentence(sentence, values) => StoredPart::Sentence {
+                sentence: sentence.to_string(),
+                values: values.iter().map(StoredMessage::of).collect(),
+            },
+            Part::OfOlderRelease(english) => StoredPart::OfOlderRelease {
+                english: english.clone(),
+            },
+        }
+    }
+
+    fn part(&self) -> Part {
+        match self {
+            StoredPart::Plain(text) => Part::Plain(text.clone()),
+            StoredPart::Command { command } => Part::Command(command.clone()),
+            StoredPart::Sentence { sentence, values } => {
+                let values = values.iter().map(StoredMessage::message).collect();
+                Part::Sentence(sentence.clone().into(), values)
+            }
+            StoredPart::OfOlderRelease { english } => Part::OfOlderRelease(english.clone()),
+        }
+    }
+}
+
+/// The parts of a note.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredNote {
+    what: StoredMessage,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    advice: Vec<StoredAdvice>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-struct SentAdvice {
+struct StoredAdvice {
     /// `fix`, `see`, `if`, `then` or `do`. A later release may have more, so this is no enum.
     kind: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
     command: String,
     /// The condition, or the whole sentence.
-    text: Message,
+    #[serde(skip_serializing_if = "StoredMessage::is_empty")]
+    text: StoredMessage,
+    #[serde(skip_serializing_if = "Option::is_none")]
     host: Option<HostName>,
 }
 
-impl SentNote {
-    pub(crate) fn of(note: &Note) -> SentNote {
-        SentNote {
-            what: note.what.clone(),
-            advice: note.advice.iter().map(SentAdvice::of).collect(),
+impl StoredNote {
+    pub(crate) fn of(note: &Note) -> StoredNote {
+        StoredNote {
+            what: StoredMessage::of(&note.what),
+            advice: note.advice.iter().map(StoredAdvice::of).collect(),
         }
     }
 
     pub(crate) fn note(&self) -> Note {
         Note::new(
-            self.what.clone(),
-            self.advice.iter().filter_map(SentAdvice::advice),
+            self.what.message(),
+            self.advice.iter().filter_map(StoredAdvice::advice),
         )
     }
 }
 
-impl SentAdvice {
-    fn of(advice: &Advice) -> SentAdvice {
+impl StoredAdvice {
+    fn of(advice: &Advice) -> StoredAdvice {
         let (kind, text) = match advice {
             Advice::Fix(_) => ("fix", None),
             Advice::See(_) => ("see", None),
@@ -71,22 +147,22 @@ impl SentAdvice {
             Advice::Then(_) => ("then", None),
             Advice::Do(sentence) => ("do", Some(sentence)),
             Advice::On(host, advice) => {
-                return SentAdvice {
+                return StoredAdvice {
                     host: Some(host.clone()),
-                    ..SentAdvice::of(advice)
+                    ..StoredAdvice::of(advice)
                 };
             }
         };
-        SentAdvice {
+        StoredAdvice {
             kind: kind.to_string(),
             command: advice.command().unwrap_or_default().to_string(),
-            text: text.cloned().unwrap_or_default(),
+            text: text.map(StoredMessage::of).unwrap_or_default(),
             host: None,
         }
     }
 
     fn advice(&self) -> Option<Advice> {
-        let (command, text) = (self.command.clone(), self.text.clone());
+        let (command, text) = (self.command.clone(), self.text.message());
         let advice = match self.kind.as_str() {
             "fix" => Advice::Fix(command),
             "see" => Advice::See(command),
@@ -134,6 +210,22 @@ mod tests {
     }
 
     #[test]
+    fn each_kind_of_part_is_read_back_as_it_was() {
+        let inner = msg!("DRBD {} is down", "web");
+        let older = Message::of_older_release("as it was");
+        let message = msg!("{}: {} ({})", inner, Message::command("xl list"), older);
+        let json = serde_json::to_string(&StoredMessage::of(&message)).unwrap();
+        let read = serde_json::from_str::<StoredMessage>(&json).unwrap();
+        assert_eq!(read.message(), message);
+        assert_eq!(
+            serde_json::to_string(&StoredMessage::of(&read.message())).unwrap(),
+            json
+        );
+        let expected = r#"[{"sentence":"{}: {} ({})","values":[[{"sentence":"DRBD {} is down","values":[["web"]]}],[{"command":"xl list"}],[{"english":"as it was"}]]}]"#;
+        assert_eq!(json, expected);
+    }
+
+    #[test]
     fn each_kind_of_advice_reaches_another_host_as_it_was() {
         let command = || "drbdadm up web".to_string();
         let advice = vec![
@@ -144,8 +236,8 @@ mod tests {
             Advice::Do(Message::plain("Do that.")),
         ];
         let note = Note::new(Message::plain("what"), advice.clone());
-        let json = serde_json::to_string(&SentNote::of(&note)).unwrap();
-        let read: SentNote = serde_json::from_str(&json).unwrap();
+        let json = serde_json::to_string(&StoredNote::of(&note)).unwrap();
+        let read: StoredNote = serde_json::from_str(&json).unwrap();
         assert_eq!(read.note().advice, advice);
     }
 }

@@ -29,7 +29,7 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
     let system = context.system;
     for domu in &declaration.stopped {
         if let Err(failure) = begin_generations(context, us, domu, &declaration.hosts) {
-            context.warn(msg!("Warning: {}: {}", domu, failure.text));
+            context.warn(msg!("Warning: {}: {}", domu, failure.text()));
         }
     }
     for change in &declaration.takeovers {

@@ -66,9 +66,10 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
             whole_host::run(context, args, dead).inspect(|_| warn_of_maintenance(context))
         }
         (DomuArgument::All, None) => usage(msg!("which host is dead? Add: --host HOST")),
-        (DomuArgument::Domu(_), Some(_)) => usage(msg!(
-            "--host goes with ALL: xen-migrate failover ALL --host HOST"
-        )),
+        (DomuArgument::Domu(_), Some(host)) => {
+            let failure = Failure::new(Exit::Usage, msg!("--host goes with ALL"));
+            Err(failure.advise(Advice::failover_all_if_dead(host)))
+        }
         (DomuArgument::Domu(_), None) if !args.except.is_empty() => {
             usage(msg!("--except goes with ALL"))
         }

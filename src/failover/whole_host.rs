@@ -89,7 +89,7 @@ fn start_orphans(
     for host in &all_dead {
         // One of `--dead` may be mistyped, or only known to the other dead hosts.
         if let Err(unknown) = fleet::check_host(&fleet, host) {
-            context.warn(msg!("Warning: {}", unknown.text));
+            context.warn(msg!("Warning: {}", unknown.text()));
         } else if fleet.may_be_dead(host) {
             silent.push(host.clone());
         }
@@ -328,7 +328,7 @@ fn declare_with_reason(
     let mut exit = declare(Context { reason, ..context }, us, declaration);
     for (domu, host) in &declaration.interrupted {
         let recovered = recover::on_host(context, us, domu, host).unwrap_or_else(|failure| {
-            context.err(failure.text);
+            context.err(failure.text());
             failure.exit
         });
         if recovered != Exit::Done {

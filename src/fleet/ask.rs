@@ -331,7 +331,10 @@ fn no_answer(error: PeerError) -> NoAnswer {
     if error.is_unknown_request() {
         return NoAnswer {
             kind: NoAnswerKind::Responded,
-            detail: printable(&format!("has an older xen-migrate ({})", error.detail)),
+            detail: printable(&format!(
+                "has an older xen-migrate ({})",
+                error.detail.english()
+            )),
             advice: Some(Advice::Do(msg!("Install the same version on all hosts."))),
         };
     }
@@ -342,7 +345,7 @@ fn no_answer(error: PeerError) -> NoAnswer {
         _ => NoAnswerKind::Responded,
     };
     let text = match error.fault {
-        PeerFault::Unreachable(_) => error.detail.clone(),
+        PeerFault::Unreachable(_) => error.detail.english(),
         _ => error.reason(),
     };
     NoAnswer {

@@ -3,7 +3,7 @@
 use crate::core::inventory::{Inventory, Scope};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::start::{Decision, PeerAnswers, StartCause};
-use crate::core::stored_note::SentNote;
+use crate::core::stored_note::StoredNote;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState, InspectError};
 use crate::host::observe::inventory;
@@ -75,7 +75,7 @@ pub(crate) fn add_failover_refusals(
         let decision = wanted.decision(system, host_state, &boot_state, &PeerAnswers::default());
         if !matches!(decision, Decision::Claim(_)) {
             let refusals = &mut inventory.failover_refusals;
-            refusals.insert(config.domu.clone(), SentNote::of(&decision.evidence()));
+            refusals.insert(config.domu.clone(), StoredNote::of(&decision.evidence()));
         }
     }
 }

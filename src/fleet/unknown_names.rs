@@ -2,7 +2,7 @@
 
 use super::ask_all;
 use super::local::known_domus;
-use crate::core::advice::Note;
+use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{Exit, Failure};
 use crate::core::fleet::{Domu, Fleet};
@@ -12,6 +12,7 @@ use crate::core::right_host::{CommandIntent, runs_elsewhere};
 use crate::core::similar::nearest;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, Purpose};
+use crate::host::store::domu_lists;
 use crate::msg;
 use crate::system::System;
 
@@ -59,6 +60,9 @@ pub(crate) fn not_found(context: Context<'_>, host_state: &HostState, domu: &Dom
     if let Some(note) = redirection(context, domu) {
         return Failure::of_note(Exit::Usage, note);
     }
+    if let Some(note) = renamed(context, host_state, domu) {
+        return Failure::of_note(Exit::Usage, note);
+    }
     if let Some(host) = elsewhere(context.system, host_state, domu) {
         return Failure::new(Exit::Usage, runs_elsewhere(domu, &host));
     }
@@ -79,6 +83,45 @@ pub(crate) fn redirection(context: Context<'_>, domu: &DomuName) -> Option<Note>
     typed.redirection(named.iter().find(|it| it.name == *domu)?, &named)
 }
 
+/// The advice to type a command at a visitor's home that brings it there. For a person, the home is
+/// asked whether it would take the domU.
+pub(crate) fn advice_at_home(
+    context: Context<'_>,
+    domu: &DomuName,
+    home: &HostName,
+    command: Advice,
+) -> Advice {
+    if context.typed.is_some()
+        && let Ok(fleet) = ask_all(context, std::slice::from_ref(domu))
+        && let Some(on) = fleet.domu(domu).on(home)
+    {
+        return on.how_to_receive(command);
+    }
+    command.on(home)
+}
+
+/// The new name of a domU, by the list of its home.
+fn renamed(context: Context<'_>, host_state: &HostState, domu: &DomuName) -> Option<Note> {
+    if host_state.knows(context.system, domu) {
+        return None;
+    }
+    let lists = domu_lists::all_received(context.system);
+    let (home, new) = lists
+        .iter()
+        .find_map(|(host, list)| Some((host, list.successor_of(domu)?)))?;
+    let what = msg!(
+        "{} was removed on {}. Its disks now belong to {}.",
+        domu,
+        home,
+        new
+    );
+    let advice = match context.typed.map(|typed| typed.intent) {
+        Some(CommandIntent::Failover) => Advice::failover_if_dead(home, new),
+        _ => OwnCommand::Where(new).see(),
+    };
+    Some(Note::new(what, [advice]))
+}
+
 /// The host of the table or of drbd.conf that has this name.
 fn as_host(host_state: &HostState, name: &DomuName) -> Option<HostName> {
     let entries = host_state.table.entries.iter();
@@ -95,13 +138,7 @@ fn is_a_host(context: Context<'_>, host: &HostName) -> Failure {
     {
         return failure;
     }
-    let all = OwnCommand::FailoverAll {
-        host,
-        dead: &[],
-        except: &[],
-        reason: None,
-    };
-    failure.advise(all.when(msg!("{} is dead", host)))
+    failure.advise(Advice::failover_all_if_dead(host))
 }
 
 fn none_of(domu: &DomuName, known: &[DomuName]) -> Message {

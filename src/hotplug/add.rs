@@ -5,6 +5,7 @@ use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadPeer;
 use crate::core::domu_config::disks::script_target;
 use crate::core::fleet::DiskOnHost;
+use crate::core::inventory::HostProblem;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, unique};
 use crate::core::start::claim::Proof;
@@ -14,7 +15,7 @@ use crate::core::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::disk_doubts;
 use crate::host::local_disks;
-use crate::host::observe::hostname;
+use crate::host::observe::{hostname, login_sessions};
 use crate::host::peers::Peers;
 use crate::host::start_facts;
 use crate::host::store::{autostart_files, status_file};
@@ -22,7 +23,7 @@ use crate::hotplug::caller::{self, XlProcess};
 use crate::hotplug::resource::LockedResource;
 use crate::hotplug::{promote, reservation};
 use crate::msg;
-use crate::system::System;
+use crate::system::{System, To};
 use crate::xen;
 use crate::xen::store::{self, Backend, ListedBackend};
 use std::time::Duration;
@@ -96,6 +97,7 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
                 && !backend.by_xend
             {
                 local_disks::warn(context, &domu);
+                warn_of_login_session(context, &domu, backend.domid);
             }
             Ok(())
         }
@@ -107,6 +109,18 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
             }
             Ok(())
         }
+    }
+}
+
+/// Warns the person who has typed `xl create` that the guest would die with the login.
+fn warn_of_login_session(context: Context<'_>, domu: &DomuName, domid: u32) {
+    if login_sessions::will_have_qemu_in_login(context.system, domid) {
+        let problem = HostProblem::of_login_session(domu);
+        let text = msg!("Warning: {}", problem.what);
+        let advice = problem.advice();
+        context
+            .console
+            .advise(To::Warning, &text, advice.as_slice(), 2);
     }
 }
 
@@ -150,7 +164,7 @@ impl<'a> NewDisk<'a> {
         };
         let (mut entry, errors) = match status_file::read(system, &hostname::host(system)?) {
             Ok(file) => (file.state_entry(&domu).cloned(), vec![]),
-            Err(why) => (None, vec![why.after_a_change()]),
+            Err(why) => (None, vec![why.after_a_change().english()]),
         };
         let occasion = self.occasion(&domu, entry.as_ref())?;
         let mut busy = start_facts::worker(system, &domu);

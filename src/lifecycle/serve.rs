@@ -24,7 +24,7 @@ pub(crate) fn answer(
     domu: &DomuName,
     request: &LifecycleRequest,
 ) -> Result<Answer, Message> {
-    let text = |failure: Failure| failure.text;
+    let text = |failure: Failure| failure.text();
     let done = if let LifecycleRequest::Mark(mark) = request {
         // Without the lock: a daemon that is about to start the domU holds it, and must see the
         // mark.
@@ -51,10 +51,7 @@ pub(crate) fn answer(
         permit(request, &locked.here, peer)?;
         act(context, &locked, peer, request)
     };
-    Ok(Answer::Done {
-        done: vec![],
-        failed: done.err().map(|why| why.english()),
-    })
+    Ok(Answer::done(vec![], done.err()))
 }
 
 /// Whether this host has anything from which it could start the domU. For any other domU there is

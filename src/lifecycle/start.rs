@@ -94,9 +94,11 @@ fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
             text = msg!("{} {}", text, msg!("It does not start at boot here."));
         }
         let reverse = OwnCommand::Reverse(name).when(msg!("{} should run at home", name));
-        context
-            .console
-            .advise(To::Warning, &text, &[reverse.on(home)], 2);
+        let reverse = match domu.on(home) {
+            Some(home) => home.how_to_receive(reverse),
+            None => reverse.on(home),
+        };
+        context.console.advise(To::Warning, &text, &[reverse], 2);
     }
 }
 

@@ -3,19 +3,29 @@
 //! Commands, names and texts of other programs within a sentence stay on one line if they fit, so
 //! that a command can be pasted, and an error message can be searched for.
 
-use crate::core::message::mark;
-
 const WIDTH: usize = 80;
 
-/// The beginnings of advice in text from a file or another host, which is in English. Its lines are
-/// not wrapped.
-const ADVICE: [&str; 4] = ["Fix: ", "Fix (", "See: ", "Then: "];
+/// Before a command, whose line is never broken.
+const COMMAND: char = '\u{e000}';
+
+/// Instead of a space in a name or in another program's output, which is kept on one line.
+const BLANK: char = '\u{e001}';
+
+/// Marks a command for [`fit`], which does not break its line.
+pub(super) fn as_command(text: &str) -> String {
+    format!("{COMMAND}{text}")
+}
+
+/// Marks a text for [`fit`], which breaks it only if it is longer than a line.
+pub(super) fn kept_together(text: &str) -> String {
+    text.replace(' ', BLANK.encode_utf8(&mut [0; 4]))
+}
 
 /// `hang`: how far wrapped lines are indented more than the first.
 pub(crate) fn fit(text: &str, hang: usize) -> String {
     let lines = text.split('\n').map(|line| {
-        let plain = line.replace(mark::COMMAND, "").replace(mark::BLANK, " ");
-        if columns(&plain) <= WIDTH || line.contains(mark::COMMAND) || is_advice(&plain) {
+        let plain = line.replace(COMMAND, "").replace(BLANK, " ");
+        if columns(&plain) <= WIDTH || line.contains(COMMAND) {
             return plain;
         }
         let indent = plain.len() - plain.trim_start().len() + hang;
@@ -37,12 +47,6 @@ pub(crate) fn fit_cell(text: &str, begin: usize) -> String {
     lines.get(begin..).unwrap_or_default().to_string()
 }
 
-fn is_advice(line: &str) -> bool {
-    let line = line.trim_start();
-    ADVICE.iter().any(|word| line.starts_with(word))
-        || line.starts_with("If ") && line.contains(": xen-")
-}
-
 /// Where the last parentheses of a line begin, if they are long. They have the error message of
 /// another program, which begins a new line.
 fn quote(line: &str) -> Option<usize> {
@@ -59,7 +63,7 @@ fn quote(line: &str) -> Option<usize> {
     (line[..at].ends_with(BLANKS) && columns(&line[at..]) > 30).then_some(at)
 }
 
-const BLANKS: [char; 2] = [' ', mark::BLANK];
+const BLANKS: [char; 2] = [' ', BLANK];
 
 fn wrap(line: &str, indent: usize) -> String {
     let line = line.trim_end_matches(BLANKS);
@@ -81,10 +85,10 @@ fn wrap(line: &str, indent: usize) -> String {
     };
     for (n, word) in words.split(' ').enumerate() {
         if columns(word) + indent > WIDTH {
-            let parts = word.split(mark::BLANK).enumerate();
+            let parts = word.split(BLANK).enumerate();
             parts.for_each(|(m, part)| add(part, n + m == 0));
         } else {
-            add(&word.replace(mark::BLANK, " "), n == 0)
+            add(&word.replace(BLANK, " "), n == 0)
         }
     }
     text
@@ -140,6 +144,7 @@ mod tests {
         let advice = msg!("À faire : {}", Message::command(&command));
         assert_eq!(lines(&advice), format!("À faire : {command}"));
         let told = format!("  Fix: {command}");
-        assert_eq!(lines(&Message::plain(&told)), told);
+        assert_eq!(lines(&Message::of_older_release(&told)), told);
+        assert_ne!(lines(&Message::plain(&told)), told, "it is not guessed");
     }
 }

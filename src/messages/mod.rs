@@ -6,12 +6,12 @@
 pub mod help;
 pub(crate) mod layout;
 pub(crate) mod locale;
+mod older_release;
 pub(crate) mod overview;
 pub(crate) mod po;
-mod stored;
 pub(crate) mod usage;
 
-use crate::core::message::Message;
+use crate::core::message::{Message, Part, filled};
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::OnceLock;
@@ -23,6 +23,29 @@ pub struct Language {
     french: bool,
     /// Parsed only when it is needed: most output of this program is for other programs.
     catalog: OnceLock<HashMap<String, String>>,
+}
+
+/// Whether a text shows [`layout`] where its lines must not be broken.
+#[derive(Clone, Copy)]
+enum Marking {
+    Without,
+    ForLayout,
+}
+
+impl Marking {
+    fn plain(self, text: &str) -> String {
+        match self {
+            Marking::Without => text.to_string(),
+            Marking::ForLayout => layout::kept_together(text),
+        }
+    }
+
+    fn command(self, text: &str) -> String {
+        match self {
+            Marking::Without => text.to_string(),
+            Marking::ForLayout => layout::as_command(text),
+        }
+    }
 }
 
 impl Language {
@@ -46,40 +69,56 @@ impl Language {
 
     /// The text without line breaks for a terminal.
     pub fn text(&self, message: &Message) -> String {
-        message.text(&|sentence| self.sentence(sentence), false)
+        self.render(message, Marking::Without)
     }
 
     /// The text in lines that fit a terminal. `hang`: how far wrapped lines are indented more.
     pub fn lines(&self, message: &Message, hang: usize) -> String {
-        layout::fit(&self.marked(message), hang)
+        layout::fit(&self.render(message, Marking::ForLayout), hang)
     }
 
     /// Like `lines`, for a message of one line: line breaks in the text of other programs are
     /// replaced.
     pub fn line(&self, message: &Message, hang: usize) -> String {
-        let text = self.marked(message).replace('\n', "; ");
+        let text = self.render(message, Marking::ForLayout).replace('\n', "; ");
         layout::fit(&text.replace(|c: char| c.is_control(), "?"), hang)
     }
 
-    fn marked(&self, message: &Message) -> String {
-        message.text(&|sentence| self.sentence(sentence), true)
+    fn render(&self, message: &Message, marking: Marking) -> String {
+        let mut text = String::new();
+        for part in message.parts() {
+            text += &match part {
+                Part::Plain(plain) => marking.plain(plain),
+                Part::Command(command) => marking.command(command),
+                Part::Sentence(sentence, values) => {
+                    let values = values.iter().map(|value| self.render(value, marking));
+                    filled(&self.sentence(sentence), values.collect())
+                }
+                Part::OfOlderRelease(english) => self.render_older(english, marking),
+            };
+        }
+        text
+    }
+
+    /// The text of an older release, as far as its parts can be guessed.
+    fn render_older(&self, english: &str, marking: Marking) -> String {
+        let mut lines = Vec::new();
+        for line in english.split('\n') {
+            let catalog = self.catalog();
+            let translated = catalog.and_then(|catalog| older_release::translated(line, catalog));
+            let text = translated.as_deref().unwrap_or(line);
+            lines.push(if older_release::is_advice(line) {
+                marking.command(text)
+            } else {
+                marking.plain(text)
+            });
+        }
+        lines.join("\n")
     }
 
     /// The translation of an English text, if there is one.
     pub fn translation(&self, english: &str) -> Option<&str> {
         self.catalog()?.get(english).map(String::as_str)
-    }
-
-    /// The text of a message that may have been read from a file, where it is English.
-    pub fn stored(&self, message: &Message) -> String {
-        let english = message.english();
-        let Some(catalog) = self.catalog() else {
-            return english;
-        };
-        let lines = english
-            .split('\n')
-            .map(|line| stored::translated(line, catalog).unwrap_or_else(|| line.to_string()));
-        lines.collect::<Vec<_>>().join("\n")
     }
 
     /// `None` for English.

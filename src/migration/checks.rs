@@ -46,17 +46,17 @@ pub(crate) fn check(
         let is_older_home = context.asked_by.is_some()
             && there.is_some_and(|there| !there.contact().has(Ability::IgnoreOnReverse));
         if !is_older_home {
-            failure.text += if migration.is_fetched {
+            failure.append(if migration.is_fetched {
                 ignoring_by_reverse(&here.domu, migration, &ignored, &found)
             } else {
                 precheck::ignoring(&found)
-            };
+            });
         }
         if let Some(there) = there.filter(|_| of_thirds.is_empty()) {
             precheck::note_if_cold_works(&mut found, here, there, migration, &ignored);
         }
         if found.iter().any(|objection| objection.can_move_cold) {
-            failure.text += if migration.is_fetched {
+            failure.append(if migration.is_fetched {
                 let command = format!("{} --cold", OwnCommand::Reverse(&here.domu));
                 msg!(
                     "\nTo shut it down and start it on {}, run there:\n  {}",
@@ -65,7 +65,7 @@ pub(crate) fn check(
                 )
             } else {
                 msg!("\nTo shut it down and start it on {}, add: --cold", to)
-            };
+            });
         }
         return Err(failure);
     }

@@ -272,7 +272,7 @@ fn roll_back_on_peer(
     let cleaned = cold_steps::call_again(context, domu, &peer.host, &held)
         .and_then(|()| cold_steps::write_state_entry(context, domu, target.state_entry.clone()));
     if let Err(why) = cleaned {
-        failure.text += msg!("\n{}", cleanup_pending(source, why).text);
+        failure.append(msg!("\n{}", cleanup_pending(source, why).text()));
     }
     failure
 }

@@ -171,9 +171,9 @@ fn start(
         return Ok(entry);
     }
     let planned =
-        single::find_config(context, &host_state, domu).map_err(|failure| failure.text)?;
+        single::find_config(context, &host_state, domu).map_err(|failure| failure.text())?;
     let mut starter =
-        Starter::begin(context, "xen-migrate --cold").map_err(|failure| failure.text)?;
+        Starter::begin(context, "xen-migrate --cold").map_err(|failure| failure.text())?;
     let cause = if entry.state == MigrationState::Leaving {
         StartCause::ColdRollback
     } else {

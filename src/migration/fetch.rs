@@ -19,7 +19,7 @@ use crate::host::store::domu_lock;
 use crate::host::store::history::Recording;
 use crate::migration::progress::Progress;
 use crate::migration::search::Found;
-use crate::migration::session::{self, Session};
+use crate::migration::session::Session;
 use crate::migration::{crash, events, transfer, wire};
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
@@ -239,7 +239,7 @@ fn check_disks(here: &DomuSnapshot) -> Result<(), Failure> {
     };
     let problem = Problem::WithoutDisk(disk.name().clone());
     let note = domu.seen_on(domu.here(), problem).note(&here.host);
-    Err(session::note_as_failure(Exit::Undecided, &here.domu, note))
+    Err(Failure::about(Exit::Undecided, &here.domu, note))
 }
 
 /// How the peer has ended a migration to this host.

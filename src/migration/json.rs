@@ -44,7 +44,7 @@ pub(crate) fn run(
         ..context
     })
     .unwrap_or_else(|failure| {
-        printed(To::Err, &language.text(&failure.text));
+        printed(To::Err, &language.text(&failure.text()));
         failure.exit
     });
     so_far.take().end(which, exit).iter().for_each(print);

@@ -58,7 +58,7 @@ pub(crate) fn run(
     if let Some(to) = to {
         let Some(only) = route.only_to(to) else {
             let here = session::host_state(context)?;
-            let objection = route::not_in_entry(system, &here, domu, &route.hosts, to);
+            let objection = route::not_in_entry(context, &here, domu, &route.hosts, to);
             let text = msg!("{}.", objection.what);
             return Err(Failure::new(Exit::Usage, text).advise(objection.advice));
         };
@@ -223,7 +223,7 @@ fn not_in_table(context: Context<'_>, host_state: &inspect::HostState, domu: &Do
     let entry = host_state.status_file.state_entry(domu);
     if let Some(entry) = entry.filter(|r| r.state == MigrationState::Visiting) {
         let home = entry.home.as_ref().unwrap_or(&entry.host);
-        let advice = OwnCommand::Reverse(domu).fix().on(home);
+        let advice = fleet::advice_at_home(context, domu, home, OwnCommand::Reverse(domu).fix());
         return usage(msg!("{} is visiting; its home is {}.", domu, home)).advise(advice);
     }
     // While the domU is on its way home, no second one may be started from a new entry.
@@ -241,7 +241,7 @@ fn not_in_table(context: Context<'_>, host_state: &inspect::HostState, domu: &Do
         let only_here = snapshot.why_only_here();
         let only_here = only_here.map(|why| Note::new(why, [own_resource_advice()]));
         if let Some(note) = twice_warning(&snapshot).or(only_here) {
-            return session::note_as_failure(Exit::Usage, domu, note);
+            return Failure::about(Exit::Usage, domu, note);
         }
     }
     no_entry(context.system, host_state, domu)

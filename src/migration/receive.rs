@@ -10,7 +10,7 @@
 //! Its lock shows other commands that the domU is being received.
 
 use crate::core::action::{Action, ReceiveChecks};
-use crate::core::message::Message;
+use crate::core::message::{Message, ToMessage};
 use crate::core::migration::authorize::permit;
 use crate::core::migration::receive_checks;
 use crate::core::names::{DomuName, HostName, ResourceName};
@@ -390,7 +390,10 @@ impl Leftovers {
             system,
             &match noted {
                 Ok(()) => format!("{domu} has ended here before it was allowed to run"),
-                Err(why) => format!("{domu} never ran here, which could not be noted: {why}"),
+                Err(why) => format!(
+                    "{domu} never ran here, which could not be noted: {}",
+                    why.to_message().english()
+                ),
             },
         );
     }

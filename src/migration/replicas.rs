@@ -48,7 +48,7 @@ struct Resync {
 /// returns [`Exit::Failed`].
 pub(crate) fn repair(context: Context<'_>, us: &HostName, domu: &DomuName, what: Repair) -> Exit {
     try_repair(context, us, domu, what).unwrap_or_else(|failure| {
-        context.err(failure.text);
+        context.err(failure.text());
         Exit::Failed
     })
 }
@@ -64,7 +64,7 @@ pub(crate) fn repair_generations(
         Ok(Some(fleet)) => fleet,
         Ok(None) => return Exit::Done,
         Err(failure) => {
-            context.err(failure.text);
+            context.err(failure.text());
             return Exit::Failed;
         }
     };

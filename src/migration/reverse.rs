@@ -3,7 +3,7 @@
 use crate::cli::common::Verbosity;
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::action::{Action, Step};
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure};
@@ -149,7 +149,18 @@ pub(crate) fn refuse_while_closed(context: Context<'_>, how: &MigrateFlags) -> R
         None => (msg!("this host stays up"), OwnCommand::ReverseEvacuated),
     };
     let advice = Advice::If(condition, command.to_string());
-    Err(Failure::new(Exit::Refused, msg!("No changes made: {}", why)).advise(advice))
+    let note = Note::new(msg!("No changes made: {}", why), [advice]);
+    if context.asked_by.is_none() {
+        return Err(Failure::of_note(Exit::Refused, note));
+    }
+    // The person reads this on another host.
+    let us = hostname::host(context.system)?;
+    let advice = note.advice.into_iter().map(|advice| advice.on(&us));
+    Err(Failure::about(
+        Exit::Refused,
+        &us,
+        Note::new(note.what, advice),
+    ))
 }
 
 /// Clears the domU from the hosts through which it went. The hosts that had forwarded the domU
@@ -372,9 +383,8 @@ pub(crate) fn at_home(context: Context<'_>, here: &DomuSnapshot) -> Result<Optio
     if let Some(entry) = is(MigrationState::Visiting) {
         let home = entry.home.as_ref().unwrap_or(&entry.host);
         let text = msg!("{} is visiting; its home is {}.", domu, home);
-        return Err(
-            Failure::new(Exit::Refused, text).advise(OwnCommand::Reverse(domu).fix().on(home))
-        );
+        let advice = fleet::advice_at_home(context, domu, home, OwnCommand::Reverse(domu).fix());
+        return Err(Failure::new(Exit::Refused, text).advise(advice));
     }
     context.out(msg!("{} is already running on {}.", domu, here.host));
     if let Some(note) = twice_warning(here) {

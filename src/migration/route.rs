@@ -8,6 +8,8 @@ use crate::core::migrate_tab;
 use crate::core::migration::precheck::{Check, Objection};
 use crate::core::migration::route::Route;
 use crate::core::names::{DomuName, HostName, join};
+use crate::core::right_host::by_way_of_home;
+use crate::core::status_file::MigrationState;
 use crate::core::storage::all_resources_of;
 use crate::fleet;
 use crate::host::context::Context;
@@ -46,7 +48,7 @@ pub(crate) fn of(
         })?;
     if let Some(to) = &args.to {
         let only = route.only_to(to);
-        route = only.ok_or_else(|| not_in_entry(system, here, domu, &route.hosts, to))?;
+        route = only.ok_or_else(|| not_in_entry(context, here, domu, &route.hosts, to))?;
     }
     Ok((route.hosts, options))
 }
@@ -75,7 +77,7 @@ fn no_entry(context: Context<'_>, here: &HostState, domu: &DomuName) -> Objectio
 }
 
 pub(super) fn not_in_entry(
-    system: &dyn System,
+    context: Context<'_>,
     here: &HostState,
     domu: &DomuName,
     hosts: &[HostName],
@@ -85,18 +87,25 @@ pub(super) fn not_in_entry(
         if to.same_host(&here.host) {
             return Advice::Do(msg!("{} is this host.", to));
         }
-        let (_, disks) = here.config(system, domu);
+        let (_, disks) = here.config(context.system, domu);
         let resources = all_resources_of(&disks).into_iter();
         let files = resources.filter_map(|name| here.drbd.file(name));
         let mut files = files
             .filter(|file| file.hosts().next().is_some())
             .peekable();
         let has_no_disk = files.peek().is_some() && !files.any(|file| file.has_host(to));
-        Advice::Do(if has_no_disk {
-            msg!("By drbd.conf, {} has no disk of {}.", to, domu)
-        } else {
-            msg!("Add {} to its entry in {}.", to, migrate_tab::PATH)
-        })
+        if has_no_disk {
+            return Advice::Do(msg!("By drbd.conf, {} has no disk of {}.", to, domu));
+        }
+        // Only its home has the entry of a visitor.
+        if let Some(state_entry) = here.status_file.state_entry(domu)
+            && state_entry.state == MigrationState::Visiting
+            && here.table.entry(domu).is_none()
+        {
+            let home = state_entry.home_for(&here.host);
+            return fleet::advice_at_home(context, domu, home, by_way_of_home(domu, Some(to)));
+        }
+        Advice::Do(msg!("Add {} to its entry in {}.", to, migrate_tab::PATH))
     });
     let hosts = join(hosts, ", ");
     let what = msg!("{} can migrate to {}, not to {}", domu, hosts, to);

@@ -158,7 +158,7 @@ pub(super) fn send_inspected(
         let missing = precheck::no_config(&here, ours, to);
         let missing = [missing];
         let mut failure = checks::refusal(context, domu, to, &missing);
-        failure.text += precheck::ignoring(&missing);
+        failure.append(precheck::ignoring(&missing));
         return Err(failure);
     }
     send_live(
@@ -207,7 +207,7 @@ fn send_live(
     // The transport has lifted its cap, unless it was killed.
     let lifted = pause::lift_left_cap(context, domu);
     if let Err(failure) = &lifted {
-        context.err(failure.text.clone());
+        context.err(failure.text());
     }
     recording.note_pause(progress.pause);
     // A limit that was typed for this once says nothing about later migrations.
@@ -224,7 +224,7 @@ fn send_live(
         && lifted.is_ok()
         && let Err(failure) = pause::lift_left_cap(context, domu)
     {
-        context.err(failure.text);
+        context.err(failure.text());
     }
     let outcome = match settled {
         Ok(outcome) => outcome,
@@ -305,11 +305,8 @@ fn target_unreachable(
     }
     // The person is on the target, and has to be told which host has the problem.
     if session.context.asked_by.is_some() {
-        let why = search::unreachable(session.context, &here.host, &error).text;
-        return Failure {
-            text: msg!("{}: {}", here.host, why),
-            ..error.into()
-        };
+        let why = search::unreachable(session.context, &here.host, &error);
+        return Failure::about(Failure::from(error).exit, &here.host, why.diagnostic.note);
     }
     // The table may have a typing error in the host's name.
     let meant = here.host_of_disks_meant_by(to);

@@ -667,12 +667,6 @@ pub(crate) fn print_note(context: Context<'_>, domu: &DomuName, note: &Note) {
     context.console.advise(To::Err, &what, &note.advice, 2);
 }
 
-/// A note as the failure with which a command ends.
-pub(crate) fn note_as_failure(exit: Exit, domu: &DomuName, note: Note) -> Failure {
-    let failure = Failure::new(exit, msg!("{}: {}", domu, note.what));
-    note.advice.into_iter().fold(failure, Failure::advise)
-}
-
 /// Warns if no `xl` restarts the domU when the guest reboots.
 pub(crate) fn warn_if_unwatched(context: Context<'_>, here: &DomuSnapshot) {
     if here.is_unwatched() {

@@ -22,7 +22,7 @@ pub(crate) fn with(
         ..context
     });
     ended.or_else(|failure| {
-        context.console.print_message(To::Err, &failure.text);
+        context.console.print_message(To::Err, &failure.text());
         Ok(failure.exit)
     })
 }

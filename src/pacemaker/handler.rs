@@ -28,7 +28,7 @@ pub(crate) fn run(context: Context<'_>, event: DrbdEvent) -> i32 {
             Ok(exit) => exit as i32,
             // DRBD would misread the exit code of the failure.
             Err(why) => {
-                let text = format!("{resource}: {}", why.text.english());
+                let text = format!("{resource}: {}", why.text().english());
                 context.system.log(&text);
                 FenceExit::Unknown as i32
             }

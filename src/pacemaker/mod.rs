@@ -132,8 +132,8 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
     };
     match ended {
         Ok(()) => OcfExit::Success as i32,
-        Err(why) if why.exit == Exit::Usage => fail(OcfExit::Unusable, &why.text),
-        Err(why) => fail(OcfExit::Failed, &why.text),
+        Err(why) if why.exit == Exit::Usage => fail(OcfExit::Unusable, &why.text()),
+        Err(why) => fail(OcfExit::Failed, &why.text()),
     }
 }
 

@@ -47,7 +47,7 @@ fn attempt(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
         // A migration was interrupted.
         Some(entry) if entry.is_unfinished() => {
             recover::interrupted(context, domu)
-                .map_err(|why| context.system.log(&why.text.english()))
+                .map_err(|why| context.system.log(&why.text().english()))
                 .ok();
         }
         // The domU was migrated away, and now the cluster has chosen this host again.

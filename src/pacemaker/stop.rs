@@ -40,7 +40,7 @@ pub(super) fn stop(context: Context<'_>, resource: &Resource) -> CommandResult<(
     }
     // The domU is stopped even if the state file cannot be written.
     if let Err(why) = status_file::update(system, |file| file.forget(domu)) {
-        system.log(&format!("{domu}: {why}"));
+        system.log(&msg!("{}: {}", domu, why).english());
     }
     Ok(())
 }
@@ -127,7 +127,7 @@ fn disks_of(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName> {
     match snapshot {
         Ok(snapshot) => snapshot.resources().cloned().collect(),
         Err(why) => {
-            system.log(&format!("{domu}: {why}"));
+            system.log(&msg!("{}: {}", domu, why).english());
             known
         }
     }

@@ -1,11 +1,11 @@
 //! Runs a long command on a peer, and prints its messages while it runs.
 
-use super::{Answer, PeerError, RemoteHost, lines, protocol_of, retry};
+use super::{Answer, PeerError, PeerFault, RemoteHost, lines, protocol_of, reason, retry};
 use crate::core::contact::Ability;
 use crate::core::names::DomuName;
 use crate::core::protocol::{REFUSAL, Request, RequestKind, without_place};
 use crate::peer::printable;
-use crate::system::{Console, Flow, ProgramEvent};
+use crate::system::{Console, Flow, ProgramEvent, To};
 use std::time::Duration;
 
 impl RemoteHost<'_> {
@@ -40,8 +40,13 @@ impl RemoteHost<'_> {
         let mut call = self.ssh_call(request);
         call.limit = None;
         let mut is_refusal = false;
+        let mut failure = None;
         let mut on_event = |event: ProgramEvent<'_>| {
-            if let ProgramEvent::Line(line) = event {
+            // After the parts of a failure, the peer prints only their text.
+            if let ProgramEvent::Line(line) = event
+                && failure.is_none()
+            {
+                failure = reason::of_line(line);
                 let is_answer = protocol_of(line).is_some();
                 // The answer repeats the refusal, and the error has ssh's messages.
                 is_refusal = !is_answer && (is_refusal || line.starts_with(REFUSAL));
@@ -70,7 +75,14 @@ impl RemoteHost<'_> {
                 None => break output,
             }
         };
-        match self.read(output)? {
+        let answer = self.read(output);
+        let is_refused = matches!(&answer, Err(error) if error.fault == PeerFault::Refused);
+        if let Some(failure) = failure.filter(|_| !is_refused) {
+            for line in console.language().lines(&failure, 2).lines() {
+                console.say(To::Err, line);
+            }
+        }
+        match answer? {
             Answer::Ended(code) => Ok(code),
             other => Err(self.unexpected(&other)),
         }

@@ -10,14 +10,16 @@ mod follow;
 pub(crate) mod lines;
 mod lists;
 pub(crate) mod other_addresses;
+pub(crate) mod reason;
 mod release;
 pub(crate) mod retry;
 pub(crate) mod root_login;
 pub(crate) mod ssh;
+mod text;
 
 use crate::core::absence::PeerAbsence;
 use crate::core::action::Action;
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::contact::{Ability, Release};
 use crate::core::exit::{Exit, Failure};
@@ -29,16 +31,16 @@ use crate::core::migration::precheck::Objection;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::needs::{Details, Inquiry};
 use crate::core::protocol;
-use crate::core::protocol::{LONGEST, Request, RequestKind, without_place};
+use crate::core::protocol::{LONGEST, Request, RequestKind};
 use crate::core::snapshot::{DomuSnapshot, PROTOCOL};
 use crate::core::standby::list::{ListReceipt, ListTransfer};
+use crate::core::stored_note::StoredMessage;
 use crate::msg;
 use crate::peer::ssh::Trouble;
+use crate::peer::text::{connection_error, last_lines, make_printable};
 use crate::system::{Call, CallError, Console, ExitStatus, Output, SleepEnd, System, shortened};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use std::cell::Cell;
-use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -71,6 +73,9 @@ pub enum Answer {
         done: Vec<String>,
         /// Why the next one failed.
         failed: Option<String>,
+        /// The parts of `failed`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reason: Option<StoredMessage>,
     },
     /// The answer to `send`, `settle` and others: the exit code of the same command on the peer.
     Ended(i32),
@@ -90,6 +95,15 @@ pub struct Pong {
 }
 
 impl Answer {
+    /// The answer that these actions were done, and why the next one has failed.
+    pub(crate) fn done(done: Vec<String>, failure: Option<Message>) -> Answer {
+        Answer::Done {
+            done,
+            failed: failure.as_ref().map(Message::english),
+            reason: failure.as_ref().map(StoredMessage::of),
+        }
+    }
+
     pub fn line(&self) -> String {
         let json = if let Answer::Survey(_) = self {
             let mut answer = serde_json::to_value(self).unwrap_or_default();
@@ -108,7 +122,7 @@ pub struct PeerError {
     host: HostName,
     pub fault: PeerFault,
     /// The text of ssh or of the peer.
-    pub detail: String,
+    pub detail: Message,
     pub advice: Option<Advice>,
 }
 
@@ -128,15 +142,16 @@ pub enum PeerFault {
     Lost,
 }
 
-impl std::error::Error for PeerError {}
+/// With its advice.
+impl ToMessage for PeerError {
+    fn to_message(&self) -> Message {
+        Note::new(self.message(), self.advice.clone()).to_message()
+    }
+}
 
-impl fmt::Display for PeerError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.reason())?;
-        match &self.advice {
-            Some(advice) => write!(f, "\n  {}", advice.to_message().english()),
-            None => Ok(()),
-        }
+impl From<PeerError> for Message {
+    fn from(error: PeerError) -> Message {
+        error.to_message()
     }
 }
 
@@ -202,7 +217,7 @@ impl PeerError {
 
     /// Whether the peer has an older version, which does not know the request.
     pub(crate) fn is_unknown_request(&self) -> bool {
-        self.fault == PeerFault::Refused && protocol::is_not_understood(&self.detail)
+        self.fault == PeerFault::Refused && protocol::is_not_understood(&self.detail.english())
     }
 }
 
@@ -507,22 +522,32 @@ impl<'a> RemoteHost<'a> {
             domu: domu.clone(),
             actions: actions.to_vec(),
         };
-        let (done, failed) = match self.ask(kind, 600)? {
-            Answer::Done { done, failed } => (done, failed),
-            other => return Err(self.unexpected(&other)),
+        self.done(self.ask(kind, 600)?)
+    }
+
+    /// Reads the answer to a request that changes something.
+    fn done(&self, answer: Answer) -> Result<(), PeerError> {
+        let Answer::Done {
+            done,
+            failed,
+            reason,
+        } = answer
+        else {
+            return Err(self.unexpected(&answer));
         };
-        let Some(mut why) = failed else {
+        let Some(text) = failed else {
             return Ok(());
         };
+        let mut why = reason.map_or_else(|| of_older_peer(&text), |reason| reason.message());
         if !done.is_empty() {
             let action = |word: String| match Action::from_word(&word) {
-                Some(action) => action.to_string(),
-                None => word,
+                Some(action) => action.message(),
+                None => Message::plain(word),
             };
-            let done: Vec<String> = done.into_iter().map(action).collect();
-            why += &format!("\n  done there before: {}", done.join(", "));
+            let done = Message::join(done.into_iter().map(action), ", ");
+            why += msg!("\n  done there before: {}", done);
         }
-        Err(self.error(PeerFault::Failed, why))
+        Err(self.reported(PeerFault::Failed, why))
     }
 
     /// Migrates the domU from the peer to this host. Returns the exit code. `meanwhile` is called
@@ -552,13 +577,7 @@ impl<'a> RemoteHost<'a> {
             domu: domu.clone(),
             request: request.clone(),
         };
-        match self.ask(kind, request.limit())? {
-            Answer::Done { failed: None, .. } => Ok(()),
-            Answer::Done {
-                failed: Some(why), ..
-            } => Err(self.error(PeerFault::Failed, why)),
-            other => Err(self.unexpected(&other)),
-        }
+        self.done(self.ask(kind, request.limit())?)
     }
 
     /// Migrates a domU back to the peer, its home. Returns the exit code.
@@ -612,7 +631,11 @@ impl<'a> RemoteHost<'a> {
             _ => None,
         };
         match (answer, others.first()) {
-            (Some(Answer::Refused(why)), _) => Err(self.error(PeerFault::Refused, why)),
+            (Some(Answer::Refused(text)), _) => {
+                let reason = output.stderr.lines().rev().find_map(reason::of_line);
+                let why = reason.unwrap_or_else(|| of_older_peer(&text));
+                Err(self.reported(PeerFault::Refused, why))
+            }
             (Some(_), Some(other)) => Err(self.invalid(&format!(
                 "its login shell prints {:?} on standard output, which would break the memory \
                  stream of a migration; fix /root/.bashrc there (nothing may be printed without a \
@@ -697,14 +720,23 @@ impl<'a> RemoteHost<'a> {
     }
 
     fn error(&self, fault: PeerFault, text: String) -> PeerError {
+        // ssh's command line quotes the request.
+        self.reported(fault, Message::plain(protocol::without_config(&text)))
+    }
+
+    fn reported(&self, fault: PeerFault, text: Message) -> PeerError {
         PeerError {
             host: self.host.clone(),
             fault,
-            // ssh's command line and the refusal of an older version quote the request.
-            detail: protocol::without_config(&text),
+            detail: text,
             advice: None,
         }
     }
+}
+
+/// A reason that has come without its parts. It may quote the request.
+fn of_older_peer(text: &str) -> Message {
+    Message::of_older_release(protocol::without_config(text))
 }
 
 /// The protocol of an answer, also of another version: `xen-migrate/2`.
@@ -733,45 +765,6 @@ fn answer_in(json: &str) -> Option<Answer> {
     serde_json::from_value(answer).ok()
 }
 
-/// Replaces control characters in the texts of an answer, so that none of them can change a
-/// person's terminal.
-fn make_printable(answer: &mut Value) {
-    match answer {
-        Value::String(text) => *text = printable(text),
-        Value::Array(inner) => inner.iter_mut().for_each(make_printable),
-        Value::Object(inner) => inner.values_mut().for_each(make_printable),
-        _ => {}
-    }
-}
-
-/// Why ssh lost the connection. Mostly it does not say so, and its last line is a message of the
-/// peer.
-fn connection_error(output: &Output) -> String {
-    let lost = [
-        "closed by",
-        "Broken pipe",
-        "not responding",
-        "reset by peer",
-        "Connection reset",
-    ];
-    let mut lines = output.stderr.lines().map(without_place);
-    match lines.rfind(|line| !line.trim().is_empty()) {
-        Some(last) if lost.iter().any(|words| last.contains(words)) => printable(last.trim_end()),
-        _ => format!("connection lost, or program killed (ssh: {})", output.ended),
-    }
-}
-
-/// The last lines of ssh's messages, joined. Frames (`@@@`) and indented lines, which are commands
-/// to be copied, are left out.
-fn last_lines(text: &str) -> String {
-    let lines: Vec<&str> = text
-        .lines()
-        .map(without_place)
-        .filter(|l| !l.trim().is_empty() && !l.starts_with(['@', ' ']))
-        .collect();
-    printable(&lines[lines.len().saturating_sub(3)..].join("; "))
-}
-
 impl From<PeerError> for Failure {
     fn from(error: PeerError) -> Failure {
         let exit = match error.fault {
@@ -779,8 +772,7 @@ impl From<PeerError> for Failure {
             PeerFault::Failed => Exit::Failed,
             _ => Exit::Unreachable,
         };
-        let failure = Failure::new(exit, error.message());
-        error.advice.into_iter().fold(failure, Failure::advise)
+        Failure::of_note(exit, Note::new(error.message(), error.advice))
     }
 }
 

@@ -179,7 +179,7 @@ fn save_beside_others(
     result: &StartOutcome,
     released: &[ResourceName],
 ) -> Result<(), Message> {
-    let _lock = lock_round(context, purpose).map_err(|failure| failure.text)?;
+    let _lock = lock_round(context, purpose).map_err(|failure| failure.text())?;
     let mut boot_state = autostart_files::boot_state(context.system, context.console);
     for name in released {
         boot_state.release(name);

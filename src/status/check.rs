@@ -69,7 +69,7 @@ impl<'a> FindingJson<'a> {
             about: finding.subject().to_string(),
             check: finding.check,
             what: finding.what(),
-            advice: finding.advice(),
+            advice: finding.advice().first(),
             unreachable: finding.unreachable,
         }
     }
@@ -484,18 +484,20 @@ fn print(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, v
     for finding in found.iter().filter(is_shown) {
         let key = (finding.level(), finding.what().english());
         let position = *positions.entry(key).or_insert(groups.len());
-        let advice = finding.advice().map(|advice| advice.read_on(us));
+        let advice = finding.advice().iter().map(|advice| advice.read_on(us));
         match groups.get_mut(position) {
             Some(group) => {
                 group.about.push(finding.subject());
-                group
-                    .advice
-                    .extend(advice.filter(|a| !group.advice.contains(a)));
+                for advice in advice {
+                    if !group.advice.contains(&advice) {
+                        group.advice.push(advice);
+                    }
+                }
             }
             None => groups.push(Group {
                 first: finding,
                 about: vec![finding.subject()],
-                advice: advice.into_iter().collect(),
+                advice: advice.collect(),
             }),
         }
     }

@@ -29,7 +29,7 @@ pub(crate) fn run(context: Context<'_>, args: &StatusArgs) -> CommandResult {
         let result = inspect(context, args, &mut report);
         if let Some(program) = &args.notify {
             if let Err(failure) = &result {
-                report.add(Subject::Program, Note::new(failure.text.clone(), None));
+                report.add(Subject::Program, Note::new(failure.text(), None));
             }
             notify::notify(context, program, args, &report, &result);
         }

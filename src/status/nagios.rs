@@ -7,7 +7,7 @@ use super::report::{DomuSummary, ProblemReport};
 use crate::cli::status::{CheckArgs, StatusArgs};
 use crate::core::advice::{Advice, Note};
 use crate::core::diagnostic::{Diagnostic, Severity, Subject};
-use crate::core::exit::{CommandResult, Exit};
+use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::file_error::printable;
 use crate::core::fleet::{DomuState, DrbdHealth};
 use crate::core::health::{Finding, Level};
@@ -70,14 +70,14 @@ fn status_alerts(report: &ProblemReport) -> Vec<Diagnostic> {
 }
 
 fn failure_alert(args: &StatusArgs, result: CommandResult) -> Option<Diagnostic> {
-    let what = match result {
-        Err(failure) => failure.text.english(),
+    match result {
+        Err(failure) => Some(alert_of(failure)),
         Ok(Exit::Usage) if args.fleet => {
-            format!("not all of these were found: {}", args.domus.join(", "))
+            let what = format!("not all of these were found: {}", args.domus.join(", "));
+            Some(alert_of(Failure::new(Exit::Usage, what)))
         }
-        Ok(_) => return None,
-    };
-    Some(of_failure(&what))
+        Ok(_) => None,
+    }
 }
 
 fn status_counts(report: &ProblemReport) -> Vec<(&'static str, usize)> {
@@ -112,7 +112,7 @@ fn is_degraded(domu: &DomuSummary) -> bool {
 pub(crate) fn check(context: Context<'_>, args: &CheckArgs) -> PluginOutput {
     let (_, found, checked) = match super::check::inspect(context, args) {
         Ok(inspected) => inspected,
-        Err(failure) => return PluginOutput::unknown(&failure.text.english()),
+        Err(failure) => return PluginOutput::of_failure(failure),
     };
     let count = |level| found.iter().filter(|it| it.level() == level).count();
     let problems = found.iter().filter(|it| it.level() != Level::Ok);
@@ -153,20 +153,28 @@ pub(crate) fn is_asked_for(words: &[String]) -> bool {
     false
 }
 
-/// The further lines of the text stay lines of their own.
-fn of_failure(text: &str) -> Diagnostic {
+/// The summary has only the first line of a failure. The others go before its advice.
+fn alert_of(failure: Failure) -> Diagnostic {
+    let mut alert = *failure.diagnostic;
+    let text = alert.note.what.english();
     let lines = text.lines().map(str::trim);
     let mut lines = lines.filter(|line| !line.is_empty()).map(Message::plain);
-    let note = Note::new(lines.next().unwrap_or_default(), lines.map(Advice::Do));
-    Diagnostic::new(Subject::Program, Severity::Unknown, note)
+    let first = lines.next().unwrap_or_default();
+    alert.note = Note::new(first, lines.map(Advice::Do).chain(alert.note.advice));
+    alert
 }
 
 impl PluginOutput {
-    /// For wrong usage, and for a command that could not do its work.
+    /// For wrong usage.
     pub(crate) fn unknown(why: &str) -> PluginOutput {
+        PluginOutput::of_failure(Failure::new(Exit::Usage, why))
+    }
+
+    /// For a command that could not do its work.
+    pub(crate) fn of_failure(failure: Failure) -> PluginOutput {
         PluginOutput {
             all_well: String::new(),
-            alerts: vec![of_failure(why)],
+            alerts: vec![alert_of(failure)],
             counts: Vec::new(),
         }
     }

@@ -61,21 +61,16 @@ impl ProblemReport {
     /// Adds problems of domUs that were added before. `reader`: the host on which they are printed.
     pub(crate) fn add_problems(&mut self, problems: &[DomuProblem], reader: &HostName) {
         for found in problems {
-            let note = found.note(reader);
-            // Every domU on a shared resource has this problem.
-            let subject = match found.problem {
-                Problem::SharedSplit(_) if self.entries.iter().any(|it| it.note == note) => {
-                    continue;
-                }
-                Problem::SharedSplit(_) => Subject::Drbd,
-                _ => Subject::Domu(found.domu.clone()),
-            };
+            let state = self.state_of(found.domu.as_str());
+            let entry = found.diagnostic(state.unwrap_or(&DomuState::Unknown), reader);
+            if entry.subject == Subject::Drbd && self.entries.iter().any(|it| it.note == entry.note)
+            {
+                continue;
+            }
             if found.problem == Problem::StartedElsewhere {
                 self.for_rebalance.push(self.entries.len());
             }
-            let state = self.state_of(found.domu.as_str());
-            let severity = found.problem.severity(state.unwrap_or(&DomuState::Unknown));
-            self.entries.push(Diagnostic::new(subject, severity, note));
+            self.entries.push(entry);
         }
     }
 

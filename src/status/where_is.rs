@@ -48,7 +48,7 @@ pub(crate) fn run(context: Context<'_>, args: &WhereArgs) -> CommandResult {
 fn nowhere(context: Context<'_>, domu: &DomuName, fleet: &Fleet) -> CommandResult<Message> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
     if fleet.is_complete() || elsewhere(context.system, &host_state, domu).is_some() {
-        return Ok(not_found(context, &host_state, domu).text);
+        return Ok(not_found(context, &host_state, domu).text());
     }
     let missing = join(fleet.missing().map(|(host, _)| host), ", ");
     Ok(msg!("domU '{}' not found. It may be on {}.", domu, missing))

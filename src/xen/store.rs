@@ -92,6 +92,12 @@ pub(crate) fn domain_name(system: &dyn System, domid: u32) -> Result<Option<Stri
     Ok(Some(checked(&call, output)?.trim_end().to_string()))
 }
 
+/// libxl writes the type of a domain before it adds the disks.
+pub(crate) fn is_hvm(system: &dyn System, domid: u32) -> bool {
+    let call = Call::new("xenstore-read", [format!("/libxl/{domid}/type")]);
+    run(system, &call).is_ok_and(|kind| kind.trim() == "hvm")
+}
+
 /// The backends of all domains.
 pub(crate) fn list(system: &dyn System) -> Result<Vec<ListedBackend>, Message> {
     for _ in 1..LIST_ATTEMPTS {

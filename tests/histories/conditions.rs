@@ -80,6 +80,7 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         | "a restart is acceptable"
         | "that is acceptable"
         | "no other host lists it"
+        | "this host was renamed"
         | "it was removed on purpose" => false,
         _ => return None,
     })

@@ -75,7 +75,24 @@ fn status_and_explain_say_in_french_why_a_domu_waits() {
 }
 
 #[test]
-fn a_stored_message_keeps_its_names_commands_and_foreign_text() {
+fn a_peers_refusal_is_french() {
+    let lab = Lab::article();
+    let shown = |line: &str| {
+        let ran = lab.run("dom0-alpha", &line.split(' ').collect::<Vec<_>>());
+        ran.err.split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    shown("xen-migrate migrate my-domu-1");
+    shown("drbdadm disconnect my-domu-1");
+    let english = shown("xen-migrate reverse my-domu-1");
+    assert!(english.contains("Cannot migrate my-domu-1"), "{english}");
+    lab.set_language(Language::french());
+    let text = shown("xen-migrate reverse my-domu-1");
+    assert!(text.contains("my-domu-1 ne peut pas migrer"), "{text}");
+    assert!(!text.contains("Cannot") && !text.contains('{'), "{text}");
+}
+
+#[test]
+fn the_text_of_an_older_release_keeps_its_names_commands_and_foreign_text() {
     let french = Language::french();
     for (stored, shown) in [
         ("running", "running"),
@@ -86,9 +103,10 @@ fn a_stored_message_keeps_its_names_commands_and_foreign_text() {
             "Si web doit tourner\u{a0}: xen-migrate failover web --reason 'stopped on b'",
         ),
     ] {
-        let message = Message::plain(stored);
-        assert_eq!(french.stored(&message), shown);
-        assert_eq!(Language::english().stored(&message), stored);
+        let message = Message::of_older_release(stored);
+        assert_eq!(french.text(&message), shown);
+        assert_eq!(Language::english().text(&message), stored);
+        assert_eq!(french.text(&Message::plain(stored)), stored);
     }
 }
 

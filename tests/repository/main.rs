@@ -1,6 +1,7 @@
 //! The parts of this repository agree with each other: layers, documents, packages, and the
 //! program's own texts.
 
+mod advice;
 mod architecture;
 mod docs;
 mod french;

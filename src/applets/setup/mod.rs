@@ -10,7 +10,7 @@ use crate::cli::xen_migrate::{Setup, program as plain_path};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::login::{self, LoginObstacle};
-use crate::core::message::Message;
+use crate::core::message::{Message, ToMessage};
 use crate::core::names::{HostName, join};
 use crate::core::rename::HostRename;
 use crate::host::context::Context;
@@ -63,7 +63,7 @@ pub(crate) fn run(context: Context<'_>, args: &Setup) -> CommandResult {
     }
     let (system, peer) = (context.system, &args.host);
     let us = ping::this_host(system, peer)?;
-    status_file::begin(system).map_err(|why| failed(why.to_string()))?;
+    status_file::begin(system).map_err(failed)?;
     let public = key::public_half(context, &us, &args.key_type)?;
     let answer = RemoteHost::new(system, &us, peer).ping();
     // With --from or --program the line must be checked, although the key works.
@@ -165,12 +165,12 @@ fn leave_to_operator(
     show_line(context, &heading, line);
     let others = msg!(
         "\nOr let xen-migrate add it, with root's own ssh:\n  {} --install\n\
-         {} needs {}, and its own key here:\n  on {}: xen-migrate setup {}\n",
+         {} needs {}, and its own key here:\n  on {}: {}\n",
         again(args),
         peer,
         program(args),
         peer,
-        us
+        OwnCommand::Setup(us.as_str())
     );
     context.console.print_message(To::Out, &others);
     cause
@@ -182,7 +182,7 @@ fn not_accepted(peer: &HostName, error: &PeerError) -> Failure {
     // Without the advice of an unreachable host, which is this command.
     let printed = match error.fault {
         PeerFault::Unreachable(_) => error.detail.clone(),
-        _ => error.to_string(),
+        _ => error.to_message(),
     };
     let text = msg!(
         "{} does not accept the key yet.\n  {}\n  When the line is there: {}",

@@ -1,13 +1,15 @@
 //! The decisions since boot, for `status`, `explain` and the next start.
 
+use super::stored_entry::StoredEntry;
 use crate::core::advice::Note;
+use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName, join};
 use crate::core::start::Decision;
 use crate::core::start::LeftAlone;
 use crate::core::status_file::Moment;
-use crate::core::stored_note::as_lines;
-use crate::core::table_cell::{Color, TableCell};
+use crate::core::stored_note::{as_lines, from_text};
+use crate::core::table_cell::TableCell;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,6 +80,7 @@ impl DomuDecisions {
 
 /// A decision, and how long it has stayed the same.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredEntry", into = "StoredEntry")]
 pub struct DecisionEntry {
     pub since: Moment,
     /// When the same decision was made last.
@@ -86,7 +89,6 @@ pub struct DecisionEntry {
     pub times: u32,
     /// How many seconds the decision has stayed the same. A pause between two checks counts for at
     /// most [`LONGEST_PAUSE`], because the clock may have been set forward.
-    #[serde(default)]
     pub stood: u64,
     pub outcome: StartOutcome,
 }
@@ -98,11 +100,13 @@ pub enum StartOutcome {
     /// Nothing was done.
     Decided(Decision),
     /// The domU was started. The text is the evidence from before the start.
+    #[serde(deserialize_with = "from_text")]
     Started(Message),
     /// The start was rolled back for this reason, and is tried again later.
     #[serde(with = "as_lines")]
     SteppedBack(Note),
     /// `xen-migrate failover` has started the domU, for this reason.
+    #[serde(deserialize_with = "from_text")]
     Forced(Message),
 }
 
@@ -171,6 +175,14 @@ impl StartOutcome {
         }
     }
 
+    pub(super) fn set_evidence(&mut self, note: Note) {
+        match self {
+            StartOutcome::Decided(decision) => decision.set_evidence(note),
+            StartOutcome::Started(reason) | StartOutcome::Forced(reason) => *reason = note.what,
+            StartOutcome::SteppedBack(evidence) => *evidence = note,
+        }
+    }
+
     pub fn evidence(&self) -> Note {
         match self {
             StartOutcome::Decided(decision) => decision.evidence(),
@@ -186,22 +198,44 @@ impl StartOutcome {
         exists || matches!(self, StartOutcome::Started(_))
     }
 
+    /// What `status` and `explain` say about the config of this name.
+    pub(crate) fn diagnostic(&self, name: &str) -> Diagnostic {
+        Diagnostic::new(
+            Subject::Named(name.to_string()),
+            self.severity(),
+            self.evidence(),
+        )
+    }
+
+    fn severity(&self) -> Severity {
+        match self {
+            _ if self.is_well() => Severity::Ok,
+            StartOutcome::SteppedBack(_)
+            | StartOutcome::Decided(Decision::Claim(_) | Decision::Wait(_)) => Severity::Warning,
+            _ => Severity::Critical,
+        }
+    }
+
     /// The STATE column of `status`.
     pub fn state(&self) -> TableCell {
+        self.severity().color().cell(self.describe_state())
+    }
+
+    fn describe_state(&self) -> Message {
         let decision = match self {
-            StartOutcome::Started(_) => return Color::Green.cell(msg!("running")),
-            StartOutcome::Forced(_) => return Color::Green.cell(msg!("force-started")),
-            StartOutcome::SteppedBack(_) => return Color::Yellow.cell(msg!("waiting")),
+            StartOutcome::Started(_) => return msg!("running"),
+            StartOutcome::Forced(_) => return msg!("force-started"),
+            StartOutcome::SteppedBack(_) => return msg!("waiting"),
             StartOutcome::Decided(decision) => decision,
         };
         match decision {
-            Decision::Fault(_) => Color::Red.cell(msg!("config error")),
-            Decision::Claim(_) | Decision::Wait(_) => Color::Yellow.cell(msg!("waiting")),
-            _ if !self.is_well() => Color::Red.cell(msg!("not running")),
-            Decision::Exists(_) => Color::Green.cell(msg!("running")),
-            Decision::Migrated(_) => Color::Green.cell(msg!("away")),
-            Decision::Ignored(evidence) if evidence.stopped => Color::Green.cell(msg!("off")),
-            Decision::Ignored(_) => Color::Green.cell(msg!("running on peer")),
+            Decision::Fault(_) => msg!("config error"),
+            Decision::Claim(_) | Decision::Wait(_) => msg!("waiting"),
+            _ if !self.is_well() => msg!("not running"),
+            Decision::Exists(_) => msg!("running"),
+            Decision::Migrated(_) => msg!("away"),
+            Decision::Ignored(evidence) if evidence.stopped => msg!("off"),
+            Decision::Ignored(_) => msg!("running on peer"),
         }
     }
 

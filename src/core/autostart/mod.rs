@@ -3,3 +3,4 @@
 //! * [`diary`]: the decisions since boot.
 
 pub mod boot_state;
+mod stored_entry;

@@ -9,6 +9,7 @@
 //! DRBD": the domU could then be started twice. What lies below any other path is for
 //! [`crate::core::storage`].
 
+use crate::core::command::OwnCommand;
 use crate::core::drbd::{Configured, ConfiguredVolume, DrbdVersion, LeftOut};
 use crate::core::file_error::quoted;
 use crate::core::names::ResourceName;
@@ -50,12 +51,15 @@ impl DrbdUse {
     /// exists.
     ///
     /// It passes the name to `drbdadm role|primary`: 8.3 has no volumes, and 9 refuses them there.
-    pub(crate) fn objection(&self, version: DrbdVersion) -> Option<&'static str> {
+    pub(crate) fn objection(&self, version: DrbdVersion) -> Option<String> {
         match (self, version) {
-            (DrbdUse::ResourceVolume(..), DrbdVersion::V83) => Some("DRBD 8.3 knows no volumes"),
-            (DrbdUse::ResourceVolume(..), DrbdVersion::V9) => Some(
-                "the old block-drbd fails with RES/VOLUME on DRBD 9; run: xen-drbd replace-block-drbd",
-            ),
+            (DrbdUse::ResourceVolume(..), DrbdVersion::V83) => {
+                Some("DRBD 8.3 knows no volumes".to_string())
+            }
+            (DrbdUse::ResourceVolume(..), DrbdVersion::V9) => Some(format!(
+                "the old block-drbd fails with RES/VOLUME on DRBD 9; run: {}",
+                OwnCommand::ReplaceBlockDrbd
+            )),
             _ => None,
         }
     }

@@ -1,7 +1,7 @@
 //! Finds what is wrong with a domU. The rules are the same whether one host was asked or all: more
 //! answers only turn a suspicion into a certainty, or clear it.
 
-use super::disk_in_use::{blocked, not_promoted, not_replicated};
+use super::disk_in_use::{blocked, not_promoted, not_replicated, only_disk_away};
 use super::hosts::Reach;
 use super::links::DrbdLink;
 use super::location::{Domu, Location};
@@ -193,6 +193,7 @@ impl<'a> Domu<'a> {
             host: on.host.clone(),
             toolstack: on.toolstack,
             how_to_start: on.how_to_start(&self.name),
+            is_in_maintenance: on.is_in_maintenance,
             problem,
         }
     }
@@ -431,14 +432,14 @@ impl<'a> Domu<'a> {
         }
         // A host that runs the domU reports the disks of all.
         if self.runner().is_none() && disk.file.is_some() && disk.has_failed() {
-            problems.push(Problem::PeerDiskFailed {
+            problems.push(only_disk_away(disk).unwrap_or(Problem::PeerDiskFailed {
                 resource: name.clone(),
                 peer: PeerName {
                     host: Some(on.host.clone()),
                     called: on.host.to_string(),
                 },
                 is_replicated: disk.second_copy().is_some(),
-            });
+            }));
         }
         for link in &disk.links {
             if link.is_lost() {

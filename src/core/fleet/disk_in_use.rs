@@ -16,29 +16,17 @@ pub(super) fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
         .filter_map(|link| Some((link, link.peer?)));
     let mut problems = Vec::new();
     if disk.file.is_some() && disk.has_failed() {
-        let substitute = connected
-            .clone()
-            .find(|(_, peer)| {
-                peer.volumes
-                    .iter()
-                    .any(|volume| volume.disk == Disk::UpToDate)
-            })
-            .map(|(link, _)| PeerName::of(link));
-        let mut away = disk
-            .links
-            .iter()
-            .filter(|link| !link.is_connected() && !link.is_diskless);
-        match (substitute, away.next()) {
-            (None, Some(link)) => {
-                return vec![Problem::OnlyDiskAway(name.clone(), PeerName::of(link))];
-            }
-            (None, None) => return vec![without_good_disk(disk)],
-            (Some(peer), _) => problems.push(Problem::LocalDiskFailed {
-                resource: name.clone(),
-                peer,
-                can_migrate: !disk.is_shared,
-            }),
+        if let Some(problem) = only_disk_away(disk) {
+            return vec![problem];
         }
+        let Some(link) = substitute(disk) else {
+            return vec![without_good_disk(disk)];
+        };
+        problems.push(Problem::LocalDiskFailed {
+            resource: name.clone(),
+            peer: PeerName::of(link),
+            can_migrate: !disk.is_shared,
+        });
     }
     if disk.reaches_no_disk() {
         let with_disk = disk.links.iter().filter(|link| !link.is_diskless);
@@ -67,6 +55,24 @@ pub(super) fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
         }
     }
     problems
+}
+
+/// The problem of a failed disk that must not be replaced yet: no connected host has the data, and
+/// one with a disk is away. Also for a domU that is down.
+pub(super) fn only_disk_away(disk: &DiskOnHost<'_>) -> Option<Problem> {
+    let mut links = disk.links.iter();
+    let away = links.find(|link| !link.is_connected() && !link.is_diskless)?;
+    let problem = Problem::OnlyDiskAway(disk.name().clone(), PeerName::of(away));
+    substitute(disk).is_none().then_some(problem)
+}
+
+/// The connected host whose disk stands in for a failed one.
+fn substitute<'d, 'a>(disk: &'d DiskOnHost<'a>) -> Option<&'d DrbdLink<'a>> {
+    let mut connected = disk.links.iter().filter(|link| link.is_connected());
+    connected.find(|link| {
+        let mut volumes = link.peer.into_iter().flat_map(|peer| &peer.volumes);
+        volumes.any(|volume| volume.disk == Disk::UpToDate)
+    })
 }
 
 /// The problem of a shared disk in use that the domU's next host has not promoted since its boot.

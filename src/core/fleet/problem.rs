@@ -23,6 +23,8 @@ pub struct DomuProblem {
     pub problem: Problem,
     /// How the domU gets started on that host.
     pub(super) how_to_start: Advice,
+    /// That host takes no domU.
+    pub(super) is_in_maintenance: bool,
     /// Why the usual advice, which connects DRBD, must not be followed.
     pub(super) connect_refusal: Option<ConnectRefusal>,
     /// The usual advice attaches a disk between two others that are apart. DRBD could pass the data

@@ -112,6 +112,9 @@ impl DomuProblem {
             } => choose_older_disk(resource, outdated, attach.clone()),
             Problem::StoppedAway(_) => vec![self.how_to_start.clone()],
             Problem::StoppedOrRebootingAway(_) => vec![inspect_command, self.how_to_start.clone()],
+            Problem::StartedElsewhere if self.is_in_maintenance => {
+                vec![OwnCommand::Reverse(domu).fix().after_maintenance()]
+            }
             Problem::StartedElsewhere => {
                 vec![OwnCommand::Reverse(domu).when(msg!("{} should run at home", domu))]
             }

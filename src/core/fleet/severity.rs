@@ -2,11 +2,12 @@
 
 use super::drbd_column::DrbdHealth;
 use super::location::Domu;
-use super::problem::{LinkFix, Problem};
+use super::problem::{DomuProblem, LinkFix, Problem};
 use super::state_column::DomuState;
 use crate::core::advice::Note;
-use crate::core::diagnostic::{Diagnostic, Severity};
+use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::message::Message;
+use crate::core::names::HostName;
 
 impl DomuState {
     /// Whether the domU does not run, or nothing shows that it does. That may be meant, as with a
@@ -61,7 +62,29 @@ impl Problem {
     }
 }
 
+impl DomuProblem {
+    /// `state`: that of its domU. `reader`: the host on which it is printed.
+    pub(crate) fn diagnostic(&self, state: &DomuState, reader: &HostName) -> Diagnostic {
+        // Every domU on a shared resource has this problem.
+        let subject = match self.problem {
+            Problem::SharedSplit(_) => Subject::Drbd,
+            _ => Subject::Domu(self.domu.clone()),
+        };
+        Diagnostic::new(subject, self.problem.severity(state), self.note(reader))
+    }
+}
+
 impl Domu<'_> {
+    /// All that monitoring is told about the domU.
+    pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
+        let mut all = Vec::from_iter(self.outage());
+        let state = self.state();
+        for found in self.problems() {
+            all.push(found.diagnostic(&state, self.here().host));
+        }
+        all
+    }
+
     /// The diagnostic for a domU that is or may be down, if none of its problems says so: a host
     /// that does not answer is reported once for all its domUs, and another problem may come first.
     /// Monitoring names the domU all the same.

@@ -1,6 +1,6 @@
 //! DRBD's options: in drbd.conf, in force, and for a split brain.
 
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, Note};
 use crate::core::drbd::connect;
 use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{Configured, ConfiguredPeer, DrbdVersion, Fencing, Role, verify};
@@ -63,7 +63,11 @@ fn third_copies(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
                 if let Some((what, advice)) = verify::differences(end, resource, peer)
                     && !partners.iter().any(|partner| partner.is(peer))
                 {
-                    found.push(Finding::warning(host, "drbd", what, advice.read_on(host)));
+                    found.push(Finding::warning(
+                        host,
+                        "drbd",
+                        Note::new(what, [advice.read_on(host)]),
+                    ));
                 }
             }
         }
@@ -109,24 +113,31 @@ fn in_force(
     let adjust = |names: &str| checked(health, facts.fix(host, format!("drbdadm adjust {names}")));
     if let Some(names) = those(&health.resources, open) {
         let what = msg!("dual-primary mode of {} was left enabled", names);
-        found.push(Finding::warning(host, "window", what, adjust(&names)));
+        found.push(Finding::warning(
+            host,
+            "window",
+            Note::new(what, [adjust(&names)]),
+        ));
     }
     if let Some(names) = those(&health.resources, other) {
         let what = msg!("the options of {} are not those of drbd.conf", names);
-        found.push(Finding::warning(host, "window", what, adjust(&names)));
+        found.push(Finding::warning(
+            host,
+            "window",
+            Note::new(what, [adjust(&names)]),
+        ));
     }
     if let Some(names) = those(&health.resources, |r| quiet(r) && r.options.is_none()) {
         let show = facts.see(host, format!("drbdsetup show {names}"));
         let what = msg!("cannot read the DRBD options of {}", names);
-        found.push(Finding::warning(host, "window", what, show));
+        found.push(Finding::warning(host, "window", Note::new(what, [show])));
     }
     if let Some(names) = those(&health.resources, |r| !r.replica.is_up()) {
         let up = checked(health, facts.fix(host, format!("drbdadm up {names}")));
         found.push(Finding::fault(
             host,
             "drbd",
-            msg!("DRBD is down for {}", names),
-            up,
+            Note::new(msg!("DRBD is down for {}", names), [up]),
         ));
     }
 }
@@ -180,7 +191,7 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
             names
         );
         let advice = in_drbd_conf(health, msg!("Remove become-primary-on"));
-        found.push(Finding::warning(host, "boot", what, advice));
+        found.push(Finding::warning(host, "boot", Note::new(what, [advice])));
     }
     if let Some(names) = those(&own, two) {
         let what = msg!("two Primaries are always allowed for {}", names);
@@ -191,7 +202,11 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
             msg!("Remove become-primary-on and allow-two-primaries")
         };
         let advice = in_drbd_conf(health, advice);
-        found.push(Finding::warning(host, "two-primaries", what, advice));
+        found.push(Finding::warning(
+            host,
+            "two-primaries",
+            Note::new(what, [advice]),
+        ));
     }
     if let Some(names) = those(&own, |r| can_split(&r.configured)) {
         let what = msg!("no fencing (split brain): {}", names);
@@ -201,7 +216,7 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
             health,
             msg!("Add fencing resource-only; to the {} section", section),
         );
-        found.push(Finding::warning(host, "fencing", what, advice));
+        found.push(Finding::warning(host, "fencing", Note::new(what, [advice])));
     }
 }
 
@@ -231,7 +246,11 @@ fn shared_without_fencing(inventory: &Inventory, health: &Health, found: &mut Ve
         fencing_section(health)
     );
     let advice = in_drbd_conf(health, change);
-    found.push(Finding::warning(&inventory.host, "fencing", what, advice));
+    found.push(Finding::warning(
+        &inventory.host,
+        "fencing",
+        Note::new(what, [advice]),
+    ));
 }
 
 /// Our handler switches no host off, so two Primaries that lose each other both wait.
@@ -252,7 +271,11 @@ fn shared_with_our_handler(inventory: &Inventory, health: &Health, found: &mut V
     );
     let change = msg!("Replace it by a handler that does,");
     let advice = in_drbd_conf(health, change);
-    found.push(Finding::warning(&inventory.host, "fencing", what, advice));
+    found.push(Finding::warning(
+        &inventory.host,
+        "fencing",
+        Note::new(what, [advice]),
+    ));
 }
 
 /// Whether two Primaries both write on when their link fails. `resource-only` prevents no more than
@@ -281,7 +304,11 @@ fn fencing_without_helper(inventory: &Inventory, health: &Health, found: &mut Ve
             inventory.host,
             "printf /sbin/drbdadm > /sys/module/drbd/parameters/usermode_helper"
         ));
-        found.push(Finding::warning(&inventory.host, "fencing", what, advice));
+        found.push(Finding::warning(
+            &inventory.host,
+            "fencing",
+            Note::new(what, [advice]),
+        ));
     }
 }
 
@@ -304,7 +331,11 @@ fn linstor(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
         let advice = Advice::Do(msg!(
             "Do not change the resource, its snapshots or its nodes in LINSTOR while a domU migrates or starts."
         ));
-        found.push(Finding::warning(&inventory.host, "linstor", what, advice));
+        found.push(Finding::warning(
+            &inventory.host,
+            "linstor",
+            Note::new(what, [advice]),
+        ));
     }
 }
 
@@ -312,7 +343,11 @@ fn unnamed_sharers(inventory: &Inventory, health: &Health, found: &mut Vec<Findi
     let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
     for file in unique(shared.map(|resource| &resource.configured)) {
         if let Some((what, advice)) = unnamed_hosts(file) {
-            found.push(Finding::fault(&inventory.host, "drbd", what, advice));
+            found.push(Finding::fault(
+                &inventory.host,
+                "drbd",
+                Note::new(what, [advice]),
+            ));
         }
     }
 }
@@ -362,7 +397,7 @@ fn split_brain(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>)
         } else {
             let what = msg!("{} of {} can discard data", policy, name);
             let advice = in_drbd_conf(health, msg!("Set {} disconnect;", option));
-            Finding::warning(&inventory.host, "after-sb", what, advice)
+            Finding::warning(&inventory.host, "after-sb", Note::new(what, [advice]))
         });
     }
 }
@@ -389,7 +424,11 @@ fn differences(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
                     name
                 );
                 let advice = in_drbd_conf(health, msg!("Set the same after-sb options"));
-                found.push(Finding::fault(&inventory.host, "after-sb", what, advice));
+                found.push(Finding::fault(
+                    &inventory.host,
+                    "after-sb",
+                    Note::new(what, [advice]),
+                ));
             }
         }
     }

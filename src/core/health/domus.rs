@@ -3,7 +3,7 @@
 //! It reports what the migration itself would refuse ([`crate::core::migration::precheck`]). A peer
 //! needs no table entry to send a domU back: its state file says where the domU came from.
 
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::diagnostic::Subject;
 use crate::core::fleet::{Domu, Location, Problem, twice_warning};
@@ -33,19 +33,18 @@ fn one(facts: &HostFacts<'_>, wanted: &CheckedDomu, here: &DomuSnapshot, found: 
     let whole = Domu::of_several(here, facts.snapshots_of_peers(wanted));
     for problem in whole.problems() {
         let note = problem.note(&here.host);
-        let advice = note.advice.into_iter().next();
         match problem.problem {
-            Problem::TwoHomes(..) => found.push(Finding::warning(domu, "table", note.what, advice)),
+            Problem::TwoHomes(..) => found.push(Finding::warning(domu, "table", note)),
             // It stops no migration away from here.
             Problem::LocalDiskFailed { .. } if problem.host == here.host => {
-                found.push(Finding::fault(domu, "drbd", note.what, advice));
+                found.push(Finding::fault(domu, "drbd", note));
             }
             Problem::NoUplink { .. } => {
-                found.push(Finding::fault(domu, "bridges", note.what, advice));
+                found.push(Finding::fault(domu, "bridges", note));
             }
             // The checks of a migration would only show its consequences.
             Problem::WithoutDisk(_) => {
-                return found.push(Finding::fault(domu, "drbd", note.what, advice));
+                return found.push(Finding::fault(domu, "drbd", note));
             }
             _ => {}
         }
@@ -53,8 +52,7 @@ fn one(facts: &HostFacts<'_>, wanted: &CheckedDomu, here: &DomuSnapshot, found: 
     found.extend(lost_at_start(facts, &whole, here));
     if let Some(running) = whole.runner().and_then(|on| on.snapshot) {
         for note in network::cards_without_mac(running, here) {
-            let advice = note.advice.into_iter().next();
-            found.push(Finding::warning(domu, "config", note.what, advice));
+            found.push(Finding::warning(domu, "config", note));
         }
     }
     // The direction of a migration depends on where the domU is.
@@ -70,7 +68,11 @@ fn one(facts: &HostFacts<'_>, wanted: &CheckedDomu, here: &DomuSnapshot, found: 
     if wanted.partners.is_empty() {
         if let Some(split) = twice_warning(here) {
             let advice = Advice::recover(domu);
-            found.push(Finding::fault(domu, "drbd", split.what, advice));
+            found.push(Finding::fault(
+                domu,
+                "drbd",
+                Note::new(split.what, [advice]),
+            ));
         }
         // The error in its entry is a finding of its own.
         if wanted.line.is_some() {
@@ -84,13 +86,17 @@ fn one(facts: &HostFacts<'_>, wanted: &CheckedDomu, here: &DomuSnapshot, found: 
             return found.push(Finding::ok(domu, "domu", what));
         }
         if let Some(why) = here.why_only_here() {
-            return found.push(Finding::warning(domu, "disks", why, own_resource_advice()));
+            return found.push(Finding::warning(
+                domu,
+                "disks",
+                Note::new(why, [own_resource_advice()]),
+            ));
         }
         let path = migrate_tab::PATH;
         let what = msg!("no entry in {}, so migrate ALL leaves it here", path);
         let init = OwnCommand::Init.to_string();
         let advice = Advice::If(msg!("no other host lists it"), init);
-        return found.push(Finding::warning(domu, "table", what, advice));
+        return found.push(Finding::warning(domu, "table", Note::new(what, [advice])));
     }
     if let Some(line) = wanted.line
         && whole.location == Location::NotFound
@@ -104,8 +110,7 @@ fn one(facts: &HostFacts<'_>, wanted: &CheckedDomu, here: &DomuSnapshot, found: 
         return found.push(Finding::fault(
             Subject::File("table"),
             "table",
-            what,
-            advice,
+            Note::new(what, advice),
         ));
     }
     to_partners(facts, wanted, here, &whole, found);
@@ -125,7 +130,11 @@ fn lost_at_start(facts: &HostFacts<'_>, whole: &Domu<'_>, here: &DomuSnapshot) -
         lost
     );
     let advice = Advice::Do(msg!("Correct {} on {}.", config.path, here.host));
-    Some(Finding::warning(&here.domu, "config", what, advice))
+    Some(Finding::warning(
+        &here.domu,
+        "config",
+        Note::new(what, [advice]),
+    ))
 }
 
 /// From here to each host of its entry.
@@ -158,7 +167,7 @@ fn to_partners(
     {
         let what = msg!("stopped on {}", entry.host);
         let advice = whole.here().how_to_start(domu);
-        found.push(Finding::fault(domu, "domu", what, advice));
+        found.push(Finding::fault(domu, "domu", Note::new(what, [advice])));
     }
     // `migrate` refuses an entry that has a fault.
     let is_ignored = facts.table.iter().any(|f| Some(f.line) == wanted.line);
@@ -172,7 +181,7 @@ fn to_partners(
         };
         for what in configs::missed_changes(here, there) {
             let fix = OwnCommand::Sync.fix();
-            found.push(Finding::warning(&about, "config", what, fix));
+            found.push(Finding::warning(&about, "config", Note::new(what, [fix])));
         }
         if configs::has_other_disks_in_copy(here, there) {
             let what = msg!(
@@ -182,13 +191,12 @@ fn to_partners(
             found.push(Finding::warning(
                 &about,
                 "config",
-                what,
-                configs::compare_them(),
+                Note::new(what, [configs::compare_them()]),
             ));
         }
         bridge_settings(here, there, found);
         for what in precheck::cautions(here, there) {
-            found.push(Finding::warning(&about, "guest", what, None));
+            found.push(Finding::warning(&about, "guest", what));
         }
         if precheck::has_no_way_back(here, there) && !facts.lacks_way_back(partner.host) {
             let what = msg!(
@@ -197,7 +205,11 @@ fn to_partners(
                 domu
             );
             let setup = OwnCommand::Setup(here.host.as_str()).fix().on(partner.host);
-            found.push(Finding::warning(&about, "way-back", what, setup));
+            found.push(Finding::warning(
+                &about,
+                "way-back",
+                Note::new(what, [setup]),
+            ));
         }
         let is_free = partner.against.iter().all(|o| o.check == Check::Busy);
         if is_free && there.maintenance.is_none() && !is_ignored && !is_lost {
@@ -220,8 +232,7 @@ fn to_partners(
 /// Each setting of a bridge is reported once, however many domUs are on it.
 fn bridge_settings(source: &DomuSnapshot, target: &DomuSnapshot, found: &mut Vec<Finding>) {
     for note in network::warnings(source, target) {
-        let advice = note.advice.into_iter().next();
-        let finding = Finding::warning(&target.host, "bridges", note.what, advice);
+        let finding = Finding::warning(&target.host, "bridges", note);
         if !found.contains(&finding) {
             found.push(finding);
         }
@@ -292,7 +303,7 @@ fn back(
     };
     for what in configs::missed_changes(here, there) {
         let fix = OwnCommand::Sync.fix();
-        found.push(Finding::warning(&about, "config", what, fix));
+        found.push(Finding::warning(&about, "config", Note::new(what, [fix])));
     }
     bridge_settings(there, here, found);
     let objections = objections(there, Some(here), &migration);
@@ -303,7 +314,11 @@ fn back(
         found.push(told);
     }
     if let Some(o) = precheck::would_not_send(there, us) {
-        found.push(Finding::fault(&about, "way-back", o.what, o.advice));
+        found.push(Finding::fault(
+            &about,
+            "way-back",
+            Note::new(o.what, [o.advice]),
+        ));
     } else if objections.is_empty() && here.maintenance.is_none() {
         found.push(Finding::ready(&about, msg!("ready to return")));
     }
@@ -349,8 +364,8 @@ fn finding(about: &Subject, objection: &Objection) -> Finding {
     }
     match objection.check {
         // It will end by itself.
-        Check::Busy => Finding::warning(about, word, what, advice),
-        _ => Finding::fault(about, word, what, advice),
+        Check::Busy => Finding::warning(about, word, Note::new(what, [advice])),
+        _ => Finding::fault(about, word, Note::new(what, [advice])),
     }
 }
 

@@ -25,8 +25,7 @@ pub(super) fn deadline(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         found.push(Finding::warning(
             Subject::Shutdown,
             "deadline",
-            what,
-            advice,
+            Note::new(what, [advice]),
         ));
     }
 }

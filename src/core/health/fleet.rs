@@ -16,8 +16,7 @@ pub(super) fn hangs(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         for hang in domu.problems().iter().filter(|it| it.problem.is_hang()) {
             let note = hang.note(&facts.here.host);
             found.retain(|it| it.ready_domu() != Some(&domu.name));
-            let advice = note.advice.into_iter().next();
-            found.push(Finding::fault(&domu.name, "drbd", note.what, advice));
+            found.push(Finding::fault(&domu.name, "drbd", note));
         }
     }
 }
@@ -31,8 +30,7 @@ pub(super) fn failovers(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         .collect();
     for risk in facts.rehearsal.risks_beyond(&with_fault, facts.asked) {
         let note = risk.note(&facts.here.host);
-        let advice = note.advice.into_iter().next();
-        found.push(Finding::warning(&risk.domu, "failover", note.what, advice));
+        found.push(Finding::warning(&risk.domu, "failover", note));
     }
     for shortage in &facts.rehearsal.shortages {
         let about = Subject::Host(shortage.dead.clone());
@@ -46,7 +44,7 @@ impl HostFacts<'_> {
         if self.rehearsal.accepts_low_memory {
             Finding::ok(about, check, msg!("accepted: {}", note.what))
         } else {
-            Finding::warning(about, check, note.what, note.advice.into_iter().next())
+            Finding::warning(about, check, note)
         }
     }
 }
@@ -55,13 +53,7 @@ impl Finding {
     /// `migrate ALL` would fail because of it.
     pub(crate) fn of_dependent(dependent: &Dependent) -> Finding {
         let note = dependent.note();
-        let advice = note.advice.into_iter().next();
-        Finding::fault(
-            Subject::Named(dependent.name.clone()),
-            "dependent",
-            note.what,
-            advice,
-        )
+        Finding::fault(Subject::Named(dependent.name.clone()), "dependent", note)
     }
 
     /// The warning for a domU that is still here, and will need this host after `migrate ALL`.
@@ -75,8 +67,7 @@ impl Finding {
         Finding::warning(
             Subject::Named(dependent.name.clone()),
             "dependent",
-            what,
-            note.advice.into_iter().next(),
+            Note::new(what, note.advice),
         )
     }
 

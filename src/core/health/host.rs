@@ -1,6 +1,6 @@
 //! The key, the connection to each peer and back, versions, clocks, and what starts at boot.
 
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::diagnostic::Subject;
 use crate::core::drbd::DrbdVersion;
@@ -48,15 +48,14 @@ pub(crate) fn key(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     found.push(Finding::fault(
         Subject::File("key"),
         "key",
-        what,
-        Advice::Fix(command),
+        Note::new(what, [Advice::Fix(command)]),
     ));
 }
 
 pub(crate) fn table(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     for fault in &facts.table {
         let what = msg!("{}:{}; entry ignored", migrate_tab::PATH, fault.message());
-        found.push(Finding::fault(Subject::File("table"), "table", what, None));
+        found.push(Finding::fault(Subject::File("table"), "table", what));
     }
     if !facts.has_table {
         let what = msg!("no {}, no domU has its home here", migrate_tab::PATH);
@@ -66,8 +65,7 @@ pub(crate) fn table(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
             found.push(Finding::warning(
                 Subject::File("table"),
                 "table",
-                what,
-                init,
+                Note::new(what, [init]),
             ));
         } else {
             found.push(Finding::ok(Subject::File("table"), "table", what));
@@ -95,8 +93,7 @@ pub(crate) fn status_file(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         found.push(Finding::warning(
             Subject::File("record"),
             "record",
-            what,
-            advice,
+            Note::new(what, [advice]),
         ));
     }
 }
@@ -119,12 +116,16 @@ pub(crate) fn peer(facts: &HostFacts<'_>, one: &HostAnswer, found: &mut Vec<Find
             let finding = match facts.key.state {
                 KeyState::Missing => {
                     let setup = OwnCommand::Setup(host.as_str()).fix();
-                    Finding::warning(host, "peer", msg!("not checked without the key"), setup)
+                    Finding::warning(
+                        host,
+                        "peer",
+                        Note::new(msg!("not checked without the key"), [setup]),
+                    )
                 }
                 _ => {
                     // It tells what to do if the host is dead.
                     let see = none.is_silence().then(|| OwnCommand::StatusOfFleet.see());
-                    Finding::fault(host, "peer", none.describe(), none.fix().or(see))
+                    Finding::fault(host, "peer", Note::new(none.describe(), none.fix().or(see)))
                 }
             };
             return found.push(Finding {
@@ -137,16 +138,20 @@ pub(crate) fn peer(facts: &HostFacts<'_>, one: &HostAnswer, found: &mut Vec<Find
     let getent = Advice::See(format!("getent hosts {host}"));
     if inventory.host.same_host(&facts.here.host) {
         let what = msg!("this name leads to this host");
-        return found.push(Finding::fault(host, "name", what, getent));
+        return found.push(Finding::fault(host, "name", Note::new(what, [getent])));
     }
     if !host.is_address() && !inventory.host.same_host(host) {
         let what = msg!("answers as {}", inventory.host);
         let advice = login::for_second_name(host, &inventory.host).unwrap_or(getent);
-        found.push(Finding::fault(host, "name", what, advice));
+        found.push(Finding::fault(host, "name", Note::new(what, [advice])));
     }
     let Some(health) = inventory.health.as_deref() else {
         let what = msg!("has another version of xen-migrate");
-        return found.push(Finding::fault(host, "versions", what, same("xen-migrate")));
+        return found.push(Finding::fault(
+            host,
+            "versions",
+            Note::new(what, [same("xen-migrate")]),
+        ));
     };
     if let Some(why) = &health.way_back {
         let what = msg!(
@@ -163,7 +168,7 @@ pub(crate) fn peer(facts: &HostFacts<'_>, one: &HostAnswer, found: &mut Vec<Find
         } else {
             facts.fix(host, OwnCommand::Setup(us.as_str()).to_string())
         };
-        found.push(Finding::fault(host, "way-back", what, advice));
+        found.push(Finding::fault(host, "way-back", Note::new(what, [advice])));
     }
     clock(facts, inventory, found);
     differences(facts, inventory, health, found);
@@ -203,7 +208,11 @@ fn clock(facts: &HostFacts<'_>, inventory: &Inventory, found: &mut Vec<Finding>)
     };
     if ahead.max(behind) > MAX_CLOCK_SKEW {
         let advice = Advice::Do(msg!("Enable NTP on both hosts."));
-        found.push(Finding::warning(&inventory.host, "clock", what, advice));
+        found.push(Finding::warning(
+            &inventory.host,
+            "clock",
+            Note::new(what, [advice]),
+        ));
     }
 }
 
@@ -224,7 +233,12 @@ fn differences(
     };
     let mut add = |differs, level, what, advice| {
         if differs {
-            found.push(Finding::new(level, host, "versions", what, Some(advice)));
+            found.push(Finding::new(
+                level,
+                host,
+                "versions",
+                Note::new(what, [advice]),
+            ));
         }
     };
     let (theirs, ours) = (&inventory.version, &here.version);
@@ -260,7 +274,7 @@ fn differences(
     for bridge in health.idle_bridges.iter().filter(used) {
         let what = msg!("bridge {} is down or has no network card", bridge);
         let show = facts.see(host, format!("ip link show master {bridge}"));
-        found.push(Finding::warning(host, "bridges", what, show));
+        found.push(Finding::warning(host, "bridges", Note::new(what, [show])));
     }
 }
 
@@ -285,7 +299,7 @@ fn one_host(
     let fix = |command: &str| facts.fix(host, command.to_string());
     let mut add = |is_wrong, level, check, what, advice| {
         if is_wrong {
-            found.push(Finding::new(level, host, check, what, Some(advice)));
+            found.push(Finding::new(level, host, check, Note::new(what, [advice])));
         }
     };
     if let Some(mark) = &inventory.maintenance {
@@ -351,12 +365,12 @@ fn one_host(
             login::AUTHORIZED_KEYS,
             host
         ));
-        found.push(Finding::warning(host, "key", what, advice));
+        found.push(Finding::warning(host, "key", Note::new(what, [advice])));
     }
     hotplug::xendomains(facts, inventory, health, found);
     hotplug::script(facts, inventory, health, found);
     for what in &inventory.read_errors {
-        found.push(Finding::fault(host, "seen", Message::plain(what), None));
+        found.push(Finding::fault(host, "seen", Message::plain(what)));
     }
 }
 
@@ -371,5 +385,5 @@ fn warning_of(
         Some(advice) => advice.on(host).read_on(&facts.here.host),
         None => OwnCommand::StatusOfFleet.see(),
     };
-    Finding::warning(host, check, problem.what.clone(), advice)
+    Finding::warning(host, check, Note::new(problem.what.clone(), [advice]))
 }

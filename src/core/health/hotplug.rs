@@ -1,5 +1,6 @@
 //! What attaches `drbd:` disks on a host, and what xendomains does there.
 
+use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
 use crate::core::health::{Finding, HostFacts};
 use crate::core::inventory::{Config, Health, Inventory};
@@ -27,10 +28,14 @@ pub(super) fn script(
             "/etc/xen/scripts/block-drbd is missing, {} cannot start",
             join(users.iter().map(|end| &end.domu), ", ")
         );
-        found.push(Finding::fault(host, "block-drbd", what, fix));
+        found.push(Finding::fault(host, "block-drbd", Note::new(what, [fix])));
     } else if health.block_drbd_is_ours == Some(false) {
         for what in risks_of_another_script(&users) {
-            found.push(Finding::warning(host, "block-drbd", what, fix.clone()));
+            found.push(Finding::warning(
+                host,
+                "block-drbd",
+                Note::new(what, [fix.clone()]),
+            ));
         }
     }
 }
@@ -87,7 +92,7 @@ pub(super) fn xendomains(
     if let Some(file) = &observed.saving_set_in {
         let what = msg!("xendomains saves domUs at shutdown; restoring one can ruin its disks");
         let fix = clear_setting(SAVE, file);
-        found.push(Finding::warning(host, "xendomains", what, fix));
+        found.push(Finding::warning(host, "xendomains", Note::new(what, [fix])));
     }
     found.extend(no_shutdown(facts, host, observed));
     let is_on_drbd = |config: &&Config| config.all_resources().next().is_some();
@@ -107,7 +112,7 @@ pub(super) fn xendomains(
             )
         };
         let fix = fix.advice().on(host).read_on(&facts.here.host);
-        found.push(Finding::warning(host, "auto", what, fix));
+        found.push(Finding::warning(host, "auto", Note::new(what, [fix])));
     }
 }
 
@@ -124,5 +129,9 @@ fn no_shutdown(
     }
     let (what, advice) = why.describe();
     let advice = advice.on(host).read_on(&facts.here.host);
-    Some(Finding::warning(host, "xendomains", what, advice))
+    Some(Finding::warning(
+        host,
+        "xendomains",
+        Note::new(what, [advice]),
+    ))
 }

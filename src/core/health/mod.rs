@@ -145,20 +145,14 @@ pub(crate) fn is_blind(found: &[Finding]) -> bool {
 }
 
 impl Finding {
-    fn new(
-        level: Level,
-        about: impl Into<Subject>,
-        check: &'static str,
-        what: Message,
-        advice: Option<Advice>,
-    ) -> Finding {
+    fn new(level: Level, about: impl Into<Subject>, check: &'static str, note: Note) -> Finding {
         let severity = match level {
             Level::Ok => Severity::Ok,
             Level::Warning => Severity::Warning,
             Level::Fault => Severity::Critical,
         };
         Finding {
-            diagnostic: Diagnostic::new(about, severity, Note::new(what, advice)),
+            diagnostic: Diagnostic::new(about, severity, note),
             check,
             unreachable: false,
             ready: false,
@@ -181,13 +175,12 @@ impl Finding {
         &self.diagnostic.note.what
     }
 
-    /// A finding has at most one advice, as in `check --json`.
-    pub(crate) fn advice(&self) -> Option<&Advice> {
-        self.diagnostic.note.advice.first()
+    pub(crate) fn advice(&self) -> &[Advice] {
+        &self.diagnostic.note.advice
     }
 
     fn ok(about: impl Into<Subject>, check: &'static str, what: Message) -> Finding {
-        Finding::new(Level::Ok, about, check, what, None)
+        Finding::new(Level::Ok, about, check, what.into())
     }
 
     /// A domU may be meant to stay on its host, so this is no warning.
@@ -200,7 +193,11 @@ impl Finding {
     }
 
     pub(crate) fn of_stray(about: impl Into<Subject>, what: Message) -> Finding {
-        Finding::warning(about, "drbd", what, OwnCommand::RecoverAll.fix())
+        Finding::warning(
+            about,
+            "drbd",
+            Note::new(what, [OwnCommand::RecoverAll.fix()]),
+        )
     }
 
     pub(crate) fn is_left_out(&self) -> bool {
@@ -214,22 +211,12 @@ impl Finding {
         }
     }
 
-    fn warning(
-        about: impl Into<Subject>,
-        check: &'static str,
-        what: Message,
-        advice: impl Into<Option<Advice>>,
-    ) -> Finding {
-        Finding::new(Level::Warning, about, check, what, advice.into())
+    fn warning(about: impl Into<Subject>, check: &'static str, note: impl Into<Note>) -> Finding {
+        Finding::new(Level::Warning, about, check, note.into())
     }
 
-    fn fault(
-        about: impl Into<Subject>,
-        check: &'static str,
-        what: Message,
-        advice: impl Into<Option<Advice>>,
-    ) -> Finding {
-        Finding::new(Level::Fault, about, check, what, advice.into())
+    fn fault(about: impl Into<Subject>, check: &'static str, note: impl Into<Note>) -> Finding {
+        Finding::new(Level::Fault, about, check, note.into())
     }
 }
 

@@ -7,5 +7,5 @@ use crate::core::message::Message;
 /// A warning, because no migration that a person begins is refused for it. `what` begins with the
 /// name of the file.
 pub(crate) fn wrong_setting(what: Message) -> Finding {
-    Finding::warning(Subject::File("settings"), "settings", what, None)
+    Finding::warning(Subject::File("settings"), "settings", what)
 }

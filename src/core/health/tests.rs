@@ -361,7 +361,7 @@ fn everything_that_can_be_wrong_is_reported() {
         let speaks_for_itself = ["entry ignored", "drbd.conf: broken"].contains(&words);
         assert!(
             text.iter()
-                .all(|f| f.level() == level && f.advice().is_some() != speaks_for_itself),
+                .all(|f| f.level() == level && f.advice().is_empty() == speaks_for_itself),
             "{words}: {text:#?}"
         );
         let worst = found.iter().map(|f| f.level()).max();

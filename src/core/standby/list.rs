@@ -146,6 +146,18 @@ impl DomuList {
         self.domus.iter().filter(|(_, listed)| !listed.is_removed)
     }
 
+    /// The domU that has the disks of a removed one, as after a rename.
+    pub(crate) fn successor_of(&self, domu: &DomuName) -> Option<&DomuName> {
+        let old = self.domus.get(domu).filter(|listed| listed.is_removed)?;
+        let has_its_disks = |new: &ListedDomu| {
+            !old.resources.is_empty()
+                && new.resources == old.resources
+                && new.volumes_in_use == old.volumes_in_use
+        };
+        let (name, _) = self.all_kept().find(|(_, new)| has_its_disks(new))?;
+        Some(name)
+    }
+
     /// Whether the host of this list is the domU's home.
     pub(crate) fn has_entry(&self, domu: &DomuName) -> bool {
         self.kept(domu).is_some_and(|listed| listed.entry.is_some())

@@ -2,7 +2,7 @@
 
 use crate::core::advice::Note;
 use crate::core::message::Message;
-use crate::core::stored_note::as_lines;
+use crate::core::stored_note::{as_lines, from_text};
 use serde::{Deserialize, Serialize};
 
 /// What to do with a domU, with the evidence for it.
@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 #[serde(tag = "decision", content = "evidence", rename_all = "lowercase")]
 pub enum Decision {
     /// The config is invalid or has no DRBD disk. An admin must fix it.
+    #[serde(deserialize_with = "from_text")]
     Fault(Message),
     /// The domU is on this host. `well`: it runs under its own name.
     Exists(LeftAlone),
@@ -19,6 +20,7 @@ pub enum Decision {
     /// A disk of the domU is Primary on another host. `well`: it is not Primary here as well.
     Ignored(LeftAlone),
     /// DRBD proves that no other host runs the domU, so it may be started.
+    #[serde(deserialize_with = "from_text")]
     Claim(Message),
     /// The state is not certain, or another process works on the domU. It is checked again later.
     #[serde(with = "as_lines")]
@@ -72,6 +74,16 @@ impl Decision {
             | Decision::Migrated(evidence)
             | Decision::Ignored(evidence) => evidence.well,
             Decision::Fault(_) | Decision::Claim(_) | Decision::Wait(_) => false,
+        }
+    }
+
+    pub(crate) fn set_evidence(&mut self, note: Note) {
+        match self {
+            Decision::Exists(left) | Decision::Migrated(left) | Decision::Ignored(left) => {
+                left.evidence = note;
+            }
+            Decision::Wait(evidence) => *evidence = note,
+            Decision::Fault(reason) | Decision::Claim(reason) => *reason = note.what,
         }
     }
 

@@ -47,8 +47,7 @@ pub(crate) fn how_to_start(domu: DownDomu<'_>) -> Advice {
         OwnCommand::StartAsAtBoot(domu.name)
     };
     if domu.is_in_maintenance {
-        let commands = format!("{}; {start}", OwnCommand::EndMaintenance);
-        return Advice::If(msg!("the maintenance is over"), commands);
+        return start.fix().after_maintenance();
     }
     match domu.why {
         WhyDown::Unexpected => start.fix(),
@@ -71,6 +70,14 @@ impl<'a> DownDomu<'a> {
 impl DomuOnHost<'_> {
     /// How the domU gets started on this host, if it is down.
     pub(crate) fn how_to_start(&self, name: &DomuName) -> Advice {
+        if !self.has_config {
+            return Advice::Do(msg!(
+                "Put the config of {} into /etc/xen on {}, then run there: {}",
+                name,
+                self.host,
+                OwnCommand::Start(name)
+            ));
+        }
         let why = match self.sent_to() {
             Some(host) if !self.sees_unused_on(host) => WhyDown::UnconfirmedEndOn(host),
             Some(_) => WhyDown::MaybeMeant,
@@ -85,6 +92,15 @@ impl DomuOnHost<'_> {
         })
     }
 
+    /// A command that brings the domU to this host, for a reader on any host.
+    pub(crate) fn how_to_receive(&self, command: Advice) -> Advice {
+        if self.is_in_maintenance {
+            command.after_maintenance().on(self.host)
+        } else {
+            command.on(self.host)
+        }
+    }
+
     /// Whether DRBD shows that a host does not use the domU's disks.
     fn sees_unused_on(&self, host: &HostName) -> bool {
         let is_unused_there =
@@ -97,9 +113,6 @@ impl DomuOnHost<'_> {
 impl DomuSnapshot {
     /// How the domU gets started on the host of this snapshot, for a reader on any host.
     pub(crate) fn how_to_start(&self) -> Advice {
-        if self.config.found().is_none() {
-            return Advice::Do(msg!("Start {} from its config file.", self.domu));
-        }
         DomuOnHost::of(self).how_to_start(&self.domu).on(&self.host)
     }
 }

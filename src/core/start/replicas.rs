@@ -334,7 +334,14 @@ pub(super) fn objection_to_data(
     }
     if matches!(disk, Disk::Diskless | Disk::Failed) {
         let what = msg!("local disk {} is {}", name, disk);
-        return Some(Note::new(what, Some(Advice::replace_disk(name))));
+        let advice = if replica.is_connected() {
+            Advice::replace_disk(name)
+        } else {
+            Advice::Do(msg!(
+                "It may have the last writes. Rescue its data before you replace it."
+            ))
+        };
+        return Some(Note::new(what, Some(advice)));
     }
     let is_resync =
         |v: &PeerVolume| !matches!(v.replication, Replication::Established | Replication::Off);

@@ -3,8 +3,9 @@
 //! Every action can be repeated: if it is done already, it succeeds.
 
 use crate::core::action::Action;
+use crate::core::advice::{Advice, Note};
 use crate::core::drbd::{DrbdVersion, Role};
-use crate::core::message::Message;
+use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::ResourceSnapshot;
 use crate::core::status_file::{MigrationState, Moment, StateEntry, StatusFile};
@@ -379,10 +380,10 @@ pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(),
         if std::mem::replace(&mut asked, true) {
             let demoted = drbd::demote(system, resource);
             let is_open = |error: &&DrbdCommandError| error.why == Why::HeldOpen;
-            held_open =
-                demoted.as_ref().err().filter(is_open).map(|error| {
-                    format!("{error}\n  See: fuser -v {}", snapshot.configured.devices())
-                });
+            held_open = demoted.as_ref().err().filter(is_open).map(|error| {
+                let see = Advice::See(format!("fuser -v {}", snapshot.configured.devices()));
+                Note::new(error.to_message(), [see])
+            });
             demoted.map_err(refusal)?;
             // `drbdadm secondary` exits 0 even if the kernel module is not loaded.
             let (_, after) = replica(system, None, resource, false)?;
@@ -393,7 +394,7 @@ pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(),
         not_yet(format!("{resource} is still {}", snapshot.replica.role))
     });
     match held_open {
-        Some(why) if ended.is_err() => failed(why),
+        Some(note) if ended.is_err() => Err(note.to_message()),
         _ => ended,
     }
 }

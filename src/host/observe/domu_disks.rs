@@ -167,7 +167,7 @@ impl HostState {
         if let Some(why) = objection
             && hotplug_script::is_ours(system) != Some(true)
         {
-            return Err(why.to_string());
+            return Err(why);
         }
         Ok(self.disk(system, disk, resource))
     }

@@ -4,11 +4,12 @@
 //! DRBD can be missing or broken: that is noted in [`DrbdState::read_errors`]. Without the list of
 //! domains, the table or the state file there is no [`HostState`].
 
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, Note};
 use crate::core::drbd::DrbdVersion;
 use crate::core::exit::{Exit, Failure, failed};
 use crate::core::inventory::Config;
 use crate::core::lifecycle::notes::Takeover;
+use crate::core::message::{Message, ToMessage};
 use crate::core::migrate_tab::Table;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::needs::Offers;
@@ -33,42 +34,67 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 use std::rc::Rc;
-use thiserror::Error;
 
 pub(crate) use crate::host::observe::domu_snapshot::Purpose;
 pub(crate) use crate::host::observe::drbd_state::drbd_state;
 pub(crate) use crate::host::observe::drbd_state::{DrbdState, drbd_files};
 
 /// Why this host could not be inspected, or its state file not be changed.
-#[derive(Debug, Error)]
+#[derive(Debug)]
 pub enum InspectError {
-    #[error("the name of this host: {0}")]
+    /// The name of this host is not known.
     Here(String),
-    #[error(transparent)]
-    Xen(#[from] XenError),
+    Xen(XenError),
     /// The table or the state file has an error. Such a file is not used at all: a wrong entry
     /// could start a domU twice.
-    #[error("{why}\nNo changes made.\n  {advice}")]
-    Faulty { why: String, advice: String },
+    Faulty(Note),
     /// The state file could not be written, and is unchanged.
-    #[error("cannot write {PATH}: {0}")]
     Unwritable(String),
 }
 
 impl InspectError {
     pub(crate) fn unreadable(path: &str, why: &io::Error) -> InspectError {
-        InspectError::Faulty {
-            why: format!("{path}: {why}"),
-            advice: format!("See: ls -l {path}"),
-        }
+        let see = Advice::See(format!("ls -l {path}"));
+        InspectError::Faulty(Note::new(msg!("{}: {}", path, why), [see]))
     }
 
     /// The text without "No changes made".
-    pub(crate) fn after_a_change(&self) -> String {
+    pub(crate) fn after_a_change(&self) -> Message {
         match self {
-            InspectError::Faulty { why, advice } => format!("{why}\n  {advice}"),
-            error => error.to_string(),
+            InspectError::Faulty(note) => note.to_message(),
+            error => error.to_message(),
         }
+    }
+
+    fn note(&self) -> Note {
+        match self {
+            InspectError::Here(why) => msg!("the name of this host: {}", why).into(),
+            InspectError::Xen(why) => why.to_message().into(),
+            InspectError::Faulty(note) => {
+                let what = msg!("{}\nNo changes made.", note.what);
+                Note::new(what, note.advice.clone())
+            }
+            InspectError::Unwritable(why) => msg!("cannot write {}: {}", PATH, why).into(),
+        }
+    }
+}
+
+/// With its advice.
+impl ToMessage for InspectError {
+    fn to_message(&self) -> Message {
+        self.note().to_message()
+    }
+}
+
+impl From<XenError> for InspectError {
+    fn from(error: XenError) -> InspectError {
+        InspectError::Xen(error)
+    }
+}
+
+impl From<InspectError> for Message {
+    fn from(error: InspectError) -> Message {
+        error.to_message()
     }
 }
 
@@ -76,7 +102,7 @@ impl InspectError {
 impl From<InspectError> for Failure {
     fn from(error: InspectError) -> Failure {
         match error {
-            InspectError::Faulty { .. } => Failure::new(Exit::Usage, error.to_string()),
+            InspectError::Faulty(_) => Failure::of_note(Exit::Usage, error.note()),
             InspectError::Xen(why) => {
                 let failure = failed(msg!("{}\nNo changes made.", why));
                 match why {
@@ -84,7 +110,7 @@ impl From<InspectError> for Failure {
                     _ => failure,
                 }
             }
-            _ => failed(error.to_string()),
+            _ => failed(error),
         }
     }
 }

@@ -42,3 +42,37 @@ pub(crate) fn domus(
     }
     found
 }
+
+/// Whether the qemu of a domain that is being created will be in a login session. For a hotplug
+/// script, which is in the session of the `xl` that has called it.
+pub(crate) fn will_have_qemu_in_login(system: &dyn System, domid: u32) -> bool {
+    is_in_login(system, "self") && xen::store::is_hvm(system, domid)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::fake::FakeSystem;
+
+    #[test]
+    fn only_an_hvm_guest_from_a_login_gets_its_qemu_there() {
+        let login = "0::/user.slice/user-0.slice/session-1.scope\n";
+        for (groups, kind, expected) in [
+            (login, "hvm\n", true),
+            (login, "pvh\n", false),
+            ("0::/system.slice/xendomains.service\n", "hvm\n", false),
+        ] {
+            let system = FakeSystem::new().file("/proc/self/cgroup", groups).answers(
+                "xenstore-read /libxl/7/type",
+                0,
+                kind,
+                "",
+            );
+            assert_eq!(
+                will_have_qemu_in_login(&system, 7),
+                expected,
+                "{groups}{kind}"
+            );
+        }
+    }
+}

@@ -1,10 +1,11 @@
 //! Reads the table of this host, `/etc/xen/migrate-tab.txt`.
 
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, Note};
 use crate::core::migrate_tab::{self, MOST_ENTRIES, Table};
 use crate::core::names::HostName;
 use crate::core::plain_text;
 use crate::host::observe::inspect::InspectError;
+use crate::msg;
 use crate::system::System;
 use std::io;
 use std::path::Path;
@@ -34,10 +35,9 @@ pub(crate) fn read(system: &dyn System) -> Result<Table, InspectError> {
 /// Refuses a table, or a state file, with too many entries.
 pub(crate) fn check_length(path: &str, text: &str) -> Result<(), InspectError> {
     if migrate_tab::is_too_long(text) {
-        return Err(InspectError::Faulty {
-            why: format!("{path}: too many entries, the limit is {MOST_ENTRIES}"),
-            advice: format!("See: wc -l {path}"),
-        });
+        let what = msg!("{}: too many entries, the limit is {}", path, MOST_ENTRIES);
+        let see = Advice::See(format!("wc -l {path}"));
+        return Err(InspectError::Faulty(Note::new(what, [see])));
     }
     Ok(())
 }

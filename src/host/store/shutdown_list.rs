@@ -216,7 +216,7 @@ pub(crate) fn went_for_another_reason(context: Context<'_>, domu: &DomuName) {
     {
         context
             .console
-            .print_message(To::Err, &msg!("note: {}", stop.text));
+            .print_message(To::Err, &msg!("note: {}", stop.text()));
     }
 }
 

@@ -1,10 +1,11 @@
 //! Reads the state file of this host, `/etc/xen/migrate-status.txt`, and changes it under a lock.
 
+use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::damage::OwnFile;
 use crate::core::message::Message;
 use crate::core::migrate_tab::MOST_ENTRIES;
-use crate::core::names::HostName;
+use crate::core::names::{DomuName, HostName};
 use crate::core::rename::HostRename;
 use crate::core::status_file::{self, COPY, PATH, StatusFile};
 use crate::core::{file_error, plain_text};
@@ -13,6 +14,7 @@ use crate::host::observe::inspect::InspectError;
 use crate::host::store::audit::{FileAudit, at_line};
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::{migrate_tab, shutdown_mark};
+use crate::msg;
 use crate::system::System;
 use std::io;
 use std::path::Path;
@@ -46,14 +48,7 @@ pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, Ins
         let mut entries = status_file.state_entries.iter();
         return match entries.find(|entry| entry.host.same_host(us)) {
             None => Ok(status_file),
-            Some(entry) => Err(InspectError::Faulty {
-                why: format!(
-                    "{path}: the entry of {} names this host as the other one",
-                    entry.domu
-                ),
-                advice: "Correct that entry; `xl list` on each host shows where the domU is."
-                    .to_string(),
-            }),
+            Some(entry) => Err(names_this_host(path, &entry.domu)),
         };
     }
     let Some((path, last)) = strange.last() else {
@@ -66,15 +61,30 @@ pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, Ins
     let Some(of) = last.of.as_ref().filter(|_| !is_empty || *path != COPY) else {
         return Ok(StatusFile::default());
     };
-    Err(InspectError::Faulty {
-        why: format!("{path} belongs to {of}, but this host is {us}"),
-        advice: format!(
-            "If it was copied from {of}: delete it, and run {}\n  \
-             If this host was renamed: {} --renamed-from {of}",
-            OwnCommand::StatusOfFleet,
-            OwnCommand::Setup(us.as_str())
-        ),
-    })
+    Err(of_another_host(path, of, us))
+}
+
+fn names_this_host(path: &str, domu: &DomuName) -> InspectError {
+    let what = msg!(
+        "{}: the entry of {} names this host as the other one",
+        path,
+        domu
+    );
+    let advice = msg!("Correct that entry; `xl list` on each host shows where the domU is.");
+    InspectError::Faulty(Note::new(what, [Advice::Do(advice)]))
+}
+
+fn of_another_host(path: &str, of: &HostName, us: &HostName) -> InspectError {
+    let what = msg!("{} belongs to {}, but this host is {}", path, of, us);
+    let status = Message::command(OwnCommand::StatusOfFleet.to_string());
+    let copied = msg!(
+        "If it was copied from {}: delete it, and run {}",
+        of,
+        status
+    );
+    let rename = format!("{} --renamed-from {of}", OwnCommand::Setup(us.as_str()));
+    let renamed = Advice::If(msg!("this host was renamed"), rename);
+    InspectError::Faulty(Note::new(what, [Advice::Do(copied), renamed]))
 }
 
 /// The state file and its duplicate, in the order in which they count.
@@ -145,14 +155,13 @@ fn read_file(system: &dyn System, path: &str) -> Result<Option<StatusFile>, Insp
     migrate_tab::check_length(path, &text)?;
     status_file::parse(&text).map(Some).map_err(|faults| {
         let faults = file_error::render_all(&faults, path, &text);
-        let advice = format!(
+        let advice = msg!(
             "Correct the file, or move it away and run {}",
             OwnCommand::StatusOfFleet
         );
-        InspectError::Faulty {
-            why: Message::join(faults, "\n").english(),
-            advice,
-        }
+        // As plain text it can be wrapped, where it follows the words of a command or a peer.
+        let what = Message::plain(Message::join(faults, "\n").english());
+        InspectError::Faulty(Note::new(what, [Advice::Do(advice)]))
     })
 }
 

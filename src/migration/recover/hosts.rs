@@ -3,7 +3,7 @@
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::drbd::Role;
-use crate::core::exit::{CommandResult, Exit, failed};
+use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::{EntryCorrection, Problem};
 use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
@@ -94,5 +94,5 @@ pub(super) fn refuse_if_disks_are_taken(
     };
     let problem = Problem::DiskUsedBy(resource.clone(), user.clone());
     let note = domu.seen_on(domu.here(), problem).note(&here.host);
-    Err(session::note_as_failure(Exit::Undecided, &here.domu, note))
+    Err(Failure::about(Exit::Undecided, &here.domu, note))
 }

@@ -116,7 +116,7 @@ fn all(context: Context<'_>, host_state: &HostState) -> CommandResult {
     for domu in &domus {
         wait_for_xl(context, domu);
         exits.push(one(context, domu).unwrap_or_else(|failure| {
-            context.err(failure.text);
+            context.err(failure.text());
             failure.exit
         }));
     }
@@ -359,7 +359,7 @@ fn ask_peer(
             return ask_peer(session, &here, peer, extent);
         }
         if reverse::has_ended_away(here, there) {
-            context.err(reverse::not_running(here, there).text);
+            context.err(reverse::not_running(here, there).text());
             report_disconnected(context, us, &split_brain::disconnected(here, Some(there)));
             // It may have been paused on purpose.
             let is_paused = there.copies.iter().any(|c| c.domain.state.paused);
@@ -521,7 +521,7 @@ fn settle(
             session.connect_peer(&migration.to);
             outcome = session.settle(&migration, false)?;
         } else if let Some(error) = &last.silent {
-            context.err(search::unreachable(context, us, error).text);
+            context.err(search::unreachable(context, us, error).text());
         }
     }
     let has_thirds = here

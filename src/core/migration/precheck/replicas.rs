@@ -464,7 +464,7 @@ fn connection(name: &ResourceName, peer: &Peer, link: &Advice) -> Option<DiskPro
     let resyncing = |v: &&PeerVolume| !v.client && !v.replication.is_established();
     if let Some(v) = peer.volumes.iter().find(resyncing) {
         let what = msg!("{}/{} is resyncing ({})", name, v.number, v.replication);
-        let wait = msg!("Wait until the resync has finished.");
+        let wait = msg!("Wait until the resync has finished. Reboot neither host before.");
         return Some((what, Advice::Do(wait)));
     }
     let v = peer

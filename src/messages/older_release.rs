@@ -1,10 +1,13 @@
-//! Translates a message that was stored as English text, by finding its sentences in the catalog.
+//! Guesses the sentences and the advice in English text that a release before 0.4.0 has stored in
+//! the boot state, or has sent as a refusal. What is not recognised stays as it is.
 //!
-//! The diary of `xen-drbd-auto` is English, because the boot and older versions write it. What is
-//! not recognised stays as it is.
+//! Later releases store and send the parts of a message, so nothing of theirs is guessed.
 
 use crate::core::message::filled;
 use std::collections::HashMap;
+
+/// The beginnings of advice with a command.
+const ADVICE: [&str; 4] = ["Fix: ", "Fix (", "See: ", "Then: "];
 
 /// Messages are joined by these. They have no words, so the catalog does not have them.
 const JOINTS: [&str; 3] = ["{} ({})", "{}; {}", "{}: {}"];
@@ -14,6 +17,13 @@ const DISTINCT: usize = 12;
 
 /// A single word after one of these is the state of a domain. Anywhere else it is a name.
 const BEFORE_A_STATE: [&str; 2] = [" is ", "it is "];
+
+/// Whether a line is advice with a command.
+pub(super) fn is_advice(line: &str) -> bool {
+    let line = line.trim_start();
+    ADVICE.iter().any(|word| line.starts_with(word))
+        || line.starts_with("If ") && line.contains(": xen-")
+}
 
 /// `None` if the line is no sentence of the catalog.
 pub(super) fn translated(line: &str, catalog: &HashMap<String, String>) -> Option<String> {
@@ -33,7 +43,7 @@ pub(super) fn translated(line: &str, catalog: &HashMap<String, String>) -> Optio
     fitting.sort();
     for (_, english, translation, values) in fitting.into_iter().rev() {
         if let Some(values) = translated_values(english, &values, catalog) {
-            return Some(filled(translation, &values));
+            return Some(filled(translation, values));
         }
     }
     None

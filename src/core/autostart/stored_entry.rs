@@ -1,0 +1,85 @@
+//! An entry of the boot state as its file has it.
+
+use super::boot_state::{DecisionEntry, StartOutcome};
+use crate::core::status_file::Moment;
+use crate::core::stored_note::StoredNote;
+use serde::{Deserialize, Serialize};
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct StoredEntry {
+    since: Moment,
+    until: Moment,
+    times: u32,
+    #[serde(default)]
+    stood: u64,
+    /// With its evidence as English text.
+    outcome: StartOutcome,
+    /// The parts of that evidence. Releases before 0.4.0 drop them when they write the file.
+    #[serde(default)]
+    note: Option<StoredNote>,
+}
+
+impl From<DecisionEntry> for StoredEntry {
+    fn from(entry: DecisionEntry) -> StoredEntry {
+        StoredEntry {
+            since: entry.since,
+            until: entry.until,
+            times: entry.times,
+            stood: entry.stood,
+            note: Some(StoredNote::of(&entry.outcome.evidence())),
+            outcome: entry.outcome,
+        }
+    }
+}
+
+impl From<StoredEntry> for DecisionEntry {
+    fn from(stored: StoredEntry) -> DecisionEntry {
+        let mut outcome = stored.outcome;
+        if let Some(note) = stored.note {
+            outcome.set_evidence(note.note());
+        }
+        DecisionEntry {
+            since: stored.since,
+            until: stored.until,
+            times: stored.times,
+            stood: stored.stood,
+            outcome,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::advice::{Advice, Note};
+    use crate::core::message::Part;
+    use crate::core::start::Decision;
+    use crate::msg;
+
+    #[test]
+    fn an_entry_keeps_its_parts_unless_an_older_release_has_written_it() {
+        let up = Advice::Fix("drbdadm up web".to_string());
+        let note = Note::new(msg!("DRBD {} is down", "web"), [up]);
+        let entry = DecisionEntry {
+            since: Moment(1),
+            until: Moment(2),
+            times: 3,
+            stood: 4,
+            outcome: StartOutcome::Decided(Decision::Wait(note.clone())),
+        };
+        let mut json = serde_json::to_value(&entry).unwrap();
+        let text = "DRBD web is down\n  Fix: drbdadm up web";
+        assert_eq!(json["outcome"]["decided"]["evidence"], text);
+
+        let read: DecisionEntry = serde_json::from_value(json.clone()).unwrap();
+        assert_eq!(read, entry);
+        assert_eq!(read.outcome.evidence().what.parts(), note.what.parts());
+        assert_eq!(read.outcome.evidence().advice, note.advice);
+
+        json.as_object_mut().unwrap().remove("note");
+        let read: DecisionEntry = serde_json::from_value(json).unwrap();
+        assert_eq!(read, entry);
+        let older = Part::OfOlderRelease("DRBD web is down".to_string());
+        assert_eq!(read.outcome.evidence().what.parts(), [older]);
+    }
+}

@@ -1,0 +1,41 @@
+//! The line with the parts of a refusal or a failure, which a host prints before the English text.
+//!
+//! It is a line of the protocol on standard error. Released versions look for the answer only on
+//! standard output, and show no line of the protocol, so they ignore it.
+
+use super::text::make_printable;
+use crate::core::message::Message;
+use crate::core::snapshot::PROTOCOL;
+use crate::core::stored_note::StoredMessage;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+pub(crate) fn line(reason: &Message) -> String {
+    let json = json!({ "reason": StoredMessage::of(reason) });
+    format!("xen-migrate/{PROTOCOL} {json}")
+}
+
+/// `None`: it is another line.
+pub(super) fn of_line(line: &str) -> Option<Message> {
+    let json = line.strip_prefix(&format!("xen-migrate/{PROTOCOL} "))?;
+    let mut value: Value = serde_json::from_str(json).ok()?;
+    make_printable(&mut value);
+    let stored = StoredMessage::deserialize(value.get("reason")?).ok()?;
+    Some(stored.message())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::msg;
+    use crate::peer::{Answer, protocol_of};
+
+    #[test]
+    fn a_reason_arrives_with_its_parts_and_without_control_characters() {
+        let sent = line(&msg!("DRBD {} is down", "web\u{1b}"));
+        let expected = msg!("DRBD {} is down", "web?");
+        assert_eq!(of_line(&sent).unwrap().parts(), expected.parts());
+        assert!(protocol_of(&sent).is_some(), "released versions hide it");
+        assert_eq!(of_line(&Answer::Ended(3).line()), None);
+    }
+}
